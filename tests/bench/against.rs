@@ -42,6 +42,21 @@ struct Candidate<'a> {
     top: &'a str,
 }
 
+impl Candidate<'_> {
+    /// Starts it with this configuration.
+    fn run<'net>(&self, fleet: &'net Fleet, config: &str) -> Daemon<'net> {
+        let help = (self.program)().args(["run", "--help"]).output();
+        let help = help.expect("the program runs").stdout;
+        let run = if String::from_utf8_lossy(&help).contains("--storage.path") {
+            Daemon::run_by_in
+        } else {
+            Daemon::run_without_storage
+        };
+        let (program, folder) = ((self.program)(), folder_with_key('1'));
+        run(program, folder, &fleet.net.monitor, config)
+    }
+}
+
 /// Compares this build with another one.
 pub fn run(plan: &Plan, other: &Path) {
     let other = Candidate {
@@ -140,8 +155,7 @@ fn measure(
     let interval = plan.interval;
     let config =
         |detail| candidate.top.to_owned() + &Fleet::config(targets, engine, interval, detail);
-    let (program, folder) = ((candidate.program)(), folder_with_key('1'));
-    let daemon = Daemon::run_by_in(program, folder, &fleet.net.monitor, &config("groups"));
+    let daemon = candidate.run(fleet, &config("groups"));
     let inside = rate::measure(
         &daemon,
         engine,

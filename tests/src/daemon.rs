@@ -131,6 +131,17 @@ impl<'net> Daemon<'net> {
         Self::launch(namespace, folder, config, program).until_ready()
     }
 
+    /// Returns the same by a build that is too old to have `--storage.path`.
+    pub fn run_without_storage(
+        mut program: Command,
+        folder: TempDir,
+        namespace: &'net Namespace,
+        config: &str,
+    ) -> Self {
+        program.arg("run");
+        Self::start(namespace, folder, config, program).until_ready()
+    }
+
     /// Ends it by this signal, and starts it again with the same files.
     #[must_use]
     pub fn restart(self, signal: Signal) -> Self {
@@ -166,6 +177,12 @@ impl<'net> Daemon<'net> {
         config: &str,
         mut program: Command,
     ) -> Self {
+        program.args(["run", "--storage.path"]).arg(folder.path());
+        Self::start(namespace, folder, config, program)
+    }
+
+    /// Writes the configuration, and starts `run`, a command that only lacks it.
+    fn start(namespace: &'net Namespace, folder: TempDir, config: &str, mut run: Command) -> Self {
         let file = folder.path().join("heartprobe.yml");
         let mut config = config.to_owned();
         if let Ok(engine) = env::var(ENGINE)
@@ -174,9 +191,7 @@ impl<'net> Daemon<'net> {
             config = format!("{config}\nengine: {engine}\n");
         }
         fs::write(&file, config).expect("the folder is ours");
-        program.arg("run").arg("--config.file").arg(file);
-        program.arg("--storage.path").arg(folder.path());
-        let process = Process::start(namespace, &mut program);
+        let process = Process::start(namespace, run.arg("--config.file").arg(file));
         Self {
             namespace,
             process,
