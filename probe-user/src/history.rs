@@ -132,7 +132,8 @@ struct Recorder {
 
 impl Recorder {
     async fn run(mut self) {
-        while !self.live.probers.is_ready() || !self.has_published_fleet() {
+        // The events of the first fleet are over then. Recorded, they would make it look new after every restart.
+        while !self.live.probers.is_ready() {
             if self.is_closed_within(START_INTERVAL).await {
                 return;
             }
@@ -149,15 +150,6 @@ impl Recorder {
                 return;
             }
         }
-    }
-
-    /// Returns whether there were events for the whole first fleet. It is not new: recorded, it would look so after every
-    /// restart.
-    fn has_published_fleet(&self) -> bool {
-        let fleet = self.live.fleet.load();
-        let size = fleet.iter().count() + fleet.services().count();
-        let told = self.live.events.count(|from, _| from.is_none());
-        !fleet.groups.is_empty() && told >= size as u64
     }
 
     async fn is_closed_within(&mut self, time: Duration) -> bool {

@@ -239,9 +239,7 @@ fn health(probers: &ProberHealth, now: Instant) -> (StatusCode, String) {
 }
 
 async fn ready(State(shared): State<Arc<WebState>>) -> (StatusCode, &'static str) {
-    let live = &shared.web.exporter.live;
-    // After this answer, a scrape must find the fleet.
-    if live.probers.is_ready() && !live.fleet.load().groups.is_empty() {
+    if shared.web.exporter.live.probers.is_ready() {
         (StatusCode::OK, "heartprobe is ready\n")
     } else {
         let why = "heartprobe does not probe all targets yet\n";

@@ -111,6 +111,30 @@ fn reload_by_http_returns_the_result() {
 }
 
 #[test]
+fn scrape_after_a_reload_by_http_shows_the_new_fleet() {
+    require_root!();
+    let net = Net::new();
+    // Readers get a large fleet later than a small one.
+    let config = |group: &str| {
+        format!(
+            "metrics: {{detail: groups}}\n\
+             groups: [{{name: crowd, interval: 1h, targets: [198.18.64.0/18, 198.19.0.0/16]}}, \
+             {{name: {group}, targets: [{HOST}]}}]"
+        )
+    };
+    let daemon = Daemon::run(&net.monitor, &config("a"));
+    for group in ["b", "c", "d"] {
+        daemon.configure(&config(group));
+        let answer = http::post(&net.monitor, Daemon::web(), "/-/reload", "").unwrap();
+        assert_eq!(answer.status, 200);
+        let targets = daemon
+            .scrape()
+            .sum("heartprobe_targets", &[("group", group)]);
+        assert_eq!(targets, 1, "{group}");
+    }
+}
+
+#[test]
 fn reload_that_does_not_fit_changes_nothing() {
     require_root!();
     let net = Net::new();

@@ -40,6 +40,22 @@ pub(super) enum Progress {
     Ready(Box<Plan>, ChangeReason),
     /// The next hops of its next stage are being found.
     Routing(Box<Plan>, ChangeReason),
+    /// It is that of a new configuration, and is being taken over. The reload is answered after that, so that the next scrape
+    /// shows it.
+    Settling(Option<ReloadRequest>),
+}
+
+impl Progress {
+    /// Returns whether a reload has not been answered yet.
+    pub(super) fn is_reload(&self) -> bool {
+        match self {
+            Self::Idle => false,
+            Self::Planning(cause) | Self::Ready(_, cause) | Self::Routing(_, cause) => {
+                matches!(cause, ChangeReason::Config(_))
+            }
+            Self::Settling(_) => true,
+        }
+    }
 }
 
 /// The reason for a new fleet.
@@ -158,11 +174,17 @@ impl Daemon {
         self.parent_problems = problems;
     }
 
+    /// Continues after the probers and the readers have taken over the current fleet.
+    pub(super) fn settled(&mut self) {
+        match mem::take(&mut self.progress) {
+            Progress::Ready(plan, cause) => self.route(plan, cause),
+            Progress::Settling(answer) => self.reloaded(Ok(()), answer),
+            progress => self.progress = progress,
+        }
+    }
+
     /// Starts to find the next hops of the next stage.
-    pub(super) fn route_next(&mut self) {
-        let Progress::Ready(plan, cause) = mem::take(&mut self.progress) else {
-            return;
-        };
+    fn route(&mut self, plan: Box<Plan>, cause: ChangeReason) {
         if let ChangeReason::Config(new) = &cause {
             self.traffic_class = new.traffic_class;
         }

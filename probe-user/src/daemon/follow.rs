@@ -35,8 +35,14 @@ impl Daemon {
             }
             let version = self.fleet.version;
             let is_idle = matches!(self.progress, Progress::Idle);
-            let is_ready = matches!(self.progress, Progress::Ready(..)) && !self.hops.is_busy();
-            let may_read = reading.is_none() && self.due.config.is_none();
+            let awaits_fleet = match self.progress {
+                Progress::Ready(..) => !self.hops.is_busy(),
+                Progress::Settling(_) => true,
+                Progress::Idle | Progress::Planning(_) | Progress::Routing(..) => false,
+            };
+            // One reload at a time: otherwise the success of one could be reported after the failure of the next.
+            let may_read =
+                reading.is_none() && self.due.config.is_none() && !self.progress.is_reload();
             tokio::select! {
                 _ = look.tick() => anyhow::ensure!(!self.monitor.has_ended(), "the prober ended"),
                 Ok(()) = self.network.changed() => self.update_network(),
@@ -45,7 +51,7 @@ impl Daemon {
                 Ok(()) = self.files.changed() => self.due.sources = true,
                 Ok(()) = self.share.changed() => self.due.share = true,
                 plan = self.planner.ready() => self.finish_plan(plan?),
-                () = self.monitor.live.probers.until_settled(version), if is_ready => self.route_next(),
+                () = self.monitor.live.probers.until_settled(version), if awaits_fleet => self.settled(),
                 loaded = loading::loaded(&mut self.loading) => self.use_programs(loaded).await?,
                 _ = again.tick() => {
                     self.update_engines().await;

@@ -11,7 +11,9 @@ use probe_common::siphash::Key;
 use sd_notify::NotifyState;
 use tokio::{sync::Semaphore, task::JoinHandle, time::timeout};
 
-use super::{Daemon, hop_finder::FleetRoutes, restart_settings::RestartSettings};
+use super::{
+    Daemon, changes::Progress, hop_finder::FleetRoutes, restart_settings::RestartSettings,
+};
 use crate::{
     actions::ActionRules,
     config::{self, Beats, ClusterConfig, Config, TargetSource},
@@ -153,7 +155,7 @@ impl Daemon {
         }
         self.monitor.set_traffic_class(new.traffic_class);
         self.monitor.set_trace(new.trace);
-        self.reloaded(Ok(()), new.answer);
+        self.progress = Progress::Settling(new.answer);
         Ok(())
     }
 }

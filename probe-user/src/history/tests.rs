@@ -34,6 +34,7 @@ fn live(names: &[&str]) -> Arc<Live> {
     for target in 0..names.len() as u32 {
         publish(&live, target, [None, Some(State::Pending)]);
     }
+    live.probers.set_published(1);
     Arc::new(live)
 }
 

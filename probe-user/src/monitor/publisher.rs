@@ -434,6 +434,7 @@ impl Publisher {
             self.update_from_cluster(number, now);
         }
         self.set_whole_fleet(now);
+        self.live.probers.set_published(fleet.version);
     }
 
     /// Returns the verdict on something new. Where monitors share the fleet, another one may have observed it before.

@@ -28,9 +28,11 @@ pub struct ProberHealth {
     shared: [AtomicU8; PROBERS],
     /// The version of the newest fleet that each prober has taken over completely; 0: it has none yet.
     settled_by: [AtomicU64; PROBERS],
-    /// The lowest of them.
+    /// The version of the newest fleet that readers see.
+    published: AtomicU64,
+    /// The lowest of all these.
     settled: watch::Sender<u64>,
-    /// Whether all had a fleet once.
+    /// Whether probers and readers had a fleet once.
     has_fleet: AtomicBool,
     loading: AtomicBool,
 }
@@ -43,6 +45,7 @@ impl Default for ProberHealth {
             busy: Default::default(),
             shared: Default::default(),
             settled_by: [const { AtomicU64::new(NONE) }; PROBERS],
+            published: AtomicU64::new(0),
             settled: watch::Sender::new(0),
             has_fleet: AtomicBool::new(false),
             loading: AtomicBool::new(false),
@@ -95,18 +98,28 @@ impl ProberHealth {
 
     /// Notes that a prober has taken over the fleet of this version completely; 0: it has none yet.
     pub fn set_settled(&self, prober: u8, version: u64) {
-        if self.settled_by[usize::from(prober)].swap(version, Relaxed) == version {
-            return;
+        if self.settled_by[usize::from(prober)].swap(version, Relaxed) != version {
+            self.update_settled();
         }
-        let versions = self.settled_by.iter();
-        let oldest = versions.map(|version| version.load(Relaxed)).min();
-        let oldest = oldest.unwrap_or(version);
-        self.has_fleet.fetch_or(oldest != 0, Relaxed);
-        let is_new = |settled: &mut u64| std::mem::replace(settled, oldest) != oldest;
-        self.settled.send_if_modified(is_new);
     }
 
-    /// Waits until all probers have taken over the fleet of this version.
+    /// Notes that readers see the fleet of this version, and have been sent its events. Only for the publisher.
+    pub fn set_published(&self, version: u64) {
+        self.published.store(version, Relaxed);
+        self.update_settled();
+    }
+
+    fn update_settled(&self) {
+        // Under the lock of the channel: of two threads that finish together, the second one sees both versions.
+        self.settled.send_if_modified(|settled| {
+            let versions = self.settled_by.iter().map(|version| version.load(Relaxed));
+            let oldest = versions.fold(self.published.load(Relaxed), u64::min);
+            self.has_fleet.fetch_or(oldest != 0, Release);
+            std::mem::replace(settled, oldest) != oldest
+        });
+    }
+
+    /// Waits until all probers have taken over the fleet of this version, and readers see it.
     pub async fn until_settled(&self, version: u64) {
         // The sender lives as long as `self`.
         let _ = self
@@ -116,9 +129,9 @@ impl ProberHealth {
             .await;
     }
 
-    /// Returns whether all probers have a fleet, and the kernel's programs are loaded.
+    /// Returns whether probers and readers have a fleet, and the kernel's programs are loaded.
     pub fn is_ready(&self) -> bool {
-        self.has_fleet.load(Relaxed) && !self.is_loading()
+        self.has_fleet.load(Acquire) && !self.is_loading()
     }
 
     /// Sets whether the kernel's programs are being loaded.
@@ -134,6 +147,8 @@ impl ProberHealth {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+
     use super::*;
 
     #[test]
@@ -142,9 +157,27 @@ mod tests {
         assert!(!health.is_ready());
         health.set_loading(true);
         health.set_settled(0, 1);
+        health.set_published(1);
         assert!(!health.is_ready());
         health.set_loading(false);
         assert!(health.is_ready());
+    }
+
+    #[test]
+    fn fleet_is_settled_when_all_probers_and_the_readers_have_it() {
+        let health = ProberHealth::default();
+        let is_settled = |version| health.until_settled(version).now_or_never().is_some();
+        health.set_settled(1, 0);
+        health.set_settled(0, 1);
+        health.set_settled(1, 1);
+        assert!(!is_settled(1) && !health.is_ready());
+        health.set_published(1);
+        assert!(is_settled(1) && health.is_ready());
+        health.set_published(2);
+        health.set_settled(0, 2);
+        assert!(!is_settled(2) && health.is_ready());
+        health.set_settled(1, 2);
+        assert!(is_settled(2));
     }
 
     #[test]

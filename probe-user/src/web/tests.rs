@@ -263,6 +263,7 @@ fn ready_once_the_fleet_is_probed() {
         (503, "heartprobe does not probe all targets yet\n")
     );
     server.exporter.live.probers.set_settled(0, 1);
+    server.exporter.live.probers.set_published(1);
     assert_eq!(server.get("/-/ready").status, 200);
     assert_eq!(server.get("/-/healthy").status, 200);
     server.stop();
