@@ -60,6 +60,8 @@ impl Prober {
             }
         }
         if self.has_settled() {
+            // The first fleet has a step for each target.
+            self.steps.shrink_to_fit();
             let ProberShare { prober, of } = self.share;
             self.live.probers.set_shared(prober, of);
         }
@@ -302,5 +304,6 @@ mod tests {
         old.change(Moment(0));
         new.change(Moment(0));
         assert_eq!([targets(&old), targets(&new)], [128, 72]);
+        assert_eq!([old, new].map(|prober| prober.steps.capacity()), [0, 0]);
     }
 }
