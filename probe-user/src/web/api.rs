@@ -19,7 +19,7 @@ pub mod summary;
 pub mod target;
 pub mod targets;
 
-use std::{io, path::Path, sync::Arc, time::Duration};
+use std::{fmt::Display, io, path::Path, sync::Arc, time::Duration};
 
 use axum::{
     extract::Request,
@@ -81,7 +81,7 @@ fn answer(document: &impl Serialize) -> Response {
     json(serde_json::to_string(document))
 }
 
-fn json(text: serde_json::Result<String>) -> Response {
+fn json(text: Result<String, impl Display>) -> Response {
     match text {
         Ok(text) => {
             let content_type = [(header::CONTENT_TYPE, "application/json")];

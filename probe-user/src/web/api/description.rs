@@ -49,8 +49,9 @@ pub fn publish(router: OpenApiRouter) -> Router {
             answers.insert("default".to_owned(), problem.into());
         }
     }
-    let description = Arc::new(description);
-    let written = get(async move || json(description.to_pretty_json()));
+    // As text it takes a tenth of the memory.
+    let text = description.to_pretty_json().map_err(Arc::new);
+    let written = get(async move || json(text));
     let written = written.layer(from_fn(represent));
     router.route("/api/v1/openapi.json", written)
 }
