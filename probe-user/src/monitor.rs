@@ -450,9 +450,9 @@ impl Monitor {
         }
     }
 
-    /// Returns whether a prober has ended, which it does only when told to or when it cannot go on.
+    /// Returns whether a prober or the publisher has ended, which they do only when told to or when they cannot go on.
     pub fn has_ended(&self) -> bool {
-        self.probers.iter().any(Handle::has_ended)
+        self.probers.iter().any(Handle::has_ended) || self.publisher.is_finished()
     }
 
     /// Ends the probers, and the publisher when it has told all, and waits for them.
@@ -466,5 +466,37 @@ impl Monitor {
         let stopped: anyhow::Result<()> = stopped.into_iter().collect();
         stopped.context("the prober failed")?;
         published.map_err(|_| anyhow::anyhow!("the publisher's thread panicked"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        thread,
+        time::{Duration, Instant},
+    };
+
+    use super::*;
+
+    /// Otherwise it would go on showing the last verdicts, and look healthy.
+    #[test]
+    fn monitor_ends_with_its_publisher() {
+        let monitor = Monitor::start(
+            Table::in_memory(1).unwrap(),
+            1,
+            Default::default(),
+            Arc::default(),
+            &PingOptions::default(),
+            BeatOptions::default(),
+        )
+        .unwrap();
+        assert!(!monitor.has_ended());
+        assert!(monitor.reports.send(PublisherMessage::End).is_ok());
+        let limit = Instant::now() + Duration::from_secs(30);
+        while !monitor.has_ended() {
+            assert!(Instant::now() < limit, "it goes on without verdicts");
+            thread::yield_now();
+        }
+        monitor.stop().unwrap();
     }
 }

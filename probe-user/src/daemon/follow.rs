@@ -8,7 +8,7 @@ use tokio::{signal::unix::Signal, sync::mpsc, time::interval};
 use super::{Daemon, changes::Progress, loading, reload::PendingReload};
 use crate::web::ReloadRequest;
 
-/// How often the daemon checks that its probers run.
+/// How often the daemon checks that probers and publisher run.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How often interfaces are checked: their driver may have been set up again, or may now support an engine.
@@ -18,7 +18,7 @@ const INTERFACE_INTERVAL: Duration = Duration::from_secs(2);
 const ADOPT: Duration = Duration::from_secs(1);
 
 impl Daemon {
-    /// Applies changes until a prober ends, which happens only after an error.
+    /// Applies changes until a prober or the publisher ends, which happens only after an error.
     pub async fn follow(
         &mut self,
         reloads: &mut mpsc::Receiver<ReloadRequest>,
@@ -44,7 +44,7 @@ impl Daemon {
             let may_read =
                 reading.is_none() && self.due.config.is_none() && !self.progress.is_reload();
             tokio::select! {
-                _ = look.tick() => anyhow::ensure!(!self.monitor.has_ended(), "the prober ended"),
+                _ = look.tick() => anyhow::ensure!(!self.monitor.has_ended(), "a prober or the publisher has ended"),
                 Ok(()) = self.network.changed() => self.update_network(),
                 routes = self.hops.ready() => self.use_routes(routes?).await?,
                 Ok(()) = self.names.changed() => self.due.names = true,
