@@ -1,10 +1,11 @@
 //! Two daemons that do the same work in turn: what counts is the ratio. One of them is another build, or belongs to a cluster.
 
-use std::{path::Path, process::Command};
+use std::{path::Path, process::Command, time::Duration};
 
 use heartprobe_tests::{
     cluster::folder_with_key,
     daemon::{Daemon, heartprobe, heartprobe_at},
+    process::poll,
 };
 
 use crate::{
@@ -17,6 +18,9 @@ use crate::{
 };
 
 const SCRAPES: usize = 3;
+
+/// The series of a target take more than this in a scrape.
+const LEAST_BYTES: usize = 300;
 
 /// A ratio above this one is too much, beyond the noise.
 const MOST: f64 = 1.05;
@@ -96,7 +100,7 @@ fn compare(plan: &Plan, sizes: &[u32], [one, two]: [Candidate<'_>; 2]) {
     let ratio = format!("{} / {}", two.name, one.name);
     let mut table = table::new(&["", "targets", "", one.name, two.name, &ratio, "noise"]);
     let mut slower = Vec::new();
-    for engine in Engine::of_this_machine() {
+    for engine in plan.engines() {
         let fleet = Fleet::of(engine);
         for &targets in sizes.iter().filter(|&&size| size <= engine.most()) {
             progress(engine.name(), targets);
@@ -164,9 +168,14 @@ fn measure(
         plan.window.max(interval),
     );
     reload(&fleet.net, &daemon, &config("all"));
-    let scrapes = (0..SCRAPES).map(|_| {
+    // Some builds answer a reload before their scrapes show it.
+    let complete = || {
         let answer = scrape(&fleet.net.monitor, Daemon::web(), "identity");
-        answer.expect("it serves").0
+        let (seconds, text) = answer.expect("it serves");
+        (text.len() > LEAST_BYTES * targets as usize).then_some(seconds)
+    };
+    let scrapes = (0..SCRAPES).map(|_| {
+        poll(Duration::from_mins(1), complete).expect("a scrape has series for every target")
     });
     [
         inside.line.own / inside.line.pings,

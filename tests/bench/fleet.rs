@@ -57,6 +57,16 @@ impl Engine {
         engines.filter(move |&engine| engine != Self::Kernel || has_kernel_engine)
     }
 
+    /// Returns the one that `--engine` selects by this word.
+    pub fn named(word: &str) -> Option<Self> {
+        match word {
+            "kernel" => Some(Self::Kernel),
+            "socket" => Some(Self::Socket),
+            "sockets-alone" => Some(Self::SocketsAlone),
+            _ => None,
+        }
+    }
+
     /// Returns how a table calls it.
     pub const fn name(self) -> &'static str {
         match self {

@@ -20,6 +20,7 @@ mod outage;
 mod page;
 mod peers;
 mod plot;
+mod probers;
 mod rate;
 mod reliability;
 mod restart;
@@ -31,7 +32,7 @@ use std::{env, fs, path::PathBuf, process::ExitCode, time::Duration};
 
 use heartprobe_tests::privilege;
 
-use crate::cost::Baseline;
+use crate::{cost::Baseline, fleet::Engine};
 
 /// What to measure.
 struct Plan {
@@ -41,6 +42,8 @@ struct Plan {
     plot: Option<PathBuf>,
     /// Another build of the daemon, to be compared with this one.
     against: Option<PathBuf>,
+    /// The only engine with which two daemons are compared; `None`: all.
+    engine: Option<Engine>,
     /// How often each of two daemons is measured.
     rounds: usize,
     /// Between two pings of a target, when two daemons are compared.
@@ -49,8 +52,8 @@ struct Plan {
     reliability: bool,
 }
 
-const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|peers|outage|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
-       bench [--quick] [--targets N[,N…]] --against PROGRAM [--rounds N] [--interval SECONDS]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
+       bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|socket|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability";
 
 impl Plan {
@@ -61,6 +64,7 @@ impl Plan {
             only: None,
             plot: None,
             against: None,
+            engine: None,
             rounds: 5,
             interval: Duration::from_secs(1),
             reliability: false,
@@ -84,7 +88,11 @@ impl Plan {
                 "--reliability" => plan.reliability = true,
                 "--plot" => plan.plot = Some(arguments.next().ok_or(USAGE)?.into()),
                 "--against" => plan.against = Some(arguments.next().ok_or(USAGE)?.into()),
-                "--rounds" => plan.rounds = number(arguments.next())?.max(1) as usize,
+                "--engine" => {
+                    let engine = arguments.next().and_then(|word| Engine::named(&word));
+                    plan.engine = Some(engine.ok_or(USAGE)?);
+                }
+                "--rounds" => plan.rounds = number(arguments.next())?.max(2) as usize,
                 "--interval" => {
                     plan.interval = Duration::from_secs(number(arguments.next())?.max(1));
                 }
@@ -114,6 +122,12 @@ impl Plan {
         self.only.is_some() || self.sizes.iter().any(|&size| size > 100_000)
     }
 
+    /// Returns the selected engines that this machine has.
+    fn engines(&self) -> impl Iterator<Item = Engine> {
+        let is_selected = |engine: &Engine| self.engine.is_none_or(|only| only == *engine);
+        Engine::of_this_machine().filter(is_selected)
+    }
+
     fn has(&self, part: &str) -> bool {
         self.only.as_deref().is_none_or(|only| only == part)
     }
@@ -130,9 +144,9 @@ fn progress(what: &str, targets: u32) {
     eprintln!("measuring {what}: {targets} targets");
 }
 
-const PARTS: [&str; 13] = [
-    "rate", "peers", "outage", "rtt", "scrape", "beats", "flood", "agent", "million", "restart",
-    "api", "page", "cluster",
+const PARTS: [&str; 14] = [
+    "rate", "probers", "peers", "outage", "rtt", "scrape", "beats", "flood", "agent", "million",
+    "restart", "api", "page", "cluster",
 ];
 
 fn main() -> ExitCode {
@@ -187,6 +201,9 @@ fn main() -> ExitCode {
     {
         eprintln!("error: {}: {error}", path.display());
         return ExitCode::FAILURE;
+    }
+    if plan.has("probers") && plan.is_full() {
+        probers::run(&plan);
     }
     if plan.has("outage") {
         outage::run(&plan);
