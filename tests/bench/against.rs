@@ -14,10 +14,8 @@ use crate::{
     million::reload,
     progress, rate,
     scrape::scrape,
-    table::{self, digits, median, megabytes, time},
+    table::{self, median, megabytes, time},
 };
-
-const SCRAPES: usize = 3;
 
 /// The series of a target take more than this in a scrape.
 const LEAST_BYTES: usize = 300;
@@ -113,10 +111,11 @@ fn compare(plan: &Plan, sizes: &[u32], [one, two]: [Candidate<'_>; 2]) {
                 let of = |runs: &[[f64; 4]]| runs.iter().map(|run| run[at]).collect::<Vec<_>>();
                 let (first, first_noise) = least(of(&ones));
                 let (second, second_noise) = least(of(&twos));
-                let (ratio, noise) = (second / first, first_noise.max(second_noise));
+                let (ratio, noise) = (second / first, first_noise.zip(second_noise));
+                let noise = noise.map(|(first, second)| first.max(second));
                 // A whole run takes long, above all in an emulator.
                 eprintln!("{figure}: {} / {}", written(second), written(first));
-                if ratio > MOST + noise {
+                if ratio > MOST + noise.unwrap_or(0.0) {
                     slower.push(format!("{}, {targets} targets: {figure}", engine.name()));
                 }
                 table.add_row([
@@ -126,7 +125,7 @@ fn compare(plan: &Plan, sizes: &[u32], [one, two]: [Candidate<'_>; 2]) {
                     written(first),
                     written(second),
                     format!("{ratio:.2}"),
-                    format!("{} %", digits((noise * 100.0).round())),
+                    noise.map_or("-".into(), |noise| format!("{:.0} %", noise * 100.0)),
                 ]);
             }
         }
@@ -160,13 +159,7 @@ fn measure(
     let config =
         |detail| candidate.top.to_owned() + &Fleet::config(targets, engine, interval, detail);
     let daemon = candidate.run(fleet, &config("groups"));
-    let inside = rate::measure(
-        &daemon,
-        engine,
-        targets,
-        interval,
-        plan.window.max(interval),
-    );
+    let inside = rate::measure(&daemon, engine, targets, interval, plan.window);
     reload(&fleet.net, &daemon, &config("all"));
     // Some builds answer a reload before their scrapes show it.
     let complete = || {
@@ -174,7 +167,7 @@ fn measure(
         let (seconds, text) = answer.expect("it serves");
         (text.len() > LEAST_BYTES * targets as usize).then_some(seconds)
     };
-    let scrapes = (0..SCRAPES).map(|_| {
+    let scrapes = (0..plan.scrapes).map(|_| {
         poll(Duration::from_mins(1), complete).expect("a scrape has series for every target")
     });
     [
@@ -185,14 +178,12 @@ fn measure(
     ]
 }
 
-/// Returns the least of several runs, and by how much (1 is all of it) the second one is above it. What else the machine does
-/// only ever adds.
-fn least(mut runs: Vec<f64>) -> (f64, f64) {
+/// Returns the least of several runs, and by how much (1 is all of it) the second one is above it, if there is one. What else
+/// the machine does only ever adds.
+fn least(mut runs: Vec<f64>) -> (f64, Option<f64>) {
     runs.sort_by(f64::total_cmp);
-    match runs[..] {
-        [least, second, ..] => (least, second / least - 1.0),
-        _ => (f64::NAN, f64::NAN),
-    }
+    let least = runs.first().copied().unwrap_or(f64::NAN);
+    (least, runs.get(1).map(|second| second / least - 1.0))
 }
 
 #[cfg(test)]
@@ -200,6 +191,7 @@ mod tests {
     #[test]
     fn disturbed_runs_do_not_count() {
         let (least, noise) = super::least(vec![9.0, 2.5, 2.0, 3.0]);
-        assert_eq!((least, noise), (2.0, 0.25));
+        assert_eq!((least, noise), (2.0, Some(0.25)));
+        assert_eq!(super::least(vec![9.0]), (9.0, None));
     }
 }

@@ -46,6 +46,8 @@ struct Plan {
     engine: Option<Engine>,
     /// How often each of two daemons is measured.
     rounds: usize,
+    /// How many scrapes are timed in each round.
+    scrapes: usize,
     /// Between two pings of a target, when two daemons are compared.
     interval: Duration,
     /// Whether faults are made, in place of measuring what things cost.
@@ -66,6 +68,7 @@ impl Plan {
             against: None,
             engine: None,
             rounds: 5,
+            scrapes: 3,
             interval: Duration::from_secs(1),
             reliability: false,
         };
@@ -74,6 +77,7 @@ impl Plan {
             match argument.as_str() {
                 "--quick" => {
                     plan.window = Duration::from_secs(3);
+                    plan.scrapes = 1;
                     most = 100_000;
                 }
                 "--targets" => {
@@ -92,7 +96,7 @@ impl Plan {
                     let engine = arguments.next().and_then(|word| Engine::named(&word));
                     plan.engine = Some(engine.ok_or(USAGE)?);
                 }
-                "--rounds" => plan.rounds = number(arguments.next())?.max(2) as usize,
+                "--rounds" => plan.rounds = number(arguments.next())?.max(1) as usize,
                 "--interval" => {
                     plan.interval = Duration::from_secs(number(arguments.next())?.max(1));
                 }

@@ -20,6 +20,9 @@ use crate::{
 const LONG: Duration = Duration::from_mins(1);
 const MILLION: u32 = 1_000_000;
 
+/// The longest pause between the first verdicts and a measurement.
+const SETTLES: Duration = Duration::from_secs(5);
+
 /// What the daemon tells of itself beside what a [`Line`] holds.
 pub struct Inside {
     pub line: Line,
@@ -146,12 +149,14 @@ pub fn measure(
     }
 }
 
-/// Waits until every host is known to be up, and for one interval more: a daemon's first pings wait for neighbours.
+/// Waits until every host is known to be up, and a little longer: a daemon's first pings wait for neighbours.
 pub fn warm_up(daemon: &Daemon<'_>, targets: u32, interval: Duration) {
+    // Not all can be up earlier, and to ask in vain takes long in an emulator.
+    thread::sleep(interval);
     daemon.until(
         "all are up",
         3 * interval + Duration::from_secs(30),
         |scrape| scrape.sum("heartprobe_targets", &[("state", "up")]) >= u64::from(targets),
     );
-    thread::sleep(interval);
+    thread::sleep(interval.min(SETTLES));
 }

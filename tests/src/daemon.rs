@@ -20,8 +20,8 @@ use crate::{
     process::{Process, poll},
 };
 
-/// Until the daemon stands: programs loaded, sockets open, page served.
-const START: Duration = Duration::from_secs(20);
+/// Until the daemon stands: programs loaded, sockets open, page served. An emulator with a million targets needs most of it.
+const START: Duration = Duration::from_mins(1);
 
 /// Which engine sends the pings in tests that do not ask for one; without this variable it is the kernel's.
 const ENGINE: &str = "HEARTPROBE_TEST_ENGINE";
