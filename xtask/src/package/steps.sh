@@ -16,9 +16,10 @@ step() {
   echo "@end $status"
 }
 
-# Waits until a command succeeds.
+# Waits until a command succeeds. It gives up long before the machine is stopped, so that the journal is printed.
 until_it() {
-  for _ in $(seq 120); do
+  end=$(($(date +%s) + 150))
+  while [ "$(date +%s)" -lt $end ]; do
     if "$@" >/dev/null 2>&1; then return; fi
     sleep 1
   done
@@ -137,9 +138,13 @@ watchdog() {
 }
 
 reflector() {
+  # Without its agent, a host with services becomes a zombie sooner or later.
+  sed -i '/services:/d' /etc/heartprobe/heartprobe.yml
+  systemctl reload heartprobe
   systemctl stop heartprobe-agent
   systemctl start heartprobe-reflect
   until_it heartprobe ping --key /etc/heartprobe/key 198.18.0.2
+  until_it shows 'heartprobe_target_state{.*target="host".* 1$'
 }
 
 upgrade() {
