@@ -146,9 +146,10 @@ impl Fleet {
         let _ = write!(
             config,
             "metrics: {{detail: {detail}}}\n\
-             defaults: {{interval: {}ms, timeout: 900ms}}\n\
+             defaults: {{interval: {}ms, timeout: {}ms}}\n\
              groups:\n- name: fleet\n  targets:\n",
-            interval.as_millis()
+            interval.as_millis(),
+            interval.as_millis().min(900)
         );
         for block in blocks(targets) {
             let _ = writeln!(config, "  - {block}");

@@ -14,8 +14,8 @@ use crate::{
     table::{self, digits},
 };
 
-/// With the largest fleet this asks for more pings than two probers can send, so they send as many as they can.
-const INTERVAL: Duration = Duration::from_millis(250);
+/// With [`crowd`] this asks for more pings than two probers can send, so they send as many as they can.
+const INTERVAL: Duration = Duration::from_millis(300);
 
 /// How often each is measured, in turn. Other work on the machine only lowers a rate, so the highest counts.
 const ROUNDS: usize = 3;
@@ -41,7 +41,7 @@ pub fn run(plan: &Plan) {
     let mut aims = Vec::new();
     for engine in plan.engines() {
         let fleet = Fleet::of(engine);
-        progress(engine.name(), fleet::MOST);
+        progress(engine.name(), crowd(engine));
         let [one, two] = highest_rates(plan, &fleet, engine);
         let gain = two.rate() / one.rate();
         let aim = format!("{}: two send {GAIN} times as much", engine.name());
@@ -61,7 +61,8 @@ pub fn run(plan: &Plan) {
         ));
 
         for (probers, line) in [("1", &one), ("2", &two), ("auto", &auto)] {
-            let idle = cost::cores() as f64 - line.machine / line.seconds;
+            // A virtual machine may count more idle time than the monitor left it.
+            let idle = cost::cores() as f64 - line.machine.max(line.own) / line.seconds;
             table.add_row([
                 line.name.into(),
                 probers.into(),
@@ -83,11 +84,16 @@ pub fn run(plan: &Plan) {
     );
 }
 
+/// Returns how many targets keep two probers with this engine busy.
+fn crowd(engine: Engine) -> u32 {
+    (3 * engine.most()).min(fleet::MOST)
+}
+
 /// Returns the best run of one prober, and that of two.
 fn highest_rates(plan: &Plan, fleet: &Fleet, engine: Engine) -> [Line; 2] {
     let measure = |probers| {
-        let daemon = start(fleet, engine, probers, fleet::MOST, INTERVAL);
-        rate::measure(&daemon, engine, fleet::MOST, INTERVAL, plan.window).line
+        let daemon = start(fleet, engine, probers, crowd(engine), INTERVAL);
+        rate::measure(&daemon, engine, crowd(engine), INTERVAL, plan.window).line
     };
     let mut best = ["1", "2"].map(measure);
     for _ in 1..ROUNDS {
