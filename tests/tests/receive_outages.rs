@@ -9,7 +9,7 @@ use heartprobe_tests::{
     metrics::Scrape,
     net::{Net, WIRE},
     peer::Host,
-    process::poll,
+    process::{Process, poll},
     require_root,
     service::Service,
 };
@@ -254,4 +254,29 @@ fn frames_lost_by_the_card_kill_nobody() {
     daemon.until("no frames are lost any more", after(24), |scrape| {
         scrape.state(HOST) == Some(State::Dead)
     });
+}
+
+#[test]
+fn overloaded_monitor_reads_all_pongs_that_it_asks_for() {
+    require_root!();
+    let net = Net::new();
+    let reflect = ["reflect", "--xdp", WIRE, "--xdp-mode", "generic"];
+    let reflector = Process::start(&net.fleet, heartprobe().args(reflect));
+    let answers = || {
+        reflector
+            .stderr()
+            .contains("the kernel answers")
+            .then_some(())
+    };
+    assert!(poll(Duration::from_secs(20), answers).is_some());
+    // Far more pings than one prober can send. Each interval adds its own to a turn.
+    let daemon = Daemon::run(
+        &net.monitor,
+        "engine: socket\nxdp: off\nprobers: 1\nmetrics: {detail: groups}\ndefaults: {timeout: 50ms, late_after: 40ms}\n\
+         groups:\n- {name: a, interval: 50ms, targets: [198.19.0.0/17]}\n- {name: b, interval: 60ms, targets: [198.19.128.0/17]}\n",
+    );
+    let scrape = daemon.until("many have answered", Duration::from_mins(1), |scrape| {
+        scrape.fate("ok") + scrape.fate("late") > 200_000
+    });
+    assert_eq!(scrape.sum("heartprobe_receive_overflows_total", &[]), 0);
 }

@@ -30,8 +30,8 @@ const MOST_SLOTS: u64 = 4096;
 /// How far pings may be behind the schedule before it is delayed, ns.
 const MOST_LAG: u64 = 200_000_000;
 
-/// After this many pings the others wait for the next call: a monitor that is behind must not send more than it can receive in
-/// one turn, or its sockets overflow and it never recovers.
+/// After this many pings the others wait for the next call: a monitor that is behind must not send more in one turn than its
+/// sockets hold, or they overflow and it never recovers.
 const MOST_PINGS: usize = 4096;
 
 /// The schedule of all targets.

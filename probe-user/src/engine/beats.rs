@@ -124,7 +124,7 @@ impl BeatSockets {
         for ready in self.watch.ready()? {
             let BeatChannel { socket, answers } = &mut self.channels[ready.position];
             let (counters, metrics, forged) = (&self.counters, &self.metrics, &mut self.forged);
-            let (until, lost) = read(socket, &mut self.inbox, BATCH, |datagram| {
+            let (until, lost) = read(socket, &mut self.inbox, BATCH, 0, |datagram| {
                 let fate = match verify(datagram, keys) {
                     Err(fate) => fate,
                     Ok((packet, beat)) => {

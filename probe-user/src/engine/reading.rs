@@ -10,7 +10,7 @@ use crate::{
     },
 };
 
-/// How many batches are read before the daemon looks at its schedule again.
+/// How many batches are read, beside those that are expected, before the daemon looks at its schedule again.
 const MOST_READS: usize = 64;
 
 /// How far the sockets have been read.
@@ -22,8 +22,8 @@ pub struct ReadProgress {
     pub overflows: Vec<Port>,
 }
 
-/// Calls a function with each waiting datagram of a socket. `inbox` has room for `size` of them. Returns until when all have been
-/// read, and how many the kernel has dropped since the last call.
+/// Calls a function with each waiting datagram of a socket. `inbox` has room for `size` of them, and `expected` were asked for
+/// since the last call. Returns until when all have been read, and how many the kernel has dropped since the last call.
 ///
 /// # Errors
 /// If the socket cannot be read: continuing would make every host dead.
@@ -31,10 +31,11 @@ pub(super) fn read(
     socket: &Socket,
     inbox: &mut Inbox,
     size: usize,
+    expected: usize,
     mut take: impl FnMut(&ReceivedDatagram<'_>),
 ) -> io::Result<(Moment, u32)> {
     let mut until = clock::monotonic();
-    for _ in 0..MOST_READS {
+    for _ in 0..MOST_READS + expected.div_ceil(size) {
         let begin = clock::monotonic();
         // A pending ICMP error is also returned to the next reader; the queue of rejections has it, too.
         let count = match socket.receive(inbox) {

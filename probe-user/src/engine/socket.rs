@@ -55,6 +55,8 @@ pub struct SocketEngine {
     traffic_class: u8,
     watch: Watch,
     inbox: Inbox,
+    /// Pings since the sockets were last read. If a turn read fewer pongs than that, a busy monitor would fill its own buffers.
+    sent: usize,
     counters: Arc<ReceiveCounters>,
     metrics: Arc<MonitorMetrics>,
     log_limit: LogLimit<SocketFailure>,
@@ -163,6 +165,7 @@ impl SocketEngine {
             channels,
             families,
             traffic_class: 0,
+            sent: 0,
             inbox: Inbox::new(BATCH),
             counters,
             metrics,
@@ -278,6 +281,7 @@ impl SocketEngine {
                 }
                 next += count.max(1);
             }
+            self.sent += channel.staged.len();
             channel.outbox.clear();
             channel.staged.clear();
         }
@@ -292,10 +296,11 @@ impl SocketEngine {
             until: clock::monotonic(),
             overflows: Vec::new(),
         };
+        let sent = std::mem::take(&mut self.sent);
         for ready in self.watch.ready()? {
             let channel = &mut self.channels[ready.position];
             let probe = channel.probe;
-            let (until, lost) = read(&channel.socket, &mut self.inbox, BATCH, |datagram| {
+            let (until, lost) = read(&channel.socket, &mut self.inbox, BATCH, sent, |datagram| {
                 let settings = &self.settings;
                 let fate = receive(datagram, probe, table, classes, settings, &self.counters);
                 self.counters.count(fate);

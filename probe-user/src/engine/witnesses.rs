@@ -63,7 +63,7 @@ impl WitnessSockets {
         let mut reports = Vec::new();
         for socket in self.sockets.iter().flatten() {
             // Pings and verdicts do not depend on it: what cannot be read now is read later, or was never reported.
-            let _ = read(socket, &mut self.inbox, BATCH, |datagram| {
+            let _ = read(socket, &mut self.inbox, BATCH, 0, |datagram| {
                 reports.extend(report(datagram, settings));
             });
         }
