@@ -49,13 +49,9 @@ impl Candidate<'_> {
     fn run<'net>(&self, fleet: &'net Fleet, config: &str) -> Daemon<'net> {
         let help = (self.program)().args(["run", "--help"]).output();
         let help = help.expect("the program runs").stdout;
-        let run = if String::from_utf8_lossy(&help).contains("--storage.path") {
-            Daemon::run_by_in
-        } else {
-            Daemon::run_without_storage
-        };
+        let has_storage = String::from_utf8_lossy(&help).contains("--storage.path");
         let (program, folder) = ((self.program)(), folder_with_key('1'));
-        run(program, folder, &fleet.net.monitor, config)
+        Daemon::run_measured(program, has_storage, folder, &fleet.net.monitor, config)
     }
 }
 

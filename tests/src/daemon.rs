@@ -20,8 +20,11 @@ use crate::{
     process::{Process, poll},
 };
 
-/// Until the daemon stands: programs loaded, sockets open, page served. An emulator with a million targets needs most of it.
-const START: Duration = Duration::from_mins(1);
+/// Until the daemon stands: programs loaded, sockets open, page served.
+const START: Duration = Duration::from_secs(20);
+
+/// The same for a build that is measured: it may have a million targets, in an emulator.
+const SLOW_START: Duration = Duration::from_mins(1);
 
 /// Which engine sends the pings in tests that do not ask for one; without this variable it is the kernel's.
 const ENGINE: &str = "HEARTPROBE_TEST_ENGINE";
@@ -131,15 +134,21 @@ impl<'net> Daemon<'net> {
         Self::launch(namespace, folder, config, program).until_ready()
     }
 
-    /// Returns the same by a build that is too old to have `--storage.path`.
-    pub fn run_without_storage(
+    /// Returns the same by a build that is to be measured. Old ones have no `--storage.path`.
+    pub fn run_measured(
         mut program: Command,
+        has_storage: bool,
         folder: TempDir,
         namespace: &'net Namespace,
         config: &str,
     ) -> Self {
-        program.arg("run");
-        Self::start(namespace, folder, config, program).until_ready()
+        let daemon = if has_storage {
+            Self::launch(namespace, folder, config, program)
+        } else {
+            program.arg("run");
+            Self::start(namespace, folder, config, program)
+        };
+        daemon.ready_within(SLOW_START)
     }
 
     /// Ends it by this signal, and starts it again with the same files.
@@ -199,8 +208,12 @@ impl<'net> Daemon<'net> {
         }
     }
 
-    fn until_ready(mut self) -> Self {
-        let ready = poll(START, || {
+    fn until_ready(self) -> Self {
+        self.ready_within(START)
+    }
+
+    fn ready_within(mut self, time: Duration) -> Self {
+        let ready = poll(time, || {
             let page = self.get("/-/ready");
             (self.process.ended().is_some() || page.is_ok_and(|page| page.status == 200))
                 .then_some(())
