@@ -1,6 +1,6 @@
 //! The cost of the monitors, from procfs (proc(5)): CPU time of its process and of the whole machine, and memory.
 
-use std::{fs, thread};
+use std::fs;
 
 use crate::system::clock;
 
@@ -14,8 +14,9 @@ pub struct Usage {
     pub at: u64,
     /// CPU time of the processes, s.
     process: f64,
-    /// Total idle time of the machine's CPUs, s.
+    /// Total idle time of the machine's CPUs, s, and how many they are, whichever of them this process may use.
     idle: f64,
+    cpus: usize,
     /// Resident memory of the processes, bytes.
     pub memory: u64,
 }
@@ -24,9 +25,15 @@ impl Usage {
     /// Returns the current values of some processes, all together.
     pub fn now(processes: impl Iterator<Item = u32>) -> Self {
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
+        let stat = read("/proc/stat");
         let mut usage = Self {
             at: clock::monotonic().0,
-            idle: idle(&read("/proc/stat")).unwrap_or(0.0),
+            idle: idle(&stat).unwrap_or(0.0),
+            cpus: stat
+                .lines()
+                .skip(1)
+                .filter(|line| line.starts_with("cpu"))
+                .count(),
             ..Self::default()
         };
         for pid in processes {
@@ -39,10 +46,11 @@ impl Usage {
     /// Returns how many cores the processes and the whole machine have used on average since `before`.
     pub fn cores_since(&self, before: &Self) -> [f64; 2] {
         let seconds = self.at.saturating_sub(before.at).max(1) as f64 / 1e9;
-        let all = thread::available_parallelism().map_or(1.0, |cores| cores.get() as f64);
-        // The kernel measures idle time exactly, and samples the rest: so the busy time is everything that was not idle.
-        let busy = all - (self.idle - before.idle) / seconds;
-        [(self.process - before.process) / seconds, busy.max(0.0)]
+        let processes = (self.process - before.process) / seconds;
+        // The kernel samples busy time, and measures idle time: so the busy time is everything that was not idle. A virtual machine
+        // may still count more idle time than the processes left it.
+        let busy = self.cpus as f64 - (self.idle - before.idle) / seconds;
+        [processes, busy.max(processes)]
     }
 }
 
@@ -92,5 +100,11 @@ mod tests {
         };
         let [process, machine] = now.cores_since(&before);
         assert!((process - 0.5).abs() < 1e-6 && machine >= 1.0);
+
+        let all_idle = Usage {
+            idle: now.idle - now.cpus as f64,
+            ..before
+        };
+        assert!((now.cores_since(&all_idle)[1] - 0.5).abs() < 1e-6);
     }
 }
