@@ -7,7 +7,7 @@
 #  current: key
 #  previous: old-key       # also accepted, while the fleet changes its key
 
-# What sends the pings: auto, kernel or socket.
+# What sends the pings: auto, af-xdp, kernel or socket.
 #engine: auto
 
 # How many threads probe: as many as it takes, or 1 to 8.
@@ -16,10 +16,10 @@
 # DSCP of the pings, 0 to 63.
 #dscp: 0
 
-# How the kernel receives pongs: auto, native, generic, or off (only through sockets).
+# Where eBPF receives pongs: auto, tc, native, generic, or off (only through sockets).
 #xdp: auto
 
-# The only interfaces that use XDP; without this key, all that lead to targets.
+# The only interfaces that use eBPF; without this key, all that lead to targets.
 #interfaces: [eth0]
 
 # The port for heartbeats of services, and whether services that nobody configured are adopted. See docs/beats.md.

@@ -476,13 +476,13 @@ groups:
       - alert: HeartprobeMonitorReceiverLost
         expr: |
           heartprobe_engine_info{receive="socket"}
-          and on (instance, job, interface) last_over_time(heartprobe_engine_info{receive=~"xdp.+"}[1d])
+          and on (instance, job, interface) last_over_time(heartprobe_engine_info{receive!="socket"}[1d])
         for: 1m
         keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
           summary: A monitor has lost its receive program on an interface.
-          description: 'The monitor {{ $labels.instance }} no longer receives by XDP on {{ $labels.interface }} but through sockets.'
+          description: 'The monitor {{ $labels.instance }} no longer receives by eBPF on {{ $labels.interface }} but through sockets.'
           runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitorreceiverlost
 
       - alert: HeartprobeMonitorConfigNotReloaded

@@ -9,23 +9,16 @@ use probe_common::{
     headers::{IPV4_HEADER, IPV6_HEADER},
     icmp,
     maps::ProbeKind,
+    ping::{ETHERNET_HEADER, IPV4, IPV6, VLAN},
     stamp::{STAMP, STAMP_DATAGRAM, StampPacket},
     wire::{LEN, Packet},
 };
 
-pub const IPV4: u16 = 0x0800;
-pub const IPV6: u16 = 0x86dd;
-/// The tags of IEEE 802.1Q, a customer's and a provider's.
-pub const VLAN: [u16; 2] = [0x8100, 0x88a8];
-
-/// Bytes of an Ethernet header without tags.
-pub const ETHERNET_HEADER: usize = 14;
-
 /// More fragments, or an offset: this is not a whole packet (RFC 791).
 const FRAGMENT: u16 = 0x3fff;
 
-/// The shortest frame with a UDP datagram: an IPv4 one without data.
-const SHORTEST_FRAME: usize = ETHERNET_HEADER + IPV4_HEADER + UDP_HEADER;
+/// The shortest packet with a UDP datagram: an IPv4 one without data.
+const SHORTEST_DATAGRAM: usize = IPV4_HEADER + UDP_HEADER;
 
 /// The frame is not for this program: it passes untouched.
 #[derive(Clone, Copy)]
@@ -37,10 +30,12 @@ pub const SHORTEST: usize = IPV4_HEADER + STAMP_DATAGRAM as usize;
 /// All offsets of headers are below this power of two.
 const OFFSETS: usize = 128;
 
-/// The bytes of a frame, from its Ethernet header on.
+/// The bytes of a frame.
 pub struct Frame {
     start: usize,
     end: usize,
+    /// The ether type, if the frame begins with its IP header, as in a tunnel.
+    bare: Option<u16>,
 }
 
 impl From<&XdpContext> for Frame {
@@ -49,6 +44,7 @@ impl From<&XdpContext> for Frame {
         Self {
             start: ctx.data(),
             end: ctx.data_end(),
+            bare: None,
         }
     }
 }
@@ -57,10 +53,19 @@ impl From<&XdpContext> for Frame {
 impl From<&TcContext> for Frame {
     #[inline(always)]
     fn from(ctx: &TcContext) -> Self {
-        Self {
+        let mut frame = Self {
             start: ctx.data(),
             end: ctx.data_end(),
+            bare: None,
+        };
+        // The context does not say whether the interface has a link layer. An Ethernet header repeats the protocol.
+        let protocol = u16::from_be(ctx.skb.protocol() as u16);
+        if let Ok(head) = frame.head::<ETHERNET_HEADER>()
+            && head.u16::<12>() != protocol
+        {
+            frame.bare = Some(protocol);
         }
+        frame
     }
 }
 
@@ -136,6 +141,13 @@ impl<const N: usize> FramePart<N> {
     pub fn write<const AT: usize, const M: usize>(self, bytes: [u8; M]) {
         // SAFETY: as in `read`; nobody holds a reference into the frame.
         unsafe { self.at::<AT, M>().write(bytes) };
+    }
+
+    /// Lends all `N` bytes to `edit`, which must not use another part of the frame.
+    #[inline(always)]
+    pub fn edit<R>(self, edit: impl FnOnce(&mut [u8; N]) -> R) -> R {
+        // SAFETY: as in `write`; the reference ends with the call.
+        edit(unsafe { &mut *self.at::<0, N>() })
     }
 
     /// Writes `M` words at `AT`, which are integers. One by one: as bytes, the compiler would copy each.
@@ -242,9 +254,9 @@ impl StampDatagram {
 impl<const N: usize> Datagram<N> {
     #[inline(always)]
     fn find(frame: &Frame, echo: Option<[u8; 2]>) -> Result<Self, Foreign> {
-        // Two tags end before the shortest frame does.
-        let head = frame.head::<{ ETHERNET_HEADER + SHORTEST }>()?;
-        let (version, at) = internet(head)?;
+        // Two tags end before the shortest packet does.
+        let head = frame.head::<SHORTEST>()?;
+        let (version, at) = internet(frame, head)?;
         let ip = frame.part(at)?;
         let (header, length, protocol) = match version {
             IpVersion::V4 => v4_header(ip)?,
@@ -290,28 +302,38 @@ impl<const N: usize> Datagram<N> {
     }
 }
 
-/// Returns the version of IP and the port that a UDP datagram of any length is for, in a frame as [`Datagram::parse`] knows them.
+/// Returns the version of IP and the destination of a UDP datagram of any length, in a frame as [`Datagram::parse`] knows them.
 #[inline(always)]
-pub fn destination(frame: &Frame) -> Result<(IpVersion, u16), Foreign> {
-    let (version, at) = internet(frame.head::<SHORTEST_FRAME>()?)?;
-    let ip = frame.part::<IPV4_HEADER>(at)?;
-    let (header, _, protocol) = match version {
-        IpVersion::V4 => v4_header(ip)?,
-        IpVersion::V6 => v6_header(ip)?,
+pub fn destination(frame: &Frame) -> Result<(IpVersion, (Address, u16)), Foreign> {
+    let (version, at) = internet(frame, frame.head::<SHORTEST_DATAGRAM>()?)?;
+    let ((header, _, protocol), to) = match version {
+        IpVersion::V4 => {
+            let ip = frame.part::<IPV4_HEADER>(at)?;
+            (v4_header(ip)?, ip.v4::<16>())
+        }
+        IpVersion::V6 => {
+            let ip = frame.part::<IPV6_HEADER>(at)?;
+            (v6_header(ip)?, ip.v6::<24>())
+        }
     };
     if protocol != UDP {
         return Err(Foreign);
     }
     let port = frame.part::<UDP_HEADER>(at + header)?.u16::<2>();
-    Ok((version, port))
+    Ok((version, (to, port)))
 }
 
-/// Returns the version of IP in an Ethernet frame, and the offset of its header.
+/// Returns the version of IP in a frame, and the offset of its header.
 #[inline(always)]
-fn internet<const N: usize>(head: FramePart<N>) -> Result<(IpVersion, usize), Foreign> {
+fn internet<const N: usize>(
+    frame: &Frame,
+    head: FramePart<N>,
+) -> Result<(IpVersion, usize), Foreign> {
     let mut at = ETHERNET_HEADER;
     let mut ether_type = head.u16::<12>();
-    if VLAN.contains(&ether_type) {
+    if let Some(protocol) = frame.bare {
+        (at, ether_type) = (0, protocol);
+    } else if VLAN.contains(&ether_type) {
         ether_type = head.u16::<16>();
         at += 4;
         if VLAN.contains(&ether_type) {

@@ -23,7 +23,7 @@ mod tracepoints;
 mod transmit;
 
 use aya_ebpf::{
-    bindings::{TC_ACT_UNSPEC, xdp_action},
+    bindings::{TC_ACT_SHOT, TC_ACT_UNSPEC, xdp_action},
     macros::{classifier, raw_tracepoint, xdp},
     programs::{RawTracePointContext, TcContext, XdpContext},
 };
@@ -34,12 +34,15 @@ use crate::{
     receive::MessageFate,
 };
 
+/// No frame with a message is longer, with tags and IP options, bytes.
+const LONGEST_MESSAGE: u32 = 160;
+
 /// Receives the pongs and beats of this monitor on each interface that targets are routed through, and turns live frames
 /// into its pings.
 ///
 /// One program does both because of how the kernel runs live frames: it first makes the program known to its XDP
 /// dispatcher, which takes some 30 ms unless the program is known there already, as one attached to an interface is.
-#[xdp]
+#[xdp(frags)]
 pub fn receive(ctx: XdpContext) -> u32 {
     if transmit::is_live(&ctx) {
         return transmit::transmit(&ctx);
@@ -47,26 +50,47 @@ pub fn receive(ctx: XdpContext) -> u32 {
     receive_message(&ctx)
 }
 
-/// Only receives pongs and beats: for a kernel whose verifier accepts no program that makes pings, too.
+/// Only receives pongs and beats: for a kernel that refuses `receive`, as those before 5.18 do because of `frags`.
 #[xdp]
 pub fn receive_only(ctx: XdpContext) -> u32 {
     receive_message(&ctx)
 }
 
+/// Receives pongs and beats at TC ingress, which needs nothing of the driver.
+#[classifier]
+pub fn receive_tc(ctx: TcContext) -> i32 {
+    if !maps::is_leased() {
+        return TC_ACT_UNSPEC;
+    }
+    // Some drivers put only the headers where a program can read them. If the pull fails, the sockets get the message.
+    if ctx.len() <= LONGEST_MESSAGE {
+        let _ = ctx.pull_data(ctx.len());
+    }
+    // SAFETY: the context is the kernel's own.
+    let interface = InterfaceIndex(unsafe { (*ctx.skb.skb).ifindex });
+    match consume(&Frame::from(&ctx), interface) {
+        Ok(()) => TC_ACT_SHOT,
+        // The next program has its turn.
+        Err(Foreign) => TC_ACT_UNSPEC,
+    }
+}
+
 #[inline(always)]
 fn receive_message(ctx: &XdpContext) -> u32 {
     let interface = InterfaceIndex(ctx.ingress_ifindex() as u32);
-    match receive::receive(&Frame::from(ctx), interface) {
-        Ok(MessageFate::Pong(fate)) => {
-            maps::count(&maps::FATES, fate as u32);
-            xdp_action::XDP_DROP
-        }
-        Ok(MessageFate::Beat(fate)) => {
-            maps::count(&maps::BEATS, fate as u32);
-            xdp_action::XDP_DROP
-        }
+    match consume(&Frame::from(ctx), interface) {
+        Ok(()) => xdp_action::XDP_DROP,
         Err(Foreign) => xdp_action::XDP_PASS,
     }
+}
+
+#[inline(always)]
+fn consume(frame: &Frame, interface: InterfaceIndex) -> Result<(), Foreign> {
+    match receive::receive(frame, interface)? {
+        MessageFate::Pong(fate) => maps::count(&maps::FATES, fate as u32),
+        MessageFate::Beat(fate) => maps::count(&maps::BEATS, fate as u32),
+    }
+    Ok(())
 }
 
 /// Writes time and tag into this monitor's pings as they leave.
@@ -95,7 +119,18 @@ pub fn refused(ctx: RawTracePointContext) -> i32 {
 /// Answers pings on a host, in place of its sockets.
 #[xdp]
 pub fn reflect(ctx: XdpContext) -> u32 {
-    match reflect::reflect(&Frame::from(&ctx)) {
+    reflect_message(&ctx)
+}
+
+/// The same for interfaces whose frames may span several buffers, as with MTU 9000. It needs Linux 5.18.
+#[xdp(frags)]
+pub fn reflect_frags(ctx: XdpContext) -> u32 {
+    reflect_message(&ctx)
+}
+
+#[inline(always)]
+fn reflect_message(ctx: &XdpContext) -> u32 {
+    match reflect::reflect(&Frame::from(ctx)) {
         Ok(reflection) => {
             maps::count(&maps::REFLECTIONS, reflection as u32);
             match reflection {

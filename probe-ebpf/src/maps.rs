@@ -6,7 +6,7 @@ use aya_ebpf::{
     bindings::BPF_F_MMAPABLE,
     helpers::{bpf_get_smp_processor_id, bpf_ktime_get_ns},
     macros::map,
-    maps::{Array, HashMap, PerCpuArray},
+    maps::{Array, HashMap, LpmTrie, PerCpuArray, lpm_trie},
 };
 use probe_common::{
     address::Address,
@@ -36,7 +36,7 @@ pub static CLASSES: Array<ProbePolicy> = Array::with_max_entries(1, 0);
 
 /// The next hops, by their numbers in the rows; the first is none.
 #[map]
-pub static HOPS: Array<Hop> = Array::with_max_entries(1, 0);
+pub static HOPS: Array<Hop> = Array::with_max_entries(1, BPF_F_MMAPABLE);
 
 /// The pings that are due, a batch a CPU.
 #[map]
@@ -46,6 +46,11 @@ pub static BATCHES: Array<Batch> = Array::with_max_entries(1, BPF_F_MMAPABLE);
 /// change may be taken for a forged one.
 #[map]
 pub static SETTINGS: Array<Settings> = Array::with_max_entries(1, 0);
+
+/// Until when `receive_tc` works, ns of the monotonic clock; 0: without a limit. A TC filter outlives a killed daemon, and
+/// must not go on consuming beats.
+#[map]
+pub static LEASE: Array<u64> = Array::with_max_entries(1, 0);
 
 /// Pongs by fate.
 #[map]
@@ -75,6 +80,10 @@ pub static SOURCES: PerCpuArray<Limit> = PerCpuArray::with_max_entries(SOURCE_LI
 #[map]
 pub static REFLECTOR: Array<Reflector> = Array::with_max_entries(1, 0);
 
+/// The prefixes that the reflector answers for, as those of [`Address`].
+#[map]
+pub static LOCAL: LpmTrie<[u64; 2], u8> = LpmTrie::with_max_entries(1, 0);
+
 /// Pings by what became of them.
 #[map]
 pub static REFLECTIONS: PerCpuArray<u64> =
@@ -94,6 +103,25 @@ pub fn service(identity: &[u64; 2]) -> Option<&'static Row> {
     // SAFETY: the number is copied at once; user space may change which row is meant, and rows say whose they are.
     let number = unsafe { SERVICES.get(identity) }.copied()?;
     ROWS.get(number)
+}
+
+/// Returns whether the daemon has renewed its [`LEASE`] in time.
+#[inline(always)]
+pub fn is_leased() -> bool {
+    LEASE
+        .get(0)
+        .is_some_and(|&until| until == 0 || now() < until)
+}
+
+/// Returns whether an address belongs to this host.
+#[inline(always)]
+pub fn is_local(address: Address) -> bool {
+    /// The key is packed, and the verifier requires words on the stack to be aligned.
+    #[repr(C, align(8))]
+    struct Aligned(u32, lpm_trie::Key<[u64; 2]>);
+
+    let key = Aligned(0, lpm_trie::Key::new(128, address.0));
+    LOCAL.get(&key.1).is_some()
 }
 
 /// Adds one to a counter.

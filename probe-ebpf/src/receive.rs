@@ -1,4 +1,4 @@
-//! XDP on the monitor: receives pongs, answers of STAMP, and beats.
+//! XDP or TC ingress on the monitor: receives pongs, answers of STAMP, and beats.
 
 use probe_common::{
     address::Address,
@@ -47,7 +47,7 @@ fn other(
     interface: InterfaceIndex,
     settings: &Settings,
 ) -> Result<MessageFate, Foreign> {
-    let (version, port) = frame::destination(frame)?;
+    let (version, (_, port)) = frame::destination(frame)?;
     if settings.ports.contain(version as usize, port) {
         let fate = match StampDatagram::parse_stamp(frame) {
             Ok(datagram) => stamp_pong(&datagram, interface, settings)?,

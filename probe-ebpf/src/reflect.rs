@@ -13,14 +13,18 @@ use crate::{
 /// Where a pong's way begins: as many hops as most systems allow.
 const TTL: u8 = 64;
 
-/// Turns a ping to the reflector's port into its pong, in place. One to all hosts of a link is left to the socket, and one with IPv4
-/// options, which no answer may repeat unread; of what is not right, a little.
+/// Turns a ping to the reflector's port into its pong, in place. The network stack gets pings to other hosts or to all hosts of
+/// a link, pings with IPv4 options, which no answer may repeat unread, and a few invalid ones.
 #[inline(always)]
 pub fn reflect(frame: &Frame) -> Result<Reflection, Foreign> {
     let reflector = REFLECTOR.get(0).ok_or(Foreign)?;
     let Ok(datagram) = Datagram::parse(frame) else {
-        let (_, port) = frame::destination(frame)?;
-        if reflector.answers_stamp(port) {
+        let (_, (to, port)) = frame::destination(frame)?;
+        let is_stamp = reflector.answers_stamp(port);
+        if !(is_stamp || reflector.answers(port)) || !maps::is_local(to) {
+            return Err(Foreign);
+        }
+        if is_stamp {
             let datagram = StampDatagram::parse_stamp(frame)?;
             let now = maps::now();
             if !maps::allows(datagram.source.0, &reflector.keys[0], now) {
@@ -28,11 +32,11 @@ pub fn reflect(frame: &Frame) -> Result<Reflection, Foreign> {
             }
             return answer_stamp(&datagram, reflector, now);
         }
-        if !reflector.answers(port) {
-            return Err(Foreign);
-        }
         return maps::limited(Reflection::Malformed);
     };
+    if !maps::is_local(datagram.destination.0) {
+        return Err(Foreign);
+    }
     match answer(&datagram, reflector, maps::now())? {
         Reflection::Answered => Ok(Reflection::Answered),
         fate => maps::limited(fate),

@@ -52,7 +52,7 @@ pub use self::{
     services::Beats,
     source::{TargetLists, TargetSource},
     target::{ConfiguredTarget, TargetHost},
-    transmit::{EngineChoice, TransmitConfig},
+    transmit::{EngineChoice, HookChoice, TransmitConfig},
 };
 use self::{
     groups::Groups,
@@ -64,7 +64,6 @@ use self::{
 use crate::{
     actions::ActionRules,
     fleet::{Class, Detail, Fleet, Group, LabelSet},
-    kernel::XdpMode,
 };
 
 /// Where the configuration is unless the command line names another file.
@@ -76,7 +75,7 @@ pub struct Config {
     /// How pings leave.
     pub transmit: TransmitConfig,
     /// How pongs are received in the kernel; `None`: by the sockets alone.
-    pub xdp: Option<XdpMode>,
+    pub xdp: Option<HookChoice>,
     /// The only interfaces that get XDP; `None`: those that targets are routed through.
     pub interfaces: Option<Vec<String>>,
     /// Whether it is found out where the path to a dead host ends.
@@ -197,8 +196,8 @@ pub fn parse(text: &[u8], folder: &path::Path, problems: &mut Problems) -> Optio
     let entries = mapping(&top, &Path::Top, &TOP_KEYS, problems)?;
     let xdp = get(entries, "xdp")
         .and_then(|node| word(node, &Path::Top.key("xdp"), &XDP_WORDS, problems))
-        .unwrap_or(Some(XdpMode::Auto));
-    let transmit = TransmitConfig::read(entries, xdp.is_some(), problems);
+        .unwrap_or(Some(HookChoice::Auto));
+    let transmit = TransmitConfig::read(entries, xdp, problems);
     let interfaces = get(entries, "interfaces")
         .map(|node| read_interfaces(node, &Path::Top.key("interfaces"), problems));
     let trace = get(entries, "trace")
@@ -275,10 +274,11 @@ fn read_groups(
     }
 }
 
-const XDP_WORDS: [(&str, Option<XdpMode>); 5] = [
-    ("auto", Some(XdpMode::Auto)),
-    ("native", Some(XdpMode::Native)),
-    ("generic", Some(XdpMode::Generic)),
+const XDP_WORDS: [(&str, Option<HookChoice>); 6] = [
+    ("auto", Some(HookChoice::Auto)),
+    ("native", Some(HookChoice::Native)),
+    ("generic", Some(HookChoice::Generic)),
+    ("tc", Some(HookChoice::Tc)),
     ("off", None),
     ("false", None),
 ];

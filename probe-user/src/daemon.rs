@@ -1,10 +1,12 @@
 //! `heartprobe run`: follows configuration, names and network, and updates the prober.
 
 mod changes;
+mod choice;
 mod follow;
 mod hop_finder;
 mod hops;
 mod interfaces;
+mod load;
 mod loading;
 mod maintenance;
 mod planner;
@@ -12,7 +14,6 @@ mod reload;
 mod restart_settings;
 mod route;
 mod scale;
-mod transmit;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +23,7 @@ use std::{
 };
 
 use anyhow::Context;
-use probe_common::{index::InterfaceIndex, siphash::Key};
+use probe_common::siphash::Key;
 use tokio::sync::watch;
 
 use self::{
@@ -33,7 +34,13 @@ use self::{
     loading::Loading,
     planner::Planner,
     restart_settings::RestartSettings,
+    route::Usage,
     scale::Scale,
+};
+pub use self::{
+    choice::{FLOOD_FROM, NATIVE_FROM, RAW_FRAMES_FROM},
+    hops::Routing,
+    load::FleetLoad,
 };
 use crate::{
     actions::{ActionOptions, ActionRules, Actions},
@@ -46,7 +53,7 @@ use crate::{
     sources::{Adoption, Files, Listed},
     state::table::Table,
     system::{
-        network::{self, FrameLosses, Network, NetworkFollower},
+        network::{self, Network, NetworkFollower},
         resolve,
     },
     web::api::cluster::ClusterReader,
@@ -62,9 +69,7 @@ pub struct Daemon {
     interfaces: Interfaces,
     /// The kernel's programs, while they are loading.
     loading: Option<Loading>,
-    /// The interfaces through which targets are reached.
-    used: Vec<InterfaceIndex>,
-    frame_losses: FrameLosses,
+    usage: Usage,
     fleet: Arc<Fleet>,
     planner: Planner,
     /// Which targets this monitor is to observe.
@@ -150,7 +155,7 @@ impl Daemon {
         let services = fleet.expected_services();
         let room = Capacity::of(&fleet, services, config.beats.adopt as usize);
 
-        let loading = loading::start(config.xdp, room, fleet.groups.len(), &config.transmit);
+        let loading = loading::start(&config, room, fleet.groups.len());
         let (mut kernel, loading) = loading.await?.unzip();
         let counters = kernel.as_ref().map(Kernel::counters);
         let (unknown_services, adoption) = Adoption::new(config.beats);
@@ -160,7 +165,7 @@ impl Daemon {
             kernel: kernel.as_mut().and_then(Kernel::take_services),
             unknown_services,
         };
-        let mut monitor = start_monitor(&config, room, kernel.as_ref(), metrics, beats)?;
+        let mut monitor = start_monitor(&config, &fleet, room, kernel.as_ref(), metrics, beats)?;
         let cluster_keys = membership.as_ref().map(|cluster| cluster.keys.clone());
         let share = match membership {
             Some(membership) => monitor.join(&membership)?,
@@ -168,7 +173,7 @@ impl Daemon {
         };
         monitor.set_trace(config.trace);
         monitor.live.probers.set_loading(loading.is_some());
-        if config.transmit.engine != EngineChoice::Kernel {
+        if !config.transmit.engine.requires_raw_frames() {
             loading::limit_wait(monitor.live.clone());
         }
         let may_send = config.transmit.engine != EngineChoice::Socket;
@@ -186,10 +191,9 @@ impl Daemon {
             path,
             monitor,
             restart_settings: RestartSettings::of(&config),
-            interfaces: Interfaces::new(kernel, config.xdp.unwrap_or_default(), config.interfaces),
+            interfaces: Interfaces::new(kernel, &config),
             loading,
-            used: Vec::new(),
-            frame_losses: FrameLosses::default(),
+            usage: Usage::default(),
             fleet: Arc::default(),
             planner: Planner::start().context("starting the thread that plans the fleet")?,
             share,
@@ -213,7 +217,7 @@ impl Daemon {
             names: resolve::NameFollower::start(),
             kernel: counters.map(|counters| counters as Arc<dyn Source>),
             room,
-            scale: Scale::new(config.transmit),
+            scale: Scale::new(&config.transmit),
             adoption,
             actions: None,
         };
@@ -332,6 +336,7 @@ impl Daemon {
 /// Starts the probers, which have no targets yet. They share the table with the kernel, if it receives.
 fn start_monitor(
     config: &Config,
+    fleet: &Fleet,
     room: Capacity,
     kernel: Option<&Kernel>,
     metrics: Arc<MonitorMetrics>,
@@ -341,7 +346,7 @@ fn start_monitor(
     let table = table.context("mapping the table")?;
     let transmit = &config.transmit;
     let pings = PingOptions {
-        probers: transmit.probers.unwrap_or(1),
+        probers: scale::first_probers(transmit, fleet),
         cpus: transmit.pumps.clone(),
         first_port: transmit.first_port,
         paths: transmit.paths,

@@ -1,15 +1,18 @@
 //! The engines send pings to targets that are due, and receive pongs and beats. They know nothing about verdicts.
 //!
-//! The driver of a prober gives it one [`Engine`]. A running monitor uses the kernel's engine on interfaces that support it, and
-//! sockets everywhere else; the simulation has its own.
+//! The driver of a prober gives it one [`Engine`]. A running monitor sends raw frames (by AF_XDP or by the kernel's live frames)
+//! where the daemon has chosen them, and uses sockets everywhere else; the simulation has its own.
 
+mod af_xdp;
 mod beats;
 mod kernel;
 mod outgoing;
+mod patience;
 mod ports;
 mod reading;
 mod set;
 mod socket;
+mod socket_checks;
 mod trace;
 mod witnesses;
 
@@ -24,6 +27,7 @@ use probe_common::{
 };
 
 pub use self::{
+    af_xdp::{AfXdpEngine, QueueError, TransmitQueue, open_queues},
     beats::{Arrival, BeatSockets},
     kernel::KernelEngine,
     set::Engines,

@@ -141,6 +141,15 @@ impl Default for Class {
 }
 
 impl Class {
+    /// Returns the scheduled pings a second to each of its targets.
+    pub fn ping_rate(&self) -> f64 {
+        if self.pinged {
+            self.interval.as_secs_f64().recip()
+        } else {
+            0.0
+        }
+    }
+
     /// Returns what engines and receivers need to know. Times are at most 4 s, which the configuration checks.
     pub fn probe_policy(&self) -> maps::ProbePolicy {
         let nanos = |time: Duration| u32::try_from(time.as_nanos()).unwrap_or(u32::MAX);

@@ -5,8 +5,10 @@
 //! Programs are attached by links, if the kernel has them. A link is a file descriptor, so the kernel detaches the programs
 //! however the daemon ends. Nothing is pinned.
 
+mod attach;
 pub mod check;
 mod filter;
+mod hops;
 mod link;
 mod load;
 mod maps;
@@ -24,16 +26,19 @@ use std::{
 
 use aya::maps::{Array, HashMap, MapData, MapError, PerCpuArray, PerCpuValues};
 use probe_common::{
-    index::{InterfaceIndex, RowIndex},
-    maps::{Histogram, ProbePolicy, Settings},
+    beat::BeatFate,
+    index::RowIndex,
+    maps::{Fate, Histogram, ProbePolicy, Settings},
 };
 
-use self::{filter::Filter, link::ProgramLink, maps::MapValue, transmit::TransmitMaps};
+use self::{attach::AttachedInterface, maps::MapValue, transmit::TransmitMaps};
 pub use self::{
+    attach::Hook,
+    hops::{HopMap, HopTable},
     link::{AttachError, Mode, XdpMode, index_of},
     load::LoadError,
     programs::{Loader, Programs},
-    transmit::{HopMap, TransmitError, Transmitter},
+    transmit::{TransmitError, Transmitter, test_frame},
 };
 use crate::{
     metrics::received::{Received, Source},
@@ -48,7 +53,12 @@ pub struct Kernel {
     settings: Array<MapData, MapValue<Settings>>,
     classes: Array<MapData, MapValue<ProbePolicy>>,
     services: Option<Directory>,
+    hop_map: Option<HopMap>,
+    hop_table: Arc<HopTable>,
     transmit: TransmitMaps,
+    lease: Array<MapData, u64>,
+    /// Tells this monitor's TC filters from those of another monitor on the same machine.
+    filter_handle: u16,
     counters: Arc<Counters>,
     rows: u32,
     interfaces: Vec<AttachedInterface>,
@@ -67,50 +77,6 @@ pub struct MapSizes {
     pub groups: u32,
     /// Next hops, including the unused number 0.
     pub hops: u32,
-}
-
-/// How an interface is used.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Attached {
-    /// How pongs are received.
-    pub receive: Mode,
-    /// Whether pings are stamped when they leave. If not, they have the time at which the daemon sent them.
-    pub stamp: bool,
-}
-
-#[derive(Debug)]
-struct AttachedInterface {
-    name: Box<str>,
-    index: InterfaceIndex,
-    receive: (Mode, ProgramLink),
-    stamp: Option<Stamp>,
-}
-
-/// How `stamp` is attached.
-#[derive(Debug)]
-enum Stamp {
-    Link(ProgramLink),
-    Filter(Filter),
-}
-
-impl AttachedInterface {
-    fn attached(&self) -> Attached {
-        Attached {
-            receive: self.receive.0,
-            stamp: self.stamp.is_some(),
-        }
-    }
-
-    /// Returns whether another process detached a program. If the interface was removed, its programs are not lost.
-    fn is_lost(&self, programs: &mut Programs) -> bool {
-        let is_there = index_of(&self.name).is_ok_and(|index| index == self.index);
-        let has_stamp = match (&self.stamp, programs.stamp()) {
-            (Some(Stamp::Link(link)), _) => link.is_intact(),
-            (Some(Stamp::Filter(filter)), Some(stamp)) => filter.is_intact(stamp),
-            _ => true,
-        };
-        is_there && !(has_stamp && self.receive.1.is_intact())
-    }
 }
 
 impl Kernel {
@@ -133,7 +99,11 @@ impl Kernel {
             settings: maps::open(&ebpf, "SETTINGS")?,
             classes: maps::open(&ebpf, "CLASSES")?,
             services: Some(Directory(maps::open(&ebpf, "SERVICES")?)),
+            hop_map: Some(HopMap(maps::open(&ebpf, "HOPS")?)),
+            hop_table: HopTable::map(&load::map(&ebpf, "HOPS")?, room.hops).map_err(load::other)?,
             transmit: TransmitMaps::open(&ebpf, cpus)?,
+            lease: maps::open(&ebpf, "LEASE")?,
+            filter_handle: filter::HANDLE_OF_CHECKS,
             counters: Arc::new(Counters {
                 fates: maps::open(&ebpf, "FATES")?,
                 beats: maps::open(&ebpf, "BEATS")?,
@@ -176,6 +146,7 @@ impl Kernel {
 
     /// Sets keys, epoch and ports. Until then the programs let everything pass.
     pub fn set_settings(&mut self, settings: &Settings) -> Result<(), MapError> {
+        self.filter_handle = filter::handle(settings.ports.beats);
         self.settings.set(0, MapValue(*settings), 0)
     }
 
@@ -187,51 +158,24 @@ impl Kernel {
         Ok(())
     }
 
-    /// Receives pongs and stamps pings at an interface. If the interface was created again with the same name, the programs are
-    /// attached again; if they are already attached, nothing changes.
-    pub fn attach(&mut self, interface: &str, want: XdpMode) -> Result<Attached, AttachError> {
-        let programs = self.programs.as_mut().ok_or(AttachError::Loading)?;
-        let index = index_of(interface)?;
-        let mut known = self.interfaces.iter_mut();
-        if let Some(known) = known.find(|known| known.index == index) {
-            // It may have been renamed.
-            known.name = interface.into();
-            return Ok(known.attached());
-        }
-        self.interfaces.retain(|known| &*known.name != interface);
-        let receive = link::xdp(programs.receive.as_fd(), interface, index, want)?;
-        let new = AttachedInterface {
-            name: interface.into(),
-            index,
-            receive,
-            stamp: programs.attach_stamp(interface, index),
-        };
-        let attached = new.attached();
-        self.interfaces.push(new);
-        Ok(attached)
+    /// Takes the map of next hops, which only its owner writes.
+    pub fn take_hops(&mut self) -> Option<HopMap> {
+        self.hop_map.take()
     }
 
-    /// Detaches the programs from an interface. Also to be called after the interface was removed.
-    pub fn detach(&mut self, interface: &str) {
-        self.interfaces.retain(|known| &*known.name != interface);
+    /// Returns the next hops, which any thread can read.
+    pub fn hops(&self) -> Arc<HopTable> {
+        self.hop_table.clone()
     }
 
-    /// Forgets interfaces from which another process has detached a program, and returns their names: they can be attached again.
-    pub fn forget_lost(&mut self) -> Vec<Box<str>> {
-        let Some(programs) = &mut self.programs else {
-            return Vec::new();
-        };
-        let lost = self
-            .interfaces
-            .extract_if(.., |known| known.is_lost(programs));
-        lost.map(|known| known.name.clone()).collect()
-    }
-
-    /// Returns the interfaces in use.
-    pub fn attached(&self) -> impl Iterator<Item = (&str, Attached)> {
-        self.interfaces
-            .iter()
-            .map(|interface| (&*interface.name, interface.attached()))
+    /// Returns how many forged or malformed messages the programs have dropped.
+    pub fn junk(&self) -> u64 {
+        let pongs: [u64; Fate::ALL.len()] = maps::counts(&self.counters.fates);
+        let beats: [u64; BeatFate::ALL.len()] = maps::counts(&self.counters.beats);
+        pongs[Fate::Forged as usize]
+            + pongs[Fate::Malformed as usize]
+            + beats[BeatFate::Forged as usize]
+            + beats[BeatFate::Malformed as usize]
     }
 
     /// Returns the programs' counters, which any thread can read.

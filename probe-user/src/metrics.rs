@@ -22,7 +22,7 @@ use std::{
 pub use self::{
     actions::{ActionMetrics, SuspendReason},
     cluster::ClusterMetrics,
-    engine::{InterfaceEngine, Receive, Transmit},
+    engine::{EngineReason, InterfaceEngine, Receive, Transmit},
     files::{ListId, ListProblems, ReadResult},
     group_counters::{GroupCounters, GroupTotals},
     monitor::MonitorMetrics,

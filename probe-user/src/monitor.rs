@@ -6,6 +6,7 @@ mod cluster_verdicts;
 mod driver;
 mod log;
 mod publisher;
+mod raw_frames;
 mod restored;
 mod saved;
 mod suspects;
@@ -18,7 +19,7 @@ use std::{
 
 use anyhow::Context;
 use probe_common::{index::InterfaceIndex, maps::Settings, ports::Ports, siphash::Key};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 #[cfg(any(test, fuzzing))]
 pub use self::saved::{SavedCounters, SavedVerdicts};
@@ -36,10 +37,10 @@ pub use self::{
 };
 use crate::{
     cluster::{Membership, leader::Candidacy, leadership::Leadership},
-    core::outages::Interface,
-    engine::{BeatSockets, Engines, SocketEngine, WitnessSockets},
+    core::outages::{FrameLoss, Interface},
+    engine::{BeatSockets, Engines, SocketEngine},
     fleet::{Fleet, FleetChange, Stage, UnknownServices},
-    kernel::{Directory, TransmitError, Transmitter},
+    kernel::Directory,
     metrics::{
         Exporter, MonitorMetrics,
         received::{ReceiveCounters, Source},
@@ -176,12 +177,7 @@ impl Monitor {
             cluster: None,
             tracer: None,
         };
-        let engines = Engines {
-            kernel: None,
-            sockets,
-            beats,
-            witnesses: WitnessSockets::new(),
-        };
+        let engines = Engines::new(sockets, beats);
         let mut cpus = ping_options.cpus.iter().copied();
         monitor.start_prober(engines, beat_options, cpus.next())?;
         for _ in 1..probers {
@@ -275,12 +271,8 @@ impl Monitor {
         let number = self.probers.len() as u8;
         let (counters, metrics) = (self.counters.clone(), self.metrics.clone());
         let sockets = SocketEngine::open_next(self.settings, number, counters, metrics);
-        let engines = Engines {
-            kernel: None,
-            sockets: sockets.context("opening the sockets of another prober")?,
-            beats: None,
-            witnesses: WitnessSockets::new(),
-        };
+        let sockets = sockets.context("opening the sockets of another prober")?;
+        let engines = Engines::new(sockets, None);
         self.start_prober(engines, BeatOptions::default(), cpu)
     }
 
@@ -397,47 +389,15 @@ impl Monitor {
         self.command(|| ProberCommand::Interfaces(interfaces.to_vec()));
     }
 
+    /// Notes frames that an interface has dropped, which may have been pongs.
+    pub fn lose_frames(&self, loss: FrameLoss) {
+        self.command(|| ProberCommand::FrameLoss(loss));
+    }
+
     /// Pings of the sockets bear this type of service or traffic class from now on.
     pub fn set_traffic_class(&mut self, traffic_class: u8) {
         self.traffic_class = traffic_class;
         self.command(|| ProberCommand::TrafficClass(traffic_class));
-    }
-
-    /// Has the kernel send by these, one for each prober, where an interface is opened for it. Returns when those before are
-    /// gone.
-    pub async fn set_transmitters(&self, transmitters: Vec<Transmitter>) {
-        let mut transmitters = transmitters.into_iter();
-        let mut all_done = Vec::new();
-        for prober in &self.probers {
-            let (tell, done) = oneshot::channel();
-            prober.command(ProberCommand::Transmit(transmitters.next(), tell));
-            all_done.push(done);
-        }
-        for done in all_done {
-            // A prober that has ended is noticed by whoever waits for that.
-            let _ = done.await;
-        }
-    }
-
-    /// Has the kernel send by this interface, which has this Ethernet address, if it can.
-    ///
-    /// # Errors
-    /// With why it cannot.
-    pub async fn open(&self, interface: InterfaceIndex, mac: [u8; 6]) -> Result<(), TransmitError> {
-        let ask = |prober: &Handle| {
-            let (answer, answered) = oneshot::channel();
-            prober.command(ProberCommand::Open {
-                interface,
-                mac,
-                answer,
-            });
-            answered
-        };
-        let answers: Vec<_> = self.probers.iter().map(ask).collect();
-        for answer in answers {
-            answer.await.unwrap_or(Err(TransmitError::Ended))?;
-        }
-        Ok(())
     }
 
     /// Returns what scrapes read: of the sockets, and of the kernel where it receives.

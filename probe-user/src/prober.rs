@@ -39,7 +39,7 @@ use crate::{
         cause::Cause,
         heard_beat::HeardBeat,
         in_flight::{Departure, PingsInFlight},
-        outages::{Interface, LocalOutages},
+        outages::{FrameLoss, Interface, LocalOutages},
         rejection::Rejections,
         schedule::Schedule,
         time::Moment,
@@ -185,6 +185,11 @@ impl Prober {
         if interfaces.iter().any(|interface| interface.is_lossy) {
             self.fitness.lose(now);
         }
+    }
+
+    /// Notes frames that an interface of this machine has dropped.
+    pub fn lose_frames(&mut self, loss: FrameLoss) {
+        self.outages.lose_frames(loss);
     }
 
     /// Does everything that is due.

@@ -21,3 +21,4 @@ pub mod systemd;
 pub mod threads;
 pub mod tls;
 pub mod udp;
+pub mod xdp_socket;

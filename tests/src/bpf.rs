@@ -16,14 +16,23 @@ pub fn programs_on_wire(namespace: &Namespace) -> usize {
 
 /// `native` or `generic`; `None` where no XDP program is attached.
 pub fn xdp_mode(namespace: &Namespace) -> Option<String> {
-    let shown = namespace.ip(&format!("-d -j link show {WIRE}"));
-    let shown: Value = serde_json::from_str(&shown).expect("ip prints JSON");
     // `mode` as in `enum` of `linux/if_link.h`: XDP_ATTACHED_DRV = 1, XDP_ATTACHED_SKB = 2.
-    match shown[0]["xdp"]["mode"].as_u64()? {
+    match xdp(namespace)["mode"].as_u64()? {
         1 => Some("native".into()),
         2 => Some("generic".into()),
         other => Some(format!("mode {other}")),
     }
+}
+
+/// Returns the number of the XDP program, if one is attached.
+pub fn xdp_program(namespace: &Namespace) -> Option<u64> {
+    xdp(namespace)["prog"]["id"].as_u64()
+}
+
+fn xdp(namespace: &Namespace) -> Value {
+    let shown = namespace.ip(&format!("-d -j link show {WIRE}"));
+    let shown: Value = serde_json::from_str(&shown).expect("ip prints JSON");
+    shown[0]["xdp"].clone()
 }
 
 /// Programs attached by tcx, which kernels before 6.6 do not have.

@@ -1,6 +1,6 @@
 //! The daemon's configuration as most tests have it, and the times that follow from it.
 
-use std::time::Duration;
+use std::{env, time::Duration};
 
 /// Between two pings.
 pub const INTERVAL: Duration = Duration::from_millis(250);
@@ -29,4 +29,23 @@ pub fn fleet(targets: &[&str]) -> String {
 /// Returns the policy's bound: the time in which `pings` pings are sent and judged, and some slack.
 pub fn after(pings: u32) -> Duration {
     INTERVAL * pings + TIMEOUT + SLACK
+}
+
+/// The variable with the engine for tests that do not ask for one. Without it, their small fleets get sockets.
+const ENGINE: &str = "HEARTPROBE_TEST_ENGINE";
+
+/// Returns the engine for tests of raw frames.
+pub fn raw_engine() -> String {
+    env::var(ENGINE).unwrap_or_else(|_| "af-xdp".into())
+}
+
+/// Adds the engine under test to a configuration, unless it names one or raw frames cannot reach its targets.
+pub(crate) fn with_engine(config: &str) -> String {
+    let is_decided = ["engine:", "xdp: off", "127.0.0.", "\"::1\""]
+        .iter()
+        .any(|text| config.contains(text));
+    match env::var(ENGINE) {
+        Ok(engine) if !is_decided => format!("{config}\nengine: {engine}\n"),
+        _ => config.to_owned(),
+    }
 }

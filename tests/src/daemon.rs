@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::{
-    config::after,
+    config::{self, after},
     http::{self, Response},
     metrics::Scrape,
     net::Namespace,
@@ -25,9 +25,6 @@ const START: Duration = Duration::from_secs(20);
 
 /// The same for a build that is measured: it may have a million targets, in an emulator.
 const SLOW_START: Duration = Duration::from_mins(1);
-
-/// Which engine sends the pings in tests that do not ask for one; without this variable it is the kernel's.
-const ENGINE: &str = "HEARTPROBE_TEST_ENGINE";
 
 /// The user `nobody`.
 const NOBODY: u32 = 65534;
@@ -193,13 +190,7 @@ impl<'net> Daemon<'net> {
     /// Writes the configuration, and starts `run`, a command that only lacks it.
     fn start(namespace: &'net Namespace, folder: TempDir, config: &str, mut run: Command) -> Self {
         let file = folder.path().join("heartprobe.yml");
-        let mut config = config.to_owned();
-        if let Ok(engine) = env::var(ENGINE)
-            && !config.contains("engine:")
-        {
-            config = format!("{config}\nengine: {engine}\n");
-        }
-        fs::write(&file, config).expect("the folder is ours");
+        fs::write(&file, config::with_engine(config)).expect("the folder is ours");
         let process = Process::start(namespace, run.arg("--config.file").arg(file));
         Self {
             namespace,
@@ -359,7 +350,7 @@ impl<'net> Daemon<'net> {
 
     /// Replaces its configuration, and does not tell it.
     pub fn configure(&self, config: &str) {
-        self.write("heartprobe.yml", config);
+        self.write("heartprobe.yml", &config::with_engine(config));
     }
 
     /// Writes a file beside its configuration.

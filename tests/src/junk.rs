@@ -17,7 +17,7 @@ use probe_common::{
 
 use crate::{
     frame::{Datagram, Wrapping, fold},
-    net::{Namespace, Net, WIRE},
+    net::{Namespace, Net},
     packet::Frames,
 };
 
@@ -174,14 +174,14 @@ pub struct Flood {
 impl Flood {
     /// Sends all these kinds in turn from the fleet's side of the wire to the monitor, as fast as one thread can.
     pub fn start(net: &Net, kinds: &[Junk]) -> Self {
-        let macs = [&net.monitor, &net.fleet].map(mac);
+        let macs = [&net.monitor, &net.fleet].map(Namespace::mac);
         let of_number = |number| kinds.iter().map(move |kind| kind.frame(number, macs));
         Self::send(&net.fleet, (0..FRAMES).flat_map(of_number).collect())
     }
 
     /// Sends pings with an invalid tag to hosts, likewise.
     pub fn to_hosts(net: &Net) -> Self {
-        let macs = [&net.monitor, &net.fleet].map(mac);
+        let macs = [&net.monitor, &net.fleet].map(Namespace::mac);
         let frame = |number| {
             let ping = Message::ping(number, 1, 7, 1).encode(&stranger());
             let pong = Junk::ForgedPongs.datagram(number, macs);
@@ -225,17 +225,6 @@ impl Drop for Flood {
             let _ = thread.join();
         }
     }
-}
-
-/// Returns the MAC address of a namespace's end of the wire.
-fn mac(namespace: &Namespace) -> [u8; 6] {
-    let told = namespace.ip(&format!("-oneline link show dev {WIRE}"));
-    let mac = told.split_once("link/ether ").expect("it has one").1;
-    let mut bytes = mac.splitn(6, ':');
-    std::array::from_fn(|_| {
-        let byte = bytes.next().and_then(|byte| byte.get(..2));
-        u8::from_str_radix(byte.expect("six bytes"), 16).expect("in hexadecimal")
-    })
 }
 
 #[cfg(test)]

@@ -18,6 +18,14 @@ pub struct Sample {
 }
 
 impl Scrape {
+    /// Returns a label of `heartprobe_engine_info` for the wire.
+    pub fn engine(&self, label: &str) -> Option<&str> {
+        let of_wire = &[("interface", crate::net::WIRE)];
+        self.all("heartprobe_engine_info", of_wire)
+            .next()?
+            .label(label)
+    }
+
     /// Reads the answer to a scrape; `None` if the monitor is still starting.
     pub fn of(page: &Response) -> Option<Self> {
         (page.status == 200).then(|| Self::parse(&page.body))

@@ -81,9 +81,15 @@ impl Net {
 
     /// Puts the wire in, with its addresses and routes.
     pub fn plug(&self) {
+        self.plug_with_queues(1);
+    }
+
+    /// The same for a wire with so many queues in each direction.
+    pub fn plug_with_queues(&self, queues: usize) {
         let (monitor, fleet) = (&self.monitor, &self.fleet);
+        let end = format!("{WIRE} numtxqueues {queues} numrxqueues {queues}");
         ip(&format!(
-            "link add {WIRE} netns {} type veth peer name {WIRE} netns {}",
+            "link add {end} netns {} type veth peer name {end} netns {}",
             monitor.name, fleet.name
         ));
         for side in [monitor, fleet] {
@@ -182,6 +188,17 @@ impl Namespace {
     /// Its name, as `ip netns` shows it.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Returns the MAC address of its end of the wire.
+    pub fn mac(&self) -> [u8; 6] {
+        let told = self.ip(&format!("-oneline link show dev {WIRE}"));
+        let mac = told.split_once("link/ether ").expect("it has one").1;
+        let mut bytes = mac.splitn(6, ':');
+        std::array::from_fn(|_| {
+            let byte = bytes.next().and_then(|byte| byte.get(..2));
+            u8::from_str_radix(byte.expect("six bytes"), 16).expect("in hexadecimal")
+        })
     }
 
     /// Runs `work` on a thread inside the namespace. Sockets that it opens and processes that it starts stay there.

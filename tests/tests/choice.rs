@@ -1,13 +1,15 @@
 //! Which engine sends: the choice by itself, the one that is asked for, and the threads that pump.
 
-use std::{fs, path::PathBuf, thread, time::Duration};
+use std::{fs, thread, time::Duration};
 
 use heartprobe_tests::{
+    cgroup::Cgroup,
     config::{after, fleet},
-    daemon::{Daemon, State, heartprobe_as_nobody},
+    daemon::{Daemon, State, heartprobe, heartprobe_as_nobody},
     metrics::Scrape,
     net::{Net, WIRE},
     peer::Host,
+    process::Process,
     require_live_frames, require_root,
 };
 
@@ -23,40 +25,106 @@ fn set_driver(net: &Net, takes: bool) {
 }
 
 fn transmits(scrape: &Scrape, by: &str) -> bool {
-    let labels = [("interface", WIRE), ("transmit", by)];
-    scrape.metric("heartprobe_engine_info", &labels) == Some(1.0)
+    scrape.engine("transmit") == Some(by)
+}
+
+/// Returns a fleet of one host that answers, and of a silent crowd that is asked for at least so many pings a second.
+fn with_crowd(rate: u32) -> String {
+    let targets = (rate / 100 + 2).next_power_of_two();
+    let length = 32 - targets.ilog2();
+    let crowd =
+        format!("interval: 10ms, timeout: 10ms, late_after: 9ms, targets: [198.18.64.0/{length}]");
+    format!("{}  - {{name: crowd, {crowd}}}\n", fleet(&[HOST]))
+}
+
+fn until_engines(daemon: &Daemon<'_>, expected: [&str; 4]) {
+    let labels = ["transmit", "transmit_reason", "receive", "receive_reason"];
+    // An emulated machine is busy with such a crowd.
+    daemon.until(&format!("{expected:?}"), 6 * AGAIN, |scrape| {
+        labels.map(|label| scrape.engine(label)) == expected.map(Some)
+    });
 }
 
 #[test]
-fn each_interface_uses_the_best_available_engine() {
+fn engines_follow_the_rate_of_pings() {
+    require_root!();
+    let net = Net::new();
+    // Live frames do not work on this wire, whatever the kernel.
+    set_driver(&net, false);
+    let _host = Host::start(&net.fleet, HOST);
+    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
+    until_engines(&daemon, ["socket", "low-rate", "tc", "low-rate"]);
+    daemon.until_logged("sockets: enough for this rate; pongs are received in the kernel, TC");
+    daemon.reload(&with_crowd(20_000));
+    until_engines(&daemon, ["af-xdp", "high-rate", "tc", "low-rate"]);
+    daemon.until_logged("pings are sent through AF_XDP: the rate of pings is high");
+    daemon.reload(&with_crowd(200_000));
+    until_engines(&daemon, ["af-xdp", "high-rate", "xdp-native", "high-rate"]);
+    // Detaching XDP would reset the NIC again.
+    daemon.reload(&fleet(&[HOST]));
+    until_engines(&daemon, ["socket", "low-rate", "xdp-native", "high-rate"]);
+    daemon.until_state(HOST, State::Up);
+}
+
+#[test]
+fn highest_rates_use_live_frames_while_the_driver_takes_them() {
     require_root!("ethtool");
     require_live_frames!();
     let net = Net::new();
-    set_driver(&net, false);
+    let daemon = Daemon::run(&net.monitor, &with_crowd(200_000));
+    for (takes, engine) in [(true, "kernel"), (false, "af-xdp"), (true, "kernel")] {
+        set_driver(&net, takes);
+        until_engines(&daemon, [engine, "high-rate", "xdp-native", "high-rate"]);
+    }
+}
+
+#[test]
+fn kernel_engine_leaves_an_interface_to_the_sockets_while_it_fails() {
+    require_root!("ethtool");
+    require_live_frames!();
+    let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &format!("engine: auto\n{}", fleet(&[HOST])));
-    let scrape = daemon.until_state(HOST, State::Up);
-    assert!(transmits(&scrape, "socket"), "{}", daemon.log());
-    daemon.logged_once("its driver cannot send frames of XDP");
+    let daemon = Daemon::run(&net.monitor, &format!("engine: kernel\n{}", fleet(&[HOST])));
+    daemon.until_state(HOST, State::Up);
+    for (takes, engine) in [(false, "socket"), (true, "kernel")] {
+        set_driver(&net, takes);
+        daemon.until(engine, AGAIN + after(1), |scrape| transmits(scrape, engine));
+        daemon.holds(HOST, State::Up, 3);
+    }
+    daemon.until_logged("its driver cannot send frames of XDP");
+    let changes = daemon.scrape().changes();
+    assert_eq!(changes, 1, "up, and nothing else: {}", daemon.log());
+}
 
-    set_driver(&net, true);
-    daemon.until("the kernel sends", AGAIN + after(1), |scrape| {
-        transmits(scrape, "kernel")
-    });
-    daemon.holds(HOST, State::Up, 3);
+#[test]
+fn required_engine_waits_for_a_link_that_is_down() {
+    require_root!();
+    let net = Net::new();
+    net.fleet.ip(&format!("link set {WIRE} down"));
+    let daemon = Daemon::run(&net.monitor, &format!("engine: af-xdp\n{}", fleet(&[HOST])));
+    net.fleet.ip(&format!("link set {WIRE} up"));
+    daemon.until("AF_XDP sends", AGAIN, |scrape| transmits(scrape, "af-xdp"));
+}
 
-    set_driver(&net, false);
-    daemon.until("sockets send again", AGAIN + after(1), |scrape| {
-        transmits(scrape, "socket")
-    });
-    daemon.holds(HOST, State::Up, 3);
-    let scrape = daemon.scrape();
-    assert_eq!(
-        scrape.changes(),
-        1,
-        "up, and nothing else: {}",
-        daemon.log()
-    );
+#[test]
+fn af_xdp_that_is_not_available_is_a_fatal_error() {
+    require_root!();
+    let net = Net::new();
+    let config = format!("engine: af-xdp\n{}", fleet(&[HOST]));
+    let _first = Daemon::run(&net.monitor, &config);
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("second.yml"), &config).unwrap();
+    let mut second = heartprobe();
+    second.current_dir(folder.path()).arg("run");
+    second.args([
+        "--config.file=second.yml",
+        "--storage.path=.",
+        "--web.listen-address=127.0.0.1:9863",
+    ]);
+    let mut second = Process::start(&net.monitor, &mut second);
+    assert_eq!(second.exit(6 * AGAIN).code(), Some(1));
+    let why = format!("engine: af-xdp: {WIRE}: other AF_XDP sockets hold all of its queues");
+    assert!(second.stderr().contains(&why), "{}", second.stderr());
 }
 
 #[test]
@@ -121,9 +189,9 @@ fn unlisted_interface_is_named() {
     let net = Net::new();
     let config = format!("interfaces: [eht0]\n{}", fleet(&[HOST]));
     let daemon = Daemon::run(&net.monitor, &config);
-    let why = format!("{WIRE}: pongs are received through sockets: `interfaces` does not list it");
+    let why = "pongs are received through sockets: `interfaces` does not list it";
     daemon.until("the log names it", after(1), |_| {
-        !daemon.lines_with(&why).is_empty()
+        !daemon.lines_with(why).is_empty()
     });
 }
 
@@ -161,43 +229,6 @@ fn probers_share_the_fleet() {
     }
 }
 
-/// A set of CPUs for processes (cpuset(7)), removed when this is dropped.
-struct CpuSet(PathBuf);
-
-impl CpuSet {
-    /// With the first CPU alone.
-    fn of_first() -> Self {
-        let name = format!("hp-{}", std::process::id());
-        let v1 = PathBuf::from("/sys/fs/cgroup/cpuset");
-        let v2 = PathBuf::from("/sys/fs/cgroup");
-        let parent = if v1.is_dir() { v1 } else { v2 };
-        // Version 2 wants to be asked for it.
-        let _ = fs::write(parent.join("cgroup.subtree_control"), "+cpuset");
-        let set = Self(parent.join(name));
-        fs::create_dir(&set.0).expect("a cpuset can be made");
-        for file in ["cpuset.mems", "cpuset.cpus"] {
-            fs::write(set.0.join(file), "0").expect("it can have the first CPU");
-        }
-        set
-    }
-
-    fn take(&self, process: u32) {
-        fs::write(self.0.join("cgroup.procs"), process.to_string()).expect("it takes processes");
-    }
-}
-
-impl Drop for CpuSet {
-    fn drop(&mut self) {
-        // It is empty once the process has ended.
-        for _ in 0..100 {
-            if fs::remove_dir(&self.0).is_ok() {
-                return;
-            }
-            thread::yield_now();
-        }
-    }
-}
-
 #[test]
 fn dead_prober_stops_the_daemon() {
     require_root!("ethtool");
@@ -208,11 +239,11 @@ fn dead_prober_stops_the_daemon() {
     }
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
-    let set = CpuSet::of_first();
+    let set = Cgroup::with_first_cpu();
     let config = format!("engine: kernel\npumps: [1]\n{}", fleet(&[HOST]));
     let mut daemon = Daemon::run(&net.monitor, &config);
     daemon.until_state(HOST, State::Up);
-    set.take(daemon.id());
+    fs::write(set.processes(), daemon.id().to_string()).unwrap();
     assert_eq!(daemon.exit(after(2)).code(), Some(1), "{}", daemon.log());
     let why = "the prober failed: CPU 1 is no longer allowed";
     daemon.logged_once(why);

@@ -92,6 +92,35 @@ fn kernel_reflector_answers_a_whole_prefix() {
 }
 
 #[test]
+fn kernel_reflector_answers_only_for_addresses_of_its_host() {
+    require_root!("nft");
+    let net = Net::new();
+    let reflector = start(&net.fleet, &["reflect", "--xdp", WIRE]);
+    until_said(&reflector, "the kernel answers pings on hp0");
+    // Only the program can answer now.
+    let rule =
+        "table inet t { chain c { type filter hook input priority 0; udp dport 4862 drop; }; }";
+    net.fleet.run("nft", &[rule]);
+    let behind = ["198.18.64.1", "2001:db8:2::1"];
+    let daemon = Daemon::run(&net.monitor, &fleet(&[behind[0], behind[1], HOST]));
+    daemon.until_state(HOST, State::Up);
+    for (change, state) in [
+        (None, State::Dead),
+        (Some("add"), State::Up),
+        (Some("del"), State::Dead),
+    ] {
+        for host in behind {
+            if let Some(change) = change {
+                net.fleet.ip(&format!("addr {change} {host} dev lo"));
+            }
+            daemon.until(&format!("{host} is {state:?}"), after(8), |scrape| {
+                scrape.state(host) == Some(state)
+            });
+        }
+    }
+}
+
+#[test]
 fn driver_reflector_answers_a_whole_prefix() {
     require_root!();
     let net = Net::new();
@@ -99,7 +128,7 @@ fn driver_reflector_answers_a_whole_prefix() {
     let reflector = start(&net.fleet, &native);
     until_said(&reflector, "the kernel answers pings on hp0, XDP native");
     assert_eq!(xdp_mode(&net.fleet).as_deref(), Some("native"));
-    a_whole_prefix_is_up(&net, "auto");
+    a_whole_prefix_is_up(&net, "native");
 
     // A veth delivers what XDP sent natively at its other end only where an XDP program is: another reflector, which lets
     // pongs pass.
@@ -109,7 +138,7 @@ fn driver_reflector_answers_a_whole_prefix() {
 }
 
 fn a_whole_prefix_is_up(net: &Net, xdp: &str) {
-    let targets = fleet(&["198.18.64.0/26", "2001:db8:2::/122"]);
+    let targets = fleet(&["198.19.0.0/26", "2001:db8:1::/122"]);
     let daemon = Daemon::run(&net.monitor, &format!("xdp: {xdp}\n{targets}"));
     daemon.until(&format!("all are up (xdp: {xdp})"), after(4), |scrape| {
         scrape.count("heartprobe_targets", &[("group", "test"), ("state", "up")])

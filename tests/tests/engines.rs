@@ -18,10 +18,10 @@ const HOST: &str = "198.19.0.1";
 /// Addresses where a raw responder answers.
 const RAW: [&str; 2] = ["198.18.64.1", "2001:db8:2::1"];
 
-/// An answer in this wrapping counts. Of tagged frames no socket here gets to see anything: XDP must have counted them.
+/// An answer in this wrapping counts. Of tagged frames no socket here gets to see anything: eBPF must have counted them.
 fn is_understood(wrapping: &Wrapping, targets: &[&str]) {
     let net = Net::new();
-    for mode in ["native", "generic"] {
+    for mode in ["native", "generic", "tc"] {
         let _responder = Responder::answer(&net.fleet, wrapping.clone());
         let daemon = Daemon::run(&net.monitor, &format!("xdp: {mode}\n{}", fleet(targets)));
         for target in targets {
@@ -82,11 +82,11 @@ fn pongs_with_ipv4_options_are_counted() {
 }
 
 #[test]
-fn xdp_is_native_by_default_if_supported() {
+fn xdp_is_native_if_configured() {
     require_root!();
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
+    let daemon = Daemon::run(&net.monitor, &format!("xdp: native\n{}", fleet(&[HOST])));
     let scrape = daemon.until_state(HOST, State::Up);
     assert_eq!(receive_mode(&scrape), "xdp-native");
     assert_eq!(xdp_mode(&net.monitor).as_deref(), Some("native"));
@@ -132,25 +132,28 @@ fn capabilities_of_the_systemd_unit_suffice_for_xdp() {
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
     let program = heartprobe_with_capabilities();
-    let daemon = Daemon::run_by(program, &net.monitor, &fleet(&[HOST]));
+    let config = format!("xdp: native\n{}", fleet(&[HOST]));
+    let daemon = Daemon::run_by(program, &net.monitor, &config);
     let scrape = daemon.until_state(HOST, State::Up);
     assert_eq!(receive_mode(&scrape), "xdp-native", "{}", daemon.log());
     assert!(programs_on_wire(&net.monitor) >= 2, "receive and stamp");
 }
 
 #[test]
-fn foreign_packets_pass_xdp_unchanged() {
+fn foreign_packets_pass_unchanged() {
     require_root!("fping");
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
-    daemon.until_state(HOST, State::Up);
-    assert!(xdp_mode(&net.monitor).is_some());
-    net.monitor.run(
-        "fping",
-        &["-q", "-c", "3", "-p", "50", "198.18.0.2", "2001:db8::2"],
-    );
-    assert_eq!(daemon.scrape().fate("malformed"), 0);
+    for hook in ["native", "tc"] {
+        let daemon = Daemon::run(&net.monitor, &format!("xdp: {hook}\n{}", fleet(&[HOST])));
+        daemon.until_state(HOST, State::Up);
+        assert_eq!(programs_on_wire(&net.monitor), 2, "receive and stamp");
+        net.monitor.run(
+            "fping",
+            &["-q", "-c", "3", "-p", "50", "198.18.0.2", "2001:db8::2"],
+        );
+        assert_eq!(daemon.scrape().fate("malformed"), 0);
+    }
 }
 
 /// Every ping's checksum is right, whether a network card is to finish it or not, and its time is the kernel's.
@@ -212,12 +215,13 @@ fn stamped_pings_have_valid_checksums_without_offload() {
 fn ping_has_the_time_of_its_departure() {
     require_root!();
     let net = Net::new();
-    let wire = Responder::watch(&net.fleet);
     // Sixty-four targets fall due together: they are sent as one batch.
     let _daemon = Daemon::run(
         &net.monitor,
         "engine: socket\ndefaults: {interval: 500ms, timeout: 400ms}\ngroups: [{name: test, targets: [198.18.64.0/19]}]\n",
     );
+    // Only now: the first pings leave before the programs are loaded.
+    let wire = Responder::watch(&net.fleet);
     let mut pings = wire.pings(2000, after(12));
     // Two CPUs may deliver them out of order.
     pings.sort_by_key(|ping| ping.time);
@@ -237,14 +241,6 @@ fn ping_has_the_time_of_its_departure() {
     );
 }
 
-fn receive_mode(scrape: &Scrape) -> String {
-    let of_wire = [("interface", WIRE)];
-    let mut info = scrape.all("heartprobe_engine_info", &of_wire);
-    let sample = info
-        .next()
-        .or_else(|| scrape.all("heartprobe_engine_info", &[]).next());
-    sample
-        .and_then(|sample| sample.label("receive"))
-        .expect("heartprobe_engine_info")
-        .to_owned()
+fn receive_mode(scrape: &Scrape) -> &str {
+    scrape.engine("receive").expect("heartprobe_engine_info")
 }

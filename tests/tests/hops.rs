@@ -1,4 +1,4 @@
-//! Whom pings go to first: gateways and neighbours, as the kernel engine follows them. Frames on the wire tell which engine
+//! Whom pings go to first: gateways and neighbours, as the engines for raw frames follow them. Frames on the wire tell which engine
 //! sent a ping: the checksum of one from a socket is left for the card to finish.
 
 use std::{
@@ -7,13 +7,13 @@ use std::{
 };
 
 use heartprobe_tests::{
-    config::{SLACK, after, fleet},
+    config::{SLACK, after, fleet, raw_engine},
     daemon::{Daemon, State},
     net::{Net, WIRE},
     peer::Host,
     process::poll,
     raw::{Captured, Responder},
-    require_live_frames, require_root,
+    require_root,
 };
 
 const HOSTS: [&str; 2] = ["198.19.0.1", "2001:db8:1::1"];
@@ -25,8 +25,12 @@ const MAC: [u8; 6] = [2, 0, 0, 0, 0, 0x99];
 /// Until an unannounced change is noticed: 5 s between two checks, and three requests a second apart without an answer.
 const CHECKED: Duration = Duration::from_secs(5 + 3);
 
-/// Returns whether a ping was made by the kernel engine.
-fn is_kernels(ping: &Captured) -> bool {
+fn raw_fleet(targets: &[&str]) -> String {
+    format!("engine: {}\n{}", raw_engine(), fleet(targets))
+}
+
+/// Returns whether a ping was sent as a raw frame.
+fn is_raw(ping: &Captured) -> bool {
     !ping.unfinished_checksum
 }
 
@@ -57,7 +61,6 @@ fn until(
 #[test]
 fn pings_use_sockets_until_the_neighbour_is_known() {
     require_root!();
-    require_live_frames!();
     let net = Net::new();
     let targets = [HOSTS, GATEWAYS].concat();
     let _hosts: Vec<_> = targets
@@ -66,20 +69,13 @@ fn pings_use_sockets_until_the_neighbour_is_known() {
         .collect();
     net.monitor.ip(&format!("neigh flush dev {WIRE}"));
     let wire = Responder::watch(&net.fleet);
-    let daemon = Daemon::run(&net.monitor, &fleet(&targets));
-    until(
-        &wire,
-        &daemon,
-        &targets,
-        after(8),
-        "by the kernel",
-        is_kernels,
-    );
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(&targets));
+    until(&wire, &daemon, &targets, after(8), "as raw frames", is_raw);
     for target in &targets {
         daemon.until_state(target, State::Up);
     }
     let pings = wire.pings(1, after(1));
-    assert!(!is_kernels(&pings[0]), "nobody was known at first");
+    assert!(!is_raw(&pings[0]), "nobody was known at first");
 
     // Whom nobody answers for is left to the sockets, and the others are not.
     net.monitor
@@ -92,8 +88,8 @@ fn pings_use_sockets_until_the_neighbour_is_known() {
         &daemon,
         &targets,
         after(12),
-        "all by the kernel again",
-        is_kernels,
+        "all as raw frames again",
+        is_raw,
     );
 }
 
@@ -107,15 +103,8 @@ fn a_new_address_is_followed(is_announced: bool) {
         .sysctl(&format!("net/ipv6/conf/{WIRE}/ndisc_notify"), announce);
     let _hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
     let wire = Responder::watch(&net.fleet);
-    let daemon = Daemon::run(&net.monitor, &fleet(&HOSTS));
-    until(
-        &wire,
-        &daemon,
-        &HOSTS,
-        after(8),
-        "by the kernel",
-        is_kernels,
-    );
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(&HOSTS));
+    until(&wire, &daemon, &HOSTS, after(8), "as raw frames", is_raw);
 
     net.fleet
         .ip(&format!("link set {WIRE} address 02:00:00:00:00:99"));
@@ -130,7 +119,7 @@ fn a_new_address_is_followed(is_announced: bool) {
         &HOSTS,
         within,
         "to the new address",
-        |ping| is_kernels(ping) && ping.datagram.destination_mac == MAC,
+        |ping| is_raw(ping) && ping.datagram.destination_mac == MAC,
     );
     for host in HOSTS {
         daemon.until_state(host, State::Up);
@@ -143,14 +132,12 @@ fn a_new_address_is_followed(is_announced: bool) {
 #[test]
 fn announced_change_of_a_gateway_address_is_followed() {
     require_root!();
-    require_live_frames!();
     a_new_address_is_followed(true);
 }
 
 #[test]
 fn unannounced_change_of_a_gateway_address_is_noticed() {
     require_root!();
-    require_live_frames!();
     a_new_address_is_followed(false);
 }
 
@@ -185,16 +172,15 @@ fn host_with_a_replaced_card_is_not_dead() {
 #[test]
 fn better_route_is_used_while_it_exists() {
     require_root!();
-    require_live_frames!();
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOSTS[0]);
     let host = &HOSTS[..1];
     let wire = Responder::watch(&net.fleet);
-    let daemon = Daemon::run(&net.monitor, &fleet(host));
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(host));
     let until = |what: &str, is_so: fn(&Captured) -> bool| {
         until(&wire, &daemon, host, after(8), what, is_so);
     };
-    until("by the kernel", is_kernels);
+    until("as raw frames", is_raw);
 
     // A gateway that only the frames tell of.
     net.monitor.ip(&format!(
@@ -203,40 +189,109 @@ fn better_route_is_used_while_it_exists() {
     net.monitor
         .ip(&format!("route add {}/32 via 198.18.0.9", HOSTS[0]));
     until("to the better gateway", |ping| {
-        is_kernels(ping) && ping.datagram.destination_mac == MAC
+        is_raw(ping) && ping.datagram.destination_mac == MAC
     });
     net.monitor.ip(&format!("route del {}/32", HOSTS[0]));
     until("to the first again", |ping| {
-        is_kernels(ping) && ping.datagram.destination_mac != MAC
+        is_raw(ping) && ping.datagram.destination_mac != MAC
     });
     daemon.until_state(HOSTS[0], State::Up);
+}
 
-    // A rule that routes it elsewhere than the main table says: frames of the kernel engine would go astray.
+/// Waits until a target gets no raw frames any more: a silent one would get them for two pings of three.
+fn until_only_sockets(wire: &Responder, daemon: &Daemon<'_>, target: &str) -> Vec<Captured> {
+    let last = || {
+        let mut pings = wire.pings(0, Duration::ZERO);
+        pings.retain(|ping| Some(ping.datagram.destination.ip()) == target.parse().ok());
+        let last = pings.split_off(pings.len().checked_sub(4)?);
+        (!last.iter().any(is_raw)).then_some(last)
+    };
+    poll(after(12), last).unwrap_or_else(|| panic!("raw frames to {target}\n{}", daemon.log()))
+}
+
+#[test]
+fn targets_of_another_routing_table_use_sockets() {
+    require_root!();
+    let net = Net::new();
+    let targets = ["198.19.0.1", "198.19.0.2", "198.19.0.3"];
+    let _hosts = targets.map(|host| Host::start(&net.fleet, host));
+    let wire = Responder::watch(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(&targets));
+    until(&wire, &daemon, &targets, after(8), "as raw frames", is_raw);
+
+    // Neither the first nor the last target of their route in the main table.
+    net.monitor.ip(&format!(
+        "neigh add 198.18.0.9 lladdr 02:00:00:00:00:99 dev {WIRE}"
+    ));
     net.monitor
-        .ip(&format!("route add {}/32 via 198.18.0.9 table 7", HOSTS[0]));
-    net.monitor.ip("rule add to 198.19.0.0/16 table 7");
-    until("by sockets, as the rule says", |ping| {
-        !is_kernels(ping) && ping.datagram.destination_mac == MAC
-    });
-    daemon.logged_once("policy routing sends them another way");
+        .ip("route add 198.19.0.2/32 via 198.18.0.9 table 52");
+    net.monitor.ip("rule add lookup 52");
+    let pings = until_only_sockets(&wire, &daemon, targets[1]);
+    assert_eq!(pings[3].datagram.destination_mac, MAC);
+    let others = [targets[0], targets[2]];
+    until(&wire, &daemon, &others, after(8), "the others", is_raw);
+    daemon.logged_once("policy routing or IPsec may send them another way");
+
+    net.monitor.ip("rule del lookup 52");
+    until(
+        &wire,
+        &daemon,
+        &targets,
+        after(8),
+        "without the rule",
+        is_raw,
+    );
+}
+
+#[test]
+fn no_ping_bypasses_an_ipsec_policy() {
+    require_root!();
+    let net = Net::new();
+    let (protected, plain) = (HOSTS, "198.19.0.2");
+    let targets = [protected[0], protected[1], plain];
+    let _hosts = targets.map(|host| Host::start(&net.fleet, host));
+    // Without a key exchange, the kernel sends nothing for these policies.
+    let policy = |change: &str, host: &str, rest: &str| {
+        net.monitor
+            .ip(&format!("xfrm policy {change} dst {host} dir out {rest}"));
+    };
+    policy("add", protected[0], "tmpl proto esp mode transport");
+    policy("add", plain, "action allow");
+    let wire = Responder::watch(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(&targets));
+    until(
+        &wire,
+        &daemon,
+        &targets[1..],
+        after(8),
+        "as raw frames",
+        is_raw,
+    );
+    daemon.holds(plain, State::Up, 4);
+    let is_protected = |ping: &Captured| ping.datagram.destination.ip().to_string() == protected[0];
+    assert!(!wire.pings(0, Duration::ZERO).iter().any(is_protected));
+
+    policy("add", protected[1], "action block");
+    daemon.until_state(protected[1], State::Unknown);
+    policy("delete", protected[0], "");
+    until(
+        &wire,
+        &daemon,
+        &targets[..1],
+        after(8),
+        "unprotected",
+        is_raw,
+    );
 }
 
 #[test]
 fn source_address_matches_the_choice_of_the_kernel() {
     require_root!();
-    require_live_frames!();
     let net = Net::new();
     let wire = Responder::watch(&net.fleet);
     let _hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
-    let daemon = Daemon::run(&net.monitor, &fleet(&HOSTS));
-    until(
-        &wire,
-        &daemon,
-        &HOSTS,
-        after(8),
-        "by the kernel",
-        is_kernels,
-    );
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(&HOSTS));
+    until(&wire, &daemon, &HOSTS, after(8), "as raw frames", is_raw);
 
     net.monitor.ip("addr add 198.18.9.9/32 dev lo");
     net.monitor
@@ -254,7 +309,7 @@ fn source_address_matches_the_choice_of_the_kernel() {
         &HOSTS,
         after(8),
         "from the new source",
-        |ping| is_kernels(ping) && sources.contains(&Some(ping.datagram.source.ip())),
+        |ping| is_raw(ping) && sources.contains(&Some(ping.datagram.source.ip())),
     );
     for host in HOSTS {
         daemon.until_state(host, State::Up);
@@ -264,7 +319,6 @@ fn source_address_matches_the_choice_of_the_kernel() {
 #[test]
 fn ipv4_route_may_have_an_ipv6_gateway() {
     require_root!();
-    require_live_frames!();
     let net = Net::new();
     let host = &HOSTS[..1];
     let _host = Host::start(&net.fleet, host[0]);
@@ -272,15 +326,14 @@ fn ipv4_route_may_have_an_ipv6_gateway() {
         "route replace 198.19.0.0/16 via inet6 2001:db8::2 dev {WIRE}"
     ));
     let wire = Responder::watch(&net.fleet);
-    let daemon = Daemon::run(&net.monitor, &fleet(host));
-    until(&wire, &daemon, host, after(8), "by the kernel", is_kernels);
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(host));
+    until(&wire, &daemon, host, after(8), "as raw frames", is_raw);
     daemon.until_state(host[0], State::Up);
 }
 
 #[test]
 fn each_target_uses_one_path_of_a_multipath_route() {
     require_root!();
-    require_live_frames!();
     let net = Net::new();
     let wire = Responder::watch(&net.fleet);
     net.monitor.ip(&format!(
@@ -290,20 +343,13 @@ fn each_target_uses_one_path_of_a_multipath_route() {
         .ip("route replace 198.19.0.0/16 nexthop via 198.18.0.2 nexthop via 198.18.0.9");
     let targets: Vec<_> = (1..=16).map(|host| format!("198.19.0.{host}")).collect();
     let targets: Vec<_> = targets.iter().map(String::as_str).collect();
-    let daemon = Daemon::run(&net.monitor, &fleet(&targets));
-    until(
-        &wire,
-        &daemon,
-        &targets,
-        after(8),
-        "by the kernel",
-        is_kernels,
-    );
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(&targets));
+    until(&wire, &daemon, &targets, after(8), "as raw frames", is_raw);
     let start = wire.pings(1, after(1)).len();
     let pings = wire.pings(start + 16 * 4, after(8));
     let mut taken: HashMap<_, HashSet<_>> = HashMap::new();
     // The last pings of the sockets may still be on their way.
-    for ping in pings[start..].iter().filter(|ping| is_kernels(ping)) {
+    for ping in pings[start..].iter().filter(|ping| is_raw(ping)) {
         let macs = taken.entry(ping.datagram.destination).or_default();
         macs.insert(ping.datagram.destination_mac == MAC);
     }
@@ -315,18 +361,17 @@ fn each_target_uses_one_path_of_a_multipath_route() {
 #[test]
 fn returned_interface_is_used_again() {
     require_root!();
-    require_live_frames!();
     let net = Net::new();
     let host = HOSTS[0];
     let _host = Host::start(&net.fleet, host);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[host]));
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(&[host]));
     let sent = |what| {
         let wire = Responder::watch(&net.fleet);
         // An interface that could not send is asked again each five seconds.
         let within = Duration::from_secs(5) + after(8);
-        until(&wire, &daemon, &[host], within, what, is_kernels);
+        until(&wire, &daemon, &[host], within, what, is_raw);
     };
-    sent("by the kernel");
+    sent("as raw frames");
     net.unplug();
     daemon.until_state(host, State::Unknown);
     net.plug();
@@ -345,13 +390,12 @@ fn returned_interface_is_used_again() {
 #[test]
 fn interface_with_a_small_mtu_is_left_to_the_sockets() {
     require_root!();
-    require_live_frames!();
     let net = Net::new();
     let host = &HOSTS[..1];
     let _host = Host::start(&net.fleet, host[0]);
     let wire = Responder::watch(&net.fleet);
-    let daemon = Daemon::run(&net.monitor, &fleet(host));
-    until(&wire, &daemon, host, after(8), "by the kernel", is_kernels);
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(host));
+    until(&wire, &daemon, host, after(8), "as raw frames", is_raw);
     net.monitor.ip(&format!("link set {WIRE} mtu 91"));
     daemon.until_state(host[0], State::Unknown);
     daemon.until_logged("MTU is below 92 bytes");
@@ -363,8 +407,7 @@ fn interface_with_a_small_mtu_is_left_to_the_sockets() {
 #[test]
 fn both_engines_use_the_configured_dscp() {
     require_root!();
-    require_live_frames!();
-    for engine in ["auto", "socket"] {
+    for engine in [&raw_engine(), "socket"] {
         let net = Net::new();
         let wire = Responder::watch(&net.fleet);
         let config = |dscp| format!("engine: {engine}\ndscp: {dscp}\n{}", fleet(&HOSTS));
@@ -373,8 +416,7 @@ fn both_engines_use_the_configured_dscp() {
             daemon.reload(&config(dscp));
             let within = after(8) + SLACK;
             until(&wire, &daemon, &HOSTS, within, engine, |ping| {
-                is_kernels(ping) == (engine == "auto")
-                    && ping.datagram.traffic_class == traffic_class
+                is_raw(ping) == (engine != "socket") && ping.datagram.traffic_class == traffic_class
             });
         }
     }

@@ -1,4 +1,4 @@
-//! What Linux itself does to pings, pongs and beats: VLANs by 8021q; delay, loss and duplicates by netem.
+//! What Linux itself does to pings, pongs and beats: VLANs by 8021q; bonds; delay, loss and duplicates by netem.
 //!
 //! Not every kernel has these modules. `cargo xtask kernels` runs the tests on kernels that do.
 
@@ -9,7 +9,7 @@ use heartprobe_tests::{
     daemon::{Daemon, heartprobe},
     metrics::Scrape,
     net::{Net, WIRE},
-    process::Process,
+    process::{Process, poll},
     require_root,
 };
 
@@ -41,12 +41,66 @@ fn until_all_are_up(daemon: &Daemon<'_>) {
     });
 }
 
+/// Checks that an engine is in use, and that its pings are answered: otherwise half of them would be missed.
+fn assert_no_ping_is_missed(daemon: &Daemon<'_>, engine: &str) {
+    let count = |scrape: &Scrape, name| scrape.sum(name, &[]);
+    let before = daemon.scrape();
+    let after = daemon.until("50 more pongs", WITHIN, |scrape| {
+        let pongs = "heartprobe_target_pongs_total";
+        count(scrape, pongs) >= count(&before, pongs) + 50
+    });
+    assert_eq!(
+        after.sum("heartprobe_engine_info", &[("transmit", engine)]),
+        1
+    );
+    let missed = "heartprobe_pings_missed_total";
+    assert!(
+        count(&after, missed) - count(&before, missed) < 14,
+        "{}",
+        daemon.log()
+    );
+    assert_eq!(daemon.lines_with("only pings from sockets"), [""; 0]);
+}
+
+#[test]
+#[ignore = "needs the module bonding: see cargo xtask kernels"]
+fn fleet_behind_a_bond_is_probed() {
+    require_root!();
+    let net = Net::new();
+    for change in [
+        "link add bond7 type bond mode active-backup",
+        "link set hp0 down",
+        "addr flush dev hp0",
+        "link set hp0 master bond7",
+        "link set bond7 up",
+        "addr add 198.18.0.1/24 dev bond7",
+        "route replace 198.19.0.0/16 via 198.18.0.2",
+    ] {
+        net.monitor.ip(change);
+    }
+    let is_up = || {
+        net.monitor
+            .ip("link show bond7")
+            .contains("state UP")
+            .then_some(())
+    };
+    poll(WITHIN, is_up).expect("the bond comes up");
+    let _reflector = start(&net, "reflect");
+    let daemon = Daemon::run(&net.monitor, &format!("engine: af-xdp\n{}", config("tc")));
+    until_all_are_up(&daemon);
+    assert_no_ping_is_missed(&daemon, "af-xdp");
+}
+
 #[test]
 #[ignore = "needs the module 8021q: see cargo xtask kernels"]
 fn fleet_in_a_vlan_is_probed() {
     require_root!();
     let with_xdp = "reflect --xdp hp0 --xdp-mode generic";
-    for (xdp, reflect) in [("native", "reflect"), ("generic", with_xdp)] {
+    for (xdp, engine, reflect) in [
+        ("native", "socket", "reflect"),
+        ("generic", "socket", with_xdp),
+        ("tc", "af-xdp", "reflect"),
+    ] {
         let net = Net::new();
         for (side, address) in [(&net.monitor, 1), (&net.fleet, 2)] {
             side.ip(&format!("link add link {WIRE} name vlan7 type vlan id 7"));
@@ -55,9 +109,10 @@ fn fleet_in_a_vlan_is_probed() {
         }
         net.monitor.ip("route replace 198.19.0.0/16 via 198.18.1.2");
         let _reflector = start(&net, reflect);
-        let daemon = Daemon::run(&net.monitor, &config(xdp));
+        let daemon = Daemon::run(&net.monitor, &format!("engine: {engine}\n{}", config(xdp)));
         until_all_are_up(&daemon);
-        assert_eq!(xdp_mode(&net.monitor).as_deref(), Some(xdp));
+        assert_eq!(xdp_mode(&net.monitor).as_deref().unwrap_or("tc"), xdp);
+        assert_no_ping_is_missed(&daemon, engine);
         let _service = start(&net, "beat --to 198.18.1.1 --service job --interval 100ms");
         daemon.until("ten beats", WITHIN, |scrape| {
             scrape.sum("heartprobe_service_beats_total", &[]) >= 10

@@ -114,7 +114,8 @@ fn monitor_is_not_ready_while_it_starts() {
     let mut program = heartprobe();
     // The start waits ten seconds for the maps.
     deny(&mut program, libc::SYS_bpf, BPF_MAP_CREATE, Instead::Hang);
-    let daemon = Daemon::try_run_by(program, &net.monitor, &fleet(&[HOST]));
+    let config = format!("engine: auto\n{}", fleet(&[HOST]));
+    let daemon = Daemon::try_run_by(program, &net.monitor, &config);
     let get = |path| poll(after(0), || daemon.get(path).ok()).expect("it answers");
     let starting = get("/metrics");
     assert_eq!(starting.status, 503);
@@ -223,7 +224,7 @@ fn two_monitors_on_one_machine_do_not_interfere() {
     require_root!();
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
-    let first = Daemon::run(&net.monitor, &fleet(&[HOST]));
+    let first = Daemon::run(&net.monitor, &format!("xdp: native\n{}", fleet(&[HOST])));
     first.until_state(HOST, State::Up);
     let web = SocketAddr::from(([127, 0, 0, 1], 9863));
     let folder = folder();
@@ -248,7 +249,7 @@ fn two_monitors_on_one_machine_do_not_interfere() {
     });
     assert!(up.is_some(), "{}", second.stderr());
     assert!(
-        second.stderr().contains("another XDP program"),
+        second.stderr().contains("in the kernel, TC ingress"),
         "{}",
         second.stderr()
     );
@@ -256,7 +257,10 @@ fn two_monitors_on_one_machine_do_not_interfere() {
     check.args(["check-kernel", WIRE]);
     let checked = net.monitor.enter(|| check.output()).unwrap();
     let told = String::from_utf8(checked.stdout).unwrap();
-    assert!(told.contains("in use"), "{told}");
+    assert!(
+        told.contains("no native XDP: another XDP program"),
+        "{told}"
+    );
     let scrape = first.holds(HOST, State::Up, 3);
     for fate in ["stale", "forged", "malformed"] {
         assert_eq!(scrape.fate(fate), 0, "{fate}");

@@ -4,7 +4,7 @@ use std::{fs, thread};
 
 use heartprobe_tests::{
     behaviour::silent,
-    bpf::{take_xdp_off, xdp_mode},
+    bpf::{programs_on_wire, take_xdp_off, xdp_mode},
     config::{INTERVAL, SLACK, after, fleet},
     daemon::{Daemon, State, heartprobe},
     net::{Net, WIRE},
@@ -45,8 +45,10 @@ fn removed_interface_causes_no_false_verdict() {
     for host in [HOST, "2001:db8:1::1"] {
         daemon.until_state(host, State::Up);
     }
-    poll(after(4), || xdp_mode(&net.monitor))
-        .unwrap_or_else(|| panic!("XDP is not attached again\n{}", daemon.log()));
+    poll(after(4), || {
+        (programs_on_wire(&net.monitor) == 2).then_some(())
+    })
+    .unwrap_or_else(|| panic!("eBPF is not attached again\n{}", daemon.log()));
     daemon.holds(HOST, State::Up, 3);
 }
 
@@ -284,7 +286,8 @@ fn sockets_are_used_without_netlink() {
     let mut program = heartprobe();
     let no_family = Instead::Fail(libc::EAFNOSUPPORT);
     deny(&mut program, libc::SYS_socket, libc::AF_NETLINK, no_family);
-    let daemon = Daemon::run_by(program, &net.monitor, &fleet(&[HOST]));
+    let config = format!("engine: auto\n{}", fleet(&[HOST]));
+    let daemon = Daemon::run_by(program, &net.monitor, &config);
     let scrape = daemon.until_state(HOST, State::Up);
     let engine = [("transmit", "socket"), ("receive", "socket")];
     assert_eq!(scrape.sum("heartprobe_engine_info", &engine), 1);
@@ -308,9 +311,10 @@ fn failing_verifier_delays_nothing() {
     ] {
         let mut program = heartprobe();
         deny(&mut program, libc::SYS_bpf, BPF_PROG_LOAD, instead);
-        let mut daemon = Daemon::run_by(program, &net.monitor, &fleet(&[HOST]));
+        let config = |targets| format!("engine: auto\n{}", fleet(targets));
+        let mut daemon = Daemon::run_by(program, &net.monitor, &config(&[HOST]));
         daemon.until_state(HOST, State::Up);
-        daemon.reload(&fleet(&[HOST, "198.19.0.2"]));
+        daemon.reload(&config(&[HOST, "198.19.0.2"]));
         daemon.until_state("198.19.0.2", State::Dead);
         let said = daemon.logged_once("pings and pongs go through sockets");
         assert!(said.contains(why), "{said:?}");
@@ -350,7 +354,7 @@ fn detached_xdp_program_is_attached_again() {
     require_root!();
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
+    let daemon = Daemon::run(&net.monitor, &format!("xdp: native\n{}", fleet(&[HOST])));
     daemon.until_state(HOST, State::Up);
     assert!(xdp_mode(&net.monitor).is_some());
     take_xdp_off(daemon.id());

@@ -1,9 +1,10 @@
 //! Several probers that share a fleet.
 
-use std::time::Duration;
+use std::{process::Command, time::Duration};
 
 use heartprobe_tests::{
-    daemon::{Daemon, State},
+    cgroup::Cgroup,
+    daemon::{Daemon, State, heartprobe},
     net::Net,
     peer::Host,
     require_root,
@@ -77,4 +78,21 @@ fn prober_is_added_before_the_first_falls_behind() {
     for host in HOSTS {
         daemon.until_state(host, State::Up);
     }
+}
+
+#[test]
+fn no_prober_is_added_beyond_the_cpu_quota() {
+    require_root!();
+    let net = Net::new();
+    let quota = Cgroup::with_one_cpu_of_time();
+    let mut program = Command::new("sh");
+    program.args(["-c", "echo $$ > \"$0\" && exec \"$@\""]);
+    program
+        .arg(quota.processes())
+        .arg(heartprobe().get_program());
+    let daemon = Daemon::run_by(program, &net.monitor, &config("", "60ms", "198.18.64.0/18"));
+    daemon.until("the quota is named", Duration::from_mins(1), |_| {
+        !daemon.lines_with("may use no more CPUs").is_empty()
+    });
+    assert!(!daemon.threads().contains(&"prober-1".to_owned()));
 }

@@ -215,28 +215,67 @@ fn interface_that_carries_only_beats_may_fail() {
     interrupt(&daemon, &net, back, "web-1");
 }
 
+/// Starts a daemon, and returns the file with this counter of its NIC. The wire has no NIC that could lose frames, so the test writes
+/// it.
+fn with_counter<'net>(net: &'net Net, counter: &str, config: &str) -> (Daemon<'net>, String) {
+    let counters = format!("/sys/class/net/{WIRE}/statistics");
+    let prepare = format!(
+        "mount -t tmpfs none /sys/class/net && mkdir -p {counters} && echo 0 > {counters}/{counter} && exec \"$0\" \"$@\""
+    );
+    let mut program = Command::new("unshare");
+    program.args(["--mount", "sh", "-c", &prepare]);
+    program.arg(heartprobe().get_program());
+    let daemon = Daemon::run_by(program, &net.monitor, config);
+    let file = format!("/proc/{}/root{counters}/{counter}", daemon.id());
+    (daemon, file)
+}
+
+/// Changes a counter at once, as the kernel does.
+fn set_counter(file: &str, value: u32) {
+    let new = format!("{file}.new");
+    fs::write(&new, value.to_string()).expect("the folder is ours");
+    fs::rename(new, file).expect("the folder is ours");
+}
+
+#[test]
+fn pong_that_the_card_drops_is_not_missed_and_hides_no_death() {
+    require_root!("unshare");
+    let net = Net::new();
+    let host = Host::start(&net.fleet, HOST);
+    // With the pongs of a crowd, the card loses only a small part of its frames.
+    let crowd = (1..=30).map(|host| Host::start(&net.fleet, &format!("198.19.1.{host}")));
+    let _crowd: Vec<_> = crowd.collect();
+    let config = format!(
+        "{}  - {{name: slow, interval: 1s, timeout: 900ms, targets: [{HOST}]}}\n",
+        fleet(&["198.19.1.0/27"])
+    );
+    let (daemon, file) = with_counter(&net, "rx_over_errors", &config);
+    daemon.until_state(HOST, State::Up);
+    let mut lost = 0;
+    host.now(Box::new(move |_| {
+        lost += 1;
+        set_counter(&file, lost);
+        Vec::new()
+    }));
+    let scrape = daemon.until("it is dead", after(24), |scrape| {
+        scrape.state(HOST) == Some(State::Dead)
+    });
+    assert_eq!(scrape.sum("heartprobe_pings_unsent_total", &[]), 1);
+    assert_eq!(scrape.changes_to("unknown"), 0, "{}", daemon.log());
+}
+
 #[test]
 fn frames_lost_by_the_card_kill_nobody() {
     require_root!("unshare");
     let net = Net::new();
     let host = Host::start(&net.fleet, HOST);
-    // The wire has no card that could lose frames. So the daemon reads counters that the test writes.
-    let counters = format!("/sys/class/net/{WIRE}/statistics");
-    let prepare = format!(
-        "mount -t tmpfs none /sys/class/net && mkdir -p {counters} && cd {counters} && echo 0 > rx_packets && \
-         echo 0 > rx_missed_errors && cd / && exec \"$0\" \"$@\""
-    );
-    let mut program = Command::new("unshare");
-    program.args(["--mount", "sh", "-c", &prepare]);
-    program.arg(heartprobe().get_program());
-    let daemon = Daemon::run_by(program, &net.monitor, &fleet(&[HOST]));
+    let (daemon, file) = with_counter(&net, "rx_fifo_errors", &fleet(&[HOST]));
     daemon.until_state(HOST, State::Up);
 
     let lost = Cell::new(0);
-    let file = format!("/proc/{}/root{counters}/rx_missed_errors", daemon.id());
     let lose = || {
         lost.set(lost.get() + 1);
-        fs::write(&file, lost.get().to_string()).unwrap();
+        set_counter(&file, lost.get());
     };
     let unfit = [("reason", "receive-overflow")];
     daemon.until("it notices the losses", after(8), |scrape| {

@@ -118,9 +118,9 @@ fn every_simulated_fate_is_reported_correctly() {
 fn every_fate_is_reported_for_stamp_and_icmp_over_ipv6() {
     require_root!();
     let net = Net::new();
-    for (probe, with, receive) in [
-        ("stamp", "engine: socket", "xdp-native"),
-        ("icmp", "xdp: off", "socket"),
+    for (probe, with, engines) in [
+        ("stamp", "engine: af-xdp", "af-xdp, receive tc"),
+        ("icmp", "xdp: off", "socket, receive socket"),
     ] {
         let mut command = simulate(&[
             "--targets",
@@ -145,7 +145,7 @@ fn every_fate_is_reported_for_stamp_and_icmp_over_ipv6() {
         assert_eq!(code, Some(0), "{report}{}", process.stderr());
         assert_eq!(
             line(&report, "engine"),
-            format!("engine     transmit socket, receive {receive}")
+            format!("engine     transmit {engines}")
         );
     }
 }

@@ -27,12 +27,15 @@ pub use self::{
 use crate::setup;
 
 /// The modules that the tests need.
-pub const MODULES: [&str; 5] = [
+pub const MODULES: [&str; 8] = [
+    "drivers/net/bonding",
     "drivers/net/veth",
     "net/802",
     "net/8021q",
     "net/llc",
     "net/sched",
+    "net/tls",
+    "net/xfrm",
 ];
 
 /// What runs on each kernel, as title and command; first what the page tells. An emulated machine is some ten times slower than a
@@ -41,7 +44,7 @@ const STEPS: [(&str, &str); 5] = [
     ("check-kernel", "heartprobe check-kernel"),
     ("programs, frame by frame", "/tests/heartprobe kernel::"),
     (
-        "VLANs and a bad line",
+        "VLANs, a bond and a bad line",
         "/tests/kernels --include-ignored --test-threads 1",
     ),
     ("stamps", "/tests/engines --test-threads 1 stamped_pings"),
@@ -58,7 +61,10 @@ const ENGINE_STEPS: [(&str, &str); 2] = [
         "choice of the engine",
         "/tests/choice --test-threads 1 --skip dead_prober",
     ),
-    ("next hops", "/tests/hops --test-threads 1"),
+    (
+        "next hops",
+        "env HEARTPROBE_TEST_ENGINE=kernel /tests/hops --test-threads 1",
+    ),
 ];
 
 /// The files of tests in these steps.

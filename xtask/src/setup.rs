@@ -31,7 +31,7 @@ const EBPF_PACKAGES: [&str; 5] = [
 ];
 
 /// What the tests and the bench run, as program and package.
-const TEST_PROGRAMS: [(&str, &str); 14] = [
+const TEST_PROGRAMS: [(&str, &str); 15] = [
     ("busybox", "busybox-static"),
     ("chromedriver", "chromium-driver"),
     ("chromium", "chromium"),
@@ -42,6 +42,7 @@ const TEST_PROGRAMS: [(&str, &str); 14] = [
     ("lintian", "lintian"),
     ("masscan", "masscan"),
     ("mmdebstrap", "mmdebstrap"),
+    ("nft", "nftables"),
     ("pip3", "python3-pip"),
     ("python3", "python3"),
     ("strace", "strace"),

@@ -34,8 +34,8 @@ pub enum TestPart {
 /// The package of the end-to-end tests.
 const E2E: &str = "heartprobe-tests";
 
-/// The files of tests that hold for either engine: they run with the kernel's, and again with sockets.
-const OF_BOTH_ENGINES: [&str; 8] = [
+/// The files of tests that hold for every engine. Their small fleets get sockets, and they run again with each engine for raw frames.
+const OF_ALL_ENGINES: [&str; 8] = [
     "verdicts",
     "hostile",
     "outages",
@@ -45,6 +45,9 @@ const OF_BOTH_ENGINES: [&str; 8] = [
     "services",
     "hearing",
 ];
+
+/// The engines for raw frames, each with the line of `check-kernel` that says whether this kernel has it.
+const RAW_ENGINES: [(&str, &str); 2] = [("af-xdp", "AF_XDP: "), ("kernel", "live frames: ")];
 
 /// How long fetching the list of known vulnerabilities may take.
 const FETCH_LIMIT: Duration = Duration::from_secs(20);
@@ -81,6 +84,10 @@ pub fn run(root: &Path, only: Option<TestPart>) -> Result<()> {
     }
     if wants(TestPart::E2e) {
         run.step("end-to-end tests", TestRun::e2e)?;
+        for (engine, check) in RAW_ENGINES {
+            let title = format!("end-to-end tests with engine: {engine}");
+            run.step(&title, |run| run.e2e_with(engine, check))?;
+        }
     }
     if wants(TestPart::Soak) {
         run.step("soak", TestRun::soak)?;
@@ -312,13 +319,24 @@ impl<'a> TestRun<'a> {
         }
         self.build()?;
         process::run(&mut self.e2e_tests(&[])?).context("see what the tests say above")?;
-        if !self.has_kernel_engine() {
-            println!("the kernel engine does not work here: all tests ran with sockets");
-            return Ok(StepResult::Done);
+        Ok(StepResult::Done)
+    }
+
+    fn e2e_with(&mut self, engine: &str, check: &str) -> Result<StepResult> {
+        if !process::is_root() {
+            return self.cannot("network namespaces and eBPF need root");
         }
-        let mut by_socket = self.e2e_tests(&OF_BOTH_ENGINES)?;
-        process::run(by_socket.env("HEARTPROBE_TEST_ENGINE", "socket"))
-            .context("with engine: socket; see what the tests say above")?;
+        let output = Command::new(&self.daemon).arg("check-kernel").output()?;
+        let printed = String::from_utf8_lossy(&output.stdout);
+        let line = printed.lines().find(|line| line.starts_with(check));
+        let line = line.with_context(|| format!("check-kernel does not print {check:?}"))?;
+        // Not a failure even in CI, where the emulated kernels test the engine, though not with these suites.
+        if !line[check.len()..].starts_with("yes") {
+            return Ok(StepResult::LeftOut(line.to_owned()));
+        }
+        let mut tests = self.e2e_tests(&OF_ALL_ENGINES)?;
+        process::run(tests.env("HEARTPROBE_TEST_ENGINE", engine))
+            .context("see what the tests say above")?;
         Ok(StepResult::Done)
     }
 
@@ -373,12 +391,6 @@ impl<'a> TestRun<'a> {
             result = kernels::run(self.root, self.cargo()?, &options);
         }
         result.map(|()| StepResult::Done)
-    }
-
-    /// Returns whether the kernel of this machine can send pings by itself.
-    fn has_kernel_engine(&self) -> bool {
-        let answer = process::answer(Command::new(&self.daemon).arg("check-kernel"));
-        answer.is_some_and(|printed| printed.contains("live frames: yes"))
     }
 
     /// Returns the end-to-end tests of these files, or all.

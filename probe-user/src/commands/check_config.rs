@@ -2,6 +2,7 @@
 
 mod actions;
 mod cluster;
+mod limits;
 mod names;
 mod programs;
 mod targets;
@@ -87,6 +88,9 @@ impl CheckConfigArgs {
         let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
         for problem in fleet.parent_problems().values() {
             stdout::line(format_args!("warning: {problem}"))?;
+        }
+        for warning in limits::warnings(&fleet, &config.transmit)? {
+            stdout::line(format_args!("warning: {warning}"))?;
         }
         if !rules.is_empty() {
             let report = ActionReport {

@@ -1,11 +1,17 @@
 //! `heartprobe check-kernel`.
 
-use std::{fmt, fs, path::Path, process::ExitCode, time::Duration};
+use std::{fmt, process::ExitCode, time::Duration};
 
 use super::table::{Alignment, write_table};
 use crate::{
-    kernel::{AttachError, Kernel, LoadError, MapSizes, Transmitter, XdpMode, check, index_of},
-    system::stdout,
+    daemon::{FLOOD_FROM, NATIVE_FROM, RAW_FRAMES_FROM},
+    engine::{QueueError, open_queues},
+    kernel::{AttachError, Hook, Kernel, LoadError, MapSizes, Mode, Transmitter, XdpMode, check},
+    system::{
+        network::{self, Link},
+        stdout,
+        xdp_socket::XdpSocket,
+    },
 };
 
 /// Check what the kernel of this machine can do for heartprobe
@@ -45,10 +51,11 @@ impl CheckKernelArgs {
         for check in &programs {
             let (verified, result) = match &check.result {
                 Ok(verified) => (*verified, "ok".to_owned()),
+                Err(_) if check.is_too_new() => (None, "needs Linux 5.18".to_owned()),
                 Err(LoadError::Refused { reason, .. }) => (None, format!("refused: {reason}")),
                 Err(error) => (None, error.to_string()),
             };
-            all_well &= check.result.is_ok();
+            all_well &= check.result.is_ok() || check.is_too_new();
             rows.push([
                 check.program.to_owned(),
                 verified.map_or_else(|| "-".to_owned(), |count| count.to_string()),
@@ -69,10 +76,17 @@ impl CheckKernelArgs {
             .map_err(|error| error.to_string());
         match &transmitter {
             Ok(_) => stdout::line("live frames: yes, the kernel can send pings by itself")?,
-            Err(error) => stdout::line(format_args!(
-                "live frames: no, pings are sent through sockets: {error}"
-            ))?,
+            Err(error) => stdout::line(format_args!("live frames: no: {error}"))?,
         }
+        match XdpSocket::check() {
+            Ok(()) => stdout::line("AF_XDP: yes, heartprobe can send raw frames")?,
+            Err(error) => stdout::line(format_args!("AF_XDP: no: {}", QueueError::Socket(error)))?,
+        }
+        stdout::line(format_args!(
+            "\nengine: auto uses sockets below {RAW_FRAMES_FROM} pings a second, and AF_XDP from there on. xdp: auto receives at TC ingress.\n\
+             From {NATIVE_FROM} pings a second through one interface, they use native XDP and live frames where these work;\n\
+             so does xdp: auto in a flood of {FLOOD_FROM} packets a second."
+        ))?;
         if !self.interfaces.is_empty() {
             all_well &= check_interfaces(&mut kernel, &mut transmitter, &self.interfaces)?;
         }
@@ -84,70 +98,83 @@ impl CheckKernelArgs {
     }
 }
 
-/// Prints how pongs would be received and pings sent at each interface.
+/// Prints what each interface offers at the highest rate, and why it offers no more.
 fn check_interfaces(
     kernel: &mut Kernel,
     transmitter: &mut Result<Transmitter, String>,
     names: &[String],
 ) -> anyhow::Result<bool> {
+    let network = super::runtime()?.block_on(network::follow()).network;
+    let network = network.borrow().clone();
     let mut all_well = true;
     let mut notes = Vec::new();
     let mut rows = vec![["interface", "driver", "receive", "transmit"].map(str::to_owned)];
     for name in names {
-        let socket = |error: String| format!("socket: {error}");
-        let attached = kernel.attach(name, XdpMode::Auto);
-        all_well &= attached.is_ok();
-        let [receive, transmit] = match attached {
-            Ok(attached) => [
-                format!("xdp-{}", attached.receive.name()),
-                transmit(transmitter, name).unwrap_or_else(socket),
+        let mut note = |text: String| notes.push(format!("\n{name}: {text}\n"));
+        let link = network.links.iter().find(|link| link.name == *name);
+        let hook = link.map_or_else(
+            || Err(AttachError::NoInterface(name.clone())),
+            |link| attach(kernel, link, &mut note),
+        );
+        all_well &= hook.is_ok();
+        let [receive, transmit] = match (hook, link) {
+            (Ok(hook), Some(link)) => [
+                if hook == Hook::Tc { "tc" } else { "xdp-native" }.to_owned(),
+                transmit(transmitter, link, hook, &mut note),
             ],
-            Err(AttachError::Busy(_)) => {
-                notes.push(format!(
-                    "{name} already has an XDP program. If a heartprobe runs here, it is its own: heartprobe_engine_info shows how it uses \
-                     {name}. To check {name}, stop it first\n"
-                ));
-                ["in use", "in use"].map(str::to_owned)
+            (hook, _) => {
+                let error = hook.err().map(|error| error.to_string());
+                [error.unwrap_or_default(), "no eBPF".to_owned()]
+                    .map(|why| format!("socket: {why}"))
             }
-            Err(error) => [error.to_string(), "no XDP".to_owned()].map(socket),
         };
         kernel.detach(name);
-        rows.push([name.clone(), driver(name), receive, transmit]);
+        let driver = link.and_then(Link::driver).unwrap_or("-".to_owned());
+        rows.push([name.clone(), driver, receive, transmit]);
     }
     stdout::print(format_args!("\n{}{}", columns(&rows), notes.concat()))?;
     Ok(all_well)
 }
 
-/// Returns whether the kernel can send pings at an interface.
-fn transmit(transmitter: &mut Result<Transmitter, String>, name: &str) -> Result<String, String> {
-    let transmitter = transmitter.as_mut().map_err(|error| error.clone())?;
-    let index = index_of(name).map_err(|error| error.to_string())?;
-    let mac = ethernet(name).ok_or("it is not an Ethernet interface")?;
-    transmitter
-        .test_interface(index, mac)
-        .map(|()| "kernel".to_owned())
-        .map_err(|error| error.to_string())
-}
-
-/// Returns the address of an Ethernet interface.
-fn ethernet(name: &str) -> Option<[u8; 6]> {
-    let file = Path::new("/sys/class/net").join(name).join("address");
-    let address = fs::read_to_string(file).ok()?;
-    let mut bytes = address.trim().split(':');
-    let mut mac = [0; 6];
-    for byte in &mut mac {
-        *byte = u8::from_str_radix(bytes.next()?, 16).ok()?;
+/// Attaches the programs by native XDP, or else at TC ingress.
+fn attach(
+    kernel: &mut Kernel,
+    link: &Link,
+    note: &mut impl FnMut(String),
+) -> Result<Hook, AttachError> {
+    match kernel.attach(&link.name, XdpMode::Native) {
+        Ok(_) => return Ok(Hook::Xdp(Mode::Native)),
+        Err(error @ AttachError::Busy(_)) => note(format!(
+            "no native XDP: {error}. If that is a running heartprobe's, heartprobe_engine_info shows what it uses"
+        )),
+        Err(error) => note(format!("no native XDP: {error}")),
     }
-    Some(mac)
+    Ok(kernel.attach_tc(&link.name)?.receive)
 }
 
-/// Returns the driver of an interface; virtual ones have none.
-fn driver(name: &str) -> String {
-    let driver = Path::new("/sys/class/net").join(name).join("device/driver");
-    fs::read_link(driver)
-        .ok()
-        .and_then(|driver| Some(driver.file_name()?.to_string_lossy().into_owned()))
-        .unwrap_or_else(|| "-".to_owned())
+/// Returns the fastest engine that can send pings at an interface.
+fn transmit(
+    transmitter: &mut Result<Transmitter, String>,
+    link: &Link,
+    hook: Hook,
+    note: &mut impl FnMut(String),
+) -> String {
+    let Some(mac) = link.ethernet else {
+        return "socket: it is not an Ethernet interface".to_owned();
+    };
+    let af_xdp = open_queues(link.index, mac, 1).map(drop);
+    if let (Ok(transmitter), Hook::Xdp(_)) = (transmitter, hook) {
+        transmitter.keep_below(link.xdp_cpu_limit());
+        match (transmitter.test_interface(link.index, mac), &af_xdp) {
+            (Ok(()), Ok(())) => return "kernel, af-xdp".to_owned(),
+            (Ok(()), Err(error)) => {
+                note(format!("no AF_XDP: {error}"));
+                return "kernel".to_owned();
+            }
+            (Err(error), _) => note(format!("no live frames: {error}")),
+        }
+    }
+    af_xdp.map_or_else(|error| format!("socket: {error}"), |()| "af-xdp".to_owned())
 }
 
 fn release() -> String {

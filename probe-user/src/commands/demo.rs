@@ -18,7 +18,7 @@ use super::{api::ApiClient, status, stop_signal, top};
 use crate::{
     actions,
     fleet::{Fleet, Stage},
-    metrics::{InterfaceEngine, Receive, Transmit},
+    metrics::InterfaceEngine,
     monitor::{self, BeatOptions, Monitor, PingOptions},
     state::table::Table,
     system::{http::HttpClient, network::Link, stdout},
@@ -99,11 +99,9 @@ async fn start() -> anyhow::Result<Monitor> {
         &PingOptions::default(),
         BeatOptions::default(),
     )?;
-    monitor.metrics.set_engines(vec![InterfaceEngine {
-        interface: "lo".into(),
-        transmit: Transmit::Socket,
-        receive: Receive::Socket,
-    }]);
+    monitor
+        .metrics
+        .set_engines(vec![InterfaceEngine::loopback()]);
     monitor.metrics.set_reload_result(None);
     monitor.set_links(vec![Link::loopback()], Arc::default());
     let stage = Stage::new(&Fleet::default(), fleet);

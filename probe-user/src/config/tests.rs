@@ -59,7 +59,7 @@ groups:
 #[test]
 fn complete_example_is_read() {
     let config = read(DESIGN).unwrap();
-    assert_eq!(config.xdp, Some(XdpMode::Auto));
+    assert_eq!(config.xdp, Some(HookChoice::Auto));
     assert!(!config.keyed && config.keys == [Key::default(); 2]);
     let texts = [
         ("dc", "ams"),

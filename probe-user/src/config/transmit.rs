@@ -13,13 +13,45 @@ use super::{
 /// What sends the pings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EngineChoice {
-    /// The kernel's engine where an interface can, sockets elsewhere.
+    /// Sockets at a low rate, else raw frames where an interface supports them.
     #[default]
     Auto,
-    /// The kernel's, or nothing.
+    /// The kernel's live frames, or nothing.
     Kernel,
+    /// AF_XDP, or nothing.
+    AfXdp,
     /// Sockets.
     Socket,
+}
+
+impl EngineChoice {
+    /// Returns the value of `engine` that selects it.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Auto => "auto",
+            Self::Kernel => "kernel",
+            Self::AfXdp => "af-xdp",
+            Self::Socket => "socket",
+        }
+    }
+
+    /// Returns whether the monitor must not start without raw frames.
+    pub const fn requires_raw_frames(self) -> bool {
+        matches!(self, Self::Kernel | Self::AfXdp)
+    }
+}
+
+/// Where eBPF receives pongs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HookChoice {
+    /// At TC ingress, until the rate or a flood calls for native XDP.
+    Auto,
+    /// By XDP in the driver.
+    Native,
+    /// By XDP in the network stack.
+    Generic,
+    /// At TC ingress.
+    Tc,
 }
 
 /// How pings leave.
@@ -68,8 +100,12 @@ impl TransmitConfig {
         "dscp",
     ];
 
-    /// Reads them from the top of the file; `has_xdp`: XDP is not switched off there.
-    pub(super) fn read(entries: &[Entry], has_xdp: bool, problems: &mut Problems) -> Self {
+    /// Reads them from the top of the file; `hook` is the value of `xdp` there.
+    pub(super) fn read(
+        entries: &[Entry],
+        hook: Option<HookChoice>,
+        problems: &mut Problems,
+    ) -> Self {
         let usual = Self::default();
         let [engine, probers, pumps, source_ports, source_port, dscp] =
             Self::KEYS.map(|key| get(entries, key));
@@ -82,7 +118,7 @@ impl TransmitConfig {
                 .or((!pumps.is_empty()).then_some(pumps.len() as u8)),
             pumps,
             engine: engine
-                .and_then(|node| read_engine(node, has_xdp, problems))
+                .and_then(|node| read_engine(node, hook, problems))
                 .unwrap_or_default(),
             paths: source_ports
                 .and_then(|node| read_paths(node, problems))
@@ -100,18 +136,22 @@ impl TransmitConfig {
     }
 }
 
-fn read_engine(node: &Node, has_xdp: bool, problems: &mut Problems) -> Option<EngineChoice> {
-    let words = [
-        ("auto", EngineChoice::Auto),
-        ("kernel", EngineChoice::Kernel),
-        ("socket", EngineChoice::Socket),
-    ];
+fn read_engine(
+    node: &Node,
+    hook: Option<HookChoice>,
+    problems: &mut Problems,
+) -> Option<EngineChoice> {
+    use EngineChoice::{AfXdp, Auto, Kernel, Socket};
+    let words = [Auto, Kernel, AfXdp, Socket].map(|engine| (engine.name(), engine));
     let path = Path::Top.key("engine");
     let engine = word(node, &path, &words, problems)?;
-    if engine == EngineChoice::Kernel && !has_xdp {
-        let what = "the kernel engine needs XDP; remove xdp: off";
-        problems.add(node.place, path, what);
-    }
+    let what = match (engine, hook) {
+        (Kernel, None) => "the kernel engine needs XDP; remove xdp: off",
+        (Kernel, Some(HookChoice::Tc)) => "the kernel engine needs XDP; remove xdp: tc",
+        (AfXdp, None) => "af-xdp needs eBPF to receive the pongs; remove xdp: off",
+        _ => return Some(engine),
+    };
+    problems.add(node.place, path, what);
     Some(engine)
 }
 

@@ -8,11 +8,17 @@
 //! | an interface was down, lost many frames, or has just recovered | what comes in by that interface |
 //! | the buffer of a socket was full | what comes in at the port of that socket |
 //! | the monitor was stopped, or its machine suspended | everything |
+//!
+//! A few lost frames are no outage. Each of them explains one missing pong, see [`LocalOutages::claim_lost_frame`].
+
+mod lost_frames;
 
 use std::{net::SocketAddr, time::Duration};
 
 use probe_common::{index::InterfaceIndex, row::Ingress};
 
+pub use self::lost_frames::FrameLoss;
+use self::lost_frames::LostFrames;
 use super::time::{BootTime, Moment};
 
 /// How long an interface is not relied on after it came up, ns. Its neighbours are resolved again, with one request a second,
@@ -39,7 +45,7 @@ pub struct Interface {
     pub works: bool,
     /// How often its carrier has changed, which shows short outages.
     pub carrier_changes: u32,
-    /// Whether XDP receives its pongs, so that they need no room in a socket.
+    /// Whether eBPF receives its pongs, so that they need no room in a socket.
     pub has_xdp: bool,
     /// Whether it loses many frames, because this machine does not fetch them in time.
     pub is_lossy: bool,
@@ -71,6 +77,7 @@ pub struct LocalOutages {
     removed: Vec<(InterfaceIndex, Moment)>,
     /// When each socket last lost messages.
     overflows: Vec<(Port, Moment)>,
+    lost_frames: LostFrames,
     /// When the last pause of the monitor ended.
     paused: Moment,
     /// When the last outage ended that was not short.
@@ -134,6 +141,26 @@ impl LocalOutages {
             Some((_, until)) => *until = now,
             None => self.overflows.push((port, now)),
         }
+    }
+
+    /// Notes frames that an interface has dropped.
+    pub fn lose_frames(&mut self, loss: FrameLoss) {
+        self.lost_frames.add(loss);
+    }
+
+    /// Returns whether a dropped frame may have been the pong of a ping that was in flight from `sent` to `end`. That frame then
+    /// explains no other ping. `interface` and `ingress` as for [`Self::may_have_lost`].
+    pub fn claim_lost_frame(
+        &mut self,
+        interface: InterfaceIndex,
+        ingress: Ingress,
+        (sent, end): (Moment, Moment),
+    ) -> bool {
+        let back = self.return_interface(interface, ingress);
+        let parent = self
+            .known(back)
+            .map_or(back, |known| known.interface.parent);
+        self.lost_frames.claim(parent, sent, end)
     }
 
     /// Notes a turn of the monitor's loop at `now`. `boot_time` is the same moment by the clock that continues during suspend.

@@ -8,7 +8,7 @@ use tokio::{signal::unix::Signal, sync::mpsc, time::interval};
 use super::{Daemon, changes::Progress, loading, reload::PendingReload};
 use crate::web::ReloadRequest;
 
-/// How often the daemon checks that probers and publisher run.
+/// How often the daemon checks that probers and publisher run, and whether interfaces have lost frames.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How often interfaces are checked: their driver may have been set up again, or may now support an engine.
@@ -44,7 +44,10 @@ impl Daemon {
             let may_read =
                 reading.is_none() && self.due.config.is_none() && !self.progress.is_reload();
             tokio::select! {
-                _ = look.tick() => anyhow::ensure!(!self.monitor.has_ended(), "a prober or the publisher has ended"),
+                _ = look.tick() => {
+                    anyhow::ensure!(!self.monitor.has_ended(), "a prober or the publisher has ended");
+                    self.poll_frame_losses();
+                }
                 Ok(()) = self.network.changed() => self.update_network(),
                 routes = self.hops.ready() => self.use_routes(routes?).await?,
                 Ok(()) = self.names.changed() => self.due.names = true,

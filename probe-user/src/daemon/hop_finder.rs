@@ -22,8 +22,13 @@ use tokio::{
     time::interval,
 };
 
-use super::hops::{CHECKS, HopAssignment, Hops, Routing};
+use super::{
+    choice,
+    hops::{CHECKS, HopAssignment, Hops, Routing},
+    load::FleetLoad,
+};
 use crate::{
+    config::EngineChoice,
     core::verdict::State,
     fleet::{Fleet, TargetId},
     kernel::HopMap,
@@ -40,8 +45,10 @@ pub struct RouteJob {
     pub fleet: Arc<Fleet>,
     /// Links and routes.
     pub network: Arc<Network>,
-    /// Whether the kernel sends pings, or may do so later.
-    pub may_send: bool,
+    /// What is to send the pings.
+    pub engine: EngineChoice,
+    /// How many source ports the pings to a target use in turn.
+    pub paths: u8,
     /// The type of service or traffic class of pings.
     pub traffic_class: u8,
 }
@@ -54,6 +61,8 @@ pub struct FleetRoutes {
     pub links: Vec<Link>,
     /// Their next hops.
     pub hops: HopAssignment,
+    /// What they ask of this machine.
+    pub load: FleetLoad,
 }
 
 /// The thread that finds next hops. It ends when this is dropped.
@@ -85,6 +94,7 @@ impl HopFinder {
             events: live.events.subscribe(),
             live,
             network: Arc::default(),
+            uses_raw_frames: false,
             told_elsewhere: false,
         };
         let runtime = Builder::new_current_thread().enable_time().build()?;
@@ -131,7 +141,9 @@ struct HopThread {
     events: Receiver<Arc<Event>>,
     /// Links and routes of the last job.
     network: Arc<Network>,
-    /// Whether the log has said that other routing tables are used.
+    /// Whether the fleet of the last job wants raw frames.
+    uses_raw_frames: bool,
+    /// Whether the log has said that raw frames cannot reach some targets.
     told_elsewhere: bool,
 }
 
@@ -160,7 +172,7 @@ impl HopThread {
         }
     }
 
-    /// Has the kernel check neighbours: those that only frames of the program use, and those through which hosts have fallen
+    /// Has the kernel check neighbours: those that only raw frames use, and those through which hosts have fallen
     /// silent. They may have another Ethernet address, which the kernel would notice only after up to a minute.
     fn check_neighbours(&mut self) {
         let silent = self.silent_neighbours();
@@ -171,7 +183,7 @@ impl HopThread {
         silent
             .take(CHECKS)
             .for_each(|(by, at)| netlink.check(by, at));
-        if self.map.is_some() {
+        if self.uses_raw_frames {
             self.hops
                 .check(Instant::now(), |interface, at| netlink.check(interface, at));
         }
@@ -202,12 +214,12 @@ impl HopThread {
     }
 
     async fn find(&mut self, job: &RouteJob) -> FleetRoutes {
-        if !job.may_send {
-            self.map = None;
-        }
         self.network = job.network.clone();
         let network = &job.network;
         let routing = Routing::find(&job.fleet, network);
+        let load = FleetLoad::of(&job.fleet, network, &routing, job.paths);
+        self.uses_raw_frames =
+            self.map.is_some() && choice::wants_raw_frames(job.engine, load.rate);
         let sources = self.sources(network, &routing).await;
         self.hops.set_traffic_class(job.traffic_class);
         let tell = |number, hop: &Hop| set(&mut self.map, number, hop);
@@ -219,21 +231,24 @@ impl HopThread {
             links: links(network, &interfaces),
             interfaces,
             hops,
+            load,
         }
     }
 
-    /// Returns this machine's source addresses for the paths by which the kernel may send.
+    /// Returns this machine's source addresses for the paths by which raw frames may be sent.
     async fn sources(&mut self, network: &Network, routing: &Routing) -> Sources {
         let has_exit = |path| network.exit(network.routes.path(path).interface).is_some();
-        let may_send = self.map.is_some();
+        if !self.uses_raw_frames {
+            return Sources::default();
+        }
         let paths = routing.used.iter().copied();
-        let paths = paths.filter(|&(path, _)| may_send && has_exit(path));
+        let paths = paths.filter(|&(path, _)| has_exit(path));
         let sources = self.netlink.sources(network, paths).await;
-        if let Some(target) = sources.elsewhere.first()
+        if let Some(target) = routing.diverted.as_ref().or(sources.elsewhere.first())
             && !std::mem::replace(&mut self.told_elsewhere, true)
         {
             tracing::warn!(
-                "pings to {target} and others are sent through sockets, because policy routing sends them another way than the main table"
+                "pings to {target} and others are sent through sockets, because policy routing or IPsec may send them another way than the main table"
             );
         }
         sources

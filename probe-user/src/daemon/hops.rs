@@ -1,5 +1,5 @@
-//! The next hops of all pings: the number of each target's next hop, and the meaning of each number for the kernel's transmit
-//! engine.
+//! The next hops of all pings: the number of each target's next hop, and the meaning of each number for the engines that
+//! send raw frames.
 //!
 //! Numbers below `room` belong to a [`NextHop`] for as long as a target uses it. If the neighbour's Ethernet address changes,
 //! only the number's [`Hop`] is updated, and no row. Numbers from `room` on mean nothing to the kernel, which leaves their
@@ -72,8 +72,10 @@ struct HopSlot {
 pub struct Routing {
     /// In the order of the fleet's targets.
     paths: Vec<Option<u32>>,
-    /// The paths in use, each with one of its targets.
+    /// The paths in use, each with one of its targets, if possible one that is not diverted.
     pub used: Vec<(u32, IpAddr)>,
+    /// One of the targets that policy routing or IPsec may affect.
+    pub diverted: Option<IpAddr>,
 }
 
 /// The next hops of all targets.
@@ -102,20 +104,32 @@ enum Next {
 impl Routing {
     /// Finds the path of every target.
     pub fn find(fleet: &Fleet, network: &Network) -> Self {
-        let mut is_used = vec![false; network.routes.paths()];
-        let mut used = Vec::new();
+        let mut places = vec![None; network.routes.paths()];
+        let (mut used, mut diverted) = (Vec::new(), None);
         let paths = fleet.iter().map(|(_, target)| {
             let address = target.address?.ip();
             let path = network.routes.path_to(address)?;
-            if !std::mem::replace(&mut is_used[path as usize], true) {
+            let place = *places[path as usize].get_or_insert_with(|| {
                 used.push((path, address));
+                used.len() as u32 - 1
+            });
+            if network.diversions.contain(address) {
+                diverted.get_or_insert(address);
+            } else {
+                used[place as usize].1 = address;
             }
             Some(path)
         });
         Self {
             paths: paths.collect(),
             used,
+            diverted,
         }
+    }
+
+    /// Returns the path of each target, in the order of the fleet.
+    pub fn paths(&self) -> impl Iterator<Item = Option<u32>> {
+        self.paths.iter().copied()
     }
 
     /// Returns the interfaces in use, each once, in order.
@@ -180,6 +194,9 @@ impl Hops {
             let (Some(number), Some(address)) = (*path, target.address) else {
                 return HopIndex::default();
             };
+            if routing.diverted.is_some() && network.diversions.contain(address.ip()) {
+                return self.for_sockets(network.routes.path(number).interface);
+            }
             let next = known[number as usize].get_or_insert_with(|| {
                 let source = sources.by_path.get(&number).copied();
                 self.next(network.routes.path(number), source)

@@ -1,5 +1,8 @@
-//! Chooses the engines of each interface in use: XDP receives pongs, and the kernel sends pings, if the interface supports it.
-//! Interfaces can be removed and return.
+//! Sets up the engines of each interface in use, as far as it supports what [`choice`](super::choice) wants. Interfaces can be
+//! removed and return.
+
+mod receive;
+mod transmit;
 
 use std::collections::HashMap;
 
@@ -8,40 +11,68 @@ use probe_common::{
     maps::{ProbePolicy, Settings},
 };
 
-use super::transmit;
+use self::{receive::Receivers, transmit::Senders};
+use super::{choice::Demand, load::FleetLoad};
 use crate::{
-    config,
-    kernel::{AttachError, Attached, Kernel, Mode, Programs, Transmitter, XdpMode},
-    metrics::{InterfaceEngine, Receive, Transmit},
+    config::{Config, EngineChoice},
+    kernel::{Kernel, Programs},
+    metrics::{EngineReason, InterfaceEngine, Receive, Transmit},
     monitor::Monitor,
-    system::network::{Link, Network},
+    system::network::Network,
 };
 
 /// The message for an interface that does not work.
 const DOWN: &str = "down: pings through it do not count against the targets";
 
+/// What an interface uses in one direction, and why.
+struct Chosen<T> {
+    engine: T,
+    reason: EngineReason,
+    /// Why what was wanted is not available.
+    obstacle: Option<String>,
+}
+
+impl<T> Chosen<T> {
+    const fn new(engine: T, reason: EngineReason) -> Self {
+        Self {
+            engine,
+            reason,
+            obstacle: None,
+        }
+    }
+
+    fn instead(engine: T, obstacle: impl Into<String>) -> Self {
+        Self {
+            engine,
+            reason: EngineReason::Unavailable,
+            obstacle: Some(obstacle.into()),
+        }
+    }
+
+    /// Returns the reason for the log.
+    fn why(&self) -> &str {
+        self.obstacle.as_deref().unwrap_or(self.reason.text())
+    }
+}
+
 /// The kernel's programs, if there are any, and the interfaces that use them.
 pub struct Interfaces {
     kernel: Option<Kernel>,
-    want: XdpMode,
-    /// The only interfaces for XDP, if they are configured.
-    only: Option<Vec<String>>,
-    /// Whether the kernel sends pings. If not, sockets do.
-    sends: bool,
+    receivers: Receivers,
+    senders: Senders,
     /// The last message about each interface, so that it is not repeated.
     told: HashMap<String, String>,
-    /// Interfaces by which sockets send pings, with the reason.
-    refusals: Vec<(String, String)>,
+    /// The interfaces that lack the engine that was wanted, with the reason.
+    refusals: Vec<String>,
 }
 
 impl Interfaces {
     /// Creates it. Sockets are used until the kernel's programs are loaded.
-    pub fn new(kernel: Option<Kernel>, want: XdpMode, only: Option<Vec<String>>) -> Self {
+    pub fn new(kernel: Option<Kernel>, config: &Config) -> Self {
         Self {
             kernel,
-            want,
-            only,
-            sends: false,
+            receivers: Receivers::new(config),
+            senders: Senders::new(config.transmit.clone()),
             told: HashMap::new(),
             refusals: Vec::new(),
         }
@@ -54,26 +85,15 @@ impl Interfaces {
         }
     }
 
-    /// Returns a transmitter for each prober, or none if sockets send the pings.
+    /// Prepares every prober for raw frames. To be called when the programs are loaded, and when a prober was added.
     ///
     /// # Errors
     /// If the configuration requires the kernel engine or a CPU that is not available.
-    pub fn transmitters(
-        &mut self,
-        transmit: &config::TransmitConfig,
-        probers: usize,
-    ) -> anyhow::Result<Vec<Transmitter>> {
-        let Some(kernel) = &mut self.kernel else {
-            return Ok(Vec::new());
-        };
-        let transmitters = transmit::transmitters(kernel, transmit, probers)?;
-        self.sends = !transmitters.is_empty();
-        Ok(transmitters)
-    }
-
-    /// Returns whether the kernel sends pings.
-    pub fn sends(&self) -> bool {
-        self.sends
+    pub async fn equip(&mut self, monitor: &Monitor) -> anyhow::Result<()> {
+        match self.kernel.as_mut().filter(|kernel| !kernel.is_loading()) {
+            Some(kernel) => self.senders.equip(kernel, monitor).await,
+            None => Ok(()),
+        }
     }
 
     /// Uses only sockets, because there are no programs.
@@ -81,9 +101,12 @@ impl Interfaces {
         self.kernel = None;
     }
 
-    /// Returns whether the kernel sends pings, or may do so when its programs are loaded.
-    pub fn may_send(&self) -> bool {
-        self.sends || self.kernel.as_ref().is_some_and(Kernel::is_loading)
+    /// Returns the configured engine, or sockets if there are no programs.
+    pub fn engine(&self) -> EngineChoice {
+        match self.kernel {
+            Some(_) => self.senders.engine(),
+            None => EngineChoice::Socket,
+        }
     }
 
     /// Sets keys, epoch, ports and classes of the programs.
@@ -95,60 +118,66 @@ impl Interfaces {
         Ok(())
     }
 
-    /// Attaches the programs to every interface in use (each once), detaches them from all others, and returns the engines of
-    /// each interface.
+    /// Sets up every interface in use (each once), and returns their engines. Programs stay on an interface that is no longer in
+    /// use: its routes may be missing only because attaching them has reset the NIC.
     pub async fn follow(
         &mut self,
         network: &Network,
         used: &[InterfaceIndex],
+        load: &FleetLoad,
         monitor: &Monitor,
     ) -> Vec<InterfaceEngine> {
-        self.forget_lost();
-        let links = used.iter().filter_map(|&index| network.link(index));
+        self.repair();
+        let links: Vec<_> = used.iter().filter_map(|&at| network.link(at)).collect();
+        let floods = self.receivers.floods(self.kernel.as_ref(), &links);
         let mut engines = Vec::new();
         self.refusals.clear();
         for link in links {
-            let name = &link.name;
-            // Pings to this machine itself never cross an interface, and generic XDP would slow down all of loopback.
-            let (receive, received) = if link.loopback {
-                (Receive::Socket, None)
-            } else {
-                self.attach(name)
+            let demand = Demand {
+                fleet_rate: load.rate,
+                rate: load.rates.get(&link.index).copied().unwrap_or_default(),
+                is_flooded: floods.contains(&link.index),
             };
-            let (transmit, sent) = self.open(link, receive, monitor).await;
+            let receive = self.receivers.attach(self.kernel.as_mut(), link, demand);
+            let transmit = self.senders.open(link, demand, receive.engine, monitor);
+            let transmit = transmit.await;
+            // A link that is down refuses nothing: the end of the last monitor may have reset it, and so would each further start.
+            if transmit.engine == Transmit::Socket && link.works {
+                let refusal = transmit.obstacle.as_ref();
+                self.refusals
+                    .extend(refusal.map(|why| format!("{}: {why}", link.name)));
+            }
+            let is_loaded = self.kernel.as_ref().is_some_and(|k| !k.is_loading());
             if !link.works {
-                self.log(name, DOWN.to_owned());
-            } else if !link.loopback {
-                let said = [sent, received].into_iter().flatten().collect::<Vec<_>>();
-                self.log(name, said.join("; "));
+                self.log(&link.name, DOWN.to_owned());
+            } else if is_loaded && !link.loopback {
+                self.log(&link.name, describe(&transmit, &receive));
             }
             engines.push(InterfaceEngine {
-                interface: name.clone(),
-                transmit,
-                receive,
+                interface: link.name.clone(),
+                transmit: transmit.engine,
+                transmit_reason: transmit.reason,
+                receive: receive.engine,
+                receive_reason: receive.reason,
             });
         }
-        self.detach_all_but(&engines, network);
+        self.senders.keep(used, monitor).await;
+        self.log_unused(&engines, network);
         engines
     }
 
-    /// Checks that the kernel sends pings by every interface in use.
+    /// Checks that every interface in use has the configured engine.
     ///
     /// # Errors
-    /// The interfaces by which it does not, with the reasons.
-    pub fn check_kernel_sends(&self) -> anyhow::Result<()> {
-        let reasons: Vec<String> = self
-            .refusals
-            .iter()
-            .map(|(name, why)| format!("{name}: {why}"))
-            .collect();
-        anyhow::ensure!(reasons.is_empty(), "engine: kernel: {}", reasons.join("; "));
+    /// The interfaces that do not, with the reasons.
+    pub fn check_engine(&self) -> anyhow::Result<()> {
+        let (engine, reasons) = (self.senders.engine().name(), self.refusals.join("; "));
+        anyhow::ensure!(reasons.is_empty(), "engine: {engine}: {reasons}");
         Ok(())
     }
 
-    /// Forgets interfaces from which another process detached a program, so that they are attached again.
-    fn forget_lost(&mut self) {
-        let lost = self.kernel.as_mut().map(Kernel::forget_lost);
+    fn repair(&mut self) {
+        let lost = self.kernel.as_mut().map(Kernel::repair);
         for name in lost.unwrap_or_default() {
             tracing::warn!(
                 "{name}: another process detached heartprobe's eBPF programs; attaching them again"
@@ -158,18 +187,9 @@ impl Interfaces {
         }
     }
 
-    fn detach_all_but(&mut self, engines: &[InterfaceEngine], network: &Network) {
-        let Some(kernel) = &mut self.kernel else {
-            return;
-        };
-        let unused: Vec<String> = kernel
-            .attached()
-            .map(|(name, _)| name.to_owned())
-            .filter(|name| engines.iter().all(|engine| engine.interface != *name))
-            .collect();
-        for name in &unused {
-            kernel.detach(name);
-        }
+    fn log_unused(&mut self, engines: &[InterfaceEngine], network: &Network) {
+        let is_unused = |name: &&String| engines.iter().all(|used| used.interface != **name);
+        let unused: Vec<String> = self.told.keys().filter(is_unused).cloned().collect();
         for name in unused {
             let said = match network.links.iter().find(|link| link.name == name) {
                 None => "gone: its targets are unknown until it is back",
@@ -180,77 +200,27 @@ impl Interfaces {
         }
     }
 
-    /// Returns how pings leave by an interface, and what to log about it.
-    async fn open(
-        &mut self,
-        link: &Link,
-        receive: Receive,
-        monitor: &Monitor,
-    ) -> (Transmit, Option<String>) {
-        let opened = match link.ethernet {
-            _ if !self.sends => return (Transmit::Socket, None),
-            _ if !link.works => Err(DOWN.to_owned()),
-            None => Err("it is not an Ethernet interface".to_owned()),
-            // The kernel runs live frames only where the program is attached.
-            Some(_) if receive == Receive::Socket => Err("XDP does not receive there".to_owned()),
-            Some(mac) => monitor
-                .open(link.index, mac)
-                .await
-                .map_err(|error| error.to_string()),
-        };
-        match opened {
-            Ok(()) => (Transmit::Kernel, Some("the kernel sends pings".to_owned())),
-            Err(why) => {
-                let said = format!("pings are sent through sockets: {why}");
-                self.refusals.push((link.name.clone(), why));
-                (Transmit::Socket, Some(said))
-            }
-        }
-    }
-
-    /// Returns how pongs are received at an interface, and what to log about it.
-    fn attach(&mut self, name: &str) -> (Receive, Option<String>) {
-        let Some(kernel) = &mut self.kernel else {
-            return (Receive::Socket, None);
-        };
-        if self
-            .only
-            .as_ref()
-            .is_some_and(|only| !only.iter().any(|one| one == name))
-        {
-            let said = "pongs are received through sockets: `interfaces` does not list it";
-            return (Receive::Socket, Some(said.to_owned()));
-        }
-        match kernel.attach(name, self.want) {
-            Ok(Attached { receive, stamp }) => {
-                let stamped = if stamp {
-                    ""
-                } else {
-                    ", pings of sockets are stamped by the daemon"
-                };
-                let said = format!(
-                    "pongs are received in the kernel, XDP {}{stamped}",
-                    receive.name()
-                );
-                let receive = match receive {
-                    Mode::Native => Receive::XdpNative,
-                    Mode::Generic => Receive::XdpGeneric,
-                };
-                (receive, Some(said))
-            }
-            Err(AttachError::Loading) => (Receive::Socket, None),
-            Err(error) => (
-                Receive::Socket,
-                Some(format!("pongs are received through sockets: {error}")),
-            ),
-        }
-    }
-
     /// Logs a message about an interface, unless it was the last one.
     fn log(&mut self, name: &str, what: String) {
-        if !what.is_empty() && self.told.get(name) != Some(&what) {
+        if self.told.get(name) != Some(&what) {
             tracing::info!("{name}: {what}");
             self.told.insert(name.to_owned(), what);
         }
     }
+}
+
+fn describe(transmit: &Chosen<Transmit>, receive: &Chosen<Receive>) -> String {
+    let sent = match transmit.engine {
+        Transmit::Kernel => "the kernel sends pings",
+        Transmit::AfXdp => "pings are sent through AF_XDP",
+        Transmit::Socket => "pings are sent through sockets",
+    };
+    let received = match receive.engine {
+        Receive::XdpNative => "in the kernel, XDP native",
+        Receive::XdpGeneric => "in the kernel, XDP generic",
+        Receive::Tc => "in the kernel, TC ingress",
+        Receive::Socket => "through sockets",
+    };
+    let (send_reason, receive_reason) = (transmit.why(), receive.why());
+    format!("{sent}: {send_reason}; pongs are received {received}: {receive_reason}")
 }

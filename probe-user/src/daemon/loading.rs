@@ -7,9 +7,9 @@ use tokio::{sync::oneshot, time::timeout};
 
 use super::Daemon;
 use crate::{
-    config::{EngineChoice, TransmitConfig},
+    config::{Config, EngineChoice},
     fleet::{Capacity, MOST_CLASSES},
-    kernel::{Kernel, LoadError, MapSizes, Programs, XdpMode},
+    kernel::{Kernel, LoadError, MapSizes, Programs},
     state::snapshot::Live,
     system::memory,
 };
@@ -44,27 +44,19 @@ fn map_sizes(room: Capacity, groups: usize) -> MapSizes {
 }
 
 /// Programs that are loading.
-pub struct Loading {
-    programs: Soon<Programs>,
-    /// The configured engine.
-    transmit: TransmitConfig,
-}
-
-/// The loaded programs, or why there are none.
-pub type Loaded = (Result<Programs, LoadError>, TransmitConfig);
+pub type Loading = Soon<Programs>;
 
 /// Creates the maps, for a first fleet with `groups` groups, and starts to load the programs. Returns `None` if XDP is off, or
 /// eBPF is not available.
 ///
 /// # Errors
-/// If the configuration requires the kernel engine, which needs them.
+/// If the configuration requires raw frames, which need them.
 pub async fn start(
-    xdp: Option<XdpMode>,
+    config: &Config,
     room: Capacity,
     groups: usize,
-    transmit: &TransmitConfig,
 ) -> anyhow::Result<Option<(Kernel, Loading)>> {
-    if xdp.is_none() {
+    if config.xdp.is_none() {
         tracing::info!("xdp: off: pongs are received through sockets");
         return Ok(None);
     }
@@ -72,11 +64,8 @@ pub async fn start(
     let created = timeout(MAPS_TIMEOUT, created).await;
     let created = created.unwrap_or(Ok(Err(LoadError::Slow(MAPS_TIMEOUT))));
     match created.unwrap_or(Err(LoadError::Panicked)) {
-        Ok(kernel) => {
-            let transmit = transmit.clone();
-            Ok(Some((kernel, Loading { programs, transmit })))
-        }
-        Err(error) => refuse(error, transmit.engine).map(|()| None),
+        Ok(kernel) => Ok(Some((kernel, programs))),
+        Err(error) => refuse(error, config.transmit.engine).map(|()| None),
     }
 }
 
@@ -108,23 +97,21 @@ fn spawn(sizes: MapSizes) -> anyhow::Result<(Soon<Kernel>, Soon<Programs>)> {
 }
 
 fn refuse(error: LoadError, engine: EngineChoice) -> anyhow::Result<()> {
-    if engine == EngineChoice::Kernel {
-        return Err(error).context("engine: kernel");
+    if engine.requires_raw_frames() {
+        return Err(error).context(format!("engine: {}", engine.name()));
     }
     tracing::warn!("pings and pongs go through sockets: {error}");
     Ok(())
 }
 
 /// Waits for the programs, for ever if none are loading.
-pub async fn loaded(loading: &mut Option<Loading>) -> Loaded {
+pub async fn loaded(loading: &mut Option<Loading>) -> Result<Programs, LoadError> {
     let Some(waiting) = loading else {
         return std::future::pending().await;
     };
-    let programs = (&mut waiting.programs).await;
-    let programs = programs.unwrap_or(Err(LoadError::Panicked));
-    let transmit = std::mem::take(&mut waiting.transmit);
+    let programs = waiting.await;
     *loading = None;
-    (programs, transmit)
+    programs.unwrap_or(Err(LoadError::Panicked))
 }
 
 /// Limits how long `/-/ready` waits for the programs.
@@ -146,28 +133,27 @@ impl Daemon {
     /// Uses the programs that the kernel accepted.
     ///
     /// # Errors
-    /// If the configuration requires the kernel engine or a CPU that is not available.
+    /// If the configuration requires an engine or a CPU that is not available.
     pub(super) async fn use_programs(
         &mut self,
-        (programs, transmit): Loaded,
+        programs: Result<Programs, LoadError>,
     ) -> anyhow::Result<()> {
+        let engine = self.interfaces.engine();
         match programs {
             Ok(programs) => {
                 self.interfaces.load(programs);
-                let probers = self.monitor.probers();
-                let transmitters = self.interfaces.transmitters(&transmit, probers)?;
-                self.monitor.set_transmitters(transmitters).await;
+                self.interfaces.equip(&self.monitor).await?;
             }
             Err(error) => {
-                refuse(error, transmit.engine)?;
+                refuse(error, engine)?;
                 self.interfaces.unload();
+                // Neighbours need no more checks.
+                self.hops_due = true;
             }
         }
         self.update_engines().await;
-        // If the kernel sends nothing, only interfaces matter.
-        self.hops_due = true;
-        if transmit.engine == EngineChoice::Kernel {
-            self.interfaces.check_kernel_sends()?;
+        if engine.requires_raw_frames() {
+            self.interfaces.check_engine()?;
         }
         self.monitor.live.probers.set_loading(false);
         Ok(())

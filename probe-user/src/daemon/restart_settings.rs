@@ -19,7 +19,7 @@ impl RestartSettings {
         let word = |value: &dyn Debug| format!("{value:?}").to_lowercase();
         let any = || "any".to_owned();
         let values = [
-            ("engine", word(&transmit.engine)),
+            ("engine", transmit.engine.name().to_owned()),
             (
                 "probers",
                 transmit

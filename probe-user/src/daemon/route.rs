@@ -2,11 +2,30 @@
 
 use std::sync::Arc;
 
+use probe_common::index::InterfaceIndex;
+
 use super::{
     Daemon,
     hop_finder::{FleetRoutes, RouteJob},
+    load::FleetLoad,
 };
-use crate::{core::outages::Interface, fleet::Fleet, metrics::Receive, system::network::Network};
+use crate::{
+    core::outages::Interface,
+    fleet::Fleet,
+    metrics::{InterfaceEngine, Receive, Transmit},
+    system::network::{Conntrack, FrameLosses, Network},
+};
+
+/// How the fleet uses this machine's network.
+#[derive(Default)]
+pub(super) struct Usage {
+    /// The interfaces through which targets are reached.
+    interfaces: Vec<InterfaceIndex>,
+    load: FleetLoad,
+    frame_losses: FrameLosses,
+    /// How many warnings about the kernel's tables applied at the last check.
+    warnings: usize,
+}
 
 impl Daemon {
     /// Starts to find the next hops of a fleet.
@@ -15,7 +34,8 @@ impl Daemon {
         self.hops.begin(RouteJob {
             fleet,
             network: self.network.borrow().clone(),
-            may_send: self.interfaces.may_send(),
+            engine: self.interfaces.engine(),
+            paths: self.monitor.settings.ports.paths.max(1),
             traffic_class: self.traffic_class,
         });
     }
@@ -38,26 +58,55 @@ impl Daemon {
             rows[target].set_hop(hop);
         }
         self.hops_due |= hops.is_short;
-        self.used = routes.interfaces;
+        (self.usage.interfaces, self.usage.load) = (routes.interfaces, routes.load);
         self.update_engines().await;
     }
 
     /// Updates the engines of every interface in use.
     pub(super) async fn update_engines(&mut self) {
         let network = self.network.borrow().clone();
-        let served = network.served(&self.used);
-        let engines = self.interfaces.follow(&network, &served, &self.monitor);
+        let served = network.served(&self.usage.interfaces);
+        let engines = self
+            .interfaces
+            .follow(&network, &served, &self.usage.load, &self.monitor);
         let engines = engines.await;
+        self.warn_of_limits(&engines);
         self.monitor.metrics.set_engines(engines);
         self.update_interfaces(&network);
     }
 
-    /// Tells the probers which interfaces work, and which of them have XDP.
+    /// Tells the probers about frames that the interfaces in use have dropped since the last call.
+    pub(super) fn poll_frame_losses(&mut self) {
+        let network = self.network.borrow().clone();
+        let served = network.served(&self.usage.interfaces);
+        let links = served.iter().filter_map(|&index| network.link(index));
+        for link in links.filter(|link| !link.loopback) {
+            if let Some(loss) = self.usage.frame_losses.poll(link) {
+                self.monitor.lose_frames(loss);
+            }
+        }
+    }
+
+    /// Warns when the fleet may fill a table of the kernel that it did not endanger before.
+    fn warn_of_limits(&mut self, engines: &[InterfaceEngine]) {
+        let is_settled = self.loading.is_none();
+        let uses_sockets = engines.iter().any(|used| used.transmit == Transmit::Socket);
+        let conntrack = (is_settled && uses_sockets).then(Conntrack::read).flatten();
+        let warnings = self.usage.load.warnings(conntrack);
+        if warnings.len() > self.usage.warnings {
+            for warning in &warnings {
+                tracing::warn!("{warning}");
+            }
+        }
+        self.usage.warnings = warnings.len();
+    }
+
+    /// Tells the probers which interfaces work, and at which of them eBPF receives.
     fn update_interfaces(&mut self, network: &Network) {
-        let mut lossy = network.served(&self.used);
+        let mut lossy = network.served(&self.usage.interfaces);
         lossy.retain(|&index| {
             let link = network.link(index);
-            link.is_some_and(|link| self.frame_losses.has_lost(&link.name))
+            link.is_some_and(|link| self.usage.frame_losses.is_lossy(link))
         });
         let engines = self.monitor.metrics.engines();
         let has_xdp = |index| {

@@ -1,38 +1,68 @@
 //! Adds a prober before the existing ones fall behind.
 
+use std::thread;
+
 use anyhow::Context as _;
 use probe_common::ports::MOST_PROBERS;
 
 use super::Daemon;
-use crate::{config::TransmitConfig, system::threads};
+use crate::{
+    config::TransmitConfig,
+    fleet::{Class, Fleet},
+    system::threads,
+};
 
 /// A prober that works more than this share of its time (of 1) will soon fall behind.
 const BUSY: f64 = 0.7;
 
+/// The pings a second for each prober at the start: what keeps one about that busy with raw frames.
+const RATE_OF_ONE: f64 = 300_000.0;
+
 /// The number of probers.
 pub struct Scale {
-    /// How they send pings.
-    pub transmit: TransmitConfig,
     /// The maximum number of probers; 0 if the number is configured.
     most: usize,
     /// Whether one was busy at the last check.
     was_busy: bool,
+    /// Whether the log has said that there is no CPU for another one.
+    told_no_cpu: bool,
 }
 
 impl Scale {
-    /// Returns the configured number, or at most one prober for each CPU.
-    pub fn new(transmit: TransmitConfig) -> Self {
-        let most = match transmit.probers {
-            Some(_) => 0,
-            // If the system does not report its CPUs, there is one prober.
-            None => threads::cpus().map_or(1, |cpus| cpus.len().min(MOST_PROBERS.into())),
-        };
+    /// Allows more probers, unless their number is configured.
+    pub fn new(transmit: &TransmitConfig) -> Self {
         Self {
-            transmit,
-            most,
+            most: transmit.probers.map_or(MOST_PROBERS.into(), |_| 0),
             was_busy: false,
+            told_no_cpu: false,
         }
     }
+
+    /// Returns whether there may be another prober: at most one for each CPU that affinity and the cgroup's quota allow. Beyond the
+    /// quota, the kernel would stop all of them for the rest of each period.
+    fn allows_more_than(&mut self, probers: usize) -> bool {
+        if probers >= self.most {
+            return false;
+        }
+        let has_cpu = thread::available_parallelism().is_ok_and(|cpus| probers < cpus.get());
+        if !has_cpu && !std::mem::replace(&mut self.told_no_cpu, true) {
+            tracing::info!(
+                "a prober is busy, and this process may use no more CPUs than {probers}, by its affinity or its cgroup's quota"
+            );
+        }
+        has_cpu
+    }
+}
+
+/// Returns how many probers the first fleet gets. A large one would fall behind while they are added one by one.
+pub fn first_probers(transmit: &TransmitConfig, fleet: &Fleet) -> u8 {
+    transmit.probers.unwrap_or_else(|| {
+        let classes = fleet.iter().map(|(_, target)| fleet.class_of(target));
+        let rate: f64 = classes.map(Class::ping_rate).sum();
+        let cpus = thread::available_parallelism().map_or(1, usize::from);
+        let wanted = (rate / RATE_OF_ONE).ceil() as usize;
+        wanted.min(cpus).clamp(1, MOST_PROBERS.into()) as u8
+    })
 }
 
 /// Checks that this process may use all of these CPUs.
@@ -61,7 +91,7 @@ impl Daemon {
         let probers = self.monitor.probers();
         let busiest = self.monitor.live.probers.busy().fold(0.0, f64::max);
         let was_busy = std::mem::replace(&mut self.scale.was_busy, busiest > BUSY);
-        if busiest <= BUSY || !was_busy || probers >= self.scale.most {
+        if busiest <= BUSY || !was_busy || !self.scale.allows_more_than(probers) {
             return Ok(());
         }
         if let Err(error) = self.monitor.add_prober() {
@@ -71,14 +101,7 @@ impl Daemon {
         }
         // The receivers must know its ports before the first ping.
         self.update_receivers()?;
-        if self.interfaces.sends() {
-            // Two threads must not send from the same CPU, so all of them are bound to one now.
-            self.monitor.set_transmitters(Vec::new()).await;
-            let transmitters = self
-                .interfaces
-                .transmitters(&self.scale.transmit, probers + 1)?;
-            self.monitor.set_transmitters(transmitters).await;
-        }
+        self.interfaces.equip(&self.monitor).await?;
         self.update_engines().await;
         self.monitor.share(self.fleet.clone());
         tracing::info!(

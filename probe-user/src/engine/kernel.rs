@@ -7,20 +7,13 @@ use probe_common::{
     row::Row,
 };
 
-use super::EngineError;
+use super::{EngineError, patience::Patience};
 use crate::{
-    core::{in_flight::Departure, time::Moment},
+    core::in_flight::Departure,
     kernel::{TransmitError, Transmitter},
     metrics::MonitorMetrics,
     system::{clock, log_limit::LogLimit, network::Link},
 };
-
-/// How long to wait for a full queue before its pings are sent again, and how often.
-const RETRY_INTERVAL: Duration = Duration::from_micros(200);
-const PAUSES: u32 = 20;
-
-/// After a queue stayed full, how long not to wait for any queue, ns: a link that is stuck must not delay the others.
-const IMPATIENCE: u64 = 100_000_000;
 
 /// Sends pings by live frames of XDP.
 pub struct KernelEngine {
@@ -30,8 +23,7 @@ pub struct KernelEngine {
     /// Pings that the interface dropped.
     dropped: Vec<Departure>,
     rest: Vec<TargetIndex>,
-    /// Until when not to wait for full queues.
-    impatient_until: Moment,
+    patience: Patience,
     metrics: Arc<MonitorMetrics>,
     log_limit: LogLimit<(InterfaceIndex, i32)>,
 }
@@ -50,25 +42,37 @@ impl KernelEngine {
             interfaces: Vec::new(),
             dropped: Vec::new(),
             rest: Vec::new(),
-            impatient_until: Moment(0),
+            patience: Patience::default(),
             metrics,
             log_limit: LogLimit::default(),
         }
     }
 
-    /// Sends by an interface from now on, if it accepts a harmless test frame.
+    /// Sends by an interface from now on, if it accepts a harmless test frame. Its driver may accept frames only from
+    /// the CPUs below `cpus`.
     ///
     /// # Errors
     /// Why it does not.
-    pub fn open(&mut self, interface: InterfaceIndex, mac: [u8; 6]) -> Result<(), TransmitError> {
+    pub fn open(
+        &mut self,
+        interface: InterfaceIndex,
+        mac: [u8; 6],
+        cpus: Option<u32>,
+    ) -> Result<(), TransmitError> {
         let own = TransmitInterface { interface, mac };
         if self.interfaces.contains(&own) {
             return Ok(());
         }
         self.close(interface);
+        self.transmitter.keep_below(cpus);
         self.transmitter.test_interface(interface, mac)?;
         self.interfaces.push(own);
         Ok(())
+    }
+
+    /// Returns whether it sends by any interface.
+    pub fn is_open(&self) -> bool {
+        !self.interfaces.is_empty()
     }
 
     /// Closes interfaces that are not among these links, or do not work.
@@ -80,7 +84,8 @@ impl KernelEngine {
         });
     }
 
-    fn close(&mut self, interface: InterfaceIndex) {
+    /// Stops sending by an interface.
+    pub fn close(&mut self, interface: InterfaceIndex) {
         self.interfaces.retain(|own| own.interface != interface);
     }
 
@@ -112,8 +117,7 @@ impl KernelEngine {
         mut departed: impl FnMut(Departure),
     ) -> Result<(), EngineError> {
         let TransmitInterface { interface, .. } = self.interfaces[at];
-        let patient = clock::monotonic() >= self.impatient_until;
-        let mut pauses = if patient { PAUSES } else { 0 };
+        let mut waited = Duration::ZERO;
         loop {
             let dropped = &mut self.dropped;
             let rest = &mut self.rest;
@@ -135,20 +139,16 @@ impl KernelEngine {
                 Err(error) => error,
             };
             let full = is_full(&error);
-            if full && pauses > 0 {
-                // Emptying the queue may need this CPU.
-                pauses -= 1;
+            if full && self.patience.wait(&mut waited) {
                 targets.clear();
                 for departure in self.dropped.drain(..) {
                     rows[departure.target].cancel(departure.seq);
                     targets.push(departure.target);
                 }
-                std::thread::sleep(RETRY_INTERVAL);
                 continue;
             }
             self.log_refusal(interface, &error);
             if full {
-                self.impatient_until = clock::monotonic() + IMPATIENCE;
                 self.dropped.drain(..).for_each(departed);
             } else {
                 for departure in self.dropped.drain(..) {

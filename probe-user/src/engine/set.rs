@@ -1,19 +1,27 @@
-//! The engines of a running monitor as one: the kernel's engine first, then sockets for the remaining targets.
+//! The engines of a running monitor as one: those for raw frames first, then sockets for the remaining targets.
 
 use std::net::SocketAddr;
 
 use probe_common::{index::TargetIndex, maps::ProbePolicy, siphash::Key, witness::WitnessRequest};
 
 use super::{
-    BeatHandler, BeatSockets, Engine, EngineError, EngineProgress, KernelEngine, SocketEngine,
-    WitnessReport, WitnessSockets,
+    AfXdpEngine, BeatHandler, BeatSockets, Engine, EngineError, EngineProgress, KernelEngine,
+    SocketEngine, WitnessReport, WitnessSockets, af_xdp::FrameSources, socket_checks::SocketChecks,
 };
-use crate::{core::in_flight::Departure, state::table::Table, system::udp::Watch};
+use crate::{
+    core::in_flight::Departure,
+    state::table::Table,
+    system::{clock, udp::Watch},
+};
 
 /// The engines of a running monitor.
 pub struct Engines {
-    /// Set once its programs are loaded.
+    /// Set if the kernel has live frames, once its programs are loaded.
     pub kernel: Option<KernelEngine>,
+    /// Set while an interface uses AF_XDP.
+    pub af_xdp: Option<AfXdpEngine>,
+    /// Decides which pings do not use raw frames.
+    pub checks: SocketChecks,
     /// The sockets for pings.
     pub sockets: SocketEngine,
     /// The sockets for beats.
@@ -23,6 +31,18 @@ pub struct Engines {
 }
 
 impl Engines {
+    /// Creates engines that use only these sockets.
+    pub fn new(sockets: SocketEngine, beats: Option<BeatSockets>) -> Self {
+        Self {
+            kernel: None,
+            af_xdp: None,
+            checks: SocketChecks::default(),
+            sockets,
+            beats,
+            witnesses: WitnessSockets::new(),
+        }
+    }
+
     /// Signs with the first key from now on, and accepts both.
     pub fn set_keys(&mut self, keys: [Key; 2]) {
         self.sockets.settings.keys = keys;
@@ -43,13 +63,28 @@ impl Engine for Engines {
         targets: &mut Vec<TargetIndex>,
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError> {
-        if let Some(kernel) = &mut self.kernel {
-            kernel.send(table.rows(), targets, |departure| {
-                departures.push(departure);
-            })?;
+        let rows = table.rows();
+        let kernel = self.kernel.as_mut().filter(|kernel| kernel.is_open());
+        let mut checked = Vec::new();
+        if kernel.is_some() || self.af_xdp.is_some() {
+            let now = clock::monotonic();
+            let is_due =
+                |target: &mut TargetIndex| self.checks.is_due(*target, &rows[*target], now);
+            checked.extend(targets.extract_if(.., is_due));
         }
-        self.sockets
-            .send(table.rows(), classes, targets, departures);
+        if let Some(kernel) = kernel {
+            kernel.send(rows, targets, |departure| departures.push(departure))?;
+        }
+        if let Some(af_xdp) = &mut self.af_xdp {
+            let sources = FrameSources {
+                rows,
+                classes,
+                settings: &self.sockets.settings,
+            };
+            af_xdp.send(sources, targets, departures);
+        }
+        targets.append(&mut checked);
+        self.sockets.send(rows, classes, targets, departures);
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 //! monitors that miss them.
 
 mod host;
+mod kernel;
 mod stamp;
 mod witness;
 

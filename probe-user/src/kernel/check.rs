@@ -2,12 +2,18 @@
 
 use std::time::{Duration, Instant};
 
+use aya::util::KernelVersion;
+
 use super::{LoadError, load};
 
-/// All programs of the object.
-const PROGRAMS: [&str; 7] = [
+/// The first kernel that accepts XDP programs for frames in several buffers.
+const FRAGS_FROM: KernelVersion = KernelVersion::new(5, 18, 0);
+
+/// The programs of the object. `reflect_frags` has the code of `reflect`.
+const PROGRAMS: [&str; 8] = [
     "receive",
     "receive_only",
+    "receive_tc",
     "stamp",
     "answered",
     "refused",
@@ -25,6 +31,13 @@ pub struct ProgramCheck {
     pub result: Result<Option<u32>, LoadError>,
     /// The duration of the verification.
     pub took: Duration,
+}
+
+impl ProgramCheck {
+    /// Returns whether this kernel is too old for the program, and runs its twin instead.
+    pub fn is_too_new(&self) -> bool {
+        self.program == "receive" && self.result.is_err() && load::running() < FRAGS_FROM
+    }
 }
 
 /// Loads each program by itself, without attaching it.

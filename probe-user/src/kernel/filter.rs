@@ -1,62 +1,97 @@
-//! Attaches `stamp` as a filter of the `clsact` qdisc, for kernels without links for TC (before Linux 6.6).
+//! Attaches TC programs as filters of the `clsact` qdisc, for kernels without links for TC (before Linux 6.6).
 //!
-//! Such a filter survives a killed daemon. It does nothing then, because it stamps only pings of its own epoch. The next daemon
-//! on that interface removes it.
+//! Such a filter survives a killed daemon, and the next daemon on that interface replaces it. Meanwhile it does nothing: `stamp`
+//! stamps only pings of its own epoch, and `receive_tc` needs a lease.
 
-use std::io;
+use std::num::NonZeroU16;
 
 use aya::programs::{
     ProgramError, SchedClassifier, TcAttachType,
     tc::{self, NlOptions, SchedClassifierLink, TcAttachOptions, TcHandle},
 };
+use probe_common::wire::BEAT_PORT;
 
-/// Its priority among the filters of an interface. It is always the same, so that there is at most one.
+/// The priority at egress, and at ingress if filters of another kind hold [`FIRST`].
 const PRIORITY: u16 = 4862;
-const HANDLE: TcHandle = TcHandle::new(0, 1);
+
+/// The priority at ingress: programs such as Cilium's let no later filter see a packet.
+const FIRST: u16 = 1;
+
+/// The handle of the filters of `check-kernel`, which must not replace those of a running monitor.
+pub(super) const HANDLE_OF_CHECKS: u16 = 2;
+
+/// Returns the handle of a monitor's filters. Only one monitor of a machine can have a port for beats, and it has it again after a
+/// restart.
+pub(super) fn handle(beat_port: Option<NonZeroU16>) -> u16 {
+    match beat_port.map(u16::from) {
+        // Earlier versions leave their filter behind with this handle.
+        Some(BEAT_PORT) => 1,
+        port => port.unwrap_or(u16::MAX),
+    }
+}
 
 /// A filter on an interface. Dropping it removes it; the qdisc stays, because others may use it.
 #[derive(Debug)]
 pub(super) struct Filter {
-    interface: Box<str>,
+    place: FilterPlace,
     _link: SchedClassifierLink,
 }
 
+#[derive(Debug)]
+struct FilterPlace {
+    interface: Box<str>,
+    direction: TcAttachType,
+    priority: u16,
+    handle: TcHandle,
+}
+
 impl Filter {
-    /// Attaches the program, and replaces a filter of a killed daemon.
+    /// Attaches the program, and replaces the filter of a killed daemon that had the same handle.
     pub(super) fn attach(
         program: &mut SchedClassifier,
         interface: &str,
+        direction: TcAttachType,
+        handle: u16,
     ) -> Result<Self, ProgramError> {
         // It fails if the qdisc exists. If it cannot be created, the filter's error says so.
         let _ = tc::qdisc_add_clsact(interface);
-        drop(in_place(interface));
-        Ok(Self {
-            interface: interface.into(),
-            _link: create(program, interface)?,
-        })
+        let is_ingress = direction == TcAttachType::Ingress;
+        let mut attach = |priority| {
+            // Others use low handles at the first priority.
+            let handle = TcHandle::new(if is_ingress { PRIORITY } else { 0 }, handle);
+            let old = SchedClassifierLink::attached(interface, direction, priority, handle, None);
+            drop(old);
+            let place = FilterPlace {
+                interface: interface.into(),
+                direction,
+                priority,
+                handle,
+            };
+            Ok(Self {
+                _link: place.create(program)?,
+                place,
+            })
+        };
+        if is_ingress && let Ok(filter) = attach(FIRST) {
+            return Ok(filter);
+        }
+        attach(PRIORITY)
     }
 
     /// Returns whether the filter is still there.
     pub(super) fn is_intact(&self, program: &mut SchedClassifier) -> bool {
-        create(program, &self.interface).is_err()
+        self.place.create(program).is_err()
     }
 }
 
-/// Returns the filter with our priority; dropping it removes it.
-fn in_place(interface: &str) -> io::Result<SchedClassifierLink> {
-    SchedClassifierLink::attached(interface, TcAttachType::Egress, PRIORITY, HANDLE, None)
-}
-
-fn create(
-    program: &mut SchedClassifier,
-    interface: &str,
-) -> Result<SchedClassifierLink, ProgramError> {
-    let options = NlOptions {
-        priority: PRIORITY,
-        handle: HANDLE,
-        classid: None,
-    };
-    let options = TcAttachOptions::Netlink(options);
-    let link = program.attach_with_options(interface, TcAttachType::Egress, options)?;
-    program.take_link(link)
+impl FilterPlace {
+    fn create(&self, program: &mut SchedClassifier) -> Result<SchedClassifierLink, ProgramError> {
+        let options = TcAttachOptions::Netlink(NlOptions {
+            priority: self.priority,
+            handle: self.handle,
+            classid: None,
+        });
+        let link = program.attach_with_options(&self.interface, self.direction, options)?;
+        program.take_link(link)
+    }
 }

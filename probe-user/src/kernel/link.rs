@@ -6,11 +6,17 @@ use std::{
     ffi::{CStr, CString},
     io,
     os::fd::{AsRawFd as _, BorrowedFd, FromRawFd as _, OwnedFd, RawFd},
+    sync::Arc,
 };
 
+use aya::programs::{ProgramError, TcAttachType};
 use probe_common::index::InterfaceIndex;
+use rustix::{
+    io::Errno,
+    net::{AddressFamily, SocketFlags, SocketType, netdevice, socket_with},
+};
 
-use super::syscall::bpf;
+use super::{LoadError, syscall::bpf};
 
 /// A program on an interface or a tracepoint. Dropping it detaches the program; so does removing the interface.
 #[derive(Debug)]
@@ -87,21 +93,50 @@ pub enum AttachError {
     #[error("no such interface: {0}")]
     NoInterface(String),
     /// Another program is attached.
-    #[error(
-        "another XDP program is attached to {0}; heartprobe receives its pongs through sockets there"
-    )]
+    #[error("another XDP program is attached to {0}")]
     Busy(String),
     /// The programs are not loaded yet.
     #[error("the kernel still verifies the eBPF programs")]
     Loading,
+    /// This kernel did not accept the program.
+    #[error(transparent)]
+    Unloaded(Arc<LoadError>),
+    /// The kernel has neither links nor filters for TC.
+    #[error("cannot attach a TC filter to {0}: {1}")]
+    Filter(String, ProgramError),
     /// The kernel or the driver refuses.
-    #[error("cannot attach to {interface}: {error}")]
+    #[error("cannot attach to {interface}: {error}{}", advice(error))]
     Refused {
         /// The interface.
         interface: String,
         /// What the system call returned.
         error: io::Error,
     },
+}
+
+fn advice(error: &io::Error) -> &'static str {
+    match error.raw_os_error() {
+        Some(libc::EOPNOTSUPP) => ": its driver has no XDP, or none with this MTU or with LRO",
+        Some(libc::ERANGE | libc::EINVAL) => {
+            ": its MTU or its number of queues may be too large for XDP, see the kernel's log"
+        }
+        _ => "",
+    }
+}
+
+/// Returns the name of an interface; `None` if it does not exist.
+pub(super) fn name_of(index: InterfaceIndex) -> io::Result<Option<String>> {
+    // The ioctl works on any socket.
+    let socket = socket_with(
+        AddressFamily::INET,
+        SocketType::DGRAM,
+        SocketFlags::CLOEXEC,
+        None,
+    )?;
+    match netdevice::index_to_name(socket, index.0) {
+        Err(Errno::NODEV) => Ok(None),
+        name => Ok(Some(name?)),
+    }
 }
 
 /// Returns the index of an interface.
@@ -135,7 +170,7 @@ pub(super) fn xdp(
         XdpMode::Generic => try_mode(Mode::Generic),
         XdpMode::Auto => match try_mode(Mode::Native) {
             Err(AttachError::Refused { error, .. }) => {
-                tracing::debug!(interface, "no native XDP: {error}");
+                tracing::info!("{interface}: no native XDP: {error}{}", advice(&error));
                 try_mode(Mode::Generic)
             }
             result => result,
@@ -143,13 +178,19 @@ pub(super) fn xdp(
     }
 }
 
-/// Attaches a TC program to the egress of an interface, after those that are already there.
-pub(super) fn egress(
+/// Attaches a TC program: at ingress before those that are already there, which may let no later one see a packet, and at egress
+/// after them.
+pub(super) fn tc(
     program: BorrowedFd<'_>,
     interface: &str,
     index: InterfaceIndex,
+    direction: TcAttachType,
 ) -> Result<ProgramLink, AttachError> {
-    create(program, index, BPF_TCX_EGRESS, 0).map_err(|error| explain(interface, error))
+    let (hook, flags) = match direction {
+        TcAttachType::Ingress => (BPF_TCX_INGRESS, BPF_F_BEFORE),
+        _ => (BPF_TCX_EGRESS, 0),
+    };
+    create(program, index, hook, flags).map_err(|error| explain(interface, error))
 }
 
 fn explain(interface: &str, error: io::Error) -> AttachError {
@@ -168,7 +209,9 @@ const BPF_RAW_TRACEPOINT_OPEN: libc::c_int = 17;
 const BPF_LINK_CREATE: libc::c_int = 28;
 const BPF_LINK_DETACH: libc::c_int = 34;
 const BPF_XDP: u32 = 37;
+const BPF_TCX_INGRESS: u32 = 46;
 const BPF_TCX_EGRESS: u32 = 47;
+const BPF_F_BEFORE: u32 = 1 << 3;
 
 /// `link_create` of `union bpf_attr`; the kernel treats missing fields as zero.
 #[repr(C)]

@@ -120,7 +120,9 @@ fn verify(program: &mut Program) -> Result<(), ProgramError> {
 
 /// Returns a descriptor of a map. The object keeps its own, which its programs need.
 pub(super) fn map(ebpf: &Ebpf, name: &'static str) -> Result<OwnedFd, LoadError> {
-    let Some(Map::Array(map) | Map::PerCpuArray(map) | Map::HashMap(map)) = ebpf.map(name) else {
+    let Some(Map::Array(map) | Map::PerCpuArray(map) | Map::HashMap(map) | Map::LpmTrie(map)) =
+        ebpf.map(name)
+    else {
         return Err(missing("map", name));
     };
     map.fd().as_fd().try_clone_to_owned().map_err(other)
@@ -155,7 +157,8 @@ fn reason(log: &str) -> Option<String> {
     let error = lines.find(|line| {
         let is_statistics = line.starts_with("processed ")
             || line.starts_with("verification time")
-            || line.starts_with("stack depth");
+            || line.starts_with("stack depth")
+            || line.starts_with("subprog ");
         !line.is_empty() && !is_statistics
     })?;
     Some(error.trim_end_matches('.').to_owned())
@@ -180,6 +183,7 @@ mod tests {
                    invalid access to packet, off=0 size=2, R2(id=874,off=0,r=0)\n\
                    R2 offset is outside of the packet\n\
                    verification time 512 usec\nstack depth 96\n\
+                   subprog 0 (reflect) main insns_self 5931 insns_total 5931 stack 96\n\
                    processed 5931 insns (limit 1000000) max_states_per_insn 4\n\n";
         let reason = reason(log).unwrap();
         assert_eq!(reason, "R2 offset is outside of the packet");

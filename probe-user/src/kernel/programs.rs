@@ -6,11 +6,9 @@ use std::{
 };
 
 use aya::{Ebpf, programs::SchedClassifier};
-use probe_common::index::InterfaceIndex;
 
 use super::{
-    LoadError, Stamp,
-    filter::Filter,
+    LoadError,
     link::{self, ProgramLink},
     load,
 };
@@ -24,6 +22,8 @@ pub struct Loader(pub(super) Ebpf);
 pub struct Programs {
     ebpf: Ebpf,
     pub(super) receive: OwnedFd,
+    /// Why this kernel refused `receive_tc`.
+    tc_refusal: Option<Arc<LoadError>>,
     /// The tracepoints that report whether pings of `receive` left. Without them it cannot send.
     pub(super) tracepoints: Result<Arc<[ProgramLink; 2]>, Arc<LoadError>>,
 }
@@ -46,6 +46,7 @@ impl Loader {
             tracing::warn!("pings of sockets are stamped by the daemon: {error}");
         }
         Ok(Programs {
+            tc_refusal: load::program(&mut self.0, "receive_tc").err().map(Arc::new),
             ebpf: self.0,
             receive,
             tracepoints: tracepoints.map_err(Arc::new),
@@ -59,18 +60,14 @@ impl Programs {
         self.ebpf.program_mut("stamp")?.try_into().ok()
     }
 
-    /// Stamps pings that leave by an interface: by a link, or by a filter if the kernel has no such links.
-    pub(super) fn attach_stamp(&mut self, interface: &str, index: InterfaceIndex) -> Option<Stamp> {
-        let program = self.stamp()?;
-        let fd = program.fd().ok()?;
-        match link::egress(fd.as_fd(), interface, index) {
-            Ok(link) => return Some(Stamp::Link(link)),
-            Err(error) => tracing::debug!("{error}; trying a TC filter"),
+    /// Returns the program that receives at TC ingress.
+    pub(super) fn receive_tc(&mut self) -> Result<&mut SchedClassifier, Arc<LoadError>> {
+        if let Some(refusal) = &self.tc_refusal {
+            return Err(refusal.clone());
         }
-        let filter = Filter::attach(program, interface).inspect_err(|error| {
-            tracing::debug!("{interface}: no TC filter: {error}");
-        });
-        filter.ok().map(Stamp::Filter)
+        let program = self.ebpf.program_mut("receive_tc");
+        let program = program.and_then(|program| program.try_into().ok());
+        program.ok_or_else(|| Arc::new(load::missing("program", "receive_tc")))
     }
 }
 

@@ -12,6 +12,7 @@ mod receive;
 mod reflect;
 mod simulate;
 mod stamp;
+mod xdp_socket;
 
 use std::{
     env,
@@ -83,6 +84,11 @@ pub(super) fn privileged<T>(loaded: Result<T, LoadError>) -> Option<T> {
 
 pub(super) fn keys() -> [Key; 2] {
     [1, 2].map(|byte| Key::from_bytes([byte; 16]))
+}
+
+/// Returns all addresses of both families.
+pub(super) fn everything() -> impl Iterator<Item = ipnet::IpNet> {
+    ["::/0".parse().unwrap()].into_iter()
 }
 
 /// Returns the monotonic time, ns, as the programs see it.

@@ -7,9 +7,8 @@
 //! 2. Either one thread sends, on any CPU, or several, each bound to its own CPU ([`Transmitter::bind`]).
 //! 3. [`Transmitter::trial`] tells whether an interface accepts live frames. It must be repeated after the interface was down or its
 //!    driver changed.
-//! 4. A row contains the index of its next hop ([`Row::hop`](probe_common::row::Row::hop)). [`HopMap::set`] sets its meaning, also
-//!    while it is in use: when a neighbour is found, changes its Ethernet address, or is lost. A ping at that moment may get lost,
-//!    which changes no verdict. An index gets another meaning only after all rows have been changed.
+//! 4. A row contains the index of its next hop ([`Row::hop`](probe_common::row::Row::hop)), see [`HopMap`](super::HopMap). An index
+//!    gets another meaning only after all rows have been changed.
 //! 5. [`Transmitter::send`] sends the due pings of one interface. Each target has one of three results: its ping left; its ping was
 //!    opened, but dropped by the interface, and must be cancelled; or it belongs to another interface, and nothing happened. Targets
 //!    that no interface takes are left to the sockets.
@@ -23,26 +22,15 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use aya::{
-    Ebpf,
-    maps::{Array, MapData, MapError},
-    util::KernelVersion,
-};
+use aya::{Ebpf, util::KernelVersion};
 use memmap2::{MmapOptions, MmapRaw};
 use probe_common::{
     batch::{Batch, LIVE_MARK, MAX_TARGETS, SendResult, TRIAL},
-    index::{HopIndex, InterfaceIndex, TargetIndex},
-    maps::Hop,
+    index::{InterfaceIndex, TargetIndex},
 };
 use rustix::thread::sched_getcpu;
 
-use super::{
-    Kernel, LoadError,
-    link::ProgramLink,
-    load,
-    maps::{self, MapValue},
-    syscall::run_live,
-};
+use super::{Kernel, LoadError, link::ProgramLink, load, syscall::run_live};
 use crate::{
     core::in_flight::Departure,
     system::{clock, threads},
@@ -64,6 +52,14 @@ const EMPTY: [u8; LIVE_MARK + FRAME] = [0; LIVE_MARK + FRAME];
 
 /// The ether type of a test frame: the first one for local experiments (IEEE 802).
 const EXPERIMENT: [u8; 2] = [0x88, 0xb5];
+
+/// Returns a harmless frame from an Ethernet address to itself, as long as an IPv4 ping.
+pub fn test_frame(mac: [u8; 6]) -> [u8; FRAME] {
+    let mut frame = [0; FRAME];
+    let header = [mac.as_slice(), &mac, &EXPERIMENT].concat();
+    frame[..header.len()].copy_from_slice(&header);
+    frame
+}
 
 /// Why the kernel cannot send pings.
 #[derive(Debug, thiserror::Error)]
@@ -115,7 +111,7 @@ fn advice(error: &io::Error) -> String {
         }
         Some(libc::ENXIO) => {
             "its driver is not ready to send frames of XDP; a veth pair is if its other end is up and has an XDP program \
-             or GRO"
+             or GRO, and mlx5 sends only from CPUs below its number of channels (ethtool -l)"
         }
         Some(libc::EMSGSIZE) => "its MTU is too small for a ping",
         Some(libc::ENETDOWN) => "it is down",
@@ -128,7 +124,6 @@ fn advice(error: &io::Error) -> String {
 
 /// The maps that all transmitters share.
 pub(super) struct TransmitMaps {
-    hops: Option<HopMap>,
     batches: OwnedFd,
     cpus: u32,
     /// The CPUs of existing transmitters; `None`: any.
@@ -139,7 +134,6 @@ impl TransmitMaps {
     /// Opens the maps.
     pub(super) fn open(ebpf: &Ebpf, cpus: u32) -> Result<Self, LoadError> {
         Ok(Self {
-            hops: Some(HopMap(maps::open(ebpf, "HOPS")?)),
             batches: load::map(ebpf, "BATCHES")?,
             cpus,
             taken: Vec::new(),
@@ -147,22 +141,7 @@ impl TransmitMaps {
     }
 }
 
-/// The meaning of each next hop, as the program looks it up.
-pub struct HopMap(Array<MapData, MapValue<Hop>>);
-
-impl HopMap {
-    /// Sets the meaning of a next hop, which must not be 0; see [`self`].
-    pub fn set(&mut self, index: HopIndex, hop: &Hop) -> Result<(), MapError> {
-        self.0.set(index.0, MapValue(*hop), 0)
-    }
-}
-
 impl Kernel {
-    /// Takes the map of next hops, which only its owner writes.
-    pub fn take_hops(&mut self) -> Option<HopMap> {
-        self.transmit.hops.take()
-    }
-
     /// Returns a transmitter for one thread: bound to this CPU, or the only one.
     pub fn transmitter(&mut self, cpu: Option<u32>) -> Result<Transmitter, TransmitError> {
         let programs = self.programs.as_ref().ok_or(TransmitError::Loading)?;
@@ -223,6 +202,14 @@ impl Transmitter {
         threads::bind(cpu).map_err(|error| TransmitError::Cpu { cpu, error })
     }
 
+    /// Keeps the calling thread on the CPUs below `limit`, unless it is bound to one.
+    pub fn keep_below(&self, limit: Option<u32>) {
+        if let (None, Some(limit)) = (self.cpu, limit) {
+            // If it may use none of them, the interface fails its test.
+            let _ = threads::keep_below(limit);
+        }
+    }
+
     /// Checks that the kernel runs live frames, with one that becomes no ping. It takes about 30 ms if the program is not
     /// attached anywhere.
     pub fn check_live_frames(&self) -> Result<(), TransmitError> {
@@ -233,15 +220,13 @@ impl Transmitter {
         })
     }
 
-    /// Checks that an interface accepts live frames: sends one from its own Ethernet address to itself, as long as an IPv4 ping.
+    /// Checks that an interface accepts live frames, by sending a [`test_frame`].
     pub fn test_interface(
         &mut self,
         interface: InterfaceIndex,
         mac: [u8; 6],
     ) -> Result<(), TransmitError> {
-        let mut frame = [0; LIVE_MARK + FRAME];
-        let addresses = [mac.as_slice(), &mac, &EXPERIMENT].concat();
-        frame[LIVE_MARK..LIVE_MARK + addresses.len()].copy_from_slice(&addresses);
+        let frame = [&[0; LIVE_MARK][..], &test_frame(mac)].concat();
         let mut result = Err(TransmitError::Silent);
         self.run(&frame, interface, &[TRIAL], |batch, tried| {
             for (_, outcome) in batch.outcomes(tried) {

@@ -517,13 +517,15 @@ fn engines(text: &mut Text<'_, impl Write>, metrics: &MonitorMetrics) -> io::Res
     text.family(
         name,
         "gauge",
-        "1; how an interface sends pings and receives pongs.",
+        "1; how an interface sends pings and receives pongs, and why.",
     );
     for engine in metrics.engines().iter() {
         let labels = [
             ("interface", &*engine.interface),
             ("transmit", engine.transmit.name()),
             ("receive", engine.receive.name()),
+            ("transmit_reason", engine.transmit_reason.name()),
+            ("receive_reason", engine.receive_reason.name()),
         ];
         text.sample(name, labels, 1)?;
     }

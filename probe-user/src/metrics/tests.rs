@@ -218,13 +218,11 @@ pub fn sample() -> Exporter {
         InterfaceEngine {
             interface: "eth0".to_owned(),
             transmit: Transmit::Socket,
+            transmit_reason: EngineReason::LowRate,
             receive: Receive::XdpGeneric,
+            receive_reason: EngineReason::Configured,
         },
-        InterfaceEngine {
-            interface: "lo".to_owned(),
-            transmit: Transmit::Socket,
-            receive: Receive::Socket,
-        },
+        InterfaceEngine::loopback(),
     ]);
     Exporter {
         live: Arc::new(live),

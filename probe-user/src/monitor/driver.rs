@@ -15,10 +15,14 @@ use tokio::sync::oneshot;
 
 use super::publisher::PublisherMessage;
 use crate::{
-    core::{heard_beat::HeardBeat, outages::Interface, time::Moment},
-    engine::{EngineError, Engines, KernelEngine},
+    core::{
+        heard_beat::HeardBeat,
+        outages::{FrameLoss, Interface},
+        time::Moment,
+    },
+    engine::{AfXdpEngine, EngineError, Engines, KernelEngine, TransmitQueue},
     fleet::{Fleet, FleetChange},
-    kernel::{Directory, TransmitError, Transmitter},
+    kernel::{Directory, HopTable, TransmitError, Transmitter},
     metrics::MonitorMetrics,
     prober::{DirectoryChange, Prober, ProberShare},
     state::snapshot::Live,
@@ -48,6 +52,8 @@ pub enum ProberCommand {
     Links(Vec<Link>, Arc<[InterfaceIndex]>),
     /// These are all interfaces of the box: pongs and beats may come by any.
     Interfaces(Vec<Interface>),
+    /// An interface has dropped frames.
+    FrameLoss(FrameLoss),
     /// Pings of the sockets bear this type of service or traffic class.
     TrafficClass(u8),
     /// Have the kernel send by this interface, which has this Ethernet address, if it can; the answer tells why not.
@@ -56,9 +62,15 @@ pub enum ProberCommand {
         interface: InterfaceIndex,
         /// Its address.
         mac: [u8; 6],
+        /// The first CPU from which its driver sends no frames.
+        cpu_limit: Option<u32>,
         /// Gets the answer.
         answer: oneshot::Sender<Result<(), TransmitError>>,
     },
+    /// Have the kernel no longer send by this interface.
+    Close(InterfaceIndex),
+    /// Send through these AF_XDP queues to these next hops. Earlier queues are dropped once that is answered.
+    Queues(Arc<HopTable>, Vec<TransmitQueue>, oneshot::Sender<()>),
     /// Have the kernel send by this, where an interface is opened for it, or by nothing. What there was before is gone once that
     /// is answered.
     Transmit(Option<Transmitter>, oneshot::Sender<()>),
@@ -199,6 +211,8 @@ impl Driver {
                 if classes.any(|class| class.probe == ProbeKind::Icmp) {
                     engines.sockets.open_icmp_sockets();
                 }
+                let dead_after = fleet.classes.iter().map(|class| class.policy.dead_after);
+                engines.checks.set_dead_after(dead_after.min().unwrap_or(0));
                 self.prober.set_fleet(fleet, steps);
             }
             ProberCommand::Keys(keys) => engines.set_keys(keys),
@@ -211,18 +225,31 @@ impl Driver {
             ProberCommand::Interfaces(interfaces) => {
                 self.prober.set_interfaces(&interfaces, clock::monotonic());
             }
+            ProberCommand::FrameLoss(loss) => self.prober.lose_frames(loss),
             ProberCommand::TrafficClass(traffic_class) => {
                 engines.sockets.set_traffic_class(traffic_class);
             }
             ProberCommand::Open {
                 interface,
                 mac,
+                cpu_limit,
                 answer,
             } => {
                 let kernel = engines.kernel.as_mut();
-                let opened = kernel.map_or(Ok(()), |kernel| kernel.open(interface, mac));
+                let opened = kernel.map_or(Ok(()), |kernel| kernel.open(interface, mac, cpu_limit));
                 // Whoever asked may have given up.
                 let _ = answer.send(opened);
+            }
+            ProberCommand::Close(interface) => {
+                if let Some(kernel) = &mut engines.kernel {
+                    kernel.close(interface);
+                }
+            }
+            ProberCommand::Queues(hops, queues, done) => {
+                let metrics = self.metrics.clone();
+                engines.af_xdp =
+                    (!queues.is_empty()).then(|| AfXdpEngine::new(hops, queues, metrics));
+                let _ = done.send(());
             }
             ProberCommand::Transmit(transmitter, done) => {
                 engines.kernel = match transmitter {

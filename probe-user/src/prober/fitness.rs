@@ -66,7 +66,7 @@ impl Prober {
                 }
                 Lost::Pongs => {
                     "pongs may have been lost, and pings from this port count as unsent, not as missed. Check who sends to it, and \
-                     raise net.core.rmem_max or let XDP receive the pongs"
+                     raise net.core.rmem_max or let eBPF receive the pongs"
                 }
                 Lost::Junk => {
                     "no pong was lost, since XDP receives them. Check who sends to this port"

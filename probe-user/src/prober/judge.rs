@@ -1,5 +1,7 @@
 //! Judges each ping once, at its timeout, by its row.
 
+use std::hint::black_box;
+
 use probe_common::{
     index::{ClassIndex, InterfaceIndex, TargetIndex},
     row::{PingAnswer, Row},
@@ -34,6 +36,10 @@ impl Prober {
                 return true;
             }
             prefetch(&live, ended.iter().map(|flight| flight.target));
+            for flight in &ended {
+                // With several probers, each target's place in the schedule is another cache miss.
+                black_box(self.has_target(flight.target));
+            }
             for flight in ended.drain(..) {
                 self.end(flight, &rows[flight.target], now);
             }
@@ -50,6 +56,10 @@ impl Prober {
             PingAnswer::Good if self.is_overloaded(row) => Outcome::Loaded,
             PingAnswer::Good => Outcome::Good,
             PingAnswer::Late => Outcome::Late,
+            PingAnswer::None if self.claim_lost_frame(row, flight) => {
+                self.metrics.pings.unsent.inc();
+                Outcome::Unsent
+            }
             PingAnswer::None if self.may_have_lost(row, flight) => {
                 self.need_return_link(row);
                 Outcome::Unsent
@@ -116,6 +126,17 @@ impl Prober {
                 self.outages
                     .may_have_lost(interface, row.ingress(), port, flight.at)
             })
+    }
+
+    /// Returns whether a frame that this machine dropped explains a missing pong. That counts only for the first ping in a row
+    /// without a pong: otherwise a NIC that always drops a few frames would hide a dead host.
+    fn claim_lost_frame(&mut self, row: &Row, flight: PingInFlight) -> bool {
+        let state = self.live.target_states.get(flight.target);
+        let end = flight.at + u64::from(self.classes[row.class()].timeout_ns);
+        let interface = self.interface(row);
+        state.missed == 0
+            && !state.is_blind()
+            && (self.outages).claim_lost_frame(interface, row.ingress(), (flight.at, end))
     }
 
     /// Returns the interface that the target's pings leave by.

@@ -4,9 +4,14 @@
 //! Links and routes are read again completely when one of them changes. Neighbours are reported one by one, because there can be
 //! thousands that change separately.
 
+mod diversions;
+mod dump;
 mod follow;
 mod gro;
+mod ipsec;
+mod limits;
 mod link;
+mod local;
 mod losses;
 mod neighbour;
 mod netlink;
@@ -17,10 +22,13 @@ use std::net::IpAddr;
 use probe_common::index::InterfaceIndex;
 
 pub use self::{
+    diversions::Diversions,
     follow::{NetworkFollower, follow},
     gro::enable_gro,
+    limits::{Conntrack, neighbour_limits},
     link::{Exit, Link},
-    losses::FrameLosses,
+    local::local_prefixes,
+    losses::{FrameLosses, received_frames},
     neighbour::{Neighbour, NeighbourUpdate},
     netlink::{Netlink, Sources},
     routes::{RoutePath, Routes},
@@ -33,6 +41,8 @@ pub struct Network {
     pub links: Vec<Link>,
     /// The routes of the main and the local table.
     pub routes: Routes,
+    /// The destinations for which these routes may not apply.
+    pub diversions: Diversions,
 }
 
 /// How pings reach a target: everything that their frames need.
@@ -52,6 +62,7 @@ impl Network {
         Self {
             links: vec![Link::unknown()],
             routes: Routes::all_by(InterfaceIndex::default()),
+            diversions: Diversions::default(),
         }
     }
 
@@ -101,6 +112,7 @@ pub fn read(message: &[u8]) {
         packet_core::{NetlinkMessage, NetlinkPayload::InnerMessage},
         packet_route::RouteNetlinkMessage as Message,
     };
+    ipsec::destination(message);
     let Ok(message) = NetlinkMessage::<Message>::deserialize(message) else {
         return;
     };
@@ -108,6 +120,7 @@ pub fn read(message: &[u8]) {
         InnerMessage(Message::NewLink(link)) => drop(Link::read(link)),
         InnerMessage(Message::NewNeighbour(neighbour)) => drop(Neighbour::read(&neighbour)),
         InnerMessage(Message::NewRoute(route)) => drop(Routes::read(&[route])),
+        InnerMessage(Message::NewRule(rule)) => drop(Diversions::read(&[rule], &[], None)),
         _ => {}
     }
 }

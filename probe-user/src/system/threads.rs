@@ -81,12 +81,24 @@ pub async fn look_up(name: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 /// # Errors
 /// If the CPU does not exist, or this process may not use it.
 pub fn bind(cpu: u32) -> io::Result<()> {
-    let at = cpu as usize;
-    let mut cpus = CpuSet::new();
-    if at < CpuSet::MAX_CPU {
-        cpus.set(at);
+    bind_to([cpu])
+}
+
+/// Restricts the calling thread to those of its CPUs whose numbers are below `limit`.
+///
+/// # Errors
+/// If it has none of them.
+pub fn keep_below(limit: u32) -> io::Result<()> {
+    bind_to(cpus()?.into_iter().filter(|&cpu| cpu < limit))
+}
+
+fn bind_to(cpus: impl IntoIterator<Item = u32>) -> io::Result<()> {
+    let mut set = CpuSet::new();
+    let cpus = cpus.into_iter().map(|cpu| cpu as usize);
+    for cpu in cpus.filter(|&cpu| cpu < CpuSet::MAX_CPU) {
+        set.set(cpu);
     }
-    Ok(sched_setaffinity(None, &cpus)?)
+    Ok(sched_setaffinity(None, &set)?)
 }
 
 /// Returns the CPUs that the calling thread may use.
@@ -97,4 +109,21 @@ pub fn cpus() -> io::Result<Vec<u32>> {
     let cpus = sched_getaffinity(None)?;
     let numbers = (0..CpuSet::MAX_CPU).filter(|&cpu| cpus.is_set(cpu));
     Ok(numbers.map(|cpu| cpu as u32).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thread_keeps_below_a_cpu() {
+        let restricted = thread::spawn(|| {
+            let all = cpus().unwrap();
+            keep_below(all[0]).unwrap_err();
+            assert_eq!(cpus().unwrap(), all);
+            keep_below(all[0] + 1).unwrap();
+            assert_eq!(cpus().unwrap(), all[..1]);
+        });
+        restricted.join().unwrap();
+    }
 }

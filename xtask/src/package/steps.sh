@@ -68,9 +68,14 @@ start() {
   # The agent answers in the kernel, too, with what its unit has in comments for that. Only then the kernel may send to its interface.
   sed -n '/^# For reflect/,/^$/ s/^#\([A-Z]\)/\1/p' /usr/lib/systemd/system/heartprobe-agent.service \
     >>/etc/systemd/system/heartprobe-agent.service.d/host.conf
+  # The sandboxes must let the monitor read the state of the clock, and the reflector call landlock_create_ruleset.
+  mkdir /etc/systemd/system/heartprobe.service.d
+  printf '[Service]\nExecStartPre=busybox adjtimex\n' >/etc/systemd/system/heartprobe.service.d/clock.conf
+  echo "ExecStartPre=perl -e 'exit(syscall(444, 0, 0, 1) < 0)'" >>/etc/systemd/system/heartprobe-reflect.service.d/host.conf
   systemctl daemon-reload
 
   cat >/etc/heartprobe/heartprobe.yml <<END
+engine: kernel
 keys: {current: key}
 defaults: {interval: 1s}
 groups:
@@ -86,7 +91,9 @@ reflect: {xdp: [host], xdp_mode: native}
 services:
   - {name: journal, check: {systemd: systemd-journald.service}}
 END
-  systemctl enable --now heartprobe heartprobe-agent
+  systemctl enable --now heartprobe-agent
+  until_it journal_has heartprobe-agent 'the kernel answers pings'
+  systemctl enable --now heartprobe
   until_it shows 'heartprobe_target_state{.*target="host".* 1$'
   until_it shows 'heartprobe_service_up{.*service="agent".* 1$'
   until_it shows 'heartprobe_service_up{.*service="journal".* 1$'
@@ -124,11 +131,16 @@ END
   rm /etc/polkit-1/rules.d/heartprobe.rules
 }
 
-sockets() {
-  echo 'engine: socket' >>/etc/heartprobe/heartprobe.yml
-  systemctl restart heartprobe
-  until_it shows 'heartprobe_target_state{.*target="host".* 1$'
-  shows 'heartprobe_engine_info{.*transmit="socket"'
+engines() {
+  # Without XDP, a veth takes the agent's answers only with GRO.
+  sed -i 's/xdp_mode: native/xdp_mode: generic/' /etc/heartprobe/agent.yml
+  systemctl restart heartprobe-agent
+  for engine in af-xdp socket; do
+    sed -i "s/^engine: .*/engine: $engine/" /etc/heartprobe/heartprobe.yml
+    systemctl restart heartprobe
+    until_it shows 'heartprobe_target_state{.*target="host".* 1$'
+    shows "heartprobe_engine_info{.*transmit=\"$engine\",receive=\"tc\""
+  done
 }
 
 watchdog() {
@@ -165,7 +177,7 @@ look() {
 purge() {
   dpkg --purge heartprobe
   if getent passwd heartprobe; then return 1; fi
-  rm -r /etc/systemd/system/heartprobe-*.service.d
+  rm -r /etc/systemd/system/heartprobe*.service.d
   left=$(find / -xdev -path /trial -prune -o -path /var/log -prune -o -name '*heartprobe*' -print)
   test -z "$left" || { echo "left: $left"; return 1; }
 }

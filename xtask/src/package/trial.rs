@@ -38,7 +38,7 @@ const STEPS: [(&str, &str); 12] = [
     ("monitor and agent", "start"),
     ("reload", "reload"),
     ("restart of a service", "restart_service"),
-    ("engine: socket", "sockets"),
+    ("other engines", "engines"),
     ("watchdog", "watchdog"),
     ("reflector", "reflector"),
     ("upgrade", "upgrade"),

@@ -2,11 +2,16 @@
 
 use std::{
     fmt::Write as _,
-    io,
+    fs::File,
+    io::{self, Write as _},
     net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket},
 };
 
 use ipnet::{IpNet, Ipv4Net, Ipv4Subnets, Ipv6Net, Ipv6Subnets};
+use rustix::{
+    fs::{Mode, OFlags, openat},
+    mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen},
+};
 
 use super::namespace::Namespace;
 use crate::system::network::enable_gro;
@@ -21,6 +26,9 @@ pub fn wire(monitor: usize) -> String {
 
 /// The maximum number of targets of a monitor.
 pub const MOST: u32 = 1 << 20;
+
+/// How long frames wait for the fleet while others arrive, ns: a usual `rx-usecs`.
+const MODERATION_NS: u32 = 50_000;
 
 /// Number of addresses in 198.18.0.0/15, which is reserved for such measurements (RFC 2544).
 const BENCHMARKING: u32 = 1 << 17;
@@ -98,8 +106,11 @@ impl SimulatedFleet {
         fleet: &Namespace,
     ) -> anyhow::Result<()> {
         let (there, wire) = (fleet.path(), wire(number));
+        // A queue for each CPU, as a NIC has.
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        let queues = format!("numtxqueues {cpus} numrxqueues {cpus}");
         monitor.ip(&format!(
-            "link add {WIRE} type veth peer name {wire} netns {there}"
+            "link add {WIRE} {queues} type veth peer name {wire} {queues} netns {there}"
         ))?;
         monitor.ip("link set lo up")?;
         monitor.ip(&format!("link set {WIRE} up"))?;
@@ -117,6 +128,8 @@ impl SimulatedFleet {
             monitor.ip(&format!("route add {prefix} via {gateway}"))?;
         }
         monitor.enter(|| greet(gateway))?;
+        // Without it the simulation only needs more CPU time.
+        let _ = fleet.enter(|| moderate(&wire));
         // For a monitor without an XDP program.
         monitor.enter(|| enable_gro(WIRE))?;
         Ok(())
@@ -175,6 +188,33 @@ impl SimulatedFleet {
         }
         text
     }
+}
+
+/// Has an interface of this thread's namespace process its frames in batches, as interrupt moderation does on a NIC. Otherwise the
+/// fleet's answer to each single frame would cost the monitor's CPU as much as the ping.
+fn moderate(interface: &str) -> io::Result<()> {
+    // The sysfs that is mounted shows another namespace. This one is mounted nowhere.
+    let context = fsopen("sysfs", FsOpenFlags::FSOPEN_CLOEXEC)?;
+    fsconfig_create(&context)?;
+    let sysfs = fsmount(
+        context,
+        FsMountFlags::FSMOUNT_CLOEXEC,
+        MountAttrFlags::empty(),
+    )?;
+    for (setting, value) in [
+        ("gro_flush_timeout", MODERATION_NS),
+        ("napi_defer_hard_irqs", 1),
+    ] {
+        let path = format!("class/net/{interface}/{setting}");
+        let file = openat(
+            &sysfs,
+            path,
+            OFlags::WRONLY | OFlags::CLOEXEC,
+            Mode::empty(),
+        )?;
+        File::from(file).write_all(value.to_string().as_bytes())?;
+    }
+    Ok(())
 }
 
 /// Makes the kernel resolve the gateway, as on any machine that has used its network.

@@ -10,7 +10,10 @@ use probe_common::{
 use super::verify;
 use crate::{
     state::table::Table,
-    system::udp::{ICMP_NEEDS, ReceivedDatagram, Rejection},
+    system::{
+        network::Conntrack,
+        udp::{ICMP_NEEDS, ReceivedDatagram, Rejection},
+    },
 };
 
 /// Logs why a ping did not leave.
@@ -18,6 +21,9 @@ pub fn log_send_error(errno: i32, error: &io::Error, to: Option<SocketAddr>, tim
     let advice = match errno {
         libc::ENETUNREACH | libc::EHOSTUNREACH => "this machine has no route there",
         libc::ENETDOWN | libc::ENODEV => "the interface is down",
+        libc::EPERM if Conntrack::read().is_some_and(Conntrack::is_full) => {
+            "the conntrack table of this machine is full; exempt pings by a notrack rule, or raise net.netfilter.nf_conntrack_max"
+        }
         libc::EPERM => "a firewall on this machine rejects pings",
         libc::EACCES => "it is a broadcast address, or a route of this machine prohibits it",
         libc::EAGAIN => "the socket's buffer is full; raise net.core.wmem_max",

@@ -5,7 +5,6 @@ use std::{
     io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     num::NonZeroU16,
-    path::Path,
     sync::{Arc, mpsc},
 };
 
@@ -17,10 +16,14 @@ use probe_common::{
     witness::WitnessResult,
 };
 
-use super::{SocketReflector, listen};
+use super::{
+    SocketReflector,
+    kernel::{self, KernelReflector},
+    listen,
+};
 use crate::{
     host::status,
-    kernel::{self, XdpMode, reflect::ReflectKernel},
+    kernel::XdpMode,
     system::{clock, udp::Socket},
 };
 
@@ -40,13 +43,10 @@ pub struct ReflectorConfig {
 /// Answers pings on this host until it is stopped: by sockets, and by the kernel once its program is loaded.
 pub struct HostReflector {
     reflector: SocketReflector,
-    loading: Option<HealthReading>,
-    kernel: Option<ReflectKernel>,
+    loading: Option<kernel::Loading>,
+    kernel: Option<KernelReflector>,
     identity: maps::Reflector,
 }
-
-/// The kernel's part while its program is being loaded, which may take seconds.
-type HealthReading = mpsc::Receiver<anyhow::Result<ReflectKernel>>;
 
 impl HostReflector {
     /// Starts to answer. `health` as [`probe_common::wire::Message::health`].
@@ -74,7 +74,7 @@ impl HostReflector {
         let reflector = SocketReflector::start(sockets, stamp_sockets, identity)?;
         Ok(Self {
             reflector,
-            loading: load(places, identity)?,
+            loading: kernel::load(places, identity)?,
             kernel: None,
             identity,
         })
@@ -106,9 +106,7 @@ impl HostReflector {
         let identity = self.identity;
         self.reflector.shared.identity.store(Arc::new(identity));
         if let Some(kernel) = &mut self.kernel {
-            kernel
-                .set(&identity)
-                .context("passing the time to the kernel's reflector")?;
+            kernel.update(&identity)?;
         }
         Ok(())
     }
@@ -121,7 +119,7 @@ impl HostReflector {
     /// Pings so far by what became of them: `[reflection as usize]`.
     pub fn counts(&self) -> [u64; Reflection::ALL.len()] {
         let mut counts = self.reflector.shared.counts();
-        let kernel = self.kernel.as_ref().map(ReflectKernel::counts);
+        let kernel = self.kernel.as_ref().map(KernelReflector::counts);
         for (to, count) in counts.iter_mut().zip(kernel.unwrap_or_default()) {
             *to += count;
         }
@@ -185,65 +183,4 @@ fn or_say(address: SocketAddr, socket: io::Result<Socket>) -> anyhow::Result<Soc
         };
         anyhow::Error::new(error).context(format!("cannot listen on {address} ({advice})"))
     })
-}
-
-/// Has the kernel answer at the interfaces that are for it, as soon as its program is loaded. What it cannot do the sockets go on
-/// doing.
-fn load(
-    places: &ReflectorConfig,
-    identity: maps::Reflector,
-) -> anyhow::Result<Option<HealthReading>> {
-    if places.xdp.is_empty() {
-        return Ok(None);
-    }
-    for interface in &places.xdp {
-        kernel::index_of(interface)?;
-    }
-    let (done, loading) = mpsc::sync_channel(1);
-    let places = places.clone();
-    let load = move || {
-        let kernel = ReflectKernel::load().map_err(Into::into);
-        let kernel = kernel.and_then(|kernel| attach(kernel, &places, &identity));
-        if let Err(error) = &kernel {
-            tracing::warn!("answering pings through sockets only: {error:#}");
-        }
-        // Nobody waits for it any more if the reflector was stopped: then it ends here.
-        let _ = done.send(kernel);
-    };
-    // Nobody joins it: it ends with the process, even if the kernel never answers.
-    std::thread::Builder::new()
-        .name("loader".into())
-        .spawn(load)
-        .context("starting the thread that loads the eBPF program")?;
-    Ok(Some(loading))
-}
-
-fn attach(
-    mut kernel: ReflectKernel,
-    places: &ReflectorConfig,
-    identity: &maps::Reflector,
-) -> anyhow::Result<ReflectKernel> {
-    kernel
-        .set(identity)
-        .context("passing the key to the kernel's reflector")?;
-    for interface in &places.xdp {
-        let want = match places.xdp_mode {
-            XdpMode::Auto if is_virtual(interface) => XdpMode::Generic,
-            want => want,
-        };
-        let mode = kernel.attach(interface, want)?;
-        tracing::info!(
-            "the kernel answers pings on {interface}, XDP {}",
-            mode.name()
-        );
-    }
-    Ok(kernel)
-}
-
-/// Whether no hardware stands behind an interface.
-fn is_virtual(interface: &str) -> bool {
-    !Path::new("/sys/class/net")
-        .join(interface)
-        .join("device")
-        .exists()
 }

@@ -1,5 +1,6 @@
 use std::net::UdpSocket;
 
+use aya::programs::TcAttachType;
 use probe_common::{
     index::ClassIndex,
     maps::{Fate, Reflector, Settings},
@@ -10,7 +11,11 @@ use super::{
     network::{in_namespace, ip, is_up, tc, wait_for},
     *,
 };
-use crate::kernel::reflect::ReflectKernel;
+use crate::kernel::{
+    attach::{Attached, Attachment},
+    filter::Filter,
+    reflect::ReflectKernel,
+};
 
 fn kernel() -> Option<Kernel> {
     privileged(Kernel::load(room(1, 1, 1, 1)))
@@ -28,15 +33,22 @@ fn xdp_is_native_if_the_driver_supports_it() {
         ] {
             let attached = kernel.attach(interface, want).unwrap();
             let stamp = true;
-            assert_eq!(attached, Attached { receive, stamp }, "{interface}");
+            assert_eq!(
+                attached,
+                Attached {
+                    receive: Hook::Xdp(receive),
+                    stamp
+                },
+                "{interface}"
+            );
             let again = kernel.attach(interface, want).unwrap();
             assert_eq!(again, attached, "{interface}");
         }
-        assert_eq!(kernel.attached().count(), 3);
+        assert_eq!(kernel.interfaces.len(), 3);
         kernel.detach("lo");
         let refused = kernel.attach("lo", XdpMode::Native);
         assert!(matches!(refused, Err(AttachError::Refused { .. })));
-        assert_eq!(kernel.attached().count(), 2);
+        assert_eq!(kernel.interfaces.len(), 2);
     });
 }
 
@@ -49,10 +61,7 @@ fn another_program_is_not_replaced() {
         for want in [XdpMode::Auto, XdpMode::Generic] {
             first.attach("lo", want).unwrap();
             let error = second.attach("lo", XdpMode::Auto).unwrap_err();
-            assert_eq!(
-                error.to_string(),
-                "another XDP program is attached to lo; heartprobe receives its pongs through sockets there"
-            );
+            assert_eq!(error.to_string(), "another XDP program is attached to lo");
             first.detach("lo");
         }
         second.attach("lo", XdpMode::Auto).unwrap();
@@ -70,8 +79,8 @@ fn interface_may_disappear_and_return() {
             kernel.attach("probe0", XdpMode::Auto).unwrap();
             ip("link del probe0");
         }
-        kernel.detach("probe0");
-        assert_eq!(kernel.attached().count(), 0);
+        assert_eq!(kernel.repair(), []);
+        assert_eq!(kernel.interfaces.len(), 0);
     });
 }
 
@@ -80,22 +89,32 @@ fn detached_program_is_noticed_and_attached_again() {
     let Some(mut kernel) = kernel() else { return };
     in_namespace(move || {
         ip("link add probe0 type veth peer name probe1");
-        for take_off in [
-            |interface: &AttachedInterface| interface.receive.1.detach(),
-            |interface: &AttachedInterface| match interface.stamp.as_ref().unwrap() {
-                Stamp::Link(link) => link.detach(),
-                Stamp::Filter(_) => drop(tc("filter del dev probe0 egress")),
-            },
-        ] {
-            kernel.attach("probe0", XdpMode::Auto).unwrap();
-            assert_eq!(kernel.forget_lost(), []);
-            take_off(&kernel.interfaces[0]);
-            assert_eq!(kernel.forget_lost(), ["probe0".into()]);
-            assert_eq!(kernel.attached().count(), 0);
+        let take_off = |attachment: &Attachment, side| match attachment {
+            Attachment::Link(link) => link.detach(),
+            Attachment::Filter(_) => drop(tc(&format!("filter del dev probe0 {side}"))),
+        };
+        let index = index_of("probe0").unwrap();
+        for receive in [Hook::Tc, Hook::Xdp(Mode::Native)] {
+            let attached = match receive {
+                Hook::Tc => kernel.attach_tc("probe0"),
+                Hook::Xdp(_) => kernel.attach("probe0", XdpMode::Auto),
+            };
+            let whole = Some(Attached {
+                receive,
+                stamp: true,
+            });
+            assert_eq!(attached.ok(), whole);
+            assert_eq!(kernel.repair(), []);
+
+            take_off(kernel.interfaces[0].stamp.as_ref().unwrap(), "egress");
+            assert_eq!(kernel.repair(), ["probe0".into()]);
+            assert_eq!(kernel.attached(index), whole, "the receiver stays");
+            assert_eq!(kernel.repair(), []);
+
+            take_off(&kernel.interfaces[0].receive.1, "ingress");
+            assert_eq!(kernel.repair(), ["probe0".into()]);
+            assert_eq!(kernel.attached(index), None);
         }
-        let attached = kernel.attach("probe0", XdpMode::Auto).unwrap();
-        assert_eq!((attached.receive, attached.stamp), (Mode::Native, true));
-        assert_eq!(kernel.forget_lost(), []);
     });
 }
 
@@ -106,23 +125,31 @@ fn filter_replaces_the_one_of_a_dead_daemon() {
     in_namespace(move || {
         ip("link add probe0 type veth peer name probe1");
         let program = kernel.programs.as_mut().unwrap().stamp().unwrap();
-        let Ok(left_behind) = Filter::attach(program, "probe0") else {
-            eprintln!("skipped: this kernel has no clsact qdisc or no BPF filters");
-            return;
-        };
-        std::mem::forget(left_behind);
-        let filters = || {
-            tc("filter show dev probe0 egress")
-                .matches("direct-action")
-                .count()
-        };
-        let filter = Filter::attach(program, "probe0").unwrap();
-        assert!(filter.is_intact(program));
-        assert_eq!(filters(), 1);
-        tc("filter del dev probe0 egress");
-        assert!(!filter.is_intact(program));
-        drop(filter);
-        assert_eq!(filters(), 0);
+        for (direction, side) in [
+            (TcAttachType::Egress, "egress"),
+            (TcAttachType::Ingress, "ingress"),
+        ] {
+            let Ok(left_behind) = Filter::attach(program, "probe0", direction, 1) else {
+                eprintln!("skipped: this kernel has no clsact qdisc or no BPF filters");
+                return;
+            };
+            std::mem::forget(left_behind);
+            let filters = || {
+                tc(&format!("filter show dev probe0 {side}"))
+                    .matches("direct-action")
+                    .count()
+            };
+            let filter = Filter::attach(program, "probe0", direction, 1).unwrap();
+            assert!(filter.is_intact(program));
+            assert_eq!(filters(), 1);
+            let of_another_monitor = Filter::attach(program, "probe0", direction, 2).unwrap();
+            assert_eq!(filters(), 2);
+            drop(of_another_monitor);
+            tc(&format!("filter del dev probe0 {side}"));
+            assert!(!filter.is_intact(program));
+            drop(filter);
+            assert_eq!(filters(), 0);
+        }
     });
 }
 
@@ -146,8 +173,8 @@ fn veth_pair() {
     }
 }
 
-/// Pings over IPv4 and IPv6, from a socket at one end to the program at the other, and back.
-fn round_trips(want: XdpMode) {
+/// Pings over IPv4 and IPv6, from a socket at one end to the program at the other, and back. Without a mode, TC receives.
+fn round_trips(want: Option<XdpMode>) {
     let (Some(mut monitor), Some(mut host)) = (
         privileged(Kernel::load(room(2, 1, 1, 1))),
         privileged(ReflectKernel::load()),
@@ -173,11 +200,16 @@ fn round_trips(want: XdpMode) {
         ..Reflector::default()
     };
     host.set(&reflector).unwrap();
+    host.set_addresses(everything()).unwrap();
     let table = monitor.table().unwrap();
     in_namespace(move || {
         veth_pair();
-        let attached = monitor.attach("probe0", want).unwrap();
-        assert_eq!(host.attach("probe1", want).unwrap(), attached.receive);
+        let mut attached = monitor.attach_tc("probe0").unwrap();
+        let mode = host.attach("probe1", want.unwrap_or(XdpMode::Generic));
+        if let Some(want) = want {
+            attached = monitor.attach("probe0", want).unwrap();
+            assert_eq!(attached.receive, Hook::Xdp(mode.unwrap()));
+        }
         for ((number, row), (from, to)) in (0..).zip(table.rows()).zip(ends()) {
             row.assign(Some((to.ip().into(), to.port())), ClassIndex(0));
             // Of a time long ago, so that only a stamped one can come back in time.
@@ -195,12 +227,17 @@ fn round_trips(want: XdpMode) {
 // Between the ends of a veth pair, native XDP sends only to an end that has a native program too.
 #[test]
 fn ping_is_stamped_reflected_and_received_natively() {
-    round_trips(XdpMode::Native);
+    round_trips(Some(XdpMode::Native));
 }
 
 #[test]
 fn ping_is_stamped_reflected_and_received_generically() {
-    round_trips(XdpMode::Generic);
+    round_trips(Some(XdpMode::Generic));
+}
+
+#[test]
+fn ping_is_stamped_reflected_and_received_at_tc() {
+    round_trips(None);
 }
 
 #[test]

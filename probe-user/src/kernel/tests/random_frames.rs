@@ -229,6 +229,7 @@ fn host_answers_random_frames_as_its_sockets_do() {
         ..Reflector::default()
     };
     kernel.set(&reflector).unwrap();
+    kernel.set_addresses(everything()).unwrap();
     try_frames(&[4862, STAMP_PORT, 4863], |draft| {
         let frame = draft.frame(true, false);
         let expected = model::reflect(&frame, &reflector);

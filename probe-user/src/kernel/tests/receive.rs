@@ -56,6 +56,29 @@ impl PongReceiver {
     }
 }
 
+/// `TC_ACT_UNSPEC` and `TC_ACT_SHOT`.
+const TC_NEXT: u32 = u32::MAX;
+const TC_DROP: u32 = 2;
+
+#[test]
+fn tc_receives_pongs_only_while_its_lease_lasts() {
+    let Some(mut monitor) = PongReceiver::new() else {
+        return;
+    };
+    for (until, expected) in [(0, TC_DROP), (now(), TC_NEXT), (u64::MAX, TC_DROP)] {
+        monitor.kernel.lease.set(0, until, 0).unwrap();
+        for (target, (own, host)) in ends().into_iter().enumerate() {
+            let seq = monitor.row(target).open();
+            let frame = TestFrame::new(host, own, &pong(target, seq, 0).encode(&keys()[0]));
+            let program = monitor.kernel.programs.as_mut().unwrap().receive_tc();
+            let program = program.unwrap().fd().unwrap().as_fd();
+            assert_eq!(run(program, &frame.bytes()).unwrap().0, expected);
+            let is_answered = monitor.row(target).answer(seq) != PingAnswer::None;
+            assert_eq!(is_answered, expected == TC_DROP);
+        }
+    }
+}
+
 /// Returns a pong of ping `seq`, sent `ago` ns ago.
 fn pong(target: usize, seq: u32, ago: u64) -> Message {
     let ping = Message::ping(target as u32, seq, EPOCH, now() - ago);

@@ -23,6 +23,7 @@ impl ReflectingHost {
                 reserved: [0; 2],
             })
             .unwrap();
+        kernel.set_addresses(everything()).unwrap();
         Some(Self(kernel))
     }
 
@@ -66,6 +67,33 @@ fn pings_in_any_frame_are_answered() {
         }
     }
     assert_eq!(host.0.counts(), [answered, 0, 0, 0]);
+}
+
+#[test]
+fn pings_to_other_hosts_pass() {
+    let Some(mut host) = ReflectingHost::new(0) else {
+        return;
+    };
+    let pings = frames(&ping(), &keys()[0]);
+    let mut actions = |prefixes: [&str; 2]| {
+        let prefixes = prefixes.map(|prefix| prefix.parse().unwrap());
+        host.0.set_addresses(prefixes.into_iter()).unwrap();
+        pings.each_ref().map(|ping| host.run(&ping.bytes()).0)
+    };
+    assert_eq!(
+        actions(["198.18.0.2/32", "fd00::3/128"]),
+        [XDP_TX, XDP_PASS]
+    );
+    assert_eq!(actions(["198.18.0.3/32", "fd00::/64"]), [XDP_PASS, XDP_TX]);
+    assert_eq!(actions(["198.18.0.0/15", "fd01::/64"]), [XDP_TX, XDP_PASS]);
+
+    let mut request = pings[1].clone();
+    request.destination.set_port(862);
+    request.payload = vec![0; 44];
+    assert_eq!(host.run(&request.bytes()).0, XDP_PASS, "STAMP");
+    request.destination.set_port(4862);
+    let action = flood(host.0.program.as_fd(), &request.bytes());
+    assert_eq!(action, XDP_PASS, "nor is another host's traffic limited");
 }
 
 #[test]

@@ -7,8 +7,9 @@ use std::{
 };
 
 use probe_common::{
-    index::{ClassIndex, TargetIndex},
-    maps::{Fate, ProbeKind, ProbePolicy, Reflector, Settings},
+    index::{ClassIndex, HopIndex, TargetIndex},
+    maps::{Fate, Hop, ProbeKind, ProbePolicy, Reflector, Settings},
+    ping::{LONGEST_FRAME, PingFrame},
     row::PingAnswer,
     stamp::{STAMP, StampPacket},
     wire::Message,
@@ -17,10 +18,11 @@ use probe_common::{
 use super::*;
 use crate::{
     kernel::{
+        HopMap,
         link::index_of,
         reflect::ReflectKernel,
         tests::{
-            EPOCH, FIRST_PORTS, PORTS, XDP_DROP, ends,
+            EPOCH, FIRST_PORTS, PORTS, XDP_DROP, ends, everything,
             frames::{TestFrame, run_as_live},
             keys,
             network::TestNamespace,
@@ -166,6 +168,13 @@ fn pings_are_right(mut monitor: PingSender, probe: ProbeKind) {
                 };
                 assert!((before..=after).contains(&message.time));
                 assert_eq!(message, Message::ping(target, 1, EPOCH, message.time));
+
+                let (row, settings) = (&monitor.table.rows()[target as usize], settings(2));
+                let way = monitor.kernel.hops().get(HopIndex(number)).unwrap();
+                let ping = PingFrame::new(row, probe, &way, &settings).unwrap();
+                let mut frame = [0xa5; LONGEST_FRAME];
+                let length = ping.write(&mut frame, (due[0], 1), message.time);
+                assert_eq!(frame[..length], out, "AF_XDP sends the same frame");
             }
         }
     }
@@ -289,6 +298,7 @@ impl Pair {
             ..Reflector::default()
         };
         host.set(&reflector).unwrap();
+        host.set_addresses(everything()).unwrap();
         let host = namespace.run(move || {
             ip("link set probe1 addrgenmode none up");
             host.attach("probe1", XdpMode::Native).unwrap();

@@ -460,6 +460,7 @@ impl<'a> World<'a> {
             works: interface.works,
             carrier_changes: interface.carrier_changes,
             loopback: false,
+            is_veth: false,
             ethernet: None,
             vlan: None,
             mtu: 1500,

@@ -8,10 +8,11 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use rtnetlink::{
-    Handle, MulticastGroup, RouteMessageBuilder, new_multicast_connection,
+    Handle, IpVersion, MulticastGroup, RouteMessageBuilder, new_multicast_connection,
     packet_core::NetlinkPayload,
     packet_route::{
         RouteNetlinkMessage, link::LinkMessage, neighbour::NeighbourMessage, route::RouteMessage,
+        rule::RuleMessage,
     },
     sys::AsyncSocket as _,
 };
@@ -21,7 +22,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::{Link, Neighbour, NeighbourUpdate, Netlink, Network, Routes};
+use super::{Diversions, Link, Neighbour, NeighbourUpdate, Netlink, Network, Routes, ipsec};
 
 /// Changes come in bursts, because an interface that goes down removes its routes. They are read together.
 const SETTLE: Duration = Duration::from_millis(100);
@@ -144,6 +145,7 @@ struct NetlinkConnection {
     handle: Handle,
     /// Ends with the connection.
     changes: BoxStream<'static, NetlinkPayload<RouteNetlinkMessage>>,
+    ipsec_changes: BoxStream<'static, ()>,
 }
 
 impl NetlinkConnection {
@@ -166,9 +168,15 @@ impl NetlinkConnection {
         let _ = rustix::net::sockopt::set_socket_recv_buffer_size_force(&*socket, RECEIVE_BUFFER);
         tokio::spawn(connection);
         let changes = changes.map(|(message, _)| message.payload).boxed();
+        let ipsec_changes = ipsec::changes().fuse().boxed();
         let change = read_all(&handle).await?;
         netlink.connect(handle.clone());
-        Ok((Self { handle, changes }, change))
+        let connection = Self {
+            handle,
+            changes,
+            ipsec_changes,
+        };
+        Ok((connection, change))
     }
 
     /// Reports each change until there is no reader.
@@ -182,6 +190,7 @@ impl NetlinkConnection {
                 change = self.changes.next() => {
                     classify(change.context("the netlink socket failed")?)
                 }
+                Some(()) = self.ipsec_changes.next() => NetlinkChange::Network,
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                     due = None;
                     let read = timeout(READ_TIMEOUT, read(&self.handle)).await;
@@ -211,7 +220,7 @@ impl NetlinkConnection {
 /// The content of a message that the kernel sent by itself.
 enum NetlinkChange {
     None,
-    /// Links, addresses, routes or rules have changed.
+    /// Links, addresses, routes, rules or IPsec policies have changed.
     Network,
     Neighbour(Neighbour),
     /// A message was lost, because the buffer was full.
@@ -255,10 +264,21 @@ async fn read(handle: &Handle) -> anyhow::Result<Network> {
         .try_collect()
         .await
         .context("reading routes")?;
+    let ipsec = ipsec::destinations().inspect_err(|error| {
+        tracing::debug!("cannot read IPsec policies, so no raw frames are sent: {error}");
+    });
     Ok(Network {
         links: links.into_iter().map(Link::read).collect(),
         routes: Routes::read(&routes),
+        diversions: Diversions::read(&read_rules(handle).await, &routes, ipsec.ok()),
     })
+}
+
+/// Returns the routing rules. A kernel without policy routing for a family answers with an error.
+async fn read_rules(handle: &Handle) -> Vec<RuleMessage> {
+    let rules = stream::iter([IpVersion::V4, IpVersion::V6]);
+    let rules = rules.flat_map(|family| handle.rule().get(family).execute());
+    rules.filter_map(async |rule| rule.ok()).collect().await
 }
 
 async fn read_neighbours(handle: &Handle) -> anyhow::Result<Vec<Neighbour>> {

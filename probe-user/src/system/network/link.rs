@@ -1,8 +1,10 @@
 //! The interfaces of this machine.
 
+use std::{fs, path::Path};
+
 use probe_common::index::InterfaceIndex;
 use rtnetlink::packet_route::link::{
-    InfoData, InfoVlan, LinkAttribute, LinkFlags, LinkInfo, LinkLayerType, LinkMessage,
+    InfoData, InfoKind, InfoVlan, LinkAttribute, LinkFlags, LinkInfo, LinkLayerType, LinkMessage,
     VlanProtocol,
 };
 
@@ -22,6 +24,8 @@ pub struct Link {
     pub carrier_changes: u32,
     /// Whether it is the loopback interface.
     pub loopback: bool,
+    /// Whether it is one end of a veth pair.
+    pub is_veth: bool,
     /// Its Ethernet address; `None`: it is no Ethernet interface.
     pub ethernet: Option<[u8; 6]>,
     /// The longest IP packet that it accepts, bytes.
@@ -61,6 +65,7 @@ impl Link {
             works: true,
             carrier_changes: 0,
             loopback: true,
+            is_veth: false,
             ethernet: None,
             mtu: 65_536,
             vlan: None,
@@ -76,6 +81,16 @@ impl Link {
         }
     }
 
+    /// Returns the number of the first CPU from which its driver sends no XDP frames, if there is one.
+    pub fn xdp_cpu_limit(&self) -> Option<u32> {
+        xdp_cpu_limit(&Path::new("/sys/class/net").join(&self.name))
+    }
+
+    /// Returns its driver; virtual interfaces have none.
+    pub fn driver(&self) -> Option<String> {
+        driver(&Path::new("/sys/class/net").join(&self.name))
+    }
+
     pub(super) fn read(message: LinkMessage) -> Self {
         let flags = message.header.flags;
         let is_ethernet = message.header.link_layer_type == LinkLayerType::Ether;
@@ -85,6 +100,7 @@ impl Link {
             works: flags.contains(LinkFlags::Up | LinkFlags::Running),
             carrier_changes: 0,
             loopback: flags.contains(LinkFlags::Loopback),
+            is_veth: false,
             ethernet: None,
             mtu: 0,
             vlan: None,
@@ -100,7 +116,10 @@ impl Link {
                 }
                 LinkAttribute::Link(index) => parent = Some(InterfaceIndex(index)),
                 LinkAttribute::LinkNetNsId(_) => is_elsewhere = true,
-                LinkAttribute::LinkInfo(infos) => link.vlan = vlan(&infos),
+                LinkAttribute::LinkInfo(infos) => {
+                    link.is_veth = infos.contains(&LinkInfo::Kind(InfoKind::Veth));
+                    link.vlan = vlan(&infos);
+                }
                 _ => {}
             }
         }
@@ -109,6 +128,20 @@ impl Link {
         }
         link
     }
+}
+
+/// Returns the driver of the interface with this folder in sysfs.
+fn driver(folder: &Path) -> Option<String> {
+    let driver = fs::read_link(folder.join("device/driver")).ok()?;
+    Some(driver.file_name()?.to_string_lossy().into_owned())
+}
+
+/// mlx5 has one XDP queue for each channel, and picks it by the number of the CPU.
+pub(super) fn xdp_cpu_limit(folder: &Path) -> Option<u32> {
+    driver(folder).filter(|driver| driver == "mlx5_core")?;
+    let queues = fs::read_dir(folder.join("queues")).ok()?.flatten();
+    let channels = queues.filter(|queue| queue.file_name().to_string_lossy().starts_with("rx-"));
+    Some(channels.count() as u32)
 }
 
 /// Returns the VLAN of an interface. It has a parent, whose index is not set yet, only if its tag is one of IEEE 802.1Q.

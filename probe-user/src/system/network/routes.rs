@@ -16,11 +16,11 @@ use rtnetlink::packet_route::{
 use super::link::LOOPBACK;
 
 /// `RT_TABLE_MAIN` and `RT_TABLE_LOCAL` of linux/rtnetlink.h.
-const MAIN_TABLE: u32 = 254;
-const LOCAL_TABLE: u32 = 255;
+pub(super) const MAIN_TABLE: u32 = 254;
+pub(super) const LOCAL_TABLE: u32 = 255;
 
 /// The routes of the main and the local table. Other tables, rules, routes for a type of service or a source, and nexthop objects
-/// with `net.ipv4.nexthop_compat_mode` off are not followed.
+/// with `net.ipv4.nexthop_compat_mode` off are not followed, see [`Diversions`](super::Diversions).
 #[derive(Debug, Default)]
 pub struct Routes {
     v4: PrefixMap<Ipv4Net, Route>,
@@ -120,9 +120,10 @@ impl Routes {
     }
 
     fn add(&mut self, message: &RouteMessage) {
-        let Some((prefix, rank)) = prefix_and_rank(message) else {
+        let Some(key) = RouteKey::read(message).filter(RouteKey::is_followed) else {
             return;
         };
+        let (prefix, rank) = (key.prefix, (key.table != LOCAL_TABLE, key.metric));
         let paths = match message.header.kind {
             // Packets to this machine's own addresses use the loopback interface.
             RouteType::Local => vec![RoutePath {
@@ -170,30 +171,45 @@ fn hash(address: IpAddr) -> u32 {
     (bits >> 32) as u32
 }
 
-/// Returns prefix and rank of a route, if it belongs to the main or the local table and applies to all packets.
-fn prefix_and_rank(message: &RouteMessage) -> Option<(IpNet, (bool, u32))> {
-    let header = &message.header;
-    let (mut table, mut metric, mut destination) = (u32::from(header.table), 0, None);
-    for attribute in &message.attributes {
-        match attribute {
-            RouteAttribute::Table(number) => table = *number,
-            RouteAttribute::Priority(priority) => metric = *priority,
-            RouteAttribute::Destination(address) => destination = ip(address),
-            _ => {}
+/// Which packets a route applies to.
+pub(super) struct RouteKey {
+    pub(super) table: u32,
+    pub(super) prefix: IpNet,
+    metric: u32,
+    /// Whether it applies whatever source and type of service a packet has.
+    is_for_all: bool,
+}
+
+impl RouteKey {
+    /// Returns `None` for an entry of the kernel's cache.
+    pub(super) fn read(message: &RouteMessage) -> Option<Self> {
+        let header = &message.header;
+        let (mut table, mut metric, mut destination) = (u32::from(header.table), 0, None);
+        for attribute in &message.attributes {
+            match attribute {
+                RouteAttribute::Table(number) => table = *number,
+                RouteAttribute::Priority(priority) => metric = *priority,
+                RouteAttribute::Destination(address) => destination = ip(address),
+                _ => {}
+            }
         }
+        let destination = destination.unwrap_or(match header.address_family {
+            AddressFamily::Inet6 => IpAddr::V6(std::net::Ipv6Addr::UNSPECIFIED),
+            _ => IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED),
+        });
+        let key = Self {
+            table,
+            prefix: IpNet::new(destination, header.destination_prefix_length).ok()?,
+            metric,
+            is_for_all: header.tos == 0 && header.source_prefix_length == 0,
+        };
+        (!header.flags.contains(RouteFlags::Cloned)).then_some(key)
     }
-    let is_for_all = header.tos == 0
-        && header.source_prefix_length == 0
-        && !header.flags.contains(RouteFlags::Cloned);
-    if ![MAIN_TABLE, LOCAL_TABLE].contains(&table) || !is_for_all {
-        return None;
+
+    /// Returns whether [`Routes`] has it.
+    pub(super) fn is_followed(&self) -> bool {
+        self.is_for_all && [MAIN_TABLE, LOCAL_TABLE].contains(&self.table)
     }
-    let destination = destination.unwrap_or(match header.address_family {
-        AddressFamily::Inet6 => IpAddr::V6(std::net::Ipv6Addr::UNSPECIFIED),
-        _ => IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED),
-    });
-    let prefix = IpNet::new(destination, header.destination_prefix_length).ok()?;
-    Some((prefix, (table != LOCAL_TABLE, metric)))
 }
 
 /// Returns the paths that are not dead; `None` if all are dead. A path without carrier is dead only with

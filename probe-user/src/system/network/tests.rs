@@ -64,6 +64,7 @@ pub fn network(routes: &[(&str, u32, Option<&str>)]) -> Network {
             vlan(5, 2, 100, VlanProtocol::Ieee8021Q),
         ],
         routes: Routes::read(&routes),
+        ..Network::default()
     }
 }
 
@@ -195,4 +196,18 @@ async fn this_machine_has_a_loopback_interface() {
         [local],
         "the kernel makes no frames for it"
     );
+}
+
+#[test]
+fn mlx5_sends_only_from_as_many_cpus_as_it_has_channels() {
+    let limit = |driver: &str| {
+        let folder = tempfile::tempdir().unwrap();
+        for part in ["device", "queues/rx-0", "queues/rx-1", "queues/tx-0"] {
+            std::fs::create_dir_all(folder.path().join(part)).unwrap();
+        }
+        let link = folder.path().join("device/driver");
+        std::os::unix::fs::symlink(format!("../../drivers/{driver}"), link).unwrap();
+        super::link::xdp_cpu_limit(folder.path())
+    };
+    assert_eq!((limit("mlx5_core"), limit("ixgbe")), (Some(2), None));
 }

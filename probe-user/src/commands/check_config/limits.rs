@@ -1,0 +1,29 @@
+//! Checks whether the fleet fits into the kernel's tables on this machine.
+
+use crate::{
+    commands,
+    config::TransmitConfig,
+    daemon::{FleetLoad, Routing},
+    fleet::Fleet,
+    system::network::{self, Conntrack},
+};
+
+/// No table of the kernel is too small for so many targets.
+const HARMLESS: usize = 100;
+
+/// Returns a warning for each table that the fleet may fill.
+///
+/// # Errors
+/// If no thread can be started.
+pub fn warnings(fleet: &Fleet, transmit: &TransmitConfig) -> anyhow::Result<Vec<String>> {
+    if fleet.len() <= HARMLESS {
+        return Ok(Vec::new());
+    }
+    let network = commands::runtime()?.block_on(network::follow()).network;
+    let network = network.borrow().clone();
+    let routing = Routing::find(fleet, &network);
+    let load = FleetLoad::of(fleet, &network, &routing, transmit.paths);
+    // Raw frames bypass conntrack.
+    let may_use_sockets = !transmit.engine.requires_raw_frames();
+    Ok(load.warnings(may_use_sockets.then(Conntrack::probe).flatten()))
+}

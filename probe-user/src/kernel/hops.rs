@@ -1,0 +1,50 @@
+//! The map of next hops: the daemon writes it, and both engines for raw frames read it.
+
+use std::{
+    io,
+    os::fd::{AsFd as _, OwnedFd},
+    sync::Arc,
+};
+
+use aya::maps::{Array, MapData, MapError};
+use memmap2::{MmapOptions, MmapRaw};
+use probe_common::{index::HopIndex, maps::Hop};
+
+use super::maps::MapValue;
+
+// The kernel rounds the values of an array up to 8 bytes.
+const _: () = assert!(size_of::<Hop>().is_multiple_of(8));
+
+/// Writes the meaning of each next hop.
+pub struct HopMap(pub(super) Array<MapData, MapValue<Hop>>);
+
+impl HopMap {
+    /// Sets the meaning of a next hop, which must not be 0. That may happen while it is in use: a ping at that moment may get lost,
+    /// which changes no verdict.
+    pub fn set(&mut self, index: HopIndex, hop: &Hop) -> Result<(), MapError> {
+        self.0.set(index.0, MapValue(*hop), 0)
+    }
+}
+
+/// Reads the meaning of each next hop without a system call.
+#[derive(Debug)]
+pub struct HopTable(MmapRaw);
+
+impl HopTable {
+    /// Maps the BPF array with this many next hops.
+    pub(super) fn map(map: &OwnedFd, hops: u32) -> io::Result<Arc<Self>> {
+        let length = hops.max(1) as usize * size_of::<Hop>();
+        let mut options = MmapOptions::new();
+        let memory = options.len(length).map_raw_read_only(&map.as_fd())?;
+        Ok(Arc::new(Self(memory)))
+    }
+
+    /// Returns a next hop, if the map has its number.
+    #[expect(clippy::cast_ptr_alignment, reason = "a mapping is aligned to a page")]
+    pub fn get(&self, index: HopIndex) -> Option<Hop> {
+        let offset = index.get() * size_of::<Hop>();
+        let hop = self.0.as_ptr().wrapping_add(offset);
+        // SAFETY: the hop lies within the mapping and is aligned. Only the kernel writes it, and any bytes are a valid hop.
+        (offset < self.0.len()).then(|| unsafe { hop.cast::<Hop>().read_volatile() })
+    }
+}

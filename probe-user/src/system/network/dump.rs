@@ -1,0 +1,88 @@
+//! Netlink dumps that `rtnetlink` has no requests for. They block.
+
+use std::{
+    io,
+    os::fd::{AsRawFd as _, OwnedFd},
+    time::Duration,
+};
+
+use rtnetlink::packet_core::{
+    NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, NetlinkBuffer, NlasIterator,
+};
+use rustix::net::{
+    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, recv, send,
+    socket_with,
+    sockopt::{Timeout, set_socket_timeout},
+};
+
+/// Bytes of `struct nlmsghdr`.
+const HEADER: usize = 16;
+
+/// The kernel puts at most 32 KiB of a dump into one datagram.
+const DATAGRAM: usize = 32 << 10;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Opens a netlink socket; without a protocol, one for routing.
+pub(super) fn socket(protocol: Option<Protocol>, flags: SocketFlags) -> io::Result<OwnedFd> {
+    let flags = flags | SocketFlags::CLOEXEC;
+    Ok(socket_with(
+        AddressFamily::NETLINK,
+        SocketType::RAW,
+        flags,
+        protocol,
+    )?)
+}
+
+/// Asks for a dump by a message of this type and payload, and calls `each` with the payload of each answer.
+pub(super) fn dump(
+    protocol: Option<Protocol>,
+    (kind, payload): (u16, &[u8]),
+    mut each: impl FnMut(&[u8]),
+) -> io::Result<()> {
+    let socket = socket(protocol, SocketFlags::empty())?;
+    set_socket_timeout(&socket, Timeout::Recv, Some(TIMEOUT))?;
+    heed_filters(&socket);
+    let mut request = [&[0; HEADER], payload].concat();
+    let length = request.len() as u32;
+    let mut header = NetlinkBuffer::new(&mut request[..]);
+    header.set_length(length);
+    header.set_message_type(kind);
+    header.set_flags(NLM_F_REQUEST | NLM_F_DUMP);
+    send(&socket, &request, SendFlags::empty())?;
+    let mut buffer = vec![0; DATAGRAM];
+    loop {
+        let (length, _) = recv(&socket, &mut buffer[..], RecvFlags::empty())?;
+        let mut rest = &buffer[..length];
+        while !rest.is_empty() {
+            let message = NetlinkBuffer::new_checked(rest).map_err(io::Error::other)?;
+            if [NLMSG_DONE, NLMSG_ERROR].contains(&message.message_type()) {
+                let code = message.payload().first_chunk().copied();
+                return match code.map_or(0, i32::from_ne_bytes) {
+                    0.. => Ok(()),
+                    code => Err(io::Error::from_raw_os_error(code.saturating_neg())),
+                };
+            }
+            each(message.payload());
+            let next = (message.length() as usize).next_multiple_of(4);
+            rest = rest.get(next..).unwrap_or_default();
+        }
+    }
+}
+
+/// Makes the kernel dump only what the request selects. Before Linux 4.20 it dumps everything.
+fn heed_filters(socket: &OwnedFd) {
+    let on: libc::c_int = 1;
+    let (level, option) = (libc::SOL_NETLINK, libc::NETLINK_GET_STRICT_CHK);
+    let (value, size) = ((&raw const on).cast(), size_of_val(&on) as libc::socklen_t);
+    // SAFETY: pointer and size belong to a value that outlives the call.
+    unsafe { libc::setsockopt(socket.as_raw_fd(), level, option, value, size) };
+}
+
+/// Returns the value of the first attribute of this type.
+pub(super) fn attribute(attributes: &[u8], kind: u16) -> Option<&[u8]> {
+    let mut attributes = NlasIterator::new(attributes).map_while(Result::ok);
+    let found = attributes.find(|attribute| attribute.kind() == kind)?;
+    let length = usize::from(found.length());
+    found.into_inner().get(4..length)
+}
