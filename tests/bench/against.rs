@@ -45,6 +45,26 @@ struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
+    /// Returns whether it knows an engine, which an old build may not.
+    fn has(&self, engine: Engine) -> bool {
+        let file = tempfile::NamedTempFile::new().expect("room for a file");
+        let config = Fleet::config(1, engine, Duration::from_secs(1), "groups");
+        std::fs::write(file.path(), config).expect("room for a file");
+        let mut check = (self.program)();
+        check
+            .args(["check-config", "--config.file"])
+            .arg(file.path());
+        let has = check.output().is_ok_and(|output| output.status.success());
+        if !has {
+            println!(
+                "Left out, because {} does not have it: {}\n",
+                self.name,
+                engine.name()
+            );
+        }
+        has
+    }
+
     /// Starts it with this configuration.
     fn run<'net>(&self, fleet: &'net Fleet, config: &str) -> Daemon<'net> {
         let help = (self.program)().args(["run", "--help"]).output();
@@ -94,7 +114,7 @@ fn compare(plan: &Plan, sizes: &[u32], [one, two]: [Candidate<'_>; 2]) {
     let ratio = format!("{} / {}", two.name, one.name);
     let mut table = table::new(&["", "targets", "", one.name, two.name, &ratio, "noise"]);
     let mut slower = Vec::new();
-    for engine in plan.engines() {
+    for engine in plan.engines().filter(|&engine| one.has(engine)) {
         let fleet = Fleet::of(engine);
         for &targets in sizes.iter().filter(|&&size| size <= engine.most()) {
             progress(engine.name(), targets);

@@ -4,6 +4,7 @@ use std::fmt;
 
 use crate::{
     cost::Baseline,
+    fleet::Engine,
     rate::Inside,
     table::{self, digits},
 };
@@ -20,8 +21,9 @@ const LAG: f64 = 0.002;
 impl Aims {
     /// Those that these runs can tell of.
     pub fn of(runs: &[Inside], baseline: Baseline) -> Self {
-        let kernel = runs.iter().filter(|run| run.line.name.contains("kernel"));
-        Self(kernel.flat_map(|run| of_run(run, baseline)).collect())
+        let (fastest, _) = Engine::fastest();
+        let runs = runs.iter().filter(|run| run.line.name == fastest.name());
+        Self(runs.flat_map(|run| of_run(run, baseline)).collect())
     }
 }
 
@@ -48,9 +50,9 @@ fn of_run(run: &Inside, baseline: Baseline) -> Vec<Aim> {
             share,
             cores < 0.01,
         )],
-        (1_000_000.., 1) => vec![
+        (1_000_000.., seconds) => vec![
             (
-                "a million at 1 s for 60 s: nothing lost, all sent".into(),
+                format!("a million at {seconds} s for 60 s: nothing lost, all sent"),
                 format!(
                     "{} lost, {} unsent",
                     digits(run.line.lost),

@@ -1,6 +1,6 @@
 //! How long the API takes to answer about a million targets.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use heartprobe_tests::net::Net;
 
@@ -33,7 +33,14 @@ const TIMES: usize = 11;
 /// Measures and prints.
 pub fn run() {
     let net = Net::new();
-    let daemon = run_million(&net, "");
+    // The million is pinged once an hour, so it has no verdicts yet.
+    let silent = "- {name: silent, interval: 200ms, timeout: 100ms, targets: [198.18.64.0/24]}\n";
+    let daemon = run_million(&net, silent);
+    daemon.until(
+        "the silent hosts are dead",
+        Duration::from_mins(1),
+        |scrape| scrape.sum("heartprobe_targets", &[("state", "dead")]) >= 254,
+    );
     let mut answers = table::new(&["", "time", "at the most", "size"]);
     for (what, path) in QUESTIONS {
         let path = format!("/api/v1/{path}");
@@ -45,6 +52,7 @@ pub fn run() {
                 let took = begin.elapsed().as_secs_f64();
                 assert_eq!(answer.status, 200, "{path}: {}", answer.body);
                 size = answer.body.len();
+                assert!(!answer.body.contains("\"targets\":[]"), "{path} is empty");
                 took
             })
             .collect();

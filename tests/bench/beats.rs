@@ -83,7 +83,7 @@ pub fn run(plan: &Plan, baseline: Baseline) {
         "all",
     ]);
     let mut lost = 0;
-    for engine in Engine::of_this_machine() {
+    for engine in Engine::extremes() {
         let fleet = Fleet::of(engine);
         for with_beats in [false, true] {
             progress(engine.name(), pinged);

@@ -13,7 +13,7 @@ use heartprobe_tests::{
     process::{Process, poll},
 };
 
-use crate::janitor::Janitor;
+use crate::{cost, janitor::Janitor};
 
 /// As many as one monitor takes: 2^20.
 pub const MOST: u32 = 1 << 20;
@@ -40,15 +40,25 @@ pub struct Fleet {
 pub enum Engine {
     /// The kernel sends, XDP receives.
     Kernel,
+    /// AF_XDP sends, XDP receives.
+    AfXdp,
     /// Sockets send, XDP receives.
     Socket,
+    /// Sockets send, TC ingress receives: what a small fleet gets by default.
+    SocketTc,
     /// Sockets send and receive.
     SocketsAlone,
 }
 
 impl Engine {
     /// All of them.
-    pub const ALL: [Self; 3] = [Self::Kernel, Self::Socket, Self::SocketsAlone];
+    pub const ALL: [Self; 5] = [
+        Self::Kernel,
+        Self::AfXdp,
+        Self::Socket,
+        Self::SocketTc,
+        Self::SocketsAlone,
+    ];
 
     /// Returns those that this machine has; where it lacks one, that has been said.
     pub fn of_this_machine() -> impl Iterator<Item = Self> {
@@ -61,7 +71,9 @@ impl Engine {
     pub fn named(word: &str) -> Option<Self> {
         match word {
             "kernel" => Some(Self::Kernel),
+            "af-xdp" => Some(Self::AfXdp),
             "socket" => Some(Self::Socket),
+            "socket-tc" => Some(Self::SocketTc),
             "sockets-alone" => Some(Self::SocketsAlone),
             _ => None,
         }
@@ -71,25 +83,42 @@ impl Engine {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Kernel => "heartprobe, kernel engine",
-            Self::Socket => "heartprobe, socket engine",
+            Self::AfXdp => "heartprobe, AF_XDP",
+            Self::Socket => "heartprobe, sockets and XDP",
+            Self::SocketTc => "heartprobe, sockets and TC",
             Self::SocketsAlone => "heartprobe, sockets alone",
         }
     }
 
-    const fn config(self) -> &'static str {
+    /// Returns the lines of a configuration that select it.
+    pub const fn config(self) -> &'static str {
         match self {
             Self::Kernel => "engine: kernel\nxdp: native\n",
+            Self::AfXdp => "engine: af-xdp\nxdp: native\n",
             Self::Socket => "engine: socket\nxdp: native\n",
+            Self::SocketTc => "engine: socket\nxdp: tc\n",
             Self::SocketsAlone => "engine: socket\nxdp: off\n",
         }
     }
 
-    /// Returns the most targets that it is asked to ping each second.
+    /// Returns the most pings a second that it is asked for.
     pub const fn most(self) -> u32 {
         match self {
             Self::Kernel => MOST,
-            Self::Socket | Self::SocketsAlone => 100_000,
+            Self::AfXdp => MOST / 2,
+            Self::Socket | Self::SocketTc | Self::SocketsAlone => 100_000,
         }
+    }
+
+    /// Returns the fastest that this machine has, and the shortest interval at which it pings [`MOST`] targets.
+    pub fn fastest() -> (Self, Duration) {
+        let engine = Self::of_this_machine().next().unwrap_or(Self::AfXdp);
+        (engine, Duration::from_secs((MOST / engine.most()).into()))
+    }
+
+    /// Returns the engines for measurements that depend only on whether eBPF receives.
+    pub fn extremes() -> [Self; 2] {
+        [Self::fastest().0, Self::SocketsAlone]
     }
 }
 
@@ -99,8 +128,8 @@ impl Fleet {
         let mut fleet = Self::without_reflector();
         // In the driver, as on hosts with a network card. What a veth's driver sends gets lost where the other end has no XDP.
         let mode = match engine {
-            Engine::Kernel | Engine::Socket => "native",
-            Engine::SocketsAlone => "generic",
+            Engine::Kernel | Engine::AfXdp | Engine::Socket => "native",
+            Engine::SocketTc | Engine::SocketsAlone => "generic",
         };
         fleet.reflector = Some(reflector(&fleet.net, mode));
         fleet
@@ -110,6 +139,9 @@ impl Fleet {
     pub fn without_reflector() -> Self {
         let net = Net::new();
         let janitor = Janitor::of(&net);
+        // A queue for each CPU, as a NIC has.
+        net.unplug();
+        net.plug_with_queues(cost::cores());
         net.fleet.ip("route del blackhole 198.18.64.0/18");
         for prefix in ["198.18.128.0/17", "198.18.64.0/18", "10.0.0.0/11"] {
             net.fleet.ip(&format!("route add local {prefix} dev lo"));

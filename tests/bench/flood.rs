@@ -37,7 +37,7 @@ pub fn run(plan: &Plan) {
         "to `unknown`",
         "to any other state",
     ]);
-    for engine in Engine::of_this_machine() {
+    for engine in [Engine::Socket, Engine::SocketTc, Engine::SocketsAlone] {
         progress("floods", PINGED);
         let fleet = Fleet::of(engine);
         let hosts = Fleet::config(PINGED, engine, EACH, "groups");

@@ -8,13 +8,15 @@ use probe_common::maps::ProbeKind;
 use crate::{
     Plan,
     aims::Aims,
-    fleet::Engine,
     progress,
     table::{self, digits},
 };
 
 /// How often each is measured, in turn. What else the machine does only ever adds, so the least counts.
 const ROUNDS: usize = 3;
+
+/// The largest fleet for this comparison.
+const TARGETS: u32 = 100_000;
 
 /// What an echo request may cost of what a signed ping costs.
 const MOST: f64 = 1.1;
@@ -30,11 +32,9 @@ struct KindCost {
     machine: f64,
 }
 
-/// Measures the kinds at the largest size and prints table and aims.
+/// Measures the kinds and prints table and aims.
 pub fn run(plan: &Plan) {
-    let most = Engine::of_this_machine().map(Engine::most).max();
-    let sizes = plan.sizes.iter().copied();
-    let targets = sizes.max().min(most).unwrap_or(1_000);
+    let targets = plan.sizes.iter().copied().max().unwrap_or(1).min(TARGETS);
     let mut best: [Option<KindCost>; ProbeKind::WORDS.len()] = Default::default();
     for _ in 0..ROUNDS {
         for ((kind, _), best) in ProbeKind::WORDS.into_iter().zip(&mut best) {

@@ -6,6 +6,7 @@ mod against;
 mod agent;
 mod aims;
 mod api;
+mod bare;
 mod beats;
 mod cost;
 mod counts;
@@ -55,7 +56,7 @@ struct Plan {
 }
 
 const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
-       bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|socket|sockets-alone] [--rounds N] [--interval SECONDS]
+       bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability";
 
 impl Plan {

@@ -133,7 +133,8 @@ pub fn run() {
         "Medians of {SCRAPES}. Memory: how much the daemon's own has grown after them. Aims: exceptions under 0.2 s, all under 2 s in constant memory.\n"
     );
     println!(
-        "Reloads and scrapes while a million are pinged each second\n\n{}\n",
+        "Reloads and scrapes while a million are pinged every {:?}\n\n{}\n",
+        Engine::fastest().1,
         meanwhile()
     );
     println!(
@@ -145,15 +146,18 @@ pub fn run() {
 
 /// Returns what becomes of the pings of a million hosts while the daemon does something else.
 fn meanwhile() -> comfy_table::Table {
-    let fleet = Fleet::of(Engine::Kernel);
+    let (engine, interval) = Engine::fastest();
+    let [usual, slower] =
+        [1, 2].map(|times| format!("interval: {}s", (times * interval).as_secs()));
+    let fleet = Fleet::of(engine);
     let net = &fleet.net;
     let config = |detail: &str, settings: &str, changed| {
         let settings = format!("timeout: 900ms, {settings}");
         let config = Written::Blocks.with_settings(detail, &settings, changed);
-        format!("engine: kernel\nxdp: native\n{config}")
+        format!("{}{config}", engine.config())
     };
-    let daemon = Daemon::run(&net.monitor, &config("groups", "interval: 1s", 0));
-    warm_up(&daemon, hosts(), Duration::from_secs(1));
+    let daemon = Daemon::run(&net.monitor, &config("groups", &usual, 0));
+    warm_up(&daemon, hosts(), interval);
     let mut table = table::new(&[
         "",
         "time",
@@ -179,15 +183,19 @@ fn meanwhile() -> comfy_table::Table {
     };
     row("nothing else", &|| 0.0);
     for (what, settings, changed) in [
-        ("nothing new in the file", "interval: 1s", 0),
-        ("a block gone, a new one", "interval: 1s", CHANGED),
+        ("nothing new in the file", &usual, 0),
+        ("a block gone, a new one", &usual, CHANGED),
         (
             "all judged otherwise",
-            "interval: 1s, dead_after: 4",
+            &format!("{usual}, dead_after: 4"),
             CHANGED,
         ),
-        ("all less often", "interval: 2s, dead_after: 4", CHANGED),
-        ("all as at first", "interval: 1s", 0),
+        (
+            "all less often",
+            &format!("{slower}, dead_after: 4"),
+            CHANGED,
+        ),
+        ("all as at first", &usual, 0),
     ] {
         let config = config("groups", settings, changed);
         row(&format!("reload: {what}"), &|| {
@@ -197,10 +205,10 @@ fn meanwhile() -> comfy_table::Table {
     for detail in ["exceptions", "all"] {
         for (coding, name) in [("identity", "plain"), ("gzip", "gzip")] {
             row(&format!("scrape: {detail}, {name}"), &|| {
-                reload(net, &daemon, &config(detail, "interval: 1s", 0));
+                reload(net, &daemon, &config(detail, &usual, 0));
                 let (took, _) = scrape(&net.monitor, Daemon::web(), coding).expect("it serves");
                 // What counts pings is a scrape, too.
-                reload(net, &daemon, &config("groups", "interval: 1s", 0));
+                reload(net, &daemon, &config("groups", &usual, 0));
                 took
             });
         }

@@ -6,7 +6,7 @@ use std::{process::Stdio, time::Duration};
 
 use heartprobe_tests::daemon::heartprobe;
 
-use crate::{Plan, aims::Aims, progress};
+use crate::{Plan, aims::Aims, fleet::Engine, progress};
 
 const DEAD: u32 = 1_000;
 
@@ -20,9 +20,11 @@ const SLACK: f64 = 0.05;
 pub fn run(plan: &Plan) {
     let targets = plan.sizes.iter().copied().max().unwrap_or(DEAD).max(DEAD);
     progress("an outage", targets);
+    let seconds = targets.div_ceil(Engine::fastest().0.most());
     let mut command = heartprobe();
     command
-        .args(["simulate", "--interval=1s", "--timeout=900ms", "--for=20s"])
+        .args(["simulate", "--timeout=900ms", "--for=20s"])
+        .arg(format!("--interval={seconds}s"))
         // All others are well: every other change of a verdict is false.
         .args(["--dead=0", "--flapping=0", "--lossy=0", "--late=0"])
         .arg(format!("--targets={targets}"))

@@ -18,7 +18,7 @@ use crate::{
     cost::Baseline,
     fleet::{Engine, Fleet},
     line::{self, Line},
-    progress, rate,
+    probers, progress, rate,
 };
 
 /// One of them.
@@ -29,6 +29,9 @@ struct Peer {
     measure: fn(&Fleet, u32, Duration) -> Result<Line, String>,
 }
 
+/// A rate that no scanner reaches here, so that it sends as fast as it can.
+const UNLIMITED: u32 = 1_000_000;
+
 const PEERS: [Peer; 5] = [
     Peer {
         program: "fping",
@@ -37,12 +40,12 @@ const PEERS: [Peer; 5] = [
     },
     Peer {
         program: "zmap",
-        sizes: &[1_000, 10_000, 100_000],
+        sizes: &[1_000, 10_000, 100_000, UNLIMITED],
         measure: zmap::measure,
     },
     Peer {
         program: "masscan",
-        sizes: &[1_000, 10_000, 100_000],
+        sizes: &[1_000, 10_000, 100_000, UNLIMITED],
         measure: masscan::measure,
     },
     Peer {
@@ -61,6 +64,7 @@ const PEERS: [Peer; 5] = [
 const OWN_SIZES: [u32; 3] = [1_000, 10_000, 100_000];
 
 const NOTE: &str = "\
+- The last line of heartprobe, zmap and masscan asks for more pings than they can send.
 - zmap and masscan ask an address once, so they are given so many addresses a second in place of so many targets. Their
   figures end with the last ping: the time in which they wait for late answers is not in them.
 - masscan does not always end when it is told to. It is killed then, and up to a hundred answers that it had not written down
@@ -105,10 +109,11 @@ pub fn run(plan: &Plan, baseline: Baseline) -> Vec<Line> {
 
 /// Measures heartprobe, which pings them in the same way.
 fn own(fleet: &Fleet, plan: &Plan) -> Vec<Line> {
-    let each = Duration::from_secs(1);
     let mut lines = Vec::new();
-    for engine in Engine::of_this_machine() {
-        for targets in OWN_SIZES {
+    for engine in Engine::extremes() {
+        let steady = OWN_SIZES.map(|targets| (targets, Duration::from_secs(1)));
+        let unlimited = (probers::crowd(engine), probers::INTERVAL);
+        for (targets, each) in steady.into_iter().chain([unlimited]) {
             progress(engine.name(), targets);
             let config = Fleet::config(targets, engine, each, "groups");
             let config = config.replace("timeout:", "probe: icmp, timeout:");

@@ -7,7 +7,7 @@ use heartprobe_tests::daemon::Daemon;
 use crate::{
     Plan,
     aims::Aims,
-    cost,
+    bare, cost,
     fleet::{self, Engine, Fleet},
     line::Line,
     progress, rate,
@@ -15,13 +15,16 @@ use crate::{
 };
 
 /// With [`crowd`] this asks for more pings than two probers can send, so they send as many as they can.
-const INTERVAL: Duration = Duration::from_millis(300);
+pub const INTERVAL: Duration = Duration::from_millis(300);
 
 /// How often each is measured, in turn. Other work on the machine only lowers a rate, so the highest counts.
 const ROUNDS: usize = 3;
 
 /// How many times the pings of one prober two should send.
-const GAIN: f64 = 1.5;
+const GAIN: f64 = 1.7;
+
+/// How many times the pings of the sockets AF_XDP should send with one prober.
+const AF_XDP_GAIN: f64 = 1.6;
 
 /// The load for `auto`, as a share (of 1) of what one prober can send.
 const LOAD: f64 = 0.8;
@@ -39,19 +42,31 @@ pub fn run(plan: &Plan) {
         "machine idle, % of a core",
     ]);
     let mut aims = Vec::new();
-    for engine in plan.engines() {
+    let mut af_xdp = None;
+    for engine in plan.engines().filter(|&engine| engine != Engine::SocketTc) {
         let fleet = Fleet::of(engine);
         progress(engine.name(), crowd(engine));
         let [one, two] = highest_rates(plan, &fleet, engine);
         let gain = two.rate() / one.rate();
         let aim = format!("{}: two send {GAIN} times as much", engine.name());
         aims.push((aim, format!("{gain:.2}"), gain >= GAIN));
+        if let (Engine::Socket, Some(af_xdp)) = (engine, af_xdp) {
+            let gain: f64 = af_xdp / one.rate();
+            let aim = format!("AF_XDP sends {AF_XDP_GAIN} times as much as sockets");
+            aims.push((aim, format!("{gain:.2}"), gain >= AF_XDP_GAIN));
+        }
+        let mut bare = Vec::new();
+        if engine == Engine::AfXdp {
+            af_xdp = Some(one.rate());
+            bare = bare::lines(&fleet, plan.window / 3);
+        }
 
         let targets = ((one.rate() * LOAD) as u32).min(fleet::MOST);
         let second = Duration::from_secs(1);
         let daemon = start(&fleet, engine, "auto", targets, second);
         let auto = rate::measure(&daemon, engine, targets, second, plan.window).line;
-        let probers = 1 + daemon.lines_with("probers share the fleet now").len();
+        let threads = daemon.threads().into_iter();
+        let probers = threads.filter(|name| name.starts_with("prober")).count();
         let is_behind = !daemon.lines_with("behind schedule").is_empty();
         let pace = if is_behind { "behind" } else { "on" };
         aims.push((
@@ -60,7 +75,11 @@ pub fn run(plan: &Plan) {
             probers > 1 && !is_behind,
         ));
 
-        for (probers, line) in [("1", &one), ("2", &two), ("auto", &auto)] {
+        let bare = bare.iter().map(|line| ("1", line));
+        for (probers, line) in [("1", &one), ("2", &two), ("auto", &auto)]
+            .into_iter()
+            .chain(bare)
+        {
             // A virtual machine may count more idle time than the monitor left it.
             let idle = cost::cores() as f64 - line.machine.max(line.own) / line.seconds;
             table.add_row([
@@ -85,7 +104,7 @@ pub fn run(plan: &Plan) {
 }
 
 /// Returns how many targets keep two probers with this engine busy.
-fn crowd(engine: Engine) -> u32 {
+pub fn crowd(engine: Engine) -> u32 {
     (3 * engine.most()).min(fleet::MOST)
 }
 

@@ -48,7 +48,13 @@ pub fn run(plan: &Plan, baseline: Baseline) -> Vec<Line> {
     let mut all = Vec::new();
     for engine in Engine::of_this_machine() {
         let fleet = Fleet::of(engine);
-        for &(targets, interval) in runs.iter().filter(|run| run.0 <= engine.most()) {
+        for &(targets, interval) in &runs {
+            // An engine that cannot ping so many each second gets two.
+            let interval = match targets.div_ceil(engine.most()) {
+                1 => interval,
+                2 => 2 * interval,
+                _ => continue,
+            };
             let window = if targets < MILLION { plan.window } else { LONG };
             progress(engine.name(), targets);
             let daemon = fleet.monitor(targets, engine, interval);

@@ -51,8 +51,7 @@ pub fn run(plan: &Plan) {
     ]);
     let mut memory = table::new(&["", "1 target", "all targets", "bytes a target"]);
     // The machine's best engine, and the one that every machine has.
-    let best = Engine::of_this_machine().next();
-    for engine in best.into_iter().chain([Engine::SocketsAlone]) {
+    for engine in Engine::extremes() {
         let fleet = Fleet::of(engine);
         let least = {
             let daemon = fleet.monitor_with(1, engine, EACH, "all");
@@ -63,7 +62,7 @@ pub fn run(plan: &Plan) {
         let daemon = fleet.monitor_with(targets, engine, EACH, "all");
         thread::sleep(SETTLE);
         let before = Memory::of(daemon.id()).unwrap_or_default();
-        if Some(engine) == best {
+        if engine == Engine::fastest().0 {
             scrapes.add_row(row(&fleet.net, &daemon, "identity").expect("it serves"));
             scrapes.add_row(row(&fleet.net, &daemon, "gzip").expect("it serves"));
         } else {

@@ -65,7 +65,7 @@ impl Scan {
         let mut own = Cost::default();
         let takes = Duration::from_secs_f64(f64::from(self.addresses()) / f64::from(self.rate));
         let is_sent = || sent(monitor) - before >= wanted;
-        poll(2 * takes + PATIENCE, || {
+        poll(2 * takes + 4 * PATIENCE, || {
             own = cost::of_process(process.id()).unwrap_or(own);
             (process.ended().is_some() || is_sent()).then_some(())
         });

@@ -1,0 +1,110 @@
+//! The limit of any engine on this wire: one thread that sends finished pings and does nothing else, while the fleet answers them.
+
+#[expect(dead_code, reason = "the daemon uses more of it")]
+#[path = "../../probe-user/src/system/xdp_socket.rs"]
+mod xdp_socket;
+
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    time::Duration,
+};
+
+use heartprobe_tests::{
+    daemon::Daemon,
+    frame::{Datagram, Wrapping},
+    junk::PING_PORT,
+    net::WIRE,
+    packet::Frames,
+};
+use probe_common::{
+    index::InterfaceIndex,
+    siphash::Key,
+    wire::{Message, REFLECTOR_PORT},
+};
+
+use self::xdp_socket::{TX_RING, XdpSocket};
+use crate::{
+    cost::{self, Machine},
+    fleet::{Engine, Fleet},
+    line::Line,
+};
+
+/// How many different pings are sent in turn.
+const TARGETS: u32 = 4096;
+
+/// Measures a loop over an AF_XDP socket, and one over a packet socket.
+pub fn lines(fleet: &Fleet, window: Duration) -> Vec<Line> {
+    let monitor = &fleet.net.monitor;
+    // Its XDP program verifies the pongs, and drops them as stale.
+    let idle = Fleet::config(1, Engine::Socket, Duration::from_mins(1), "groups");
+    let _receiver = Daemon::run(monitor, &format!("source_port: {PING_PORT}\n{idle}"));
+    let frames = frames(fleet);
+    let shown = monitor.ip(&format!("-oneline link show dev {WIRE}"));
+    let index = shown.split(':').next().and_then(|index| index.parse().ok());
+    let index = InterfaceIndex(index.expect("ip prints the index first"));
+    let socket = monitor.enter(|| XdpSocket::open(index, 0));
+    let mut socket = socket.expect("the queue is free");
+    let af_xdp = measure("bare loop, AF_XDP", window, &frames, |batch| {
+        for frame in batch {
+            socket.queue(|to| {
+                to[..frame.len()].copy_from_slice(frame);
+                frame.len()
+            });
+        }
+        // An error leaves no frames in the ring of a veth that is up.
+        socket.flush().map_or(0, |()| batch.len())
+    });
+    let socket = Frames::open_to_send(monitor);
+    let send = |batch: &[Vec<u8>]| socket.send_all(batch);
+    vec![
+        af_xdp,
+        measure("bare loop, packet socket", window, &frames, send),
+    ]
+}
+
+fn frames(fleet: &Fleet) -> Vec<Vec<u8>> {
+    let mut ping = Datagram {
+        source_mac: fleet.net.monitor.mac(),
+        destination_mac: fleet.net.fleet.mac(),
+        source: ([198, 18, 0, 1], PING_PORT).into(),
+        destination: SocketAddr::from((Ipv4Addr::new(10, 0, 0, 0), REFLECTOR_PORT)),
+        traffic_class: 0,
+        checksum: 0,
+        payload: Message::ping(0, 1, 0, 1)
+            .encode(&Key::default())
+            .to_bytes()
+            .into(),
+    };
+    let to_host = |host| {
+        ping.destination
+            .set_ip(Ipv4Addr::from_bits(10 << 24 | host).into());
+        ping.frame(&Wrapping::default())
+    };
+    (0..TARGETS).map(to_host).collect()
+}
+
+fn measure(
+    name: &'static str,
+    window: Duration,
+    frames: &[Vec<u8>],
+    mut send: impl FnMut(&[Vec<u8>]) -> usize,
+) -> Line {
+    let used = || cost::cpu_time(std::process::id()).unwrap_or_default();
+    let (machine, before, mut sent) = (Machine::now(), used(), 0);
+    while machine.elapsed() < window.as_secs_f64() {
+        sent += frames
+            .chunks(TX_RING as usize)
+            .map(&mut send)
+            .sum::<usize>();
+    }
+    Line {
+        name,
+        targets: TARGETS,
+        each: String::new(),
+        pings: sent as f64,
+        lost: 0.0,
+        own: used() - before,
+        machine: machine.busy(),
+        seconds: machine.elapsed(),
+    }
+}
