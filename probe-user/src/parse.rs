@@ -1,9 +1,10 @@
-//! What people write, in files and on command lines: addresses, names and networks, durations, times, sizes, and words that are
-//! nearly right.
+//! What people write, in files and on command lines: addresses, names and networks, durations, times, sizes, label selectors,
+//! and words that are nearly right.
 
 pub mod address;
 pub mod duration;
 pub mod moment;
+pub mod selector;
 pub mod size;
 
 use std::borrow::Cow;

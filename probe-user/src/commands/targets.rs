@@ -28,7 +28,7 @@ pub struct TargetsArgs {
     #[arg(long)]
     group: Option<String>,
 
-    /// Only targets with this label
+    /// Only targets with these labels: rack=r7,dc!=ams, also with =~ and !~ for regular expressions
     #[arg(long, value_name = "NAME=VALUE")]
     label: Option<String>,
 

@@ -12,7 +12,10 @@ use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::fleet::{Fleet, Group, Target};
+use crate::{
+    fleet::{Fleet, Group, Target},
+    parse::selector,
+};
 
 /// How many there can be at a time.
 pub const MOST_WINDOWS: usize = 1_000;
@@ -246,12 +249,12 @@ impl Maintenance {
 /// that exists comes first, because it can look like labels.
 ///
 /// # Errors
-/// If there are none.
+/// If there are none, or the labels are invalid.
 pub fn parse(text: &str, fleet: &Fleet) -> Result<BTreeMap<String, String>, String> {
     let labels = |labels: &[(&str, &str)]| {
         let labels = labels.iter();
         labels
-            .map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()))
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
             .collect()
     };
     let named = fleet.named(text).into_iter();
@@ -270,14 +273,33 @@ pub fn parse(text: &str, fleet: &Fleet) -> Result<BTreeMap<String, String>, Stri
         return Ok(labels(&[("group", text)]));
     }
     if text.contains('=') {
-        let pairs = text.split(',').map(|pair| pair.split_once('='));
-        let pairs: Option<Vec<_>> = pairs.collect();
-        let invalid = || format!("invalid labels {text:?}: expected NAME=VALUE,NAME=VALUE");
-        return pairs.map(|pairs| labels(&pairs)).ok_or_else(invalid);
+        return parse_labels(text);
     }
     Err(format!(
         "no target and no group is called {text:?}; for labels write NAME=VALUE"
     ))
+}
+
+/// Reads a selector that a window can store: one value for each label.
+fn parse_labels(text: &str) -> Result<BTreeMap<String, String>, String> {
+    let invalid = |_| format!("invalid labels {text:?}: expected NAME=VALUE,NAME=VALUE");
+    let conditions = selector::parse(text).map_err(invalid)?;
+    if let Some(other) = conditions.iter().find(|one| one.operator != "=") {
+        return Err(format!(
+            "maintenance cannot select by {}{}: expected NAME=VALUE,NAME=VALUE",
+            other.name, other.operator
+        ));
+    }
+    if let Some([first, second]) = selector::contradiction(&conditions) {
+        return Err(format!(
+            "{} is given twice, but a target has only one value; add one maintenance for {:?} and one for {:?}",
+            first.name, first.value, second.value
+        ));
+    }
+    let labels = conditions.into_iter();
+    Ok(labels
+        .map(|one| (one.name.to_owned(), one.value.into_owned()))
+        .collect())
 }
 
 /// Times as texts.

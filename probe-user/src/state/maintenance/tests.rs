@@ -27,6 +27,7 @@ fn fleet() -> Arc<Fleet> {
         target("db-1", 0, "r1"),
         target("db-1", 1, "r1"),
         target("rack=r1,b", 1, "r3"),
+        target("spare ", 1, "r3"),
     ];
     let class = |group| Class {
         group,
@@ -65,6 +66,9 @@ fn target_group_or_labels_select_targets() {
         ("rack=r1, group=web", vec![0, 2]),
         ("dc=ams,target=web-2", vec![1]),
         ("dc=fra", vec![]),
+        (r#"{rack = "r2"}"#, vec![1]),
+        ("rack=r2,rack=r2", vec![1]),
+        ("spare ", vec![5]),
         ("rack=r1,b", vec![4]),
         ("db/rack=r1,b", vec![4]),
     ] {
@@ -72,8 +76,23 @@ fn target_group_or_labels_select_targets() {
         let targets: Vec<_> = targets.into_iter().map(|target| target.0).collect();
         assert_eq!(targets, expected, "{hosts}");
     }
-    for wrong in ["web-3", "db/web-1", "rack=r1,r2", ""] {
+    for wrong in ["web-3", "db/web-1", "rack=r1 dc=ams", ""] {
         assert!(parse(wrong, &fleet).is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn selectors_that_a_window_cannot_store_are_refused() {
+    for (hosts, said) in [
+        (
+            "rack=r1,rack=r2",
+            r#"one maintenance for "r1" and one for "r2""#,
+        ),
+        ("rack!=r1", "cannot select by rack!="),
+        ("dc=ams,rack=~r.*", "cannot select by rack=~"),
+    ] {
+        let error = parse(hosts, &fleet()).unwrap_err();
+        assert!(error.contains(said), "{hosts}: {error}");
     }
 }
 

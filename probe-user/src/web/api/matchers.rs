@@ -1,17 +1,15 @@
-//! Conditions on labels, as in PromQL without quotes: `rack=r7,dc!=ams,os=~debian.*`.
+//! Compares the labels of targets with a [selector](crate::parse::selector).
 
-use std::{borrow::Cow, sync::LazyLock};
+use std::borrow::Cow;
 
 use regex::Regex;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use crate::fleet::relabel::from_go;
-
-/// The name and the operator that a condition begins with. Other commas belong to a value.
-static BEGINNING: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new("(?:^|,)([A-Za-z_][A-Za-z0-9_]*)(=~|!~|!=|=)").expect("a valid pattern")
-});
+use crate::{
+    fleet::relabel::from_go,
+    parse::selector::{self, Condition},
+};
 
 /// All of these conditions.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
@@ -52,39 +50,37 @@ impl TryFrom<String> for LabelMatchers {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let beginnings: Vec<_> = BEGINNING.captures_iter(&text).collect();
-        if beginnings
-            .first()
-            .is_none_or(|first| first.get_match().start() > 0)
-        {
+        let conditions = selector::parse(&text)?;
+        if let Some([first, second]) = selector::contradiction(&conditions) {
+            let name = first.name;
+            let [first, second] = [first, second].map(|one| regex::escape(&one.value));
             return Err(format!(
-                "expected NAME=VALUE, or with !=, =~ or !~, not {text:?}"
+                "{name} is given twice, but a target has only one value; for either of them write {name}=~{first}|{second}"
             ));
         }
-        let ends = beginnings
-            .iter()
-            .skip(1)
-            .map(|next| next.get_match().start());
-        let matchers = beginnings.iter().zip(ends.chain([text.len()]));
-        let matcher = |(beginning, end): (&regex::Captures<'_>, usize)| {
-            let value = &text[beginning.get_match().end()..end];
-            let operator = &beginning[2];
-            let value = if operator.ends_with('~') {
-                let pattern = format!("^(?s:{})$", from_go(value));
-                let pattern = Regex::new(&pattern);
-                let invalid = |_| format!("invalid regular expression {value:?}");
-                MatchedValue::Pattern(pattern.map_err(invalid)?)
+        let matcher = |condition: &Condition<'_>| {
+            let value = if condition.operator.ends_with('~') {
+                MatchedValue::Pattern(compile(&condition.value)?)
             } else {
-                MatchedValue::Text(value.to_owned())
+                MatchedValue::Text(condition.value.to_string())
             };
             Ok(LabelMatcher {
-                name: beginning[1].to_owned(),
+                name: condition.name.to_owned(),
                 value,
-                is_negated: operator.starts_with('!'),
+                is_negated: condition.operator.starts_with('!'),
             })
         };
-        matchers.map(matcher).collect::<Result<_, _>>().map(Self)
+        conditions
+            .iter()
+            .map(matcher)
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
+}
+
+fn compile(pattern: &str) -> Result<Regex, String> {
+    Regex::new(&format!("^(?s:{})$", from_go(pattern)))
+        .map_err(|_| format!("invalid regular expression {pattern:?}"))
 }
 
 #[cfg(test)]
@@ -111,12 +107,24 @@ mod tests {
             ("dc!=ams", true),
             ("dc=~.+", false),
             ("note=a,b", false),
+            ("note='a,b=c'", true),
+            ("rack!=r7, os=debian 12", false),
+            ("rack!=r8,rack!=r9", true),
         ] {
             let matchers = LabelMatchers::try_from(text.to_owned()).unwrap();
             assert_eq!(matchers.matches(value), matches, "{text}");
         }
-        for text in ["", "rack", "=r7", " rack=r7", "rack=~("] {
+        for text in ["", "rack", "=r7", "rack=~("] {
             assert!(LabelMatchers::try_from(text.to_owned()).is_err(), "{text}");
         }
+    }
+
+    fn refusal(text: &str) -> String {
+        LabelMatchers::try_from(text.to_owned()).unwrap_err()
+    }
+
+    #[test]
+    fn two_values_of_one_label_are_refused() {
+        assert!(refusal("rack=r7,dc=ams,rack=r8").ends_with("write rack=~r7|r8"));
     }
 }

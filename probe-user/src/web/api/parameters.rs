@@ -88,6 +88,7 @@ impl TryFrom<String> for StateList {
             })
         };
         text.split(',')
+            .map(str::trim)
             .map(state)
             .collect::<Result<_, _>>()
             .map(Self)

@@ -40,6 +40,11 @@ export function addressOf({ page = 'fleet', group, target, label, state, text, m
     return address;
 }
 
+/** Returns the selector for a label, with quotes where the value could be read as something else. */
+export function selectorOf(name, value) {
+    return `${name}=${/[,="']|^[\s~]|\s$/.test(value) ? JSON.stringify(value) : value}`;
+}
+
 /** Goes to an address of this page. `replace`: the browser's back button skips the current one. */
 export function go(address, replace = false) {
     history[replace ? 'replaceState' : 'pushState'](null, '', address);

@@ -1,6 +1,6 @@
 // What the hosts that are not up have in common.
 
-import { addressOf } from './address.js';
+import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { NOT_UP } from './states.js';
 import { element, number, update } from './text.js';
@@ -30,6 +30,6 @@ function hostsWith(label, value) {
             // The beginning of its addresses.
             return addressOf({ text: value.replace('.0/24', '.').replace('::/64', ':') });
         default:
-            return addressOf({ label: `${label}=${value}` });
+            return addressOf({ label: selectorOf(label, value) });
     }
 }

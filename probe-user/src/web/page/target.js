@@ -1,6 +1,6 @@
 // One host: its state, since when and why, its pings and services, and the opinion of each monitor of a cluster.
 
-import { addressOf } from './address.js';
+import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { lastEvents } from './events.js';
 import { pings } from './pings.js';
@@ -93,7 +93,7 @@ function properties(found) {
     const within = ([share, seconds]) => `${100 * share} % within ${milliseconds(seconds)}`;
     const others = ([name, value]) => [
         name,
-        element('a', { href: addressOf({ label: `${name}=${value}` }), title: 'all with this label' }, value),
+        element('a', { href: addressOf({ label: selectorOf(name, value) }), title: 'all with this label' }, value),
     ];
     return list([
         ['address', found.address ?? 'not known'],

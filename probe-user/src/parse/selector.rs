@@ -1,0 +1,157 @@
+//! Label selectors: `rack=r7, dc!=ams, os=~debian.*`. The quotes and braces of PromQL are optional.
+
+use std::{borrow::Cow, sync::LazyLock};
+
+use regex::Regex;
+
+/// The name and the operator that begin a condition.
+const HEAD: &str = r"\s*([A-Za-z_][A-Za-z0-9_]*)\s*(=~|!~|!=|=)\s*";
+
+static FIRST_HEAD: LazyLock<Regex> = LazyLock::new(|| pattern(&format!("^{HEAD}")));
+
+/// Ends a value without quotes. Other commas belong to the value.
+static NEXT_HEAD: LazyLock<Regex> = LazyLock::new(|| pattern(&format!(r",{HEAD}|,\s*$")));
+
+static HEAD_WITHOUT_COMMA: LazyLock<Regex> = LazyLock::new(|| pattern(&format!(r"[\s;]{HEAD}")));
+
+static QUOTED: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r#"^("(?:[^"\\]|\\.)*"|'[^']*')\s*(?:,|$)"#));
+
+fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("a valid pattern")
+}
+
+/// A condition on one label.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Condition<'a> {
+    /// The name of the label.
+    pub name: &'a str,
+    /// `=`, `!=`, `=~` or `!~`.
+    pub operator: &'a str,
+    /// A text or a regular expression, without quotes.
+    pub value: Cow<'a, str>,
+}
+
+/// Reads one or more conditions.
+///
+/// # Errors
+/// What is wrong and what to write instead.
+pub fn parse(text: &str) -> Result<Vec<Condition<'_>>, String> {
+    let text = text.trim();
+    let in_braces = text
+        .strip_prefix('{')
+        .and_then(|text| text.strip_suffix('}'));
+    let mut rest = in_braces.unwrap_or(text);
+    let mut conditions = Vec::new();
+    while conditions.is_empty() || !rest.trim_start().is_empty() {
+        let Some((head, [name, operator])) = FIRST_HEAD.captures(rest).map(|head| head.extract())
+        else {
+            return Err(format!(
+                "expected NAME=VALUE, or with !=, =~ or !~, not {rest:?}"
+            ));
+        };
+        let (value, after) = split_value(&rest[head.len()..])?;
+        conditions.push(Condition {
+            name,
+            operator,
+            value,
+        });
+        rest = after;
+    }
+    Ok(conditions)
+}
+
+/// Returns the value that the text begins with, and the text after its comma.
+fn split_value(text: &str) -> Result<(Cow<'_, str>, &str), String> {
+    if let Some((whole, [quoted])) = QUOTED.captures(text).map(|found| found.extract()) {
+        // PromQL writes `"a\\.b"`, people also `"a\.b"`: what is no valid escape stays.
+        let value = serde_json::from_str::<String>(quoted);
+        let value = value.map_or(Cow::from(&quoted[1..quoted.len() - 1]), Cow::from);
+        return Ok((value, &text[whole.len()..]));
+    }
+    let (value, rest) = match NEXT_HEAD.find(text) {
+        Some(next) => (&text[..next.start()], &text[next.start() + 1..]),
+        None => (text, ""),
+    };
+    if HEAD_WITHOUT_COMMA.is_match(value) {
+        return Err(format!(
+            "{value:?} seems to contain another condition: put a comma before it, or quotes around the value"
+        ));
+    }
+    Ok((value.trim_end().into(), rest))
+}
+
+/// Returns two conditions that require different values of one label, which no target can meet.
+pub fn contradiction<'a>(conditions: &'a [Condition<'a>]) -> Option<[&'a Condition<'a>; 2]> {
+    let equalities = || conditions.iter().filter(|one| one.operator == "=");
+    equalities().find_map(|first| {
+        let second =
+            equalities().find(|other| other.name == first.name && other.value != first.value)?;
+        Some([first, second])
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn read(text: &str) -> Vec<String> {
+        let conditions = parse(text).unwrap().into_iter();
+        conditions
+            .map(|one| format!("{} {} {}", one.name, one.operator, one.value))
+            .collect()
+    }
+
+    #[test]
+    fn spaces_quotes_and_braces_change_nothing() {
+        for text in [
+            "rack!=r7,dc=ams",
+            "rack!=r7, dc=ams",
+            " rack != r7 ,\u{a0}dc = ams ",
+            "rack!=r7,dc=ams,",
+            "rack!='r7', dc='ams'",
+            r#"{rack!="r7", dc="ams"}"#,
+        ] {
+            assert_eq!(read(text), ["rack != r7", "dc = ams"], "{text}");
+        }
+    }
+
+    #[test]
+    fn values_keep_their_commas_and_inner_spaces() {
+        for (text, expected) in [
+            ("site=Amsterdam, NL", "site = Amsterdam, NL"),
+            ("rack=~r[0-9]{1,2}", "rack =~ r[0-9]{1,2}"),
+            (r#"note="a, b=c ""#, "note = a, b=c "),
+            (r#"note=5" disk"#, r#"note = 5" disk"#),
+            (r#"os=~"a\\.b""#, r"os =~ a\.b"),
+            (r#"os=~"a\.b""#, r"os =~ a\.b"),
+            ("dc=", "dc = "),
+        ] {
+            assert_eq!(read(text), [expected], "{text}");
+        }
+    }
+
+    #[test]
+    fn mistakes_are_named() {
+        for (text, said) in [
+            ("", "expected NAME=VALUE"),
+            ("rack", "expected NAME=VALUE"),
+            ("=r7", "expected NAME=VALUE"),
+            ("rack='r7',r8", "expected NAME=VALUE"),
+            ("rack!=r7 dc=ams", "put a comma before it"),
+            ("rack!=r7;dc=ams", "put a comma before it"),
+        ] {
+            let error = parse(text).unwrap_err();
+            assert!(error.contains(said), "{text}: {error}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_is_read_without_panic(text in r#"[aä=!~,;'"{}\\ ]{0,16}"#) {
+            let _ = parse(&text);
+        }
+    }
+}
