@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use regex::Regex;
+use regex::{Regex, RegexBuilder};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -10,6 +10,15 @@ use crate::{
     fleet::relabel::from_go,
     parse::selector::{self, Condition},
 };
+
+/// The longest selector, bytes. Parsing a regular expression can take a thousand times its length in memory.
+const MAX_LENGTH: usize = 16 << 10;
+
+/// Each condition is evaluated for each target.
+const MAX_CONDITIONS: usize = 32;
+
+/// The memory that the compiled regular expressions of a selector share, bytes. Their caches get as much again.
+const MAX_COMPILED: usize = 4 << 20;
 
 /// All of these conditions.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
@@ -50,7 +59,19 @@ impl TryFrom<String> for LabelMatchers {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
+        if text.len() > MAX_LENGTH {
+            let length = text.len();
+            return Err(format!(
+                "the selector has {length} bytes; at most {MAX_LENGTH} are allowed"
+            ));
+        }
         let conditions = selector::parse(&text)?;
+        if conditions.len() > MAX_CONDITIONS {
+            let count = conditions.len();
+            return Err(format!(
+                "the selector has {count} conditions; at most {MAX_CONDITIONS} are allowed"
+            ));
+        }
         if let Some([first, second]) = selector::contradiction(&conditions) {
             let name = first.name;
             let [first, second] = [first, second].map(|one| regex::escape(&one.value));
@@ -58,9 +79,11 @@ impl TryFrom<String> for LabelMatchers {
                 "{name} is given twice, but a target has only one value; for either of them write {name}=~{first}|{second}"
             ));
         }
+        let is_pattern = |condition: &&Condition<'_>| condition.operator.ends_with('~');
+        let memory = MAX_COMPILED / conditions.iter().filter(is_pattern).count().max(1);
         let matcher = |condition: &Condition<'_>| {
-            let value = if condition.operator.ends_with('~') {
-                MatchedValue::Pattern(compile(&condition.value)?)
+            let value = if is_pattern(&condition) {
+                MatchedValue::Pattern(compile(&condition.value, memory)?)
             } else {
                 MatchedValue::Text(condition.value.to_string())
             };
@@ -78,9 +101,24 @@ impl TryFrom<String> for LabelMatchers {
     }
 }
 
-fn compile(pattern: &str) -> Result<Regex, String> {
-    Regex::new(&format!("^(?s:{})$", from_go(pattern)))
-        .map_err(|_| format!("invalid regular expression {pattern:?}"))
+/// Compiles a regular expression into at most so many bytes.
+fn compile(pattern: &str, memory: usize) -> Result<Regex, String> {
+    let compiled = RegexBuilder::new(&format!("^(?s:{})$", from_go(pattern)))
+        .size_limit(memory)
+        .dfa_size_limit(memory)
+        .build();
+    compiled.map_err(|error| {
+        if let regex::Error::CompiledTooBig(_) = error {
+            let memory = memory >> 10;
+            return format!(
+                "regular expression {pattern:?} needs more than {memory} KiB; write + or * for large counts such as {{100}}"
+            );
+        }
+        let error = error.to_string();
+        let reason = error.lines().last().unwrap_or_default();
+        let reason = reason.trim_start_matches("error: ");
+        format!("invalid regular expression {pattern:?}: {reason}")
+    })
 }
 
 #[cfg(test)]
@@ -126,5 +164,28 @@ mod tests {
     #[test]
     fn two_values_of_one_label_are_refused() {
         assert!(refusal("rack=r7,dc=ams,rack=r8").ends_with("write rack=~r7|r8"));
+    }
+
+    #[test]
+    fn costly_selectors_are_refused_with_the_limit() {
+        let times = |condition: &str, count| vec![condition; count].join(",");
+        for (text, said) in [
+            (times(r"a!~\pL{150}", 300), "300 conditions; at most 32"),
+            (times(r"a!~\pL{150}", 1), "needs more than 4096 KiB"),
+            (times(r"a!~\pL{20}", 32), "needs more than 128 KiB"),
+            (format!("a=~{}", r"\pL".repeat(6_000)), "at most 16384"),
+            ("a=~(".to_owned(), "unclosed group"),
+        ] {
+            assert!(refusal(&text).contains(said), "{said}");
+        }
+    }
+
+    #[test]
+    fn long_lists_of_hosts_are_within_the_limits() {
+        let hosts: Vec<_> = (0..600)
+            .map(|n| format!(r"{n}-web\.example\.org"))
+            .collect();
+        let text = format!(r"target=~(?i){},rack=~\pL+\d*", hosts.join("|"));
+        assert!(LabelMatchers::try_from(text).is_ok());
     }
 }
