@@ -77,6 +77,15 @@ fn history_survives_a_killed_monitor() {
         "{report}"
     );
     assert_eq!(report["groups"][0]["down_seconds"], worst["down_seconds"]);
+    let mut local = heartprobe();
+    local
+        .args(["report", "--since", "2001-02-03"])
+        .env("TZ", "JST-9");
+    let local = net.monitor.enter(|| local.output()).unwrap();
+    assert!(
+        local.stdout.starts_with(b"2001-02-02T15:00:00"),
+        "{local:?}"
+    );
     let csv = ask(&net, &["report", "--csv"]);
     assert_eq!(csv.lines().count(), 4, "{csv}");
 

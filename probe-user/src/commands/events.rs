@@ -11,7 +11,8 @@ use super::{
     table::{self, Alignment, write_table},
 };
 use crate::{
-    core::verdict::State, history::PastEvent, system::stdout, web::api::events::EventPage,
+    core::verdict::State, history::PastEvent, parse::moment::with_local_offset, system::stdout,
+    web::api::events::EventPage,
 };
 
 /// How often new events are asked for.
@@ -24,12 +25,12 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
   heartprobe events --since 2026-01-31T03:00:00Z --until 2026-01-31T04:00:00Z --state dead,zombie
   heartprobe events --follow")]
 pub struct EventsArgs {
-    /// Begin at this time: 2h for two hours ago, or a time as in RFC 3339
-    #[arg(long, value_name = "TIME")]
+    /// Begin at this time: 2h for two hours ago, 2026-01-31 or '2026-01-31 03:00' in local time, or as in RFC 3339
+    #[arg(long, value_name = "TIME", value_parser = with_local_offset)]
     since: Option<String>,
 
     /// End at this time, in the same format [default: now]
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = with_local_offset)]
     until: Option<String>,
 
     /// Only targets of this group

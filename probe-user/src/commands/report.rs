@@ -6,7 +6,10 @@ use super::{
     api::{ApiArgs, query},
     table::{self, Alignment, write_table},
 };
-use crate::web::api::report::{AvailabilityReport, FleetReport};
+use crate::{
+    parse::moment::with_local_offset,
+    web::api::report::{AvailabilityReport, FleetReport},
+};
 
 /// Report how available groups and targets were
 ///
@@ -15,14 +18,14 @@ use crate::web::api::report::{AvailabilityReport, FleetReport};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe report --since 30d
-  heartprobe report --since 2026-01-01T00:00:00Z --until 2026-02-01T00:00:00Z --group web --csv")]
+  heartprobe report --since 2026-01-01 --until 2026-02-01 --group web --csv")]
 pub struct ReportArgs {
-    /// Begin at this time: 2h for two hours ago, or a time as in RFC 3339
-    #[arg(long, value_name = "TIME", default_value = "30d")]
+    /// Begin at this time: 2h for two hours ago, 2026-01-31 or '2026-01-31 03:00' in local time, or as in RFC 3339
+    #[arg(long, value_name = "TIME", value_parser = with_local_offset, default_value = "30d")]
     since: String,
 
     /// End at this time, in the same format [default: now]
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = with_local_offset)]
     until: Option<String>,
 
     /// Only targets of this group

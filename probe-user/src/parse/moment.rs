@@ -1,50 +1,107 @@
-//! Moments as people write them: `2h` for two hours ago, or as in RFC 3339.
+//! Moments as people write them: `2h` for two hours ago, or a date with an optional time of day and UTC offset.
 
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use jiff::{
+    civil::{self, DateTime, Time},
+    fmt::temporal::Pieces,
+    tz::{AmbiguousOffset, Offset, TimeZone},
+};
 
 use super::duration;
 
-/// Returns what this text says at the time `now`.
+const EXAMPLES: &str = "2026-01-31, 2026-01-31 03:00 or, as in RFC 3339, 2026-01-31T03:00:00Z";
+
+/// Returns the moment that this text means at the time `now`. A date without an offset is in UTC.
 ///
 /// # Errors
 /// What is wrong with it.
 pub fn parse(text: &str, now: SystemTime) -> Result<SystemTime, String> {
-    if let Some(moment) = rfc3339(text) {
-        return Ok(moment);
+    if let Some(date) = parse_date(text)? {
+        let offset = date.to_numeric_offset().unwrap_or(Offset::UTC);
+        let epoch = civil::date(1970, 1, 1).at(0, 0, 0, 0);
+        let since = wall_time(&date).duration_since(epoch) - offset.duration_since(Offset::UTC);
+        // Nothing was recorded before the epoch.
+        return Ok(UNIX_EPOCH + Duration::try_from(since).unwrap_or_default());
     }
-    let ago = duration::parse(text).map_err(|error| {
-        format!("{error}; or a time as in RFC 3339, such as 2026-01-31T03:00:00Z")
-    })?;
+    let ago =
+        duration::parse(text).map_err(|error| format!("{error}; or a time such as {EXAMPLES}"))?;
     let moment = now.checked_sub(ago);
     moment.ok_or_else(|| format!("{text:?} ago is too long ago"))
 }
 
-/// Reads a time as in RFC 3339, in UTC or with an offset such as `+01:00`.
-fn rfc3339(text: &str) -> Option<SystemTime> {
-    let parse = |text| humantime::parse_rfc3339_weak(text).ok();
-    let sign = text.rfind(['+', '-']);
-    // Others are in the date.
-    let Some(sign) = sign.filter(|&sign| sign > "2026-01-31".len()) else {
-        return parse(text);
+/// Checks a moment from the command line, and adds the local offset to a date without one: the monitor may be in another time
+/// zone. An age stays an age, so that the clocks need not agree.
+///
+/// # Errors
+/// What is wrong with it.
+pub fn with_local_offset(text: &str) -> Result<String, String> {
+    with_offset(text, || {
+        match (TimeZone::try_system(), std::env::var_os("TZ")) {
+            (Ok(zone), _) => Ok(zone),
+            // As in the C library, for containers without /etc/localtime.
+            (Err(_), None) => Ok(TimeZone::UTC),
+            (Err(_), Some(name)) => Err(format!(
+                "unknown time zone TZ={}: correct it, or add an offset as in 2026-01-31T03:00:00+01:00",
+                name.display()
+            )),
+        }
+    })
+}
+
+fn with_offset(
+    text: &str,
+    zone: impl FnOnce() -> Result<TimeZone, String>,
+) -> Result<String, String> {
+    let Some(date) = parse_date(text)?.filter(|date| date.offset().is_none()) else {
+        return parse(text, SystemTime::now()).map(|_| text.to_owned());
     };
-    let (time, offset) = (text.get(..sign)?, text.get(sign + 1..)?);
-    let (hours, minutes) = offset.split_once(':')?;
-    let (hours, minutes): (u64, u64) = (hours.parse().ok()?, minutes.parse().ok()?);
-    if time.ends_with('Z') || hours > 23 || minutes > 59 {
-        return None;
+    let time = wall_time(&date);
+    let at = |offset: Offset| {
+        let sign = if offset.is_negative() { '-' } else { '+' };
+        let minutes = offset.seconds().abs() / 60;
+        format!("{time}{sign}{:02}:{:02}", minutes / 60, minutes % 60)
+    };
+    match zone()?.to_ambiguous_timestamp(time).offset() {
+        AmbiguousOffset::Unambiguous { offset } => Ok(at(offset)),
+        // Some zones change their clocks at midnight. The day still has one beginning.
+        AmbiguousOffset::Gap { before, .. } | AmbiguousOffset::Fold { before, .. }
+            if date.time().is_none() =>
+        {
+            Ok(at(before))
+        }
+        AmbiguousOffset::Gap { before, after } | AmbiguousOffset::Fold { before, after } => {
+            Err(format!(
+                "the clock change on that day skips or repeats this time: write {} or {}",
+                at(before),
+                at(after)
+            ))
+        }
     }
-    let offset = Duration::from_mins(hours * 60 + minutes);
-    if text[sign..].starts_with('+') {
-        parse(time)?.checked_sub(offset)
-    } else {
-        parse(time)?.checked_add(offset)
+}
+
+/// Reads a date; `None` if the text does not look like one.
+fn parse_date(text: &str) -> Result<Option<Pieces<'_>>, String> {
+    let text = text.trim();
+    let after_number = text.trim_start_matches(|c: char| c.is_ascii_digit());
+    if after_number == text || !after_number.starts_with(['-', '/', ':']) {
+        return Ok(None);
     }
+    match Pieces::parse(text) {
+        Ok(date) if date.time_zone_annotation().is_none() => Ok(Some(date)),
+        _ => Err(format!(
+            "invalid date or time {text:?}: expected one such as {EXAMPLES}"
+        )),
+    }
+}
+
+fn wall_time(date: &Pieces<'_>) -> DateTime {
+    date.date()
+        .to_datetime(date.time().unwrap_or(Time::midnight()))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, UNIX_EPOCH};
-
     use super::*;
 
     #[test]
@@ -55,13 +112,50 @@ mod tests {
         for text in [
             "1970-01-01T03:00:00Z",
             "1970-01-01 03:00:00",
+            "1970-01-01 03:00",
             "1970-01-01T03:00:00.000Z",
             "1970-01-01T04:30:00+01:30",
+            "1970-01-01T04:30:00+0130",
             "1970-01-01T01:00:00-02:00",
         ] {
             assert_eq!(at(text), Ok(Duration::from_hours(3)), "{text}");
         }
-        assert!(at("yesterday").unwrap_err().contains("RFC 3339"));
+        assert_eq!(at("1970-01-03"), Ok(Duration::from_hours(48)));
+        assert_eq!(at("0001-01-01"), Ok(Duration::ZERO));
+        assert!(at("9999-12-31T23:59:59-12:00").is_ok());
+        for text in [
+            "yesterday",
+            "2026-02-30",
+            "01/02/2026",
+            "22:00",
+            "25.12.2026",
+            "30M",
+        ] {
+            assert!(at(text).unwrap_err().contains("RFC 3339"), "{text}");
+        }
         assert!(at("500000000000years").is_err());
+    }
+
+    #[test]
+    fn dates_without_an_offset_get_the_local_one() {
+        let in_zone = |zone, text| with_offset(text, || Ok(TimeZone::posix(zone).unwrap()));
+        let berlin = |text| in_zone("CET-1CEST,M3.5.0,M10.5.0/3", text);
+        for (text, sent) in [
+            ("2026-12-25 22:00:00", "2026-12-25T22:00:00+01:00"),
+            ("2026-07-01", "2026-07-01T00:00:00+02:00"),
+            ("2026-12-25T22:00:00Z", "2026-12-25T22:00:00Z"),
+            ("2h", "2h"),
+        ] {
+            assert_eq!(berlin(text).as_deref(), Ok(sent));
+        }
+        for text in ["2026-03-29 02:30", "2026-10-25 02:30"] {
+            let error = berlin(text).unwrap_err();
+            assert!(
+                error.contains("02:30:00+01:00") && error.contains("02:30:00+02:00"),
+                "{error}"
+            );
+        }
+        let havana = in_zone("CST5CDT,M3.2.0/0,M11.1.0/1", "2026-03-08");
+        assert_eq!(havana.as_deref(), Ok("2026-03-08T00:00:00-05:00"));
     }
 }
