@@ -144,6 +144,7 @@ fn escape(text: &str) -> String {
     let escaped = text.chars().map(|c| match c {
         '&' => "&amp;".to_owned(),
         '<' => "&lt;".to_owned(),
+        '>' => "&gt;".to_owned(),
         '"' => "&quot;".to_owned(),
         c if c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}') => {
             char::REPLACEMENT_CHARACTER.to_string()
@@ -160,10 +161,11 @@ mod tests {
     #[test]
     fn odd_names_are_drawn_as_text() {
         let svg = draw(r#"<b>&"ü"#, "up", GREY);
-        let label = r#"aria-label="&lt;b>&amp;&quot;ü: up""#;
+        let label = r#"aria-label="&lt;b&gt;&amp;&quot;ü: up""#;
         assert!(svg.contains(label), "{svg}");
         let svg = draw("a\u{1}b\u{ffff}", "up", GREY);
         assert!(svg.contains(">a\u{fffd}b\u{fffd}</text>"), "{svg}");
+        assert!(!draw("a]]>", "up", GREY).contains("]]>"));
         assert!(draw("", "up", GREY).contains(r#"textLength="1""#));
     }
 }

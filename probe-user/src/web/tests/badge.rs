@@ -38,7 +38,7 @@ fn badges_show_states_also_of_odd_names() {
     assert!(text.contains(r#"aria-label="x&amp;y é: dead""#), "{text}");
     let badge = server.get(&format!("{group}.svg"));
     let text = badge.text();
-    let label = r#"aria-label="a/b &lt;c>.svg: 1 dead, 1 pending, 1 in maintenance""#;
+    let label = r#"aria-label="a/b &lt;c&gt;.svg: 1 dead, 1 pending, 1 in maintenance""#;
     assert!(text.contains(label), "{text}");
     let badge = server.get(&format!("{group}/repaired.svg"));
     let text = badge.text();
