@@ -1,6 +1,7 @@
 //! The HTTP server of the monitor: metrics for Prometheus, health checks, and pages for people.
 
 pub mod access;
+pub mod alt_names;
 pub mod api;
 mod badge;
 mod coding;

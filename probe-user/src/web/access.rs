@@ -19,13 +19,14 @@ use tokio::{
     io::{AsyncRead, AsyncWrite},
     sync::watch,
 };
-use tokio_rustls::{
-    TlsAcceptor,
-    rustls::{client::verify_server_name, pki_types::ServerName, server::ParsedCertificate},
-    server::TlsStream,
-};
+use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
-use super::{api::Problem, passwords::Users, server::ConnectionState};
+use super::{
+    alt_names::{self, AltName},
+    api::Problem,
+    passwords::Users,
+    server::ConnectionState,
+};
 
 /// The access that counts now. A server looks at it for each connection and each request.
 pub type CurrentAccess = watch::Receiver<Arc<WebAccess>>;
@@ -51,8 +52,8 @@ pub struct WebAccess {
 pub struct TlsAccess {
     /// Has the certificate of this server, and knows whether clients need one.
     pub acceptor: TlsAcceptor,
-    /// The certificate of a client must be for one of these; empty: for anything.
-    pub clients: Arc<[ServerName<'static>]>,
+    /// The certificate of a client must have one of these names; `None`: any name will do.
+    pub clients: Option<Arc<[AltName]>>,
 }
 
 impl TlsAccess {
@@ -65,15 +66,13 @@ impl TlsAccess {
         stream: S,
     ) -> io::Result<TlsStream<S>> {
         let stream = self.acceptor.accept(stream).await?;
-        if !self.clients.is_empty() {
+        if let Some(allowed) = &self.clients {
             let (_, session) = stream.get_ref();
             let certificate = session.peer_certificates().and_then(<[_]>::first);
-            let certificate = certificate.map(ParsedCertificate::try_from);
-            let Some(Ok(certificate)) = certificate else {
+            let Some(certificate) = certificate else {
                 return Err(io::Error::other("the client has no certificate"));
             };
-            let is_known = |name| verify_server_name(&certificate, name).is_ok();
-            if !self.clients.iter().any(is_known) {
+            if !alt_names::of_certificate(certificate).any(|name| allowed.contains(&name)) {
                 return Err(io::Error::other(
                     "the certificate of the client is for another name",
                 ));

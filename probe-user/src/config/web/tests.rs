@@ -13,10 +13,14 @@ use crate::{
 /// A private key and its certificate for 127.0.0.1, valid until 2126.
 const IDENTITY: &str = include_str!("../../system/http/tests.pem");
 
-/// Returns a folder with this configuration and the file `identity.pem`.
+/// The same with the further names that `allowed_names_are_compared_literally` admits.
+const WILDCARD: &str = include_str!("tests.pem");
+
+/// Returns a folder with this configuration and the files `identity.pem` and `wildcard.pem`.
 fn folder(config: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("identity.pem"), IDENTITY).unwrap();
+    fs::write(folder.path().join("wildcard.pem"), WILDCARD).unwrap();
     fs::write(folder.path().join("web.yml"), config).unwrap();
     folder
 }
@@ -88,6 +92,52 @@ async fn clients_may_need_a_certificate() {
         assert_eq!(served, [serves_stranger, serves_known], "{config}");
         let plain = ask(&stranger, format!("http://{address}/")).await;
         assert!(plain.is_err(), "{config}");
+    }
+}
+
+/// Returns whether a server with these further keys answers a client that has the wildcard certificate.
+async fn serves_wildcard(keys: &str) -> bool {
+    let files = folder("");
+    let wildcard = files.path().join("wildcard.pem");
+    let client = HttpClient::with_tls(&TlsFiles {
+        ca: Some(files.path().join("identity.pem")),
+        identity: Some((wildcard.clone(), wildcard)),
+    });
+    let config =
+        format!("tls_server_config: {{cert_file: identity.pem, key_file: identity.pem, {keys}}}");
+    let url = format!("https://{}/", serve(&config).await);
+    ask(&client.unwrap(), url).await.is_ok()
+}
+
+#[tokio::test]
+async fn allowed_names_are_compared_literally() {
+    for (names, is_served) in [
+        ("[prometheus.example.org]", false),
+        ("[example.org, bob@example.org, 127.0.0.2]", false),
+        ("[]", false),
+        ("null", true),
+        ("['*.example.org']", true),
+        ("[other, grafana.example.net]", true),
+        ("['2001:db8:0::7']", true),
+        ("[ann@example.org]", true),
+        ("['spiffe://example.org/prometheus']", true),
+    ] {
+        let keys = format!(
+            "client_auth_type: RequireAndVerifyClientCert, client_ca_file: wildcard.pem, client_allowed_sans: {names}"
+        );
+        assert_eq!(serves_wildcard(&keys).await, is_served, "{names}");
+    }
+}
+
+#[tokio::test]
+async fn empty_values_mean_the_defaults() {
+    for keys in [
+        "max_version: TLS12, cipher_suites: []",
+        "curve_preferences: []",
+        "max_version: TLS12, cipher_suites: null, curve_preferences: null",
+        "client_auth_type: '', client_ca_file: ''",
+    ] {
+        assert!(serves_wildcard(keys).await, "{keys}");
     }
 }
 
@@ -163,6 +213,8 @@ fn errors_say_what_this_server_supports() {
             "client_ca_file is required",
         ),
         (tls("client_ca_file: identity.pem"), "has no effect"),
+        (tls("client_allowed_sans: [a]"), "requires client_ca_file"),
+        (tls("client_allowed_sans: ['a b']"), "expected a DNS name"),
         (
             tls("cipher_suites: [TLS_RSA_WITH_RC4_128_SHA]"),
             "cipher_suites[0]: unknown value",

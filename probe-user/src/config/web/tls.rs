@@ -8,7 +8,6 @@ use std::{
 use tokio_rustls::rustls::{
     NamedGroup, RootCertStore, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion,
     crypto::CryptoProvider,
-    pki_types::ServerName,
     server::{WebPkiClientVerifier, danger::ClientCertVerifier},
     version::{TLS12, TLS13},
 };
@@ -18,10 +17,10 @@ use crate::{
         problem::{Path, Problems},
         secret::{self, warn_of_readers},
         section::{get, list, mapping, switch, text, word},
-        yaml::{Entry, Node},
+        yaml::{Entry, Node, Value},
     },
     system::tls::{cryptography, read_certificates, read_identity},
-    web::access::TlsAccess,
+    web::{access::TlsAccess, alt_names::AltName},
 };
 
 const KEYS: [&str; 10] = [
@@ -75,7 +74,7 @@ pub(super) fn read(
 ) -> Option<TlsAccess> {
     let entries = mapping(node, path, &KEYS, problems)?;
     let [certificate, key, ca] = ["cert_file", "key_file", "client_ca_file"].map(|key| {
-        let file = folder.join(text(get(entries, key)?, &path.key(key), problems)?);
+        let file = folder.join(text(given(entries, key)?, &path.key(key), problems)?);
         files.push(file.clone());
         Some(file)
     });
@@ -83,13 +82,13 @@ pub(super) fn read(
         problems.add(node.place, path, "cert_file and key_file are required");
         return None;
     };
-    let node = get(entries, "key_file")?;
+    let node = given(entries, "key_file")?;
     secret::file(node, &path.key("key_file"), folder, problems)?;
     warn_of_readers(&key);
+    let clients = read_clients(entries, path, ca.is_some(), problems);
     let verifier = read_verifier(node, entries, path, ca, problems)?;
     let versions = read_versions(entries, path, problems)?;
     let provider = read_algorithms(entries, path, problems);
-    let clients = read_clients(entries, path, problems);
     let config = || -> anyhow::Result<_> {
         let (chain, secret) = read_identity(&certificate, &key)?;
         let config = ServerConfig::builder_with_provider(provider.into())
@@ -105,12 +104,22 @@ pub(super) fn read(
         }
     };
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    config.ignore_client_order = get(entries, "prefer_server_cipher_suites")
+    config.ignore_client_order = given(entries, "prefer_server_cipher_suites")
         .and_then(|node| switch(node, &path.key("prefer_server_cipher_suites"), problems))
         .unwrap_or(true);
     Some(TlsAccess {
         acceptor: Arc::new(config).into(),
         clients,
+    })
+}
+
+/// Returns the value of a key, unless it is empty: for Prometheus that means the default.
+fn given<'a>(entries: &'a [Entry], key: &str) -> Option<&'a Node> {
+    get(entries, key).filter(|node| match &node.value {
+        Value::Null => false,
+        Value::Text(text) => !text.is_empty(),
+        Value::List(items) => !items.is_empty(),
+        _ => true,
     })
 }
 
@@ -123,7 +132,7 @@ fn read_verifier(
     problems: &mut Problems,
 ) -> Option<Arc<dyn ClientCertVerifier>> {
     let key = "client_auth_type";
-    let node = get(entries, key);
+    let node = given(entries, key);
     let choice = node.map(|node| word(node, &path.key(key), &CLIENT_CERTIFICATES, problems));
     let choice = choice.unwrap_or(Some(ClientCertificate::Ignored))?;
     let refusal = match (choice, ca) {
@@ -168,7 +177,7 @@ fn read_versions(
 ) -> Option<&'static [&'static SupportedProtocolVersion]> {
     const ALL: [&SupportedProtocolVersion; 2] = [&TLS12, &TLS13];
     let [least, most] = ["min_version", "max_version"].map(|key| {
-        let node = get(entries, key)?;
+        let node = given(entries, key)?;
         Some((node, word(node, &path.key(key), &VERSIONS, problems)?))
     });
     let least_index = least.map_or(0, |(_, index)| index);
@@ -186,7 +195,7 @@ fn read_versions(
 /// Returns the algorithms that connections can use.
 fn read_algorithms(entries: &[Entry], path: &Path<'_>, problems: &mut Problems) -> CryptoProvider {
     let mut provider = CryptoProvider::clone(&cryptography());
-    if let Some(node) = get(entries, "cipher_suites") {
+    if let Some(node) = given(entries, "cipher_suites") {
         let path = path.key("cipher_suites");
         let names: Vec<_> = provider.cipher_suites.iter().map(suite_name).collect();
         let words: Vec<_> = names.iter().map(|name| (name.as_str(), name)).collect();
@@ -199,7 +208,7 @@ fn read_algorithms(entries: &[Entry], path: &Path<'_>, problems: &mut Problems) 
             .cipher_suites
             .retain(|suite| suite.tls13().is_some() || chosen.contains(&&suite_name(suite)));
     }
-    if let Some(node) = get(entries, "curve_preferences") {
+    if let Some(node) = given(entries, "curve_preferences") {
         let path = path.key("curve_preferences");
         let items = list(node, &path, problems).iter().enumerate();
         let chosen =
@@ -218,24 +227,34 @@ fn suite_name(suite: &SupportedCipherSuite) -> String {
     name.replace("TLS13_", "TLS_")
 }
 
-/// Returns the names that a client can have.
+/// Returns the names that a client can have; `None`: any. As with Prometheus, an empty list admits no client.
 fn read_clients(
     entries: &[Entry],
     path: &Path<'_>,
+    has_ca: bool,
     problems: &mut Problems,
-) -> Arc<[ServerName<'static>]> {
-    let path = path.key("client_allowed_sans");
-    let items = get(entries, "client_allowed_sans").map(|node| list(node, &path, problems));
-    let mut names = Vec::new();
-    for (index, node) in items.unwrap_or_default().iter().enumerate() {
-        let path = path.item(index);
-        let Some(written) = text(node, &path, problems) else {
-            continue;
-        };
-        match ServerName::try_from(written.to_owned()) {
-            Ok(name) => names.push(name),
-            Err(_) => problems.add(node.place, path, "expected a DNS name or an IP address"),
-        }
+) -> Option<Arc<[AltName]>> {
+    let key = "client_allowed_sans";
+    let node = get(entries, key).filter(|node| !matches!(node.value, Value::Null))?;
+    let path = path.key(key);
+    let items = list(node, &path, problems);
+    if !has_ca {
+        let what = "requires client_ca_file and client_auth_type: RequireAndVerifyClientCert; add them, or remove this key";
+        problems.add(node.place, path, what);
+    } else if items.is_empty() {
+        let place = problems.name(node.place);
+        tracing::warn!(
+            "{place}: {path} is empty, so no client can connect; remove the key to admit every valid certificate"
+        );
     }
-    names.into()
+    let names = items.iter().enumerate().filter_map(|(index, node)| {
+        let path = path.item(index);
+        let name = AltName::parse(text(node, &path, problems)?);
+        if name.is_none() {
+            let what = "expected a DNS name, an IP address, an email address or a URI";
+            problems.add(node.place, path, what);
+        }
+        name
+    });
+    Some(names.collect())
 }
