@@ -18,6 +18,7 @@ pub mod random;
 pub mod resolve;
 pub mod stdout;
 pub mod systemd;
+pub mod text;
 pub mod threads;
 pub mod tls;
 pub mod udp;
