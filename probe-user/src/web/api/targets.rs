@@ -6,7 +6,10 @@ use axum::{
     extract::{Query, State as Shared},
     response::Response,
 };
-use probe_common::index::{ServiceIndex, TargetIndex};
+use probe_common::{
+    index::{ServiceIndex, TargetIndex},
+    maps::ProbeKind,
+};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -19,7 +22,7 @@ use super::{
 };
 use crate::{
     core::{cause::Cause, verdict::State},
-    fleet::{TargetId, label_texts},
+    fleet::{Fleet, Target, TargetId, label_texts},
     state::{
         overview::{Overview, SubjectReading},
         readings::{ServiceReading, TargetReading},
@@ -49,7 +52,7 @@ pub struct TargetSummary {
     pub id: TargetId,
     /// Its other labels.
     pub labels: BTreeMap<String, String>,
-    /// Its address and port; `null` until its name is resolved.
+    /// Its address, with the port unless it is probed by ICMP; `null` until its name is resolved.
     pub address: Option<String>,
     /// The verdict.
     #[serde(flatten)]
@@ -221,7 +224,7 @@ impl TargetSummary {
         Self {
             id: fleet.id_of(known.target),
             labels: label_texts(fleet.all_labels_of(known.target)),
-            address: known.target.address.map(|address| address.to_string()),
+            address: address(fleet, known.target),
             verdict: VerdictReport::new(&overview.own, known.verdict, &known.cause),
             maintenance: known.maintenance.map(|window| window.reason.clone()),
             flapping: known.is_flapping,
@@ -267,7 +270,7 @@ impl TargetSummary {
         Self {
             id: fleet.id_of(reading.target),
             labels: label_texts(fleet.all_labels_of(reading.target)),
-            address: reading.target.address.map(|address| address.to_string()),
+            address: address(fleet, reading.target),
             verdict: VerdictReport::new(snapshot, reading.verdict, &reading.cause()),
             maintenance: reading.maintenance().map(|window| window.reason.clone()),
             flapping: reading.is_flapping(),
@@ -284,6 +287,15 @@ impl TargetSummary {
                 .collect(),
         }
     }
+}
+
+/// Returns the address of a target. ICMP has no ports: the one in its row is a placeholder.
+fn address(fleet: &Fleet, target: &Target) -> Option<String> {
+    let address = target.address?;
+    Some(match fleet.class_of(target).probe {
+        ProbeKind::Icmp => address.ip().to_string(),
+        _ => address.to_string(),
+    })
 }
 
 /// Lists targets with their verdicts

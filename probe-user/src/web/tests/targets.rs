@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use probe_common::maps::ProbeKind;
 use serde_json::{Value, json};
 
 use super::*;
@@ -161,4 +162,28 @@ fn summary_tells_of_maintenance_and_of_lists_that_failed() {
     let others = json(&server, "summary?label=slot=7%22");
     assert_eq!(others["groups"][0]["maintenance"], json!({}));
     server.stop();
+}
+
+#[test]
+fn icmp_targets_have_no_port() {
+    for (probe, shown) in [
+        (ProbeKind::Icmp, "192.0.2.1"),
+        (ProbeKind::Heartprobe, "192.0.2.1:4862"),
+    ] {
+        let target = Target {
+            address: Some(SocketAddr::from(([192, 0, 2, 1], 4862)).into()),
+            ..Target::default()
+        };
+        let mut fleet = Fleet::of_group("web", vec![Some(target)]);
+        fleet.classes[0].probe = probe;
+        let live = Live::new(Arc::new(Table::in_memory(1).unwrap()), 1, 1);
+        live.fleet.store(Arc::new(fleet));
+        let mut server = Server::start(Exporter {
+            live: Arc::new(live),
+            metrics: Arc::default(),
+            sources: Vec::new(),
+        });
+        assert_eq!(json(&server, "targets")["targets"][0]["address"], shown);
+        server.stop();
+    }
 }
