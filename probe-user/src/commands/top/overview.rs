@@ -54,15 +54,20 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
     let states = wanted_states(&answer.states, view.query.group.as_deref());
     let columns = usize::from(area.width.max(1));
     let map = states.len().div_ceil(columns) as u16;
-    let groups = answer.summary.groups.len().min(GROUPS) as u16;
-    let [groups, map, targets, events] = Layout::vertical([
+    let all = answer.summary.groups.len();
+    let groups = all.min(GROUPS) as u16;
+    let [groups, hidden, map, targets, events] = Layout::vertical([
         Constraint::Length(groups + 1),
+        Constraint::Length((all > GROUPS).into()),
         Constraint::Length(1 + map.min(area.height / MAP)),
         Constraint::Fill(3),
         Constraint::Fill(2),
     ])
     .areas(area);
     draw_groups(frame, groups, view, answer);
+    let note =
+        format!(" {GROUPS} of {all} groups, worst first; Tab to this list and ↓ for the others");
+    frame.render_widget(Line::from(note).dim(), hidden);
     draw_map(frame, map, &states);
     draw_targets(frame, targets, view, answer);
     let cursor = (view.list == TopList::Events).then_some(view.events.line);

@@ -229,3 +229,24 @@ fn hosts_in_maintenance_are_counted_apart() {
     let counts = ["web", "2", "-", "-", "1", "-", "-", "-", "2"];
     assert_eq!(line("web"), counts, "{screen}");
 }
+
+#[test]
+fn groups_that_do_not_fit_are_counted_and_can_be_reached() {
+    let with_groups = |count: usize| {
+        let mut view = TopView::new("http://192.0.2.9:9862", "");
+        let mut answer = answer(&view.query, &[]);
+        let group = |n| json!({"group": format!("rack-{n}"), "targets": {"up": 1}, "services": {}});
+        answer.summary.groups = serde_json::from_value((1..=count).map(group).collect()).unwrap();
+        view.update(Ok(answer));
+        view
+    };
+    assert!(!screen(&with_groups(6), 80, 24, NOW).contains(" groups, "));
+    let mut view = with_groups(9);
+    let seen = screen(&view, 80, 24, NOW);
+    assert!(
+        seen.contains("6 of 9 groups") && !seen.contains("rack-9"),
+        "{seen}"
+    );
+    press(&mut view, &[KeyCode::BackTab, KeyCode::End]);
+    assert!(screen(&view, 80, 24, NOW).contains("rack-9"));
+}
