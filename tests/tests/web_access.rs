@@ -1,10 +1,17 @@
 //! The web server with TLS and users, as its clients see it.
 
-use std::{fs, process::Output};
+use std::{
+    fs,
+    io::{self, Read as _, Write as _},
+    net::{TcpListener, TcpStream},
+    process::Output,
+    thread,
+};
 
 use heartprobe_tests::{
+    browser::Browser,
     config::{after, fleet},
-    daemon::{folder, heartprobe},
+    daemon::{Daemon, State, folder, heartprobe},
     net::Net,
     process::{Process, poll},
     prometheus::Prometheus,
@@ -113,4 +120,48 @@ fn prometheus_and_people_need_their_password() {
     assert!(said.contains("prometheus can only read"), "{said}");
     let accepted = ask("ann", &begin);
     assert!(accepted.status.success(), "{accepted:?}");
+}
+
+/// Passes one request for `/heartprobe` or a path below it to the monitor, without that prefix.
+fn proxy(mut client: TcpStream) -> io::Result<u64> {
+    let mut request = [0; 4096];
+    let length = client.read(&mut request)?;
+    let request = String::from_utf8_lossy(&request[..length]);
+    let path = request.split(' ').nth(1).unwrap_or_default();
+    let path = path
+        .strip_prefix("/heartprobe")
+        .ok_or(io::ErrorKind::NotFound)?;
+    let path = path.trim_start_matches('/');
+    let mut monitor = TcpStream::connect("127.0.0.1:9862")?;
+    write!(
+        monitor,
+        "GET /{path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n"
+    )?;
+    io::copy(&mut monitor, &mut client)
+}
+
+#[test]
+fn page_works_below_a_path_without_its_last_slash() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
+    daemon.until_state(HOST, State::Dead);
+    net.monitor.enter(|| {
+        let listener = TcpListener::bind("127.0.0.1:8080").unwrap();
+        thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                thread::spawn(|| proxy(client));
+            }
+        });
+    });
+    let browser = Browser::start(&net.monitor);
+    let open = |path: &str, shown: &str| {
+        browser.open(&format!("http://127.0.0.1:8080{path}"));
+        browser.until(&format!(
+            "location.href.endsWith('{shown}') && document.querySelector('#monitor').textContent"
+        ));
+    };
+    open("/heartprobe/monitor", "/heartprobe/monitor");
+    open("/heartprobe?state=dead", "/heartprobe/?state=dead");
+    browser.until(&format!("document.body.innerText.includes('{HOST}')"));
 }

@@ -79,18 +79,22 @@ fn headers() -> [(HeaderName, &'static str); 4] {
 
 pub(super) fn router() -> Router<Arc<WebState>> {
     Router::new()
-        .route("/", get(async || index("./")))
-        .route("/services", get(async || index("./")))
-        .route("/monitor", get(async || index("./")))
-        .route("/cluster", get(async || index("./")))
-        .route("/targets/{group}/{target}", get(async || index("../../")))
+        .route("/", get(async || index("fleet", "./")))
+        .route("/services", get(async || index("services", "./")))
+        .route("/monitor", get(async || index("monitor", "./")))
+        .route("/cluster", get(async || index("cluster", "./")))
+        .route(
+            "/targets/{group}/{target}",
+            get(async || index("targets", "../../")),
+        )
         .route("/page/{file}", get(file))
         .route_layer(from_fn(represent))
 }
 
-/// Returns the page, whose links begin at `root`: it also works behind a proxy that puts it into a folder.
-fn index(root: &str) -> Response {
-    (headers(), Html(INDEX.replace("ROOT", root))).into_response()
+/// Returns the page for a view. Its links begin at `root`: it also works behind a proxy that puts it into a folder.
+fn index(view: &str, root: &str) -> Response {
+    let page = INDEX.replace("VIEW", view).replace("ROOT", root);
+    (headers(), Html(page)).into_response()
 }
 
 async fn file(Path(name): Path<String>) -> Response {

@@ -315,7 +315,7 @@ fn page_is_served_at_each_of_its_addresses() {
         assert!(page.headers.contains("\r\ncontent-type: text/html"));
         let policy = "\r\ncontent-security-policy: default-src 'none'";
         assert!(page.headers.contains(policy), "{}", page.headers);
-        let base = format!("<base href=\"{root}\">");
+        let base = format!("<base href=\"{root}\" ");
         assert!(page.text().contains(&base), "{}", page.text());
     }
     let script = server.get("/page/main.js");
