@@ -66,6 +66,45 @@ fn blackbox_exporter_is_imported() {
     check("blackbox", &["prometheus.yml", "blackbox.yml"]);
 }
 
+/// Returns a text as Windows saves it, and as it is copied from a web page.
+fn saved_forms(text: &str) -> [Vec<u8>; 4] {
+    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let utf16 = |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect();
+    [
+        utf16(u16::to_le_bytes),
+        utf16(u16::to_be_bytes),
+        windows.clone().into_bytes(),
+        text.replace("  ", "\u{a0}\u{a0}").into_bytes(),
+    ]
+}
+
+#[test]
+fn encodings_and_line_ends_change_nothing() {
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/import");
+    // SmokePing's second file is included by the first.
+    for (program, files, named) in [
+        ("fping", &["hosts.txt"][..], 1),
+        ("smokeping", &["Targets", "Targets.asia"], 1),
+        ("smokeping-prober", &["smokeping_prober.yml"], 1),
+        ("blackbox", &["prometheus.yml", "blackbox.yml"], 2),
+    ] {
+        let expected = fs::read_to_string(samples.join(format!("{program}.expected.yml"))).unwrap();
+        for form in 0..4 {
+            let folder = folder();
+            for file in files {
+                let text = fs::read_to_string(samples.join(file)).unwrap();
+                fs::write(folder.path().join(file), &saved_forms(&text)[form]).unwrap();
+            }
+            let mut command = heartprobe();
+            command.args(["import", program]).args(&files[..named]);
+            let output = command.current_dir(folder.path()).output().unwrap();
+            let written = String::from_utf8(output.stdout).unwrap();
+            let written = written.replace(folder.path().to_str().unwrap(), "/etc/prometheus");
+            assert_eq!(written, expected, "{program}, form {form}");
+        }
+    }
+}
+
 #[test]
 fn files_without_hosts_are_refused() {
     for (arguments, said) in [

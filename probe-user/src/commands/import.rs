@@ -1,6 +1,7 @@
 //! `heartprobe import`.
 
 mod blackbox;
+mod encoding;
 mod fping;
 mod lists;
 mod output;
@@ -23,7 +24,10 @@ use self::{
 };
 use super::refuse;
 use crate::{
-    config::{self, Errors, problem::Problems},
+    config::{
+        self, Errors, Place,
+        problem::{self, Problems},
+    },
     parse::is_invisible,
     system::stdout,
 };
@@ -132,12 +136,16 @@ impl ImportArgs {
     /// Reads each file with `parse`, which gets its text and its path.
     fn read<T>(
         &self,
-        parse: impl Fn(&[u8], &Path, &mut Problems) -> Option<Vec<T>>,
+        parse: impl Fn(&str, &Path, &mut Problems) -> Option<Vec<T>>,
     ) -> Result<Vec<T>, Errors> {
         let mut read = Vec::new();
         for file in &self.files {
-            let parse =
-                |text: &[u8], _: &Path, problems: &mut Problems| parse(text, file, problems);
+            let parse = |bytes: &[u8], _: &Path, problems: &mut Problems| {
+                let text = encoding::decode(bytes, file);
+                let text =
+                    text.map_err(|what| problems.add(Place::default(), problem::Path::Top, what));
+                parse(&text.ok()?, file, problems)
+            };
             read.extend(config::load_file(file, "check its name", parse)?);
         }
         Ok(read)

@@ -19,8 +19,8 @@ pub struct PingModule {
 }
 
 /// Reads the modules that ping. A file of Prometheus has none.
-pub fn read(source: &[u8], _: &Path, problems: &mut Problems) -> Option<Vec<PingModule>> {
-    let top = yaml::parse(source, problems)?;
+pub fn read(source: &str, _: &Path, problems: &mut Problems) -> Option<Vec<PingModule>> {
+    let top = yaml::parse(source.as_bytes(), problems)?;
     let example = "{modules: ..}";
     let entries = named_values(&top, &problem::Path::Top, example, problems)?;
     let Some(modules) = get(entries, "modules") else {

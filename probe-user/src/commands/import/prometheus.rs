@@ -48,12 +48,12 @@ struct ScrapeJob<'a> {
 
 /// Reads a file. Each job becomes a group: with `modules` of what one of them pings, else of what is scraped.
 pub fn read(
-    source: &[u8],
+    source: &str,
     file: &Path,
     modules: Option<&[PingModule]>,
     problems: &mut Problems,
 ) -> Option<Vec<ImportedGroup>> {
-    let top = yaml::parse(source, problems)?;
+    let top = yaml::parse(source.as_bytes(), problems)?;
     let top_path = problem::Path::Top;
     let entries = named_values(&top, &top_path, "{scrape_configs: ..}", problems)?;
     let mut groups = Vec::new();
@@ -283,12 +283,7 @@ mod tests {
       - {source_labels: [__address__], target_label: __param_target}
       - {source_labels: [via], target_label: __param_module}";
         let file = Path::new("prometheus.yml");
-        let groups = read(
-            text.as_bytes(),
-            file,
-            Some(&modules),
-            &mut Problems::new(file),
-        );
+        let groups = read(text, file, Some(&modules), &mut Problems::new(file));
         let group = &groups.unwrap()[0];
         assert!(!group.is_empty());
         let times = ["timeout", "late_after"].map(|key| (key, "2s500ms".to_owned()));
@@ -312,7 +307,7 @@ mod tests {
       - {{source_labels: [__scheme__, __metrics_path__], regex: http;/metrics, action: keep}}"
             );
             let file = Path::new("prometheus.yml");
-            read(text.as_bytes(), file, None, &mut Problems::new(file)).unwrap()
+            read(&text, file, None, &mut Problems::new(file)).unwrap()
         };
         assert!(!import("http")[0].is_empty());
         assert!(import("https")[0].is_empty());

@@ -1,9 +1,9 @@
 //! SmokePing's configuration, of which only the section `Targets` counts
 //! (<https://oss.oetiker.ch/smokeping/doc/smokeping_config.en.html>).
 
-use std::{fs, mem, path::Path};
+use std::{fs::File, io::Read as _, mem, path::Path};
 
-use super::output::ImportedGroup;
+use super::{encoding::decode, output::ImportedGroup};
 use crate::{
     config::{
         Place,
@@ -26,6 +26,9 @@ const DISPLAY_KEYS: [&str; 7] = [
 /// How deep files can include others. One that includes itself would never end.
 const MOST_INCLUDES: usize = 8;
 
+/// The most bytes of all included files together. A file counts each time it is included.
+const MOST_INCLUDED_BYTES: usize = 64 << 20;
+
 /// The longest line with what `@define` puts into it, bytes. Definitions that contain each other would make it endless.
 const LONGEST_LINE: usize = 1 << 16;
 
@@ -34,6 +37,7 @@ const LONGEST_LINE: usize = 1 << 16;
 struct SmokepingFile {
     /// Texts that stand for others.
     defined: Vec<(String, String)>,
+    included_bytes: usize,
     /// Whether the lines are in another section than `Targets`.
     is_elsewhere: bool,
     /// The section of the lines, after those that it is in. The first one has no name.
@@ -50,25 +54,23 @@ struct SmokepingSection {
 }
 
 /// Reads a file. Hosts that are in the same section become a group.
-pub fn read(text: &[u8], file: &Path, problems: &mut Problems) -> Vec<ImportedGroup> {
+pub fn read(text: &str, file: &Path, problems: &mut Problems) -> Vec<ImportedGroup> {
     let mut read = SmokepingFile {
         sections: vec![SmokepingSection::default()],
         ..SmokepingFile::default()
     };
-    read.read(text, file, MOST_INCLUDES, problems);
+    if let Err((line, what)) = read.read(text, file, MOST_INCLUDES) {
+        problems.add(Place { line, column: 1 }, problem::Path::Top, what);
+    }
     read.end_section();
     read.groups
 }
 
 impl SmokepingFile {
-    fn read(&mut self, text: &[u8], file: &Path, includes: usize, problems: &mut Problems) {
-        let text = String::from_utf8_lossy(text);
+    /// Reads up to the first error, which it returns with its line.
+    fn read(&mut self, text: &str, file: &Path, includes: usize) -> Result<(), (u32, String)> {
         let mut lines = (1..).zip(text.lines());
         while let Some((number, line)) = lines.next() {
-            let place = Place {
-                line: number,
-                column: 1,
-            };
             let line = line.split('#').next().unwrap_or_default();
             let mut line = line.trim().to_owned();
             while line.ends_with('\\') {
@@ -79,17 +81,8 @@ impl SmokepingFile {
             if let Some(included) = line.strip_prefix("@include") {
                 let included = included.trim().trim_matches(['"', '\'']);
                 let included = file.with_file_name("").join(included);
-                let text = match includes {
-                    0 => Err("too many files include each other".to_owned()),
-                    _ => fs::read(&included).map_err(|error| error.to_string()),
-                };
-                match text {
-                    Ok(text) => self.read(&text, &included, includes - 1, problems),
-                    Err(error) => {
-                        let what = format!("cannot read {}: {error}", included.display());
-                        problems.add(place, problem::Path::Top, what);
-                    }
-                }
+                self.include(&included, includes)
+                    .map_err(|what| (number, what))?;
             } else if let Some(definition) = line.strip_prefix("@define") {
                 let definition = definition.trim().split_once(char::is_whitespace);
                 let definition = definition.map(|(text, other)| (text.into(), other.trim().into()));
@@ -98,15 +91,39 @@ impl SmokepingFile {
                 for (text, other) in &self.defined {
                     let longer = line.matches(&**text).count() * other.len();
                     if longer > 0 && line.len() + longer > LONGEST_LINE {
-                        let what = format!("@define {text} makes this line too long");
-                        problems.add(place, problem::Path::Top, what);
-                        return;
+                        return Err((number, format!("@define {text} makes this line too long")));
                     }
                     line = line.replace(text, other);
                 }
                 self.read_line(&line);
             }
         }
+        Ok(())
+    }
+
+    fn include(&mut self, file: &Path, includes: usize) -> Result<(), String> {
+        let name = file.display();
+        let refusal = |why| format!("cannot read {name}: {why}");
+        let Some(includes) = includes.checked_sub(1) else {
+            return Err(refusal(format!(
+                "more than {MOST_INCLUDES} files include each other"
+            )));
+        };
+        let left = MOST_INCLUDED_BYTES - self.included_bytes;
+        let mut bytes = Vec::new();
+        File::open(file)
+            .and_then(|file| file.take(left as u64 + 1).read_to_end(&mut bytes))
+            .map_err(|error| refusal(error.to_string()))?;
+        if bytes.len() > left {
+            let most = MOST_INCLUDED_BYTES >> 20;
+            return Err(refusal(format!(
+                "the included files are larger than {most} MiB together"
+            )));
+        }
+        self.included_bytes += bytes.len();
+        let text = decode(&bytes, file).map_err(refusal)?;
+        self.read(&text, file, includes)
+            .map_err(|(line, what)| format!("{name}:{line}: {what}"))
     }
 
     fn read_line(&mut self, line: &str) {
@@ -200,8 +217,28 @@ mod tests {
         let file = Path::new("Targets");
         let mut problems = Problems::new(file);
         let text = "@define a aa\n".repeat(34) + "+ a\nhost = a\n";
-        read(text.as_bytes(), file, &mut problems);
+        read(&text, file, &mut problems);
         assert_eq!(problems.len(), 1);
+    }
+
+    #[test]
+    fn includes_are_limited_in_size_and_depth() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("Targets");
+        let looping = "@include loop\n".repeat(20);
+        std::fs::write(folder.path().join("loop"), &looping).unwrap();
+        for (text, said) in [
+            (
+                "\n@include /dev/zero",
+                "Targets:2:1: cannot read /dev/zero: the included files are larger than 64 MiB",
+            ),
+            (&looping, "more than 8 files include each other"),
+        ] {
+            let mut problems = Problems::new(&file);
+            read(text, &file, &mut problems);
+            let errors = problems.into_errors().to_string();
+            assert!(errors.contains(said), "{errors}");
+        }
     }
 
     proptest! {
@@ -211,7 +248,7 @@ mod tests {
         ) {
             let file = Path::new("/nonexistent/Targets");
             let mut problems = Problems::new(file);
-            read(text.as_bytes(), file, &mut problems);
+            read(&text, file, &mut problems);
         }
     }
 }

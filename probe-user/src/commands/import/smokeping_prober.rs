@@ -24,8 +24,8 @@ const KEYS: [&str; 9] = [
 const INTERVALS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(1);
 
 /// Reads the file. Each item of `targets` becomes a group.
-pub fn read(source: &[u8], _: &Path, problems: &mut Problems) -> Option<Vec<ImportedGroup>> {
-    let top = yaml::parse(source, problems)?;
+pub fn read(source: &str, _: &Path, problems: &mut Problems) -> Option<Vec<ImportedGroup>> {
+    let top = yaml::parse(source.as_bytes(), problems)?;
     let entries = mapping(&top, &problem::Path::Top, &["targets"], problems)?;
     let path = problem::Path::Top.key("targets");
     let items = get(entries, "targets").map_or(&[][..], |node| list(node, &path, problems));
@@ -124,7 +124,7 @@ mod tests {
             ("90m", "    interval: 1h\n    targets:"),
         ] {
             let text = format!("targets: [{{host: 192.0.2.1, interval: {written}}}]");
-            let groups = read(text.as_bytes(), file, &mut Problems::new(file));
+            let groups = read(&text, file, &mut Problems::new(file));
             let config = ImportedConfig::new(groups.unwrap(), true);
             let config = config.to_string();
             assert!(config.contains(settings), "{config}");
@@ -138,7 +138,7 @@ mod tests {
             let text = format!(
                 "targets: [{{host: 192.0.2.1, tos: {first}}}, {{host: 192.0.2.2, tos: {second}}}]"
             );
-            let groups = read(text.as_bytes(), file, &mut Problems::new(file));
+            let groups = read(&text, file, &mut Problems::new(file));
             ImportedConfig::new(groups.unwrap(), true).to_string()
         };
         let same = import("184", "0xb8");
