@@ -1,6 +1,7 @@
 //! `heartprobe import`.
 
 mod blackbox;
+mod document;
 mod encoding;
 mod fping;
 mod lists;

@@ -2,12 +2,12 @@
 
 use std::{path::Path, time::Duration};
 
-use super::output::on_one_line;
+use super::{document, output::on_one_line};
 use crate::config::{
     duration,
     problem::{self, Problems},
     section::{get, named_values, text},
-    yaml::{self, Entry},
+    yaml::Entry,
 };
 
 /// A module that pings.
@@ -20,7 +20,7 @@ pub struct PingModule {
 
 /// Reads the modules that ping. A file of Prometheus has none.
 pub fn read(source: &str, _: &Path, problems: &mut Problems) -> Option<Vec<PingModule>> {
-    let top = yaml::parse(source.as_bytes(), problems)?;
+    let top = document::parse(source, problems)?;
     let example = "{modules: ..}";
     let entries = named_values(&top, &problem::Path::Top, example, problems)?;
     let Some(modules) = get(entries, "modules") else {

@@ -9,6 +9,7 @@ use std::{
 
 use super::{
     blackbox::PingModule,
+    document,
     lists::{self, LISTS},
     output::{ImportedGroup, on_one_line, texts},
 };
@@ -17,7 +18,7 @@ use crate::{
         problem::{self, Problems},
         relabel,
         section::{get, list, named_values, text},
-        yaml::{self, Entry, Node, Value},
+        yaml::{Entry, Node, Value},
     },
     fleet::relabel::{Labels, RelabelRule, relabel},
     parse::duration,
@@ -53,7 +54,7 @@ pub fn read(
     modules: Option<&[PingModule]>,
     problems: &mut Problems,
 ) -> Option<Vec<ImportedGroup>> {
-    let top = yaml::parse(source.as_bytes(), problems)?;
+    let top = document::parse(source, problems)?;
     let top_path = problem::Path::Top;
     let entries = named_values(&top, &top_path, "{scrape_configs: ..}", problems)?;
     let mut groups = Vec::new();
@@ -311,5 +312,29 @@ mod tests {
         };
         assert!(!import("http")[0].is_empty());
         assert!(import("https")[0].is_empty());
+    }
+
+    #[test]
+    fn keys_without_a_value_are_ignored() {
+        let text = "global:
+scrape_configs:
+  - job_name: a
+    params:
+    scheme:
+    file_sd_configs:
+    relabel_configs:
+    static_configs:
+      - targets: ['192.0.2.1:9100']
+        labels:
+      - targets: ['192.0.2.2:9100']
+        labels: {rack: , dc: ams}";
+        let file = Path::new("prometheus.yml");
+        let mut problems = Problems::new(file);
+        let groups = read(text, file, None, &mut problems).unwrap();
+        assert_eq!(problems.len(), 0);
+        assert_eq!(
+            groups[0].to_string(),
+            "  - name: a\n    targets:\n      - 192.0.2.1\n      - {address: 192.0.2.2, labels: {dc: ams}}\n"
+        );
     }
 }

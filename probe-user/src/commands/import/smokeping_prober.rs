@@ -2,13 +2,16 @@
 
 use std::{ops::RangeInclusive, path::Path, time::Duration};
 
-use super::output::{ImportedGroup, TIMEOUT, on_one_line, texts};
+use super::{
+    document,
+    output::{ImportedGroup, TIMEOUT, on_one_line, texts},
+};
 use crate::{
     config::{
         duration,
         problem::{self, Problems},
         section::{get, list, mapping, text},
-        yaml::{self, Entry, Node},
+        yaml::{Entry, Node},
     },
     fleet::relabel::Labels,
     parse::duration::show,
@@ -25,7 +28,7 @@ const INTERVALS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::f
 
 /// Reads the file. Each item of `targets` becomes a group.
 pub fn read(source: &str, _: &Path, problems: &mut Problems) -> Option<Vec<ImportedGroup>> {
-    let top = yaml::parse(source.as_bytes(), problems)?;
+    let top = document::parse(source, problems)?;
     let entries = mapping(&top, &problem::Path::Top, &["targets"], problems)?;
     let path = problem::Path::Top.key("targets");
     let items = get(entries, "targets").map_or(&[][..], |node| list(node, &path, problems));
