@@ -25,6 +25,9 @@ fn check(program: &str, files: &[&str]) {
     let written = String::from_utf8(output.stdout).unwrap();
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/import");
     let expected = fs::read_to_string(samples.join(format!("{program}.expected.yml"))).unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    let omissions = expected.matches("not imported: ").count();
+    assert!(said.contains(&format!("{omissions} item")), "{said}");
     let shown = written.replace(samples.to_str().unwrap(), "/etc/prometheus");
     assert_eq!(shown, expected, "\n{shown}");
 

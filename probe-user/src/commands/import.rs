@@ -36,7 +36,7 @@ use crate::{
 /// Write a configuration from that of another prober
 ///
 /// All hosts are pinged by ICMP, so nothing needs to be installed on them. The configuration is printed, with a comment where
-/// something is not imported.
+/// something is not imported; their number goes to standard error.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe import fping hosts.txt > heartprobe.yml
@@ -125,7 +125,17 @@ impl ImportArgs {
         );
         let config = stdout::printable(ImportedConfig::new(groups, histogram));
         let (config, problems) = comment_refused(&config);
-        stdout::print(config)?;
+        stdout::print(&config)?;
+        // The configuration usually goes to a file, where nobody sees the comments.
+        let is_omission =
+            |line: &&str| line.trim_start().starts_with('#') && line.contains("not imported: ");
+        match config.lines().filter(is_omission).count() {
+            0 => {}
+            1 => tracing::warn!("1 item is not imported; a comment in the configuration says why"),
+            count => tracing::warn!(
+                "{count} items are not imported; comments in the configuration say why"
+            ),
+        }
         anyhow::ensure!(
             problems.len() == 0,
             "correct the rest of the configuration by hand:\n{}",

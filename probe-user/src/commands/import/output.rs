@@ -1,6 +1,10 @@
 //! The configuration that is written.
 
-use std::{collections::HashSet, fmt, time::Duration};
+use std::{
+    collections::{HashMap, HashSet},
+    fmt,
+    time::Duration,
+};
 
 use crate::{
     config::{
@@ -41,7 +45,8 @@ pub struct ImportedGroup {
     /// Keys and the items of their lists in YAML.
     pub lists: Vec<(&'static str, Vec<String>)>,
     targets: Vec<ImportedTarget>,
-    hosts: HashSet<String>,
+    /// The position in `targets` of each id, until `drop_known`.
+    hosts: HashMap<String, usize>,
     names: HashSet<String>,
     noted: HashSet<String>,
 }
@@ -59,8 +64,8 @@ struct ImportedTarget {
 
 impl ImportedTarget {
     /// Returns it in YAML, without a name that is the address of one of the `hosts`.
-    fn item(&self, hosts: &HashSet<String>) -> String {
-        let is_free = |name: &&String| !hosts.contains(&name.to_ascii_lowercase());
+    fn item(&self, hosts: &HashMap<String, usize>) -> String {
+        let is_free = |name: &&String| !hosts.contains_key(&name.to_ascii_lowercase());
         let (name, labels) = (self.name.as_ref().filter(is_free), &self.labels);
         let address = quoted(&self.address);
         if name.is_none() && labels.is_none() {
@@ -113,27 +118,53 @@ impl ImportedGroup {
         }
     }
 
-    /// Adds a host, unless the group has it. A port is left out, because it is that of another program.
+    /// Adds a host, or a comment that says why not.
     pub fn add(&mut self, address: &str, name: Option<&str>, labels: &Labels) {
-        let host = match address::parse(address).map(|parsed| parsed.kind) {
-            Ok(AddressKind::Ip(_, host) | AddressKind::Name(host)) => host.to_owned(),
-            Ok(AddressKind::Network(net)) => net.to_string(),
-            Err(what) => return self.note(format!("not imported: {address}: {what}")),
+        if let Err(what) = self.try_add(address, name, labels) {
+            self.note(format!("not imported: {address}: {what}"));
+        }
+    }
+
+    /// Adds a host, unless the group has it. A port is left out, because it is that of another program.
+    pub fn try_add(
+        &mut self,
+        address: &str,
+        name: Option<&str>,
+        labels: &Labels,
+    ) -> Result<(), String> {
+        let host = match address::parse(address)?.kind {
+            AddressKind::Name(host)
+                if host.starts_with('-') || !host.contains(char::is_alphanumeric) =>
+            {
+                return Err(format!("{host:?} is not a host name"));
+            }
+            AddressKind::Ip(_, host) | AddressKind::Name(host) => host.to_owned(),
+            AddressKind::Network(net) => net.to_string(),
         };
         let id = host.trim_end_matches('.').to_ascii_lowercase();
-        if !self.hosts.insert(id.clone()) {
-            return;
-        }
         let name = name.filter(|name| ![address, &host, ""].contains(name));
-        let name = name.filter(|name| self.names.insert((*name).to_owned()));
-        let name = name.map(str::to_owned);
+        let mut name = name.map(str::to_owned);
         let labels = self.labels(labels);
+        if let Some(first) = self.hosts.get(&id).map(|&first| &self.targets[first]) {
+            let adds_nothing = (name.is_none() || name == first.name)
+                && (labels.is_none() || labels == first.labels);
+            let lost =
+                || format!("the group already has {host}, with another name or other labels");
+            return adds_nothing.then_some(()).ok_or_else(lost);
+        }
+        self.hosts.insert(id.clone(), self.targets.len());
+        if let Some(taken) = name.take_if(|name| !self.names.insert(name.clone())) {
+            self.note(format!(
+                "not imported: the name {taken} of {host}: another host has it"
+            ));
+        }
         self.targets.push(ImportedTarget {
             id,
             address: host,
             name,
             labels,
         });
+        Ok(())
     }
 
     /// Leaves out hosts that are `known` from other groups, and adds its own to them.
@@ -291,5 +322,26 @@ mod tests {
         let config = ImportedConfig::new(vec![group], false).to_string();
         let targets = "      - a.example\n      - {name: c, address: b.example}\n";
         assert!(config.ends_with(targets), "{config}");
+    }
+
+    #[test]
+    fn repeated_hosts_get_a_comment_if_something_is_lost() {
+        let mut group = ImportedGroup::new("a");
+        for (address, name) in [
+            ("192.0.2.1", Some("web")),
+            ("192.0.2.1:9100", None),
+            ("192.0.2.1", Some("mail")),
+            ("192.0.2.2", Some("web")),
+        ] {
+            group.add(address, name, &Labels::new());
+        }
+        assert_eq!(group.targets.len(), 2);
+        assert_eq!(
+            group.notes,
+            [
+                "not imported: 192.0.2.1: the group already has 192.0.2.1, with another name or other labels",
+                "not imported: the name web of 192.0.2.2: another host has it",
+            ]
+        );
     }
 }
