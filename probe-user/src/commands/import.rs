@@ -71,9 +71,12 @@ impl ImportArgs {
     pub fn run(self) -> anyhow::Result<ExitCode> {
         let mut groups = match self.from {
             ImportSource::SmokepingProber => self.read(smokeping_prober::read)?,
-            ImportSource::Fping => {
-                self.read(|text, file, _| Some(vec![fping::read(text, file)]))?
-            }
+            ImportSource::Fping => self.read(|text, file, _| {
+                let name = file.file_stem().unwrap_or(file.as_os_str());
+                let mut group = ImportedGroup::new(&name.to_string_lossy());
+                fping::read(text, &mut group);
+                Some(vec![group])
+            })?,
             ImportSource::Smokeping => {
                 self.read(|text, file, problems| Some(smokeping::read(text, file, problems)))?
             }

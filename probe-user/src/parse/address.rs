@@ -173,6 +173,12 @@ fn name(text: &str) -> Result<&str, String> {
     }
     let last = bare.rsplit('.').next().unwrap_or(bare);
     if last.bytes().all(|c| c.is_ascii_digit()) {
+        let numbers: Result<Vec<u8>, _> = text.split('.').map(str::parse).collect();
+        if let Ok(&[a, b, c, d]) = numbers.as_deref() {
+            return Err(format!(
+                "invalid IPv4 address {text:?}: some programs read leading zeros as octal; if they are not, write {a}.{b}.{c}.{d}"
+            ));
+        }
         return Err(format!(
             "invalid IPv4 address {text:?}: expected four numbers from 0 to 255"
         ));

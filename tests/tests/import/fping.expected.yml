@@ -1,7 +1,8 @@
 defaults: {probe: icmp, timeout: 4s, late_after: 4s}
 groups:
   - name: hosts
-    # not imported: 224.0.0.1: 224.0.0.1 is a multicast address; list the hosts one by one
+    # not imported: line 3: "printer, second floor" after the host 192.0.2.2
+    # not imported: line 8: 224.0.0.1 is a multicast address; list the hosts one by one
     targets:
       - 192.0.2.1
       - 192.0.2.2
