@@ -50,6 +50,13 @@ fn fping_is_imported() {
 }
 
 #[test]
+fn inventory_is_imported_also_as_a_list_of_fping() {
+    check("csv", &["inventory.csv"]);
+    let [csv, fping] = ["csv", "fping"].map(|program| run(&["import", program, "inventory.csv"]));
+    assert_eq!(csv.stdout, fping.stdout);
+}
+
+#[test]
 fn smokeping_is_imported() {
     check("smokeping", &["Targets"]);
 }
@@ -87,6 +94,7 @@ fn encodings_and_line_ends_change_nothing() {
     // SmokePing's second file is included by the first.
     for (program, files, named) in [
         ("fping", &["hosts.txt"][..], 1),
+        ("csv", &["inventory.csv"], 1),
         ("smokeping", &["Targets", "Targets.asia"], 1),
         ("smokeping-prober", &["smokeping_prober.yml"], 1),
         ("blackbox", &["prometheus.yml", "blackbox.yml"], 2),

@@ -4,6 +4,7 @@ mod blackbox;
 mod document;
 mod encoding;
 mod fping;
+mod inventory;
 mod lists;
 mod output;
 mod prometheus;
@@ -20,6 +21,7 @@ use std::{
 use anyhow::anyhow;
 
 use self::{
+    inventory::Expected,
     output::{ImportedConfig, ImportedGroup},
     refused::comment_refused,
 };
@@ -40,6 +42,7 @@ use crate::{
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe import fping hosts.txt > heartprobe.yml
+  heartprobe import csv inventory.csv > heartprobe.yml
   heartprobe import blackbox /etc/prometheus/prometheus.yml /etc/prometheus/blackbox.yml")]
 pub struct ImportArgs {
     /// The program that the files are written for
@@ -49,6 +52,10 @@ pub struct ImportArgs {
     /// Its files
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
+
+    /// For csv: the column with the addresses, by its heading or its number from 1 [default: detected]
+    #[arg(long, value_name = "COLUMN")]
+    address_column: Option<String>,
 }
 
 /// Whose files are read.
@@ -64,19 +71,25 @@ enum ImportSource {
     Smokeping,
     /// The configuration of Prometheus: hosts that it scrapes
     Prometheus,
+    /// Tables with a row for each host, separated by commas, semicolons or tabs
+    #[value(alias = "tsv")]
+    Csv,
 }
 
 impl ImportArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
+        if self.address_column.is_some() && !matches!(self.from, ImportSource::Csv) {
+            return Ok(refuse(&anyhow!(
+                "--address-column is only for tables: heartprobe import csv"
+            )));
+        }
         let mut groups = match self.from {
             ImportSource::SmokepingProber => self.read(smokeping_prober::read)?,
-            ImportSource::Fping => self.read(|text, file, _| {
-                let name = file.file_stem().unwrap_or(file.as_os_str());
-                let mut group = ImportedGroup::new(&name.to_string_lossy());
-                fping::read(text, &mut group);
-                Some(vec![group])
-            })?,
+            ImportSource::Fping => self.read_hosts(Expected::ListOrTable)?,
+            ImportSource::Csv => {
+                self.read_hosts(Expected::Table(self.address_column.as_deref()))?
+            }
             ImportSource::Smokeping => {
                 self.read(|text, file, problems| Some(smokeping::read(text, file, problems)))?
             }
@@ -145,6 +158,20 @@ impl ImportArgs {
             problems.into_errors()
         );
         Ok(ExitCode::SUCCESS)
+    }
+
+    /// Reads lists and tables of hosts. Each file becomes a group that is named after it.
+    fn read_hosts(&self, expected: Expected<'_>) -> Result<Vec<ImportedGroup>, Errors> {
+        self.read(|text, file, problems| {
+            let name = file.file_stem().unwrap_or(file.as_os_str());
+            let mut group = ImportedGroup::new(&name.to_string_lossy());
+            match inventory::read(text, expected, &mut group) {
+                Ok(true) => {}
+                Ok(false) => fping::read(text, &mut group),
+                Err(what) => problems.add(Place::default(), problem::Path::Top, what),
+            }
+            Some(vec![group])
+        })
     }
 
     /// Reads each file with `parse`, which gets its text and its path.

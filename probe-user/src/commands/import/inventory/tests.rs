@@ -1,0 +1,139 @@
+use proptest::prelude::*;
+
+use super::*;
+
+/// Returns the comments and the targets, a line each; `None` if the text is no table.
+fn import(text: &str, expected: Expected<'_>) -> Result<Option<Vec<String>>, String> {
+    let mut group = ImportedGroup::new("a");
+    let is_table = read(text, expected, &mut group)?;
+    let written = group.to_string();
+    let lines = written
+        .lines()
+        .skip(1)
+        .map(str::trim)
+        .filter(|line| *line != "targets:");
+    Ok(is_table.then(|| lines.map(str::to_owned).collect()))
+}
+
+fn targets(text: &str, expected: Expected<'_>) -> Vec<String> {
+    let mut lines = import(text, expected).unwrap().expect(text);
+    lines.retain(|line| !line.starts_with("# addresses"));
+    lines
+}
+
+#[test]
+fn every_delimiter_gives_the_same_hosts() {
+    let table = "Host name,IP address,Rack\nweb 1,192.0.2.1,r7\n,,\n\"db\", 192.0.2.2/24 ,\n";
+    for delimiter in ["\t", ";", ",", "|"] {
+        for expected in [Expected::ListOrTable, Expected::Table(None)] {
+            assert_eq!(
+                targets(&table.replace(',', delimiter), expected),
+                [
+                    "- {name: 'web 1', address: 192.0.2.1, labels: {rack: r7}}",
+                    "- {name: db, address: 192.0.2.2}",
+                ]
+            );
+        }
+    }
+}
+
+#[test]
+fn rows_without_a_host_get_a_comment_with_their_line() {
+    let table = "Inventory;2026;\n\nName;IP;Note\nlaptop;DHCP;\nweb;192.0.2.1;\"two\nlines\"\n\nspare;;\n# old;192.0.2.8;\nodd;192.0.2.2;a;b\n";
+    assert_eq!(
+        targets(table, Expected::ListOrTable),
+        [
+            "# not imported: line 1: Inventory, 2026: it is above the headings",
+            "# not imported: line 4: laptop, DHCP: it has no address",
+            "# not imported: line 8: spare: it has no address",
+            "# not imported: line 10: odd, 192.0.2.2, a, b: it has more cells than there are headings",
+            "- {name: web, address: 192.0.2.1, labels: {note: 'two lines'}}",
+        ]
+    );
+}
+
+#[test]
+fn address_column_is_found_by_heading_or_content() {
+    for (table, target) in [
+        (
+            "Gateway,IPv4\n192.0.2.254,192.0.2.1",
+            "- {address: 192.0.2.1, labels: {gateway: 192.0.2.254}}",
+        ),
+        (
+            "Rechner;Adresse\nweb;192.0.2.1",
+            "- {address: 192.0.2.1, labels: {rechner: web}}",
+        ),
+        (
+            "Hostname,Address\nweb,Main St. 1",
+            "- {address: web, labels: {address: 'Main St. 1'}}",
+        ),
+        (
+            "Hostname,Netmask\nweb,255.0.0.0",
+            "- {address: web, labels: {netmask: 255.0.0.0}}",
+        ),
+        (
+            "Name,FQDN\nweb,w.example.org",
+            "- {name: web, address: w.example.org}",
+        ),
+        (
+            "web 1\t192.0.2.1",
+            "- {address: 192.0.2.1, labels: {column_1: 'web 1'}}",
+        ),
+        (
+            "#,IP,Group,2nd OS,a,A\n1,192.0.2.1,x,y,b,c",
+            "- {address: 192.0.2.1, labels: {_2nd_os: y, a: b, a_6: c, column_1: 1, exported_group: x}}",
+        ),
+    ] {
+        assert_eq!(targets(table, Expected::ListOrTable), [target], "{table}");
+    }
+}
+
+#[test]
+fn user_chooses_where_the_table_is_ambiguous() {
+    let table = "LAN,BMC\n192.0.2.1,198.51.100.1";
+    let error = import(table, Expected::Table(None)).unwrap_err();
+    assert!(
+        error.contains("columns 1 and 2 both have addresses"),
+        "{error}"
+    );
+    for column in ["bmc", "2"] {
+        assert_eq!(
+            targets(table, Expected::Table(Some(column))),
+            ["- {address: 198.51.100.1, labels: {lan: 192.0.2.1}}"]
+        );
+    }
+    for (table, column, said) in [
+        (table, Some("3"), "there is no column \"3\""),
+        ("Rechner\tOrt\nweb\tBonn", None, "cannot tell which column"),
+        (
+            "IP,Note\n192.0.2.1,\"open\n192.0.2.2,b\n",
+            None,
+            "line 2 opens a quote",
+        ),
+    ] {
+        let error = import(table, Expected::Table(column)).unwrap_err();
+        assert!(error.contains(said), "{error}");
+    }
+}
+
+#[test]
+fn lists_of_fping_are_no_tables() {
+    for list in [
+        "192.0.2.1\n192.0.2.2  printer, second floor",
+        "gate\trouter\n192.0.2.1\tprinter",
+        "# name, address\n192.0.2.1\ngate.example.org",
+        "# name, address\n192.0.2.1\n192.0.2.2 printer, old\n",
+        "web\nmail\ngate  was, 192.0.2.9",
+    ] {
+        assert_eq!(import(list, Expected::ListOrTable), Ok(None), "{list}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn any_text_is_read_without_panic(text in "(IP|Name|192\\.0\\.2\\.1|[,;\t\n\"#ä ]){0,30}") {
+        for expected in [Expected::ListOrTable, Expected::Table(None), Expected::Table(Some("2"))] {
+            let _ = import(&text, expected);
+        }
+    }
+}

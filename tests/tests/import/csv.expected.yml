@@ -1,0 +1,10 @@
+defaults: {probe: icmp, timeout: 4s, late_after: 4s}
+groups:
+  - name: inventory
+    # addresses are from the column "IP address"
+    # not imported: line 1: Servers in Amsterdam: it is above the headings
+    # not imported: line 6: laptop, DHCP: it has no address
+    targets:
+      - {name: web-1, address: 192.0.2.10, labels: {owner: 'Sales; Europe', rack: r7}}
+      - {name: web-2, address: 192.0.2.11, labels: {rack: r8}}
+      - {name: 'db 1', address: '2001:db8::12', labels: {owner: 'Zoë', rack: r8}}
