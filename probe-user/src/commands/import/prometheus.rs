@@ -10,7 +10,7 @@ use std::{
 use super::{
     blackbox::PingModule,
     document,
-    lists::{self, LISTS},
+    lists::{self, LISTS, PROBED},
     output::{ImportedGroup, on_one_line, texts},
 };
 use crate::{
@@ -119,7 +119,7 @@ fn read_job(
         modules,
         used: BTreeMap::new(),
     };
-    if modules.is_none() && job.sets("__param_target") {
+    if modules.is_none() && (job.sets(PROBED) || job.added.contains_key(PROBED)) {
         job.refuse();
         return Some(job.group);
     }
@@ -169,7 +169,7 @@ impl<'a> ScrapeJob<'a> {
                 named.map_or(&[][..], slice::from_ref)
             }
             // The lists can name one for each target.
-            None if self.sets("__param_target") => modules,
+            None if self.sets(PROBED) => modules,
             None => &[],
         }
     }
@@ -239,13 +239,14 @@ impl<'a> ScrapeJob<'a> {
     /// Adds a target that has these labels in the end.
     fn add_target(&mut self, mut labels: Labels) {
         let address = match self.modules {
+            None if labels.contains_key(PROBED) => None,
             None => labels.remove("__address__"),
             Some(modules) => {
                 let name = labels.get("__param_module");
                 let module = modules.iter().find(|module| Some(&module.name) == name);
                 self.used
                     .extend(module.map(|module| (&*module.name, module)));
-                labels.remove("__param_target").filter(|_| module.is_some())
+                labels.remove(PROBED).filter(|_| module.is_some())
             }
         };
         let Some(address) = address else {
@@ -336,5 +337,16 @@ scrape_configs:
             groups[0].to_string(),
             "  - name: a\n    targets:\n      - 192.0.2.1\n      - {address: 192.0.2.2, labels: {dc: ams}}\n"
         );
+    }
+
+    #[test]
+    fn exporter_is_not_taken_for_the_host_that_it_probes() {
+        let text = "scrape_configs:
+  - {job_name: a, static_configs: [{targets: ['exporter:9115'], labels: {__param_target: 192.0.2.1}}]}
+  - {job_name: b, params: {target: [192.0.2.1]}, static_configs: [{targets: ['exporter:9115']}]}";
+        let file = Path::new("prometheus.yml");
+        for group in read(text, file, None, &mut Problems::new(file)).unwrap() {
+            assert!(group.is_empty() && group.to_string().contains("that an exporter probes"));
+        }
     }
 }
