@@ -11,5 +11,10 @@ groups:
     targets:
       - {name: Amsterdam, address: ams.example.org}
   - name: Asia
+    dns_sd_configs:
+      - {names: [sel.example.org], type: AAAA}
+    relabel_configs:
+      - {source_labels: [__meta_dns_name], target_label: host}
     targets:
       - {name: Tokyo, address: '2001:db8:81::1'}
+      - {name: Seoul, address: sel.example.org}

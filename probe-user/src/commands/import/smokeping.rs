@@ -1,15 +1,22 @@
-//! SmokePing's configuration, of which only the section `Targets` counts
+//! SmokePing's configuration, of which only the sections `Probes` and `Targets` count
 //! (<https://oss.oetiker.ch/smokeping/doc/smokeping_config.en.html>).
+
+mod probes;
 
 use std::{fs::File, io::Read as _, mem, path::Path};
 
-use super::{encoding::decode, output::ImportedGroup};
+use self::probes::{Probe, Probes};
+use super::{
+    encoding::decode,
+    output::{ImportedGroup, quoted},
+};
 use crate::{
     config::{
         Place,
         problem::{self, Problems},
     },
     fleet::relabel::Labels,
+    parse::address::{self, AddressKind},
 };
 
 /// What only changes how its pages look.
@@ -38,8 +45,9 @@ struct SmokepingFile {
     /// Texts that stand for others.
     defined: Vec<(String, String)>,
     included_bytes: usize,
-    /// Whether the lines are in another section than `Targets`.
-    is_elsewhere: bool,
+    /// The last title between `***`. A file without one has only targets.
+    title: Option<String>,
+    probes: Probes,
     /// The section of the lines, after those that it is in. The first one has no name.
     sections: Vec<SmokepingSection>,
     groups: Vec<ImportedGroup>,
@@ -130,11 +138,13 @@ impl SmokepingFile {
         if let Some(title) = line.strip_prefix("***") {
             self.end_section();
             self.sections.truncate(1);
-            self.is_elsewhere = title.trim_end_matches('*').trim() != "Targets";
+            self.title = Some(title.trim_end_matches('*').trim().to_owned());
             return;
         }
-        if self.is_elsewhere {
-            return;
+        match self.title.as_deref() {
+            None | Some("Targets") => {}
+            Some("Probes") => return self.probes.read_line(line),
+            Some(_) => return,
         }
         if line.starts_with('+') {
             self.end_section();
@@ -154,6 +164,10 @@ impl SmokepingFile {
                 _ if DISPLAY_KEYS.contains(&key) => {}
                 _ => section.others.push(format!("{key} = {value}")),
             }
+        } else if !line.is_empty()
+            && let Some(section) = self.sections.last_mut()
+        {
+            section.others.push(line.to_owned());
         }
     }
 
@@ -161,6 +175,9 @@ impl SmokepingFile {
     fn end_section(&mut self) {
         let mut sections = self.sections.iter().rev();
         let probe = sections.find_map(|section| section.probe.clone());
+        let kind = probe
+            .as_ref()
+            .map_or(Probe::Ping, |name| self.probes.get(name));
         let names = self.sections.iter().skip(1);
         let mut path: Vec<_> = names.map(|section| section.name.clone()).collect();
         let Some(section) = self.sections.last_mut() else {
@@ -179,14 +196,14 @@ impl SmokepingFile {
             return;
         };
         match probe {
-            // Copies of this probe with other settings are usually named after it.
-            Some(probe) if !probe.starts_with("FPing") => {
+            Some(probe) if kind == Probe::Other => {
                 group.note(format!("not imported: {name}: probe = {probe}"));
             }
             // Hosts that report their address themselves, and graphs of several hosts.
             _ if host.starts_with("DYNAMIC") || host.starts_with('/') => {
                 group.note(format!("not imported: {name}: host = {host}"));
             }
+            _ if kind == Probe::Ping6 && is_name(&host) => add_by_ipv6(&host, group),
             _ => group.add(&host, Some(&name), &Labels::new()),
         }
     }
@@ -203,6 +220,26 @@ impl SmokepingFile {
             self.groups.len() - 1
         });
         &mut self.groups[number]
+    }
+}
+
+fn is_name(host: &str) -> bool {
+    address::parse(host).is_ok_and(|parsed| matches!(parsed.kind, AddressKind::Name(_)))
+}
+
+/// Adds the IPv6 addresses of a name. As a target, the name would be pinged by IPv4 if it has an A record.
+fn add_by_ipv6(host: &str, group: &mut ImportedGroup) {
+    if group.lists.is_empty() {
+        let rule = "{source_labels: [__meta_dns_name], target_label: host}".to_owned();
+        group.lists = vec![
+            ("dns_sd_configs", Vec::new()),
+            ("relabel_configs", vec![rule]),
+        ];
+    }
+    let (_, lists) = &mut group.lists[0];
+    let list = format!("{{names: [{}], type: AAAA}}", quoted(host));
+    if !lists.contains(&list) {
+        lists.push(list);
     }
 }
 
@@ -239,6 +276,43 @@ mod tests {
             let errors = problems.into_errors().to_string();
             assert!(errors.contains(said), "{errors}");
         }
+    }
+
+    #[test]
+    fn probes_are_known_by_their_definition() {
+        let text = "*** Probes ***
++ FPing
+++ Large
+++ Six
+protocol = 6
++ Curl
+++ FPingOfWeb
+*** Targets ***
++ A
+probe = Large
+host = a.example.org
++ B
+probe = Six
+host = a.example.org
++ C
+probe = FPingOfWeb
+host = c.example.org
++ D
+host d.example.org";
+        let file = Path::new("config");
+        let groups = read(text, file, &mut Problems::new(file));
+        let written: String = groups.iter().map(ToString::to_string).collect();
+        let expected = "  - name: smokeping
+    # not imported: C: probe = FPingOfWeb
+    dns_sd_configs:
+      - {names: [a.example.org], type: AAAA}
+    relabel_configs:
+      - {source_labels: [__meta_dns_name], target_label: host}
+    targets:
+      - {name: A, address: a.example.org}
+  # D: not imported: host d.example.org
+";
+        assert_eq!(written, expected);
     }
 
     proptest! {
