@@ -202,10 +202,18 @@ async fn end_maintenance(
             || window.is_called(&which)
             || Some(&window.labels) == labels.as_ref()
     });
+    let named = fleet.named(&which);
+    if windows.is_empty() && !named.is_empty() {
+        // It may have been added by a group or by labels that only this host has.
+        windows = live.maintenance.current();
+        windows.retain(|window| {
+            let targets = window.targets(&fleet);
+            !targets.is_empty() && targets.iter().all(|target| named.contains(target))
+        });
+    }
     if windows.is_empty() {
         let maintained = live.maintenance.targets(&fleet);
-        let mut named = fleet.named(&which).into_iter();
-        let detail = match named.find_map(|target| maintained.get(&target)) {
+        let detail = match named.iter().find_map(|target| maintained.get(target)) {
             Some(window) => format!(
                 "{which} is in maintenance together with others; end that of all by its id: {}",
                 window.id

@@ -67,6 +67,9 @@ fn maintenance_ends_by_the_name_or_with_the_group() {
         ("web-1", "web/web-1", &["web/web-1"][..]),
         ("web/web-1", "web-1", &["web/web-1"]),
         ("db/db-1", "db-1", &["db/db-1"]),
+        ("db", "db-1", &["db/db-1"]),
+        ("group=db", "db/db-1", &["db/db-1"]),
+        ("target=web-1", "web/web-1", &["web/web-1"]),
         ("db-1", "db-1", &["web/db-1", "db/db-1"]),
     ] {
         assert_eq!(names(&begin(begun)), expected, "{begun}");
