@@ -32,15 +32,7 @@ mod transmit;
 pub mod web;
 pub mod yaml;
 
-use std::{
-    collections::HashSet,
-    fs,
-    io::{self, Read as _},
-    mem,
-    net::IpAddr,
-    path,
-    sync::Arc,
-};
+use std::{collections::HashSet, io, mem, net::IpAddr, path, sync::Arc};
 
 use probe_common::siphash::Key;
 
@@ -64,6 +56,7 @@ use self::{
 use crate::{
     actions::ActionRules,
     fleet::{Class, Detail, Fleet, Group, LabelSet},
+    system::files,
 };
 
 /// Where the configuration is unless the command line names another file.
@@ -155,7 +148,7 @@ pub fn load_file<T>(
     parse: impl FnOnce(&[u8], &path::Path, &mut Problems) -> Option<T>,
 ) -> Result<T, Errors> {
     let mut problems = Problems::new(path);
-    let parsed = match read(path, MOST_BYTES) {
+    let parsed = match files::read(path, MOST_BYTES) {
         Ok(text) => {
             let folder = path.parent().unwrap_or(path::Path::new(""));
             parse(&text, folder, &mut problems)
@@ -173,21 +166,6 @@ pub fn load_file<T>(
         Some(parsed) if problems.len() == 0 => Ok(parsed),
         _ => Err(problems.into_errors()),
     }
-}
-
-/// Reads a whole file of at most so many bytes.
-fn read(path: &path::Path, most: u64) -> io::Result<Vec<u8>> {
-    let mut text = Vec::new();
-    let read = fs::File::open(path)?
-        .take(most + 1)
-        .read_to_end(&mut text)?;
-    if read as u64 > most {
-        return Err(io::Error::other(format!(
-            "it is larger than {} MiB",
-            most >> 20
-        )));
-    }
-    Ok(text)
 }
 
 /// Reads a configuration whose key files are relative to `folder`. It can be relied on only if there are no problems.

@@ -1,14 +1,15 @@
 //! Key files: a fleet's key as 32 hex digits.
 
 use std::{
-    fs, io,
+    io,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
 };
 
 use probe_common::siphash::Key;
 
-use super::secret::warn_of_readers;
+use super::secret::{MOST_BYTES, warn_of_readers};
+use crate::system::{files, text};
 
 /// Why a key file gives no key.
 #[derive(Debug, thiserror::Error)]
@@ -47,15 +48,19 @@ fn advice(path: &Path, cause: &io::Error) -> String {
 
 /// Reads a key file: 32 hex digits, white space around them allowed. Warns of one that others on this machine can read.
 pub fn read(path: &Path) -> Result<Key, KeyError> {
-    let text = fs::read(path).map_err(|cause| match parse(path.as_os_str().as_bytes()) {
-        Ok(_) => KeyError::NoFile,
-        Err(_) => KeyError::Unreadable {
-            path: path.to_owned(),
-            cause,
-        },
+    let bytes = files::read(path, MOST_BYTES).map_err(|cause| {
+        match parse(path.as_os_str().as_bytes()) {
+            Ok(_) => KeyError::NoFile,
+            Err(_) => KeyError::Unreadable {
+                path: path.to_owned(),
+                cause,
+            },
+        }
     })?;
     warn_of_readers(path);
-    parse(text.trim_ascii())
+    text::decode(&bytes)
+        .map_err(|_| format!("{} bytes that are not text", bytes.len()))
+        .and_then(|text| parse(text.trim().as_bytes()))
         .map(Key::from_bytes)
         .map_err(|found| KeyError::NoKey {
             path: path.to_owned(),

@@ -11,6 +11,10 @@ use super::{
     section::text,
     yaml::Node,
 };
+use crate::system::{files, text::decode_verbatim};
+
+/// The largest file with a secret, bytes.
+pub(super) const MOST_BYTES: u64 = 1 << 20;
 
 /// Returns the file with a secret that `node` names, relative to `folder`.
 pub(super) fn file(
@@ -40,8 +44,12 @@ pub(super) fn read(
 ) -> Option<String> {
     let file = file(node, path, folder, problems)?;
     warn_of_readers(&file);
-    match fs::read_to_string(&file) {
-        Ok(secret) => Some(secret.trim_end_matches(['\r', '\n']).to_owned()),
+    let secret = files::read(&file, MOST_BYTES).and_then(|bytes| {
+        let secret = decode_verbatim(&bytes).map_err(io::Error::other)?;
+        Ok(secret.trim_end_matches(['\r', '\n']).to_owned())
+    });
+    match secret {
+        Ok(secret) => Some(secret),
         Err(error) => {
             let what = format!("cannot read {}: {error}", file.display());
             problems.add(node.place, path, what);

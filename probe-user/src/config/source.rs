@@ -23,7 +23,7 @@ use super::{
     targets::Rules,
     yaml::{self, Entry, Node, Value},
 };
-use crate::system::http::redacted;
+use crate::system::{files, http::redacted};
 
 /// The keys of an item of a list.
 const ITEM_KEYS: [&str; 2] = ["targets", "labels"];
@@ -121,7 +121,7 @@ impl TargetSource {
             TargetLists::Files(_) if fs::metadata(file).is_ok_and(|file| !file.is_file()) => {
                 anyhow::bail!("not a regular file")
             }
-            TargetLists::Files(_) => Ok(super::read(file, super::MOST_BYTES)?.into()),
+            TargetLists::Files(_) => Ok(files::read(file, super::MOST_BYTES)?.into()),
         }
     }
 

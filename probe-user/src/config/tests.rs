@@ -1,5 +1,6 @@
 mod beats;
 mod clusters;
+mod encodings;
 mod files;
 mod mappings;
 mod secrets;
@@ -8,6 +9,7 @@ mod transmit;
 
 use std::{
     collections::BTreeSet,
+    fs,
     time::{Duration, Instant},
 };
 
@@ -325,7 +327,7 @@ fn missing_file_is_named() {
 
 #[test]
 fn endless_file_is_refused() {
-    let said = super::read(path::Path::new("/dev/zero"), 1 << 20).unwrap_err();
+    let said = crate::system::files::read(path::Path::new("/dev/zero"), 1 << 20).unwrap_err();
     assert_eq!(said.to_string(), "it is larger than 1 MiB");
 }
 
@@ -461,7 +463,7 @@ fn syntax_error_is_reported_alone() {
     assert!(parse(b"a: 1\nb: \xff", path::Path::new(""), &mut problems).is_none());
     assert_eq!(
         problems.into_errors().to_string(),
-        "hp.yml:2:1: this line is not UTF-8"
+        "hp.yml:2:1: this line is not UTF-8; save the file as UTF-8"
     );
 }
 

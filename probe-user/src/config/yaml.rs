@@ -13,6 +13,7 @@ use super::{
     problem::{Path, Place, Problems},
     syntax,
 };
+use crate::system::text;
 
 /// A value and where it stands.
 #[derive(Debug)]
@@ -45,7 +46,7 @@ pub struct Entry {
 
 /// Reads a YAML document. A syntax error is the one problem then, since what follows it means nothing.
 pub fn parse(text: &[u8], problems: &mut Problems) -> Option<Node> {
-    let text = decode(text, problems)?;
+    let text = &decode(text, problems)?;
     let mut node = parse_tree(text, problems)?;
     node.fill(text);
     Some(node)
@@ -53,7 +54,7 @@ pub fn parse(text: &[u8], problems: &mut Problems) -> Option<Node> {
 
 /// Reads a JSON document. YAML contains JSON, but without quotes only `null` has a meaning here.
 pub fn parse_json(text: &[u8], problems: &mut Problems) -> Option<Node> {
-    let text = decode(text, problems)?;
+    let text = &decode(text, problems)?;
     if let Err(error) = serde_json::from_str::<IgnoredAny>(text) {
         let place = Place {
             line: error.line() as u32,
@@ -67,19 +68,19 @@ pub fn parse_json(text: &[u8], problems: &mut Problems) -> Option<Node> {
     parse_tree(text, problems)
 }
 
-fn decode<'a>(text: &'a [u8], problems: &mut Problems) -> Option<&'a str> {
-    match std::str::from_utf8(text) {
-        Ok(text) => Some(text.strip_prefix('\u{feff}').unwrap_or(text)),
-        Err(error) => {
-            let before = String::from_utf8_lossy(&text[..error.valid_up_to()]);
-            let place = Place {
-                line: 1 + before.matches('\n').count() as u32,
-                column: 1,
-            };
-            problems.add(place, Path::Top, "this line is not UTF-8");
-            None
-        }
-    }
+fn decode(bytes: &[u8], problems: &mut Problems) -> Option<String> {
+    let text = text::decode(bytes).map_err(|error| {
+        let place = Place {
+            line: error.line as u32,
+            column: 1,
+        };
+        problems.add(
+            place,
+            Path::Top,
+            "this line is not UTF-8; save the file as UTF-8",
+        );
+    });
+    text.ok()
 }
 
 fn parse_tree(text: &str, problems: &mut Problems) -> Option<Node> {

@@ -1,8 +1,8 @@
-//! Writes files that others may read at any time, and notices when others wrote one.
+//! Reads files of a limited size, writes files that others may read at any time, and notices when others wrote one.
 
 use std::{
     fs::{self, File, Permissions},
-    io::{self, Write as _},
+    io::{self, Read as _, Write as _},
     os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
     time::{Duration, SystemTime},
@@ -16,6 +16,24 @@ const FRESH: Duration = Duration::from_millis(50);
 
 /// What changes with the content of a file: device, inode, size, and the times of its last change in ns.
 pub type FileStamp = [i128; 5];
+
+/// Reads a whole file of at most so many bytes, which are whole MiB.
+///
+/// # Errors
+/// If it cannot be read, or is larger.
+pub fn read(file: &Path, most_bytes: u64) -> io::Result<Vec<u8>> {
+    let file = File::open(file)?;
+    // A pipe or a device has no size.
+    let size = file.metadata()?.len();
+    if size <= most_bytes {
+        let mut bytes = Vec::with_capacity(size as usize);
+        if file.take(most_bytes + 1).read_to_end(&mut bytes)? as u64 <= most_bytes {
+            return Ok(bytes);
+        }
+    }
+    let what = format!("it is larger than {} MiB", most_bytes >> 20);
+    Err(io::Error::new(io::ErrorKind::FileTooLarge, what))
+}
 
 /// Replaces a file at once: whoever reads it sees the old text or the new one. It gets these permissions.
 ///

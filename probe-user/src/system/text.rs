@@ -1,6 +1,8 @@
 //! Decodes text files as editors, spreadsheets and PowerShell save them.
 
-use std::{borrow::Cow, str};
+use std::{borrow::Cow, io, path::Path, str};
+
+use super::files;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -24,16 +26,11 @@ pub struct DecodeError {
 /// # Errors
 /// If the bytes are in another encoding.
 pub fn decode(bytes: &[u8]) -> Result<String, DecodeError> {
-    let text = match bytes {
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => Cow::Owned(utf16(bytes, u16::from_le_bytes)?),
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => Cow::Owned(utf16(bytes, u16::from_be_bytes)?),
-        _ => Cow::Borrowed(utf8(bytes)?),
-    };
-    let text = text.trim_start_matches(BYTE_ORDER_MARK);
+    let text = decode_verbatim(bytes)?;
     let text = if text.contains('\r') {
         text.replace("\r\n", "\n").replace('\r', "\n")
     } else {
-        text.to_owned()
+        text.into_owned()
     };
     if text.is_ascii() {
         return Ok(text);
@@ -44,6 +41,28 @@ pub fn decode(bytes: &[u8]) -> Result<String, DecodeError> {
         push_with_plain_spaces(&mut plain, line.trim_start_matches(BYTE_ORDER_MARK));
     }
     Ok(plain)
+}
+
+/// Decodes like [`decode`], but changes no character except for the byte order mark.
+///
+/// # Errors
+/// As [`decode`].
+pub fn decode_verbatim(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
+    let unit = match bytes {
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => u16::from_be_bytes,
+        _ => return Ok(utf8(bytes)?.trim_start_matches(BYTE_ORDER_MARK).into()),
+    };
+    let text = utf16(bytes, unit)?;
+    Ok(text.trim_start_matches(BYTE_ORDER_MARK).to_owned().into())
+}
+
+/// Reads and [decodes](decode) a file of at most so many bytes.
+///
+/// # Errors
+/// If it cannot be read, is larger, or is in another encoding.
+pub fn read(file: &Path, most_bytes: u64) -> io::Result<String> {
+    decode(&files::read(file, most_bytes)?).map_err(io::Error::other)
 }
 
 fn utf8(bytes: &[u8]) -> Result<&str, DecodeError> {

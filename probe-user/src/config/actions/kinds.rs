@@ -1,6 +1,6 @@
 //! What actions do: a key for each kind.
 
-use std::{collections::BTreeMap, fs, net::SocketAddr, ops::RangeInclusive, path, time::Duration};
+use std::{collections::BTreeMap, net::SocketAddr, ops::RangeInclusive, path, time::Duration};
 
 use hickory_resolver::proto::rr::Name;
 
@@ -17,6 +17,7 @@ use crate::{
         section::{get, list, mapping, named_values, text},
         yaml::{Entry, Node, Value},
     },
+    system,
 };
 
 /// The keys that say what an action does. A rule has one of them.
@@ -28,6 +29,9 @@ pub(in crate::config) const KINDS: [&str; 6] = [
     "command",
     "webhook",
 ];
+
+/// The largest file with a template.
+const MOST_TEMPLATE_BYTES: u64 = 16 << 20;
 
 const AGENT_CHECK_KEYS: [&str; 2] = ["listen", "overloaded_weight"];
 const DNS_KEYS: [&str; 3] = ["listen", "zone", "ttl"];
@@ -218,7 +222,7 @@ fn read_file(
     let known = TEMPLATES.iter().find(|(name, _)| *name == template);
     let source = known.map_or_else(
         || {
-            fs::read_to_string(folder.join(template)).map_err(|error| {
+            system::text::read(&folder.join(template), MOST_TEMPLATE_BYTES).map_err(|error| {
                 format!("cannot read {template}: {error}; there are also {meaning}")
             })
         },
