@@ -68,6 +68,8 @@ fn read_rule(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Re
         None => Vec::new(),
     };
     let mut read = |key| match get(entries, key) {
+        // In Prometheus, null is the empty text and not the default.
+        Some(node) if matches!(node.value, Value::Null) => Some(String::new()),
         Some(node) => text(node, &path.key(key), problems).map(str::to_owned),
         None => Some(default(key).to_owned()),
     };
@@ -100,7 +102,7 @@ fn read_rule(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Re
     for key in unused_keys(action) {
         // Prometheus itself shows rules with all defaults.
         if let Some(node) = get(entries, key)
-            && !matches!(&node.value, Value::Text(text) if text == default(key))
+            && !is_default(key, node)
         {
             problems.add(
                 node.place,
@@ -144,6 +146,14 @@ fn read_rule(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Re
 fn default(key: &str) -> &'static str {
     let known = DEFAULTS.iter().find(|(known, _)| *known == key);
     known.map_or("", |(_, value)| value)
+}
+
+fn is_default(key: &str, node: &Node) -> bool {
+    match &node.value {
+        Value::Null => default(key).is_empty(),
+        Value::Text(text) => text == default(key) || (key, &**text) == ("modulus", "0"),
+        _ => false,
+    }
 }
 
 /// Returns the keys that an action does not use, and that Prometheus refuses with it.

@@ -1,10 +1,14 @@
 //! Rules that change the labels of listed targets, as `relabel_configs` of Prometheus does
 //! (<https://prometheus.io/docs/prometheus/latest/configuration/configuration/#relabel_config>).
 
+mod go_regex;
+
 use std::collections::BTreeMap;
 
 use md5::{Digest as _, Md5};
 use regex::Regex;
+
+pub use self::go_regex::from_go;
 
 /// The labels of a target while rules are applied. An empty value is the same as no label.
 pub type Labels = BTreeMap<String, String>;
@@ -136,93 +140,4 @@ pub fn is_label_template(text: &str) -> bool {
         name.extend(["_", rest]);
     }
     is_label_name(&name)
-}
-
-/// Returns the pattern of a regular expression of Go (<https://pkg.go.dev/regexp/syntax>) in the syntax of the crate `regex`: in Go
-/// the classes `\d`, `\s` and `\w` are ASCII, and a class in brackets has no operators.
-pub fn from_go(pattern: &str) -> String {
-    let mut translated = String::with_capacity(pattern.len());
-    let mut rest = pattern.chars().peekable();
-    let mut in_class = false;
-    while let Some(c) = rest.next() {
-        match c {
-            '\\' => {
-                let escaped = rest.next();
-                let ascii = match escaped {
-                    Some('d') => "0-9",
-                    Some('s') => r"\t\n\f\r ",
-                    Some('w') => "0-9A-Za-z_",
-                    Some('D') => "^0-9",
-                    Some('S') => r"^\t\n\f\r ",
-                    Some('W') => "^0-9A-Za-z_",
-                    Some('b') if !in_class => {
-                        translated += r"(?-u:\b)";
-                        continue;
-                    }
-                    _ => {
-                        translated.push(c);
-                        translated.extend(escaped);
-                        continue;
-                    }
-                };
-                translated.extend(["[", ascii, "]"]);
-            }
-            '[' if !in_class => {
-                in_class = true;
-                translated.push(c);
-                translated.extend(rest.next_if_eq(&'^'));
-                if rest.next_if_eq(&']').is_some() {
-                    translated += r"\]";
-                }
-            }
-            '[' if rest.peek() == Some(&':') => {
-                // A class such as [:alpha:].
-                translated.push(c);
-                for c in rest.by_ref() {
-                    translated.push(c);
-                    if c == ']' {
-                        break;
-                    }
-                }
-            }
-            ']' if in_class => {
-                in_class = false;
-                translated.push(c);
-            }
-            '[' | '&' | '~' if in_class => translated.extend(['\\', c]),
-            '-' if in_class && rest.next_if_eq(&'-').is_some() => translated += r"-\-",
-            _ => translated.push(c),
-        }
-    }
-    translated
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn patterns_mean_the_same_as_in_go() {
-        for (pattern, matched, other) in [
-            (r"\d+", "42", "٤٢"),
-            (r"[\d.]+", "4.2", "4-2"),
-            (r"\w+", "a_1", "ä"),
-            (r"[^\w]", "ä", "a"),
-            (r"\S\D", "xx", "x1"),
-            ("[[a]+", "[a[", "b"),
-            ("[a&&b]", "&", "c"),
-            ("[a~~b]", "~", "c"),
-            ("[+--]", ",", "."),
-            ("[]a]", "]", "b"),
-            ("[^]a]", "b", "]"),
-            ("[[:alpha:]-]+", "a-b", "a1"),
-            (r"web\b.*", "web-1", "web1"),
-            (r"a\.b\[", "a.b[", "aab["),
-        ] {
-            let regex = Regex::new(&format!("^(?:{})$", from_go(pattern)));
-            let regex = regex.unwrap_or_else(|error| panic!("{pattern}: {error}"));
-            assert!(regex.is_match(matched), "{pattern} {matched}");
-            assert!(!regex.is_match(other), "{pattern} {other}");
-        }
-    }
 }

@@ -297,3 +297,40 @@ fn patterns_that_prometheus_refuses_are_refused() {
     let config = read("groups: [{name: a, file_sd_configs: [{files: [/x/a-*.yaml]}]}]").unwrap();
     assert_eq!(config.sources[0].lists.to_string(), "/x/a-*.yaml");
 }
+
+#[test]
+fn rules_that_prometheus_accepts_work() {
+    for (rule, expected) in [
+        ("{target_label: a, replacement: null}", "b={y}"),
+        (
+            "{source_labels: [a, a], separator: , target_label: b}",
+            "a=x.1 b=x.1x.1",
+        ),
+        (
+            "{source_labels: [c], regex: ~, action: keep}",
+            "a=x.1 b={y}",
+        ),
+        (
+            "{action: labeldrop, regex: a, source_labels: , target_label: , modulus: 0}",
+            "b={y}",
+        ),
+        (
+            r"{source_labels: [a], regex: '\Qx.\E(1)', target_label: a}",
+            "a=1 b={y}",
+        ),
+        (
+            "{source_labels: [b], regex: '{(.*)}', target_label: b}",
+            "a=x.1 b=y",
+        ),
+    ] {
+        let (_folder, config) = folder(
+            &format!("relabel_configs: [{rule}], file_sd_configs: [{{files: [t/a.yml]}}]"),
+            &[(
+                "a.yml",
+                "- {targets: [192.0.2.1], labels: {a: x.1, b: '{y}'}}",
+            )],
+        );
+        let found = targets(&fleet(config).unwrap());
+        assert_eq!(found, [format!("192.0.2.1 {expected} 5")], "{rule}");
+    }
+}
