@@ -65,13 +65,50 @@ impl ListServer {
     }
 }
 
-/// Returns the error of a list, as the API tells it.
-fn error(daemon: &Daemon<'_>, source: &str) -> Option<String> {
+/// Returns what the API reports of a list.
+fn report(daemon: &Daemon<'_>, source: &str) -> Value {
     let report = daemon.get("/api/v1/monitor").unwrap();
     let report: Value = serde_json::from_str(&report.body).unwrap();
     let mut lists = report["sources"].as_array().unwrap().iter();
-    let list = lists.find(|list| list["source"] == source).unwrap();
-    list["error"].as_str().map(str::to_owned)
+    lists.find(|list| list["source"] == source).unwrap().clone()
+}
+
+fn error(daemon: &Daemon<'_>, source: &str) -> Option<String> {
+    report(daemon, source)["error"].as_str().map(str::to_owned)
+}
+
+#[test]
+fn invalid_entry_is_reported_and_the_others_are_probed() {
+    require_root!();
+    let net = Net::new();
+    let _hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
+    let server = ListServer::start(&net.monitor);
+    let url = "http://127.0.0.1:9080/hosts";
+    let set = |targets: &[&str]| server.set(Some(&targets.join("\", \"")));
+    set(&[HOSTS[0], "patch panel"]);
+    let list = format!("http_sd_configs: [{{url: '{url}', refresh_interval: 1s}}]");
+    let config = format!("{DEFAULTS}groups: [{{name: test, {list}}}]");
+    let daemon = Daemon::run(&net.monitor, &config);
+    daemon.until_state(HOSTS[0], State::Up);
+    set(&[HOSTS[0], "patch panel", HOSTS[1]]);
+    daemon.until_state(HOSTS[1], State::Up);
+    daemon.logged_once("patch panel");
+    let listed = report(&daemon, url);
+    assert_eq!(listed["skipped_entries"], 1);
+    let reason = listed["skipped_reasons"][0].as_str().unwrap();
+    assert!(
+        reason.contains("[0].targets[1]: invalid host name"),
+        "{reason}"
+    );
+    let until_metrics = |expected: [u64; 2]| {
+        daemon.until("the metrics of the list", NOTICED, |scrape| {
+            let metric = |name| scrape.sum(&format!("heartprobe_file_sd_{name}"), &[]);
+            ["skipped_entries", "last_read_successful"].map(metric) == expected
+        })
+    };
+    until_metrics([1, 0]);
+    set(&HOSTS);
+    until_metrics([0, 1]);
 }
 
 #[test]

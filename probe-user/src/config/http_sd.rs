@@ -12,10 +12,10 @@ use hyper::{
 use tokio::time::timeout;
 
 use super::{
-    MOST_BYTES, Place, http_client,
+    Place, http_client,
     problem::{Path, Problems},
     section::{get, text},
-    source::TargetLists,
+    source::{MOST_BYTES, TargetLists},
     yaml::Entry,
 };
 use crate::system::http::{HttpClient, is_json, parse_url, redacted};

@@ -26,32 +26,29 @@ pub(super) fn read_labels(
     taken: &[(Arc<str>, Arc<str>)],
     problems: &mut Problems,
 ) -> LabelSet {
-    let labels = entries(node, path, problems).iter();
-    let labels = labels.map(|entry| (entry.key.as_str().into(), entry));
-    read(labels, path, taken, problems)
+    let mut labels = Vec::new();
+    for Entry { place, key, node } in entries(node, path, problems) {
+        let path = path.key(key);
+        if let Err(what) = check_name(key, taken) {
+            problems.add(*place, path, what);
+        } else if let Some(value) = text(node, &path, problems) {
+            match one_line(value) {
+                Some(value) => labels.push((key.as_str().into(), value.into())),
+                None => problems.add(node.place, path, INVISIBLE),
+            }
+        }
+    }
+    labels.into()
 }
 
-/// The same for a list that is written for Prometheus, without labels that it uses internally or that are empty.
-pub(super) fn read_discovered(
-    node: &Node,
-    path: &Path<'_>,
-    taken: &[(Arc<str>, Arc<str>)],
-    problems: &mut Problems,
-) -> LabelSet {
-    let is_empty = |node: &Node| match &node.value {
-        Value::Null => true,
-        Value::Text(text) => text.is_empty(),
-        _ => false,
-    };
-    let entries = entries(node, path, problems).iter();
-    let entries = entries.filter(|entry| !entry.key.starts_with("__") && !is_empty(&entry.node));
-    let entries: Vec<&Entry> = entries.collect();
-    let is_taken =
-        |name: &str| entries.iter().any(|entry| entry.key == name) || has_label(taken, name);
-    let labels = entries
-        .iter()
-        .map(|&entry| (unreserved(&entry.key, is_taken), entry));
-    read(labels, path, taken, problems)
+/// Returns a value with spaces for its line breaks and tabs, which would break tables and generated files. `None` if it has other
+/// invisible characters.
+pub(super) fn one_line(value: &str) -> Option<Cow<'_, str>> {
+    if !value.contains(is_invisible) {
+        return Some(value.into());
+    }
+    let line = value.split_ascii_whitespace().collect::<Vec<_>>().join(" ");
+    (!line.contains(is_invisible)).then(|| line.into())
 }
 
 /// Returns the name that a label of a list has here: reserved ones get the prefix that Prometheus gives to labels in conflict, as
@@ -78,28 +75,6 @@ pub(super) fn entries<'a>(node: &'a Node, path: &Path<'_>, problems: &mut Proble
         Value::Null => &[],
         _ => named_values(node, path, "{dc: ams}", problems).unwrap_or_default(),
     }
-}
-
-/// Reads labels, each with the name that it gets.
-fn read<'a>(
-    labels: impl Iterator<Item = (Cow<'a, str>, &'a Entry)>,
-    path: &Path<'_>,
-    taken: &[(Arc<str>, Arc<str>)],
-    problems: &mut Problems,
-) -> LabelSet {
-    let mut read = Vec::new();
-    for (name, Entry { place, key, node }) in labels {
-        let path = path.key(key);
-        if let Err(what) = check_name(&name, taken) {
-            problems.add(*place, path, what);
-        } else if let Some(value) = text(node, &path, problems) {
-            if value.contains(is_invisible) {
-                problems.add(node.place, path, INVISIBLE);
-            }
-            read.push((name.into(), value.into()));
-        }
-    }
-    read.into()
 }
 
 /// Returns why a target cannot have a label with this name.

@@ -9,7 +9,7 @@ use std::{
 
 use super::{
     Config, ConfiguredTarget, Errors, TargetLists, TargetSource, groups::Groups, listing::Listing,
-    problem::Problems, targets::Rules,
+    problem::Problems,
 };
 use crate::{
     core::shares::TargetShare,
@@ -25,14 +25,6 @@ pub struct ReadList {
     pub file: PathBuf,
     /// Each with its settings.
     pub targets: Vec<ConfiguredTarget>,
-}
-
-impl Rules {
-    /// Finds what is wrong with a listing for this group.
-    pub(super) fn check(&self, listing: &Listing, problems: &mut Problems) {
-        let mut groups = Groups::new();
-        groups.targets_of(0, self).add_listing(listing, problems);
-    }
 }
 
 /// Adds the targets of these files to a fleet that has no numbers yet. One that its group has already counts once: that of the
@@ -118,10 +110,11 @@ fn drop_repeated(fleet: &mut Fleet, lists: &[(usize, &Path)]) -> BTreeMap<usize,
 }
 
 impl Config {
-    /// Reads the lists of targets as they are now. Those in DNS are left out unless it may be asked.
+    /// Reads the lists of targets as they are now. Those in DNS are left out unless it may be asked. Logs the entries that the
+    /// monitor would skip.
     ///
     /// # Errors
-    /// All that is wrong with them, a line each.
+    /// Why some of them cannot be used at all, a line each.
     pub fn read_lists(&mut self, may_ask_dns: bool) -> Result<Vec<ReadList>, Errors> {
         let mut groups = Groups::new();
         if let Some(cluster) = &self.cluster {
@@ -148,6 +141,7 @@ impl Config {
                 let mut problems = Problems::new(&file);
                 match source.read(&file, &source.text(&file)) {
                     Ok(listing) => {
+                        listing.skipped.log();
                         let group = group.unwrap_or_default() as u32;
                         let mut targets = groups.targets_of(group, &source.rules);
                         targets.add_listing(&listing, &mut problems);
@@ -164,14 +158,13 @@ impl Config {
         }
         self.classes = groups.classes;
         self.labels = groups.labels.into_sets();
-        if errors.is_empty() {
-            errors = self.find_duplicate_names(&listed);
+        if !errors.is_empty() {
+            return Err(Errors(errors));
         }
-        if errors.is_empty() {
-            Ok(listed)
-        } else {
-            Err(Errors(errors))
+        for problem in self.find_duplicate_names(&listed) {
+            tracing::warn!("{problem}");
         }
+        Ok(listed)
     }
 
     /// Adds the targets of these lists. As in the monitor, one that its group already has counts once.
@@ -189,7 +182,7 @@ impl Config {
     }
 
     /// Finds hosts of lists that would not be probed, because another one has their name.
-    fn find_duplicate_names(&self, lists: &[ReadList]) -> Vec<String> {
+    pub(super) fn find_duplicate_names(&self, lists: &[ReadList]) -> Vec<String> {
         let convert = |target: &ConfiguredTarget| Some(target.clone().into_target(|_| None));
         let mut fleet = Fleet {
             classes: self.classes.clone(),

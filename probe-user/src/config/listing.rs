@@ -11,6 +11,26 @@ pub struct Listing {
     /// The file.
     pub file: PathBuf,
     pub(super) sets: Vec<ListedSet>,
+    /// Its invalid entries.
+    pub skipped: Skipped,
+}
+
+/// The targets and labels of a list that are left out because they are invalid.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Skipped {
+    /// How many there are.
+    pub count: usize,
+    /// The place of each of the first hundred, and what is wrong with it.
+    pub reasons: Vec<String>,
+}
+
+impl Skipped {
+    /// Logs a warning for each reason.
+    pub fn log(&self) {
+        for reason in &self.reasons {
+            tracing::warn!("skipped an entry of a list: {reason}");
+        }
+    }
 }
 
 impl Listing {

@@ -53,6 +53,9 @@ pub const INVISIBLE: &str = "invisible characters such as line breaks are not al
 /// Of more problems than these only the first in the file are reported.
 const MAX_PROBLEMS: usize = 100;
 
+/// A longer message loses its middle: it quotes a value, which can be as large as the file.
+const MAX_BYTES: usize = 2000;
+
 /// Problems as they are found.
 #[derive(Debug)]
 pub struct Problems {
@@ -77,7 +80,12 @@ impl Problems {
     pub fn add(&mut self, place: Place, path: impl fmt::Display, what: impl fmt::Display) {
         let path = path.to_string();
         let colon = if path.is_empty() { "" } else { ": " };
-        let what = printable(&format!("{path}{colon}{what}")).into_owned();
+        let mut what = printable(&format!("{path}{colon}{what}")).into_owned();
+        if what.len() > MAX_BYTES {
+            let start = what.floor_char_boundary(MAX_BYTES / 2);
+            let end = what.floor_char_boundary(what.len() - MAX_BYTES / 2);
+            what = format!("{}..{}", &what[..start], &what[end..]);
+        }
         self.count += 1;
         self.found.insert((place, what));
         if self.found.len() > MAX_PROBLEMS {

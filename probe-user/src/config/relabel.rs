@@ -3,20 +3,13 @@
 use regex::Regex;
 
 use super::{
-    labels::{INVALID_NAME, check_name, has_label, unreserved},
-    listing::{ListedSet, ListedTarget},
-    problem::{INVISIBLE, Path, Problems},
+    labels::INVALID_NAME,
+    problem::{Path, Problems},
     section::{get, list, mapping, number, text, word},
-    yaml::{Entry, Node, Value},
+    yaml::{Node, Value},
 };
-use crate::{
-    fleet::{
-        LabelSet,
-        relabel::{
-            Labels, RelabelAction, RelabelRule, from_go, is_label_name, is_label_template, relabel,
-        },
-    },
-    parse::is_invisible,
+use crate::fleet::relabel::{
+    RelabelAction, RelabelRule, from_go, is_label_name, is_label_template,
 };
 
 /// The keys of a rule.
@@ -32,11 +25,6 @@ pub(super) const KEYS: [&str; 7] = [
 
 /// What those of them are that are not written.
 const DEFAULTS: [(&str, &str); 3] = [("separator", ";"), ("regex", "(.*)"), ("replacement", "$1")];
-
-/// The label with the address of a target, as the list writes it.
-const ADDRESS: &str = "__address__";
-/// The label that names a target.
-const NAME: &str = "target";
 
 const ACTIONS: [(&str, RelabelAction); 11] = [
     ("replace", RelabelAction::Replace),
@@ -185,70 +173,4 @@ fn read_names(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Vec<Stri
         names.extend(name.map(str::to_owned));
     }
     names
-}
-
-/// Applies the rules to targets of a list that share these labels. `source` is the label that names the list, and its value.
-/// `taken` are the labels that the group has.
-pub(super) fn apply(
-    rules: &[RelabelRule],
-    source: (&str, &str),
-    targets: Vec<ListedTarget>,
-    labels: &[Entry],
-    taken: &LabelSet,
-    path: &Path<'_>,
-    problems: &mut Problems,
-) -> Vec<ListedSet> {
-    let mut all = Labels::new();
-    for Entry { key, node, .. } in labels {
-        if !matches!(node.value, Value::Null) {
-            let value = text(node, &path.key(key), problems);
-            all.extend(value.map(|value| (key.clone(), value.to_owned())));
-        }
-    }
-    all.insert(source.0.to_owned(), source.1.to_owned());
-    let mut sets: Vec<ListedSet> = Vec::new();
-    for ListedTarget { text, place, .. } in targets {
-        let mut labels = all.clone();
-        labels.insert(ADDRESS.to_owned(), text.into());
-        if !relabel(rules, &mut labels) {
-            continue;
-        }
-        let Some(address) = labels.remove(ADDRESS) else {
-            problems.add(place, path, "relabel_configs leave no __address__");
-            continue;
-        };
-        let name = labels.remove(NAME);
-        if name
-            .as_ref()
-            .is_some_and(|name| name.contains(is_invisible))
-        {
-            problems.add(place, path.key(NAME), INVISIBLE);
-        }
-        labels.retain(|name, value| !name.starts_with("__") && !value.is_empty());
-        let is_taken = |name: &str| labels.contains_key(name) || has_label(taken, name);
-        let mut named = Vec::new();
-        for (label, value) in &labels {
-            let name = unreserved(label, is_taken);
-            if let Err(what) = check_name(&name, taken) {
-                problems.add(place, path.key(label), what);
-            } else if value.contains(is_invisible) {
-                problems.add(place, path.key(label), INVISIBLE);
-            }
-            named.push((name.into(), value.as_str().into()));
-        }
-        let labels: LabelSet = named.into();
-        let target = ListedTarget {
-            text: address.into(),
-            place,
-            name: name.map(Into::into),
-        };
-        match sets.last_mut() {
-            Some(set) if set.labels == labels => set.targets.push(target),
-            _ => sets.push(ListedSet {
-                labels,
-                targets: vec![target],
-            }),
-        }
-    }
-    sets
 }

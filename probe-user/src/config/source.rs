@@ -1,5 +1,7 @@
 //! Where lists of targets are, and what they list: all have the format of Prometheus' `file_sd_configs`.
 
+mod reader;
+
 use std::{
     fmt, fs, io,
     ops::RangeInclusive,
@@ -10,23 +12,23 @@ use std::{
 
 use hyper::body::Bytes;
 
+use self::reader::ListReader;
 use super::{
     Place,
     dns_sd::DnsList,
     duration,
+    groups::Groups,
     http_sd::WebList,
-    labels::{self, read_discovered},
-    listing::{ListedSet, ListedTarget, Listing},
+    listing::Listing,
     problem::{Errors, Path, Problems},
-    relabel,
-    section::{get, list, mapping, text},
+    section::{get, list, mapping},
     targets::Rules,
-    yaml::{self, Entry, Node, Value},
+    yaml::{self, Entry, Format, Node},
 };
 use crate::system::{files, http::redacted};
 
-/// The keys of an item of a list.
-const ITEM_KEYS: [&str; 2] = ["targets", "labels"];
+/// The largest list, bytes: 512 for each target at their limit.
+pub(super) const MOST_BYTES: u64 = 512 << 20;
 
 /// How often lists can be read again.
 const REFRESHES: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(24);
@@ -121,14 +123,14 @@ impl TargetSource {
             TargetLists::Files(_) if fs::metadata(file).is_ok_and(|file| !file.is_file()) => {
                 anyhow::bail!("not a regular file")
             }
-            TargetLists::Files(_) => Ok(files::read(file, super::MOST_BYTES)?.into()),
+            TargetLists::Files(_) => Ok(files::read(file, MOST_BYTES)?.into()),
         }
     }
 
-    /// Returns what one of the files lists, from what [`TargetSource::text`] returned.
+    /// Returns what one of the files lists, from what [`TargetSource::text`] returned. Invalid entries are skipped.
     ///
     /// # Errors
-    /// All that is wrong with it, a line each.
+    /// If it cannot be parsed, exceeds a limit, or has only invalid targets: a line for each problem.
     pub fn read(&self, file: &path::Path, text: &anyhow::Result<Bytes>) -> Result<Listing, Errors> {
         let mut problems = Problems::new(file);
         let listing = match text {
@@ -152,78 +154,21 @@ impl TargetSource {
         text: &[u8],
         problems: &mut Problems,
     ) -> Option<Listing> {
-        if text.trim_ascii().is_empty() {
-            let what = "empty; a file without targets holds an empty list: []";
-            problems.add(Place::default(), Path::Top, what);
-            return None;
-        }
         let ending = file.extension().unwrap_or_default();
-        let is_json = self.is_remote() || ending.eq_ignore_ascii_case("json");
-        let top = if is_json {
-            yaml::parse_json(text, problems)?
+        let format = if self.is_remote() || ending.eq_ignore_ascii_case("json") {
+            Format::Json
         } else {
-            yaml::parse(text, problems)?
+            Format::Yaml
         };
-        // It may have lost its end, or the program that wrote it its targets.
-        if matches!(top.value, Value::Null) {
-            let what = "expected a list; a file without targets holds an empty one: []";
-            problems.add(top.place, Path::Top, what);
-        }
-        let mut sets = Vec::new();
-        for (index, item) in list(&top, &Path::Top, problems).iter().enumerate() {
-            sets.extend(self.read_sets(file, item, &Path::Top.item(index), problems));
-        }
-        let listing = Listing {
-            file: file.to_owned(),
-            sets,
-        };
-        self.rules.check(&listing, problems);
-        Some(listing)
-    }
-
-    /// Reads one item of a file. With `relabel_configs` its targets can have different labels.
-    fn read_sets(
-        &self,
-        file: &path::Path,
-        node: &Node,
-        path: &Path<'_>,
-        problems: &mut Problems,
-    ) -> Vec<ListedSet> {
-        let known_problems = problems.len();
-        let entries = mapping(node, path, &ITEM_KEYS, problems).unwrap_or_default();
-        let listed = get(entries, "targets").filter(|node| !matches!(node.value, Value::Null));
-        let mut targets = Vec::new();
-        if let Some(node) = listed {
-            let path = path.key("targets");
-            for (index, item) in list(node, &path, problems).iter().enumerate() {
-                let text = text(item, &path.item(index), problems);
-                targets.extend(text.map(|text| ListedTarget {
-                    text: text.into(),
-                    place: item.place,
-                    name: None,
-                }));
-            }
-        } else if problems.len() == known_problems {
-            let what = "no targets; write targets: [..], or remove this item";
-            problems.add(node.place, path, what);
-        }
-        let (labels, taken) = (get(entries, "labels"), &self.rules.labels);
-        let path = path.key("labels");
-        if self.rules.relabel.is_empty() {
-            let labels = labels.map(|node| read_discovered(node, &path, taken, problems));
-            let labels = labels.unwrap_or_default();
-            return vec![ListedSet { labels, targets }];
-        }
-        let (name, list) = match &self.lists {
+        let origin = match &self.lists {
             TargetLists::Files(_) => ("__meta_filepath", file.to_string_lossy().into_owned()),
             TargetLists::Web(list) => ("__meta_url", list.url.to_string()),
             TargetLists::Dns(list) => ("__meta_dns_name", list.name.to_string()),
         };
-        let source = (name, &*list);
-        let labels = labels.map(|node| labels::entries(node, &path, problems));
-        let labels = labels.unwrap_or_default();
-        let rules = &self.rules.relabel;
-        relabel::apply(rules, source, targets, labels, taken, &path, problems)
+        let mut groups = Groups::new();
+        let mut reader = ListReader::new(file, origin, groups.targets_of(0, &self.rules));
+        yaml::parse_list(text, format, problems, &mut |item| reader.read_item(item));
+        reader.finish(problems)
     }
 }
 

@@ -5,19 +5,36 @@ use serde_saphyr::{
     granit_parser::ErrorKind,
 };
 
+/// What is wrong with a file that exceeds a limit of the parser.
+pub const TOO_DEEP: &str = "nested too deeply; check the brackets and the spaces before each line";
+pub const TOO_MANY_VALUES: &str = "too many values; spread the targets over several lists";
+const TOO_MANY_COPIES: &str = "anchors and aliases expand to too many values; write the values out";
+
+/// Returns what is wrong with a key that a mapping has twice.
+pub fn duplicate_key(key: &str) -> String {
+    format!("duplicate key {key}; remove one")
+}
+
 /// Returns what is wrong and what to do.
 pub fn explain(error: &Error) -> String {
     let known = match error {
-        Error::DuplicateMappingKey { key: Some(key), .. } => {
-            return format!("duplicate key {key}; remove one");
-        }
+        Error::DuplicateMappingKey { key: Some(key), .. } => return duplicate_key(key),
+        Error::AliasError { error, .. } => return explain(error),
         Error::MultipleDocuments { .. } => "a second document begins here; remove the line ---",
         Error::UnknownAnchor { .. } => "a value that begins with * needs quotes: \"*.example.org\"",
         Error::Budget {
             breach: BudgetBreach::Depth { .. },
             ..
-        } => "nested too deeply; check the brackets and the spaces before each line",
-        Error::Budget { .. } => "too many values; a monitor has room for a million targets",
+        } => TOO_DEEP,
+        Error::AliasReplayLimitExceeded { .. }
+        | Error::Budget {
+            breach:
+                BudgetBreach::ScalarBytes { .. }
+                | BudgetBreach::RecordedAnchorEvents { .. }
+                | BudgetBreach::RecordedAnchorBytes { .. },
+            ..
+        } => TOO_MANY_COPIES,
+        Error::Budget { .. } => TOO_MANY_VALUES,
         Error::Unexpected { .. } => "expected a key; a value that begins with { or [ needs quotes",
         Error::ExternalMessage { source, .. } => match &**source {
             ExternalMessageSource::Parser(error) => advice(error.kind()),
@@ -106,5 +123,21 @@ mod tests {
         let nested = ["a: ", &"[".repeat(100), &"]".repeat(100)].concat();
         let said = says(&nested);
         assert!(said.contains("nested too deeply"), "{said}");
+    }
+
+    #[test]
+    fn aliases_that_expand_too_far_are_refused() {
+        let level = |n: usize| format!("- &a{} [{}]\n", n + 1, format!("*a{n}, ").repeat(10));
+        let said = says(&format!(
+            "- &a0 x\n{}",
+            (0..12).map(level).collect::<String>()
+        ));
+        assert!(said.ends_with(super::TOO_MANY_COPIES), "{said}");
+        let said = says(&format!(
+            "[&a {}, {}]",
+            "x".repeat(100_000),
+            "*a, ".repeat(1000)
+        ));
+        assert!(said.ends_with(super::TOO_MANY_COPIES), "{said}");
     }
 }

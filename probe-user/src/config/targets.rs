@@ -1,15 +1,15 @@
 //! The targets of a group, networks as single hosts, each with the class that its settings make.
 
-use std::{collections::HashMap, mem, path::PathBuf, sync::Arc};
+use std::{collections::HashMap, path::PathBuf, sync::Arc};
 
 use probe_common::{index::ClassIndex, maps::ProbeKind, wire::REFLECTOR_PORT};
 
 use super::{
     ConfiguredTarget, Place, TargetHost,
-    budget::Budget,
+    budget::{Budget, MOST_TARGETS},
     duplicates,
     labels::read_labels,
-    listing::Listing,
+    listing::{ListedTarget, Listing},
     overrides::Overrides,
     problem::{INVISIBLE, Path, Problems},
     section::{self, get, list, mapping, text},
@@ -102,47 +102,41 @@ impl Targets<'_> {
 
     /// Adds what a file lists.
     pub(super) fn add_listing(&mut self, listing: &Listing, problems: &mut Problems) {
-        let path = Path::Top;
-        // Overrides that contradict each other are reported at the target that has both.
-        let mut of_settings = Problems::new(&self.rules.file);
-        let mut named = HashMap::new();
-        for (index, set) in listing.sets.iter().enumerate() {
-            let path = path.item(index);
-            let path = path.key("targets");
-            for (index, target) in set.targets.iter().enumerate() {
-                let place = &target.place;
-                if let Some(name) = &target.name
-                    && *named.entry(name).or_insert(&target.text) != &target.text
-                {
-                    let what = format!("duplicate name {name}: it is also that of {}", named[name]);
-                    problems.add(*place, path.item(index), what);
-                    continue;
-                }
-                let item = Item {
-                    text: &target.text,
-                    place: *place,
-                    name: target.name.as_deref(),
-                    port: None,
-                    labels: set.labels.clone(),
-                    is_listed: true,
-                };
-                let added = self.add(&item, &mut of_settings);
-                if of_settings.len() > 0 {
-                    let found = mem::replace(&mut of_settings, Problems::new(&self.rules.file));
-                    for what in found.into_errors().0 {
-                        problems.add(*place, path.item(index), what);
-                    }
-                }
-                match added {
+        for set in &listing.sets {
+            for target in &set.targets {
+                match self.add_listed(target, set.labels.clone()) {
                     Ok(()) => {}
-                    Err(ItemError::Wrong(what)) => problems.add(*place, path.item(index), what),
+                    Err(ItemError::Wrong(what)) => problems.add(target.place, Path::Top, what),
                     Err(ItemError::TooMany(what)) => {
-                        problems.add(*place, path.item(index), what);
-                        return;
+                        return problems.add(target.place, Path::Top, what);
                     }
                 }
             }
         }
+    }
+
+    /// Adds one target of a list.
+    pub(super) fn add_listed(
+        &mut self,
+        target: &ListedTarget,
+        labels: LabelSet,
+    ) -> Result<(), ItemError> {
+        let item = Item {
+            text: &target.text,
+            place: target.place,
+            name: target.name.as_deref(),
+            port: None,
+            labels,
+            is_listed: true,
+        };
+        // Overrides that contradict each other are reported at each target that has both.
+        let mut of_settings = Problems::new(&self.rules.file);
+        self.add(&item, &mut of_settings)?;
+        if of_settings.len() == 0 {
+            return Ok(());
+        }
+        self.known.clear();
+        Err(ItemError::Wrong(of_settings.into_errors().0.join("; ")))
     }
 
     /// Reads one item of the list: a text, or a mapping with more.
@@ -199,6 +193,22 @@ impl Targets<'_> {
             AddressKind::Network(net) => address::host_count(net),
             _ => 1,
         };
+        // Such a network, as any IPv6 /64, is a fault of this entry and not of the size of its list.
+        if item.is_listed && count > MOST_TARGETS as u128 {
+            let what = format!(
+                "{text} has {count} hosts, and a monitor takes {MOST_TARGETS}; list the hosts"
+            );
+            return Err(ItemError::Wrong(what));
+        }
+        if let AddressKind::Network(net) = written.kind
+            && item.name.is_some()
+            && count > 1
+        {
+            let what = format!(
+                "{net} is a network, and its hosts are named by their addresses; remove name"
+            );
+            return Err(ItemError::Wrong(what));
+        }
         self.budget
             .add_targets(text, count)
             .map_err(ItemError::TooMany)?;
@@ -241,12 +251,6 @@ impl Targets<'_> {
                 TargetHost::Name(text.to_ascii_lowercase().into()),
                 Some(text),
             ),
-            AddressKind::Network(net) if item.name.is_some() => {
-                let what = format!(
-                    "{net} is a network, and its hosts are named by their addresses; remove name"
-                );
-                Err(ItemError::Wrong(what))
-            }
             AddressKind::Network(net) => {
                 address::hosts(net).try_for_each(|ip| push(TargetHost::Ip(ip), None))
             }
@@ -296,7 +300,7 @@ impl Targets<'_> {
 }
 
 /// Why an item of the list adds no target.
-enum ItemError {
+pub(super) enum ItemError {
     /// It is not a target.
     Wrong(String),
     /// There is no room.

@@ -1,11 +1,13 @@
 //! The YAML file as a tree of places and texts. What a text means is for the reader of its key to say: YAML's own
 //! guesses would make `off` a boolean and the label `1.10` the number 1.1.
 
+mod json;
+
 use std::{fmt, ops::Range};
 
 use serde::{
     Deserialize, Deserializer,
-    de::{IgnoredAny, MapAccess, SeqAccess, Visitor},
+    de::{Error as _, MapAccess, SeqAccess, Visitor},
 };
 use serde_saphyr::Spanned;
 
@@ -44,28 +46,53 @@ pub struct Entry {
     pub node: Node,
 }
 
-/// Reads a YAML document. A syntax error is the one problem then, since what follows it means nothing.
-pub fn parse(text: &[u8], problems: &mut Problems) -> Option<Node> {
-    let text = &decode(text, problems)?;
-    let mut node = parse_tree(text, problems)?;
-    node.fill(text);
-    Some(node)
+/// The notation of a file.
+#[derive(Clone, Copy, Debug)]
+pub enum Format {
+    Yaml,
+    /// Without quotes only `null` has a meaning there.
+    Json,
 }
 
-/// Reads a JSON document. YAML contains JSON, but without quotes only `null` has a meaning here.
-pub fn parse_json(text: &[u8], problems: &mut Problems) -> Option<Node> {
-    let text = &decode(text, problems)?;
-    if let Err(error) = serde_json::from_str::<IgnoredAny>(text) {
-        let place = Place {
-            line: error.line() as u32,
-            column: error.column().max(1) as u32,
-        };
-        let message = error.to_string();
-        let (message, _) = message.rsplit_once(" at line ").unwrap_or((&message, ""));
-        problems.add(place, Path::Top, format!("not JSON: {message}"));
-        return None;
+/// The most values that are in memory together, those of a configuration or of one item of a list: enough for as many targets
+/// as there may be.
+const MOST_VALUES: usize = 4 << 20;
+
+/// The most values of a whole list, with its keys: enough for 28 labels on each of those targets.
+const MOST_LIST_VALUES: usize = 64 << 20;
+
+/// Reads a YAML document. A syntax error is the one problem then, since what follows it means nothing.
+pub fn parse(text: &[u8], problems: &mut Problems) -> Option<Node> {
+    parse_tree(&decode(text, problems)?, problems)
+}
+
+/// Reads a document that is a list, and passes on one item after the other: a tree of a million items would take gigabytes. If
+/// it adds a problem, the items are not the whole list.
+pub fn parse_list(
+    text: &[u8],
+    format: Format,
+    problems: &mut Problems,
+    each: &mut dyn FnMut(&Node),
+) {
+    let Some(text) = decode(text, problems) else {
+        return;
+    };
+    if text.trim().is_empty() {
+        let what = "empty; a file without targets holds an empty list: []";
+        return problems.add(Place::default(), Path::Top, what);
     }
-    parse_tree(text, problems)
+    let no_list = match format {
+        Format::Yaml => parse_items(&text, problems, each),
+        Format::Json => json::parse_items(&text, problems, each),
+    };
+    if let Some(top) = no_list {
+        let what = match top.value {
+            // It may have lost its end, or the program that wrote it its targets.
+            Value::Null => "expected a list; a file without targets holds an empty one: []".into(),
+            _ => format!("expected a list: [..], found {}", top.kind()),
+        };
+        problems.add(top.place, Path::Top, what);
+    }
 }
 
 fn decode(bytes: &[u8], problems: &mut Problems) -> Option<String> {
@@ -84,26 +111,62 @@ fn decode(bytes: &[u8], problems: &mut Problems) -> Option<String> {
 }
 
 fn parse_tree(text: &str, problems: &mut Problems) -> Option<Node> {
-    let options = serde_saphyr::options! {
-        budget: serde_saphyr::budget! { max_events: EVENTS, max_nodes: EVENTS },
+    let tree = serde_saphyr::from_str_with_options::<Node>(text, options(text, MOST_VALUES));
+    let mut tree = tree.map_err(|error| report(&error, problems)).ok()?;
+    tree.fill(text);
+    Some(tree)
+}
+
+/// Passes on the items of a list. Returns the document if it is something else.
+fn parse_items(text: &str, problems: &mut Problems, each: &mut dyn FnMut(&Node)) -> Option<Node> {
+    let mut items = Items {
+        text,
+        each,
+        is_list: false,
+    };
+    let options = options(text, MOST_LIST_VALUES);
+    let read = serde_saphyr::with_deserializer_from_str_with_options(text, options, |document| {
+        document.deserialize_any(&mut items)
+    });
+    if !items.is_list {
+        return parse_tree(text, problems);
+    }
+    if let Err(error) = read {
+        report(&error, problems);
+    }
+    None
+}
+
+fn options(text: &str, most_values: usize) -> serde_saphyr::Options {
+    serde_saphyr::options! {
+        // Generators write an alias or a merge key for each target, so only what these expand to is limited.
+        budget: serde_saphyr::budget! {
+            max_events: usize::MAX,
+            max_nodes: most_values,
+            max_aliases: most_values,
+            max_anchors: most_values,
+            max_merge_keys: most_values,
+            max_total_scalar_bytes: (64 << 20) + 16 * text.len(),
+            enforce_alias_anchor_ratio: false,
+        },
+        alias_limits: serde_saphyr::alias_limits! {
+            max_total_replayed_events: 1_000_000 + 4 * text.len(),
+        },
+        emit_comments: false,
         non_finite_float_policy: serde_saphyr::options::NonFiniteFloatPolicy::PassThrough,
         with_snippet: false,
         // The files of other programs, which can be imported, have binary values.
         ignore_binary_tag_for_string: true,
-    };
-    serde_saphyr::from_str_with_options::<Node>(text, options)
-        .map_err(|error| {
-            let place = error.location().map(place).unwrap_or_default();
-            let message = syntax::explain(&error);
-            let suffix = format!(" at line {}, column {}", place.line, place.column);
-            let message = message.strip_suffix(&suffix).unwrap_or(&message);
-            problems.add(place, Path::Top, message);
-        })
-        .ok()
+    }
 }
 
-/// Enough for a file that lists as many single targets as there may be.
-const EVENTS: usize = 4 << 20;
+fn report(error: &serde_saphyr::Error, problems: &mut Problems) {
+    let place = error.location().map(place).unwrap_or_default();
+    let message = syntax::explain(error);
+    let suffix = format!(" at line {}, column {}", place.line, place.column);
+    let message = message.strip_suffix(&suffix).unwrap_or(&message);
+    problems.add(place, Path::Top, message);
+}
 
 fn place(location: serde_saphyr::Location) -> Place {
     Place {
@@ -123,6 +186,15 @@ impl Node {
             Value::List(items) => items.iter_mut().for_each(|item| item.fill(text)),
             Value::Map(entries) => entries.iter_mut().for_each(|entry| entry.node.fill(text)),
             Value::Null | Value::Text(_) => {}
+        }
+    }
+
+    /// Returns how many values it consists of.
+    fn count(&self) -> usize {
+        1 + match &self.value {
+            Value::List(items) => items.iter().map(Self::count).sum(),
+            Value::Map(entries) => entries.iter().map(|entry| entry.node.count()).sum(),
+            _ => 0,
         }
     }
 
@@ -158,6 +230,30 @@ impl<'de> Deserialize<'de> for Node {
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(AnyValue)
+    }
+}
+
+/// Passes on the items of a list, and refuses any other value.
+struct Items<'a> {
+    text: &'a str,
+    each: &'a mut dyn FnMut(&Node),
+    is_list: bool,
+}
+
+impl<'de> Visitor<'de> for &mut Items<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+        self.is_list = true;
+        while let Some(mut item) = items.next_element::<Node>()? {
+            item.fill(self.text);
+            (self.each)(&item);
+        }
+        Ok(())
     }
 }
 
@@ -207,20 +303,29 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
-        let mut list = Vec::new();
-        while let Some(item) = items.next_element()? {
+        let (mut list, mut count) = (Vec::new(), 0);
+        while let Some(item) = items.next_element::<Node>()? {
+            count += item.count();
+            if count > MOST_VALUES {
+                return Err(A::Error::custom(syntax::TOO_MANY_VALUES));
+            }
             list.push(item);
         }
         Ok(Value::List(list))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
-        let mut map = Vec::new();
+        let (mut map, mut count) = (Vec::new(), 0);
         while let Some(key) = entries.next_key::<Spanned<String>>()? {
+            let node: Node = entries.next_value()?;
+            count += node.count();
+            if count > MOST_VALUES {
+                return Err(A::Error::custom(syntax::TOO_MANY_VALUES));
+            }
             map.push(Entry {
                 place: place(key.referenced),
                 key: key.value,
-                node: entries.next_value()?,
+                node,
             });
         }
         Ok(Value::Map(map))

@@ -57,12 +57,69 @@ pub enum RelabelAction {
     LabelKeep,
 }
 
-/// Applies rules one after the other. Returns whether the target stays.
+/// Rules can make the labels of a target this many times as large, or so many bytes if that is more.
+const MOST_GROWTH: usize = 10;
+const MOST_BYTES: usize = 64 << 10;
+
+/// A rule makes the labels of a target too large. A few dozen rules that each double a value would use up any memory.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "relabel_configs[{rule}] makes the labels of this target larger than {most_bytes} bytes; look for rules that repeat a value or copy all labels"
+)]
+pub struct LabelsTooLarge {
+    rule: usize,
+    most_bytes: usize,
+}
+
+/// Applies rules one after the other. Returns whether the target stays; one whose labels become too large does not.
 pub fn relabel(rules: &[RelabelRule], labels: &mut Labels) -> bool {
-    rules.iter().all(|rule| rule.apply(labels))
+    try_relabel(rules, labels).unwrap_or(false)
+}
+
+/// Applies rules one after the other. Returns whether the target stays.
+///
+/// # Errors
+/// If its labels become too large.
+pub fn try_relabel(rules: &[RelabelRule], labels: &mut Labels) -> Result<bool, LabelsTooLarge> {
+    let mut bytes = size(labels);
+    let most_bytes = MOST_BYTES.max(MOST_GROWTH * bytes);
+    for (index, rule) in rules.iter().enumerate() {
+        let too_large = LabelsTooLarge {
+            rule: index,
+            most_bytes,
+        };
+        // A single rule could use up the memory before its result is measured. The margin allows for the rough estimate.
+        if bytes.saturating_mul(rule.most_copies()) > 1000 * most_bytes {
+            return Err(too_large);
+        }
+        if !rule.apply(labels) {
+            return Ok(false);
+        }
+        bytes = size(labels);
+        if bytes > most_bytes {
+            return Err(too_large);
+        }
+    }
+    Ok(true)
+}
+
+fn size(labels: &Labels) -> usize {
+    labels
+        .iter()
+        .map(|(name, value)| name.len() + value.len())
+        .sum()
 }
 
 impl RelabelRule {
+    /// Returns how often it can copy one value at most.
+    fn most_copies(&self) -> usize {
+        let references = self
+            .replacement
+            .matches('$')
+            .chain(self.target_label.matches('$'));
+        self.source_labels.len().max(1) * references.count().max(1)
+    }
+
     fn apply(&self, labels: &mut Labels) -> bool {
         let of = |name: &String| labels.get(name).map_or("", String::as_str);
         let source: Vec<&str> = self.source_labels.iter().map(of).collect();

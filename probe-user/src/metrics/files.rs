@@ -17,6 +17,7 @@ pub struct FileMetrics {
     pub errors: IntCounter,
     successful: IntGaugeVec,
     read_at: IntGaugeVec,
+    skipped: IntGaugeVec,
     known: Mutex<BTreeMap<ListId, KnownList>>,
     problems: Mutex<ListProblems>,
 }
@@ -29,6 +30,14 @@ pub type ListId = (String, PathBuf);
 struct KnownList {
     sources: usize,
     result: ReadResult,
+    /// How many of its entries are invalid, and why the first ones are.
+    skipped: (usize, Vec<String>),
+}
+
+impl KnownList {
+    fn is_flawless(&self) -> bool {
+        self.result.error.is_none() && self.skipped.0 == 0
+    }
 }
 
 /// Why lists have targets that are not probed, although they could be read.
@@ -64,6 +73,10 @@ impl FileMetrics {
                 "heartprobe_file_sd_last_read_success_timestamp_seconds",
                 "When a list (file, web server or DNS name) was last read well, Unix time.",
             ),
+            skipped: of_file(
+                "heartprobe_file_sd_skipped_entries",
+                "Invalid targets and labels of a list (file, web server or DNS name) that are left out.",
+            ),
             known: Mutex::default(),
             problems: Mutex::default(),
         }
@@ -79,8 +92,8 @@ impl FileMetrics {
             successful.set(0);
             let error = Some("not read since the monitor started".to_owned());
             KnownList {
-                sources: 0,
                 result: ReadResult { at: None, error },
+                ..KnownList::default()
             }
         });
         known.sources += 1;
@@ -91,15 +104,18 @@ impl FileMetrics {
         let id = (group.to_owned(), file.to_owned());
         let has_problem = lock(&self.problems).contains_key(&id);
         let mut known = lock(&self.known);
-        let result = &mut known.entry(id).or_default().result;
-        result.error = error.map(Into::into);
+        let list = known.entry(id).or_default();
+        list.result.error = error.map(Into::into);
         let file = file.to_string_lossy();
         let labels = [group, &file];
         let successful = self.successful.with_label_values(&labels);
-        successful.set((error.is_none() && !has_problem).into());
+        successful.set((list.is_flawless() && !has_problem).into());
+        self.skipped
+            .with_label_values(&labels)
+            .set(list.skipped.0 as i64);
         if error.is_none() {
             let now = SystemTime::now();
-            result.at = Some(now);
+            list.result.at = Some(now);
             let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
             let read_at = self.read_at.with_label_values(&labels);
             read_at.set(now.as_secs() as i64);
@@ -108,10 +124,26 @@ impl FileMetrics {
         }
     }
 
+    /// Notes how many entries of a list are invalid, and why the first ones are. The metrics change with [`Self::read`].
+    pub fn set_skipped(&self, group: &str, file: &Path, count: usize, reasons: &[String]) {
+        if let Some(list) = lock(&self.known).get_mut(&(group.to_owned(), file.to_owned())) {
+            list.skipped = (count, reasons.to_vec());
+        }
+    }
+
+    /// Returns how many entries of a list are invalid, and why the first ones are.
+    pub fn skipped(&self, id: &ListId) -> (usize, Vec<String>) {
+        let known = lock(&self.known);
+        known
+            .get(id)
+            .map(|list| list.skipped.clone())
+            .unwrap_or_default()
+    }
+
     /// Notes which lists have targets that are not probed. Those of all others that could be read are.
     pub fn set_problems(&self, problems: ListProblems) {
         for (id, list) in lock(&self.known).iter() {
-            let is_current = list.result.error.is_none() && !problems.contains_key(id);
+            let is_current = list.is_flawless() && !problems.contains_key(id);
             let (group, file) = (&*id.0, id.1.to_string_lossy());
             let successful = self.successful.with_label_values(&[group, &file]);
             successful.set(is_current.into());
@@ -149,6 +181,7 @@ impl FileMetrics {
         // It fails if the list was never read.
         let _ = self.successful.remove_label_values(&[group, &file]);
         let _ = self.read_at.remove_label_values(&[group, &file]);
+        let _ = self.skipped.remove_label_values(&[group, &file]);
     }
 }
 

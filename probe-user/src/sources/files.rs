@@ -210,6 +210,8 @@ struct FileState {
     listing: Option<Arc<Listing>>,
     /// What was said of it when it could not.
     said: Option<String>,
+    /// What was logged of its invalid entries.
+    skipped: Vec<String>,
 }
 
 impl Reader {
@@ -341,20 +343,24 @@ impl Reader {
             known.stamp = stamp;
             let mut text = wanted.text(file);
             let mut listing = wanted.read(file, &text);
-            if listing.is_err() && stamp.is_none() && !wanted.is_remote() {
+            let is_flawless = listing.as_ref().is_ok_and(|read| read.skipped.count == 0);
+            if !is_flawless && stamp.is_none() && !wanted.is_remote() {
                 // It may be half written.
                 thread::sleep(COLLECT);
                 text = wanted.text(file);
                 listing = wanted.read(file, &text);
             }
             let listing = listing.map_err(|errors| errors.to_string());
-            metrics.read(group, file, listing.as_ref().err().map(String::as_str));
+            let error = listing.as_ref().err().cloned();
             if listing.is_err() && known.listing.is_none() {
                 known.listing = self.saved.read(wanted, file).map(Arc::new);
             }
-            if known.take(listing)
-                && let Ok(text) = text
-            {
+            let is_new = known.take(listing);
+            if let Some(Listing { skipped, .. }) = known.listing.as_deref() {
+                metrics.set_skipped(group, file, skipped.count, &skipped.reasons);
+            }
+            metrics.read(group, file, error.as_deref());
+            if is_new && let Ok(text) = text {
                 new.push((file.clone(), text));
             }
         }
@@ -370,6 +376,10 @@ impl FileState {
                 if self.said.take().is_some() {
                     let file = listing.file.display();
                     tracing::info!("targets of {file} are up to date again");
+                }
+                if self.skipped != listing.skipped.reasons {
+                    listing.skipped.log();
+                    self.skipped.clone_from(&listing.skipped.reasons);
                 }
                 let is_new = self.listing.as_deref() != Some(&listing);
                 if is_new {

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Returns a configuration beside a folder `t` with these files.
-fn folder(group: &str, files: &[(&str, &str)]) -> (TempDir, Config) {
+pub(super) fn folder(group: &str, files: &[(&str, &str)]) -> (TempDir, Config) {
     let folder = tempfile::tempdir().unwrap();
     fs::create_dir(folder.path().join("t")).unwrap();
     for (name, text) in files {
@@ -24,7 +24,7 @@ fn folder(group: &str, files: &[(&str, &str)]) -> (TempDir, Config) {
 }
 
 /// Returns the fleet with all that its files list.
-fn fleet(mut config: Config) -> Result<Fleet, String> {
+pub(super) fn fleet(mut config: Config) -> Result<Fleet, String> {
     let mut listed = Vec::new();
     for source in &config.sources {
         for file in source.files().unwrap() {
@@ -41,7 +41,7 @@ fn fleet(mut config: Config) -> Result<Fleet, String> {
 }
 
 /// Its targets: label, own labels, and interval in seconds.
-fn targets(fleet: &Fleet) -> Vec<String> {
+pub(super) fn targets(fleet: &Fleet) -> Vec<String> {
     let targets = fleet.iter().map(|(_, target)| {
         let labels = fleet.labels_of(target).iter();
         let labels: Vec<_> = labels
@@ -137,7 +137,8 @@ fn host_with_the_name_of_another_one_is_reported() {
             ),
         ],
     );
-    let said = config.read_lists(false).unwrap_err().to_string();
+    let lists = config.read_lists(false).unwrap();
+    let said = config.find_duplicate_names(&lists).concat();
     assert_eq!(
         said.replace(folder.path().to_str().unwrap(), "DIR"),
         "DIR/t/c.yml: duplicate name db1: it is also that of 192.0.2.1, so 192.0.2.3 is not probed, and 1 more"
@@ -191,8 +192,9 @@ fn file_errors_name_their_place() {
             "DIR/t/a.yml:1:1: expected a list: [..], found a mapping",
         ),
         (
-            "- target: []\n- targets: [192.0.2.9, 'a b', x: 1]\n  labels: {dc: ams, 1x: x}",
+            "- target: []\n- targets: [224.0.0.9, 'a b', x: 1]\n  labels: {dc: ams, 1x: x}",
             "DIR/t/a.yml:1:3: [0].target: unknown key; did you mean targets?\n\
+             DIR/t/a.yml:2:13: [1].targets[0]: 224.0.0.9 is a multicast address; list the hosts one by one\n\
              DIR/t/a.yml:2:24: [1].targets[1]: invalid host name \"a b\": ' ' is not allowed\n\
              DIR/t/a.yml:2:31: [1].targets[2]: expected a single value, found a mapping\n\
              DIR/t/a.yml:3:12: [1].labels.dc: the group already has a label dc; choose another name\n\

@@ -73,6 +73,10 @@ struct SourceReport {
     /// How it was read.
     #[serde(flatten)]
     read: ReadReport,
+    /// How many of its targets and labels are left out because they are invalid.
+    skipped_entries: usize,
+    /// The place of each of the first hundred, and what is wrong with it.
+    skipped_reasons: Vec<String>,
 }
 
 /// The engines of an interface, in the words of `heartprobe_engine`.
@@ -119,7 +123,17 @@ async fn get_monitor(State(shared): State<Arc<WebState>>) -> Response {
         let lag = metrics.pings.lag_quantile(share)?;
         Some((share.to_string(), lag))
     });
-    let sources = metrics.files.all().into_iter();
+    let sources = metrics.files.all().into_iter().map(|(id, result)| {
+        let (skipped_entries, skipped_reasons) = metrics.files.skipped(&id);
+        let (group, file) = id;
+        SourceReport {
+            group,
+            source: file.display().to_string(),
+            read: result.into(),
+            skipped_entries,
+            skipped_reasons,
+        }
+    });
     answer(&MonitorReport {
         version: env!("CARGO_PKG_VERSION"),
         age_seconds: exporter.live.probers.age().as_secs_f64(),
@@ -140,13 +154,7 @@ async fn get_monitor(State(shared): State<Arc<WebState>>) -> Response {
         busy: exporter.live.probers.busy().collect(),
         lag_quantiles: lag.collect(),
         config: metrics.config().into(),
-        sources: sources
-            .map(|((group, file), result)| SourceReport {
-                group,
-                source: file.display().to_string(),
-                read: result.into(),
-            })
-            .collect(),
+        sources: sources.collect(),
         links: shared.web.links.clone(),
     })
 }
