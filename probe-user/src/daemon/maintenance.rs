@@ -2,11 +2,16 @@
 
 use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
+use serde::Deserialize as _;
+use serde_json::Value;
 use tokio::{sync::oneshot, time::timeout};
 
 use crate::{
     state::maintenance::{Maintenance, MaintenanceWindow, MaintenanceWindows},
-    system::{files::replace, threads},
+    system::{
+        files::{replace, set_aside},
+        text, threads,
+    },
 };
 
 /// The file in the folder for what has to outlive a restart.
@@ -36,15 +41,11 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
     // What begins while a slow disk is read is written, too.
     let mut windows = maintenance.follow();
     let own = file.clone();
-    match threads::run(move || read(&own)).await.flatten() {
-        Ok(windows) => windows.into_iter().for_each(|window| {
-            maintenance.add(window);
-        }),
-        Err(error) => tracing::warn!(
-            "cannot read {}: {error}; hosts in maintenance are alerted",
-            file.display()
-        ),
+    let (saved, is_free) = threads::run(move || read(&own)).await.unwrap_or_default();
+    for window in saved {
+        maintenance.add(window);
     }
+    let mut is_occupied = !is_free;
     // Nothing changes any more once all others have dropped it.
     drop((maintenance, is_read));
     let mut is_written = true;
@@ -59,7 +60,13 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
             return;
         }
         let (own, now) = (file.clone(), windows.borrow_and_update().clone());
-        let written = threads::run(move || write(&own, &now)).await.flatten();
+        let written = threads::run(move || {
+            if is_occupied && own.exists() {
+                set_aside(&own)?;
+            }
+            write(&own, &now)
+        });
+        let written = written.await.flatten();
         if let Err(error) = &written
             && is_written
         {
@@ -69,15 +76,63 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
             );
         }
         is_written = written.is_ok();
+        is_occupied &= !is_written;
     }
 }
 
-fn read(file: &Path) -> io::Result<Vec<MaintenanceWindow>> {
-    match fs::read(file) {
-        Ok(text) => Ok(serde_json::from_slice(&text)?),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(error),
+/// Returns the windows that can be read, and whether the file can be overwritten without loss. A file that has more than these
+/// windows is set aside.
+fn read(file: &Path) -> (Vec<MaintenanceWindow>, bool) {
+    let text = fs::read(file).and_then(|bytes| text::decode(&bytes).map_err(io::Error::other));
+    let (windows, fault) = match text {
+        Ok(text) => parse(&text),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => (Vec::new(), None),
+        Err(error) => (Vec::new(), Some(error.to_string())),
+    };
+    let Some(fault) = fault else {
+        return (windows, true);
+    };
+    let aside = set_aside(file);
+    let fate = match &aside {
+        Ok(aside) => format!("it is set aside as {}", aside.display()),
+        Err(error) => format!("it cannot be set aside: {error}"),
+    };
+    tracing::warn!(
+        "cannot read {}: {fault}; {fate}. Maintenance windows recovered: {}; hosts of any others are alerted",
+        file.display(),
+        windows.len()
+    );
+    (windows, aside.is_ok())
+}
+
+/// Returns the windows that can be read, and why they are not all that the text has.
+fn parse(text: &str) -> (Vec<MaintenanceWindow>, Option<String>) {
+    let (items, mut fault) = match serde_json::from_str(text) {
+        Ok(items) => (items, None),
+        Err(error) => (whole_items(text), Some(error.to_string())),
+    };
+    let mut windows = Vec::new();
+    for item in &items {
+        match MaintenanceWindow::deserialize(item) {
+            Ok(window) => {
+                let known = serde_json::to_value(&window).unwrap_or_default();
+                let mut keys = item.as_object().into_iter().flat_map(|item| item.keys());
+                if let Some(key) = keys.find(|key| known.get(key).is_none()) {
+                    fault.get_or_insert_with(|| format!("the field {key:?} is of another version"));
+                }
+                windows.push(window);
+            }
+            Err(error) => fault = fault.or_else(|| Some(error.to_string())),
+        }
     }
+    (windows, fault)
+}
+
+/// Returns the complete items of a truncated list. The last of them ends with one of the last braces.
+fn whole_items(text: &str) -> Vec<Value> {
+    let mut ends = text.rmatch_indices('}').take(16);
+    let items = ends.find_map(|(end, _)| serde_json::from_str(&format!("{}]", &text[..=end])).ok());
+    items.unwrap_or_default()
 }
 
 fn write(file: &Path, windows: &MaintenanceWindows) -> io::Result<()> {
@@ -121,6 +176,50 @@ mod tests {
         assert_eq!(maintenance.current().len(), 1);
         while !fs::metadata(&file).unwrap().is_file() {
             tokio::task::yield_now().await;
+        }
+    }
+
+    #[tokio::test]
+    async fn unusable_files_are_set_aside_and_their_whole_windows_continue() {
+        let window = r#""labels":{"rack":"r1"},"reason":"}","since":"2020-01-01T00:00:00Z","until":"2999-01-01T00:00:00Z""#;
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(FILE);
+        let cases = [
+            (
+                "unusable",
+                format!(r#"[{{"id":"a",{window}}},{{"id":"b",{window}"#),
+                1,
+            ),
+            (
+                "2.unusable",
+                format!(r#"[{{"id":"a",{window},"weekly":true}}]"#),
+                1,
+            ),
+            (
+                "3.unusable",
+                format!(r#"[{{"id":"a",{window}}},{{"id":7}}]"#),
+                1,
+            ),
+            ("4.unusable", r#"{"version":2,"windows":[]}"#.to_owned(), 0),
+        ];
+        for (_, text, count) in &cases {
+            fs::write(&file, text).unwrap();
+            let (windows, is_free) = read(&file);
+            assert_eq!((windows.len(), is_free), (*count, true), "{text}");
+        }
+        fs::write(&file, &cases[0].1).unwrap();
+        let maintenance = Arc::<Maintenance>::default();
+        keep(maintenance.clone(), folder.path()).await;
+        while !fs::read_to_string(&file).is_ok_and(|text| parse(&text).1.is_none()) {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(read(&file).0.len(), 1);
+        assert!(file.exists(), "a whole file stays");
+        for (ending, text, _) in cases {
+            assert_eq!(
+                fs::read_to_string(file.with_extension(ending)).unwrap(),
+                text
+            );
         }
     }
 }

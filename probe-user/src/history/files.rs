@@ -3,13 +3,14 @@
 use std::{
     fmt,
     fs::{self, File, Metadata},
-    io::{self, Write as _},
+    io::{self, BufRead as _, BufReader, Write as _},
     os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use super::record::{Record, decode};
+use crate::system::files::set_aside;
 
 /// The ending of their names. Before it comes when the file was begun, ms since the Unix epoch.
 const ENDING: &str = "events";
@@ -70,6 +71,20 @@ impl HistoryFile {
             bytes => Ok(decode(&mut bytes?)),
         }
     }
+
+    /// Returns whether it has content, but not one record that this version can read.
+    fn is_unusable(&self) -> io::Result<bool> {
+        let mut file = BufReader::new(File::open(&self.path)?);
+        let (mut frame, mut has_content) = (Vec::new(), false);
+        while file.read_until(0, &mut frame)? > 0 {
+            if !decode(&mut frame).0.is_empty() {
+                return Ok(false);
+            }
+            has_content = true;
+            frame.clear();
+        }
+        Ok(has_content)
+    }
 }
 
 /// Writes to the last file.
@@ -87,12 +102,21 @@ pub struct HistoryWriter {
 
 impl HistoryWriter {
     /// Continues the last file in `folder`, or begins the first one. Returns until when the history is complete, ms since the
-    /// Unix epoch; 0: there was none.
+    /// Unix epoch; 0: there was none. Files of another format are set aside, or they would be cut short and later removed.
     ///
     /// # Errors
     /// If the folder cannot be written to.
     pub fn open(folder: &Path, most: u64, now: u64) -> io::Result<(Self, u64)> {
         fs::create_dir_all(folder)?;
+        for file in files(folder)? {
+            if file.is_unusable().unwrap_or(false) {
+                let aside = set_aside(&file.path)?;
+                tracing::warn!(
+                    "{file} is damaged or of another version: it is set aside as {}, and the history lacks its events",
+                    aside.display()
+                );
+            }
+        }
         let last = files(folder)?.pop();
         let path = match &last {
             Some(last) => last.path.clone(),

@@ -131,6 +131,30 @@ fn events_survive_a_crash_during_a_write() {
 }
 
 #[test]
+fn files_of_another_format_are_set_aside() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = |name: &str| folder.path().join(name);
+    let start = Record::Start {
+        at: 2,
+        known_until: 0,
+    };
+    let damaged = [&b"damage\0"[..], &start.encode().unwrap()].concat();
+    let others = [
+        ("1", &b"HP2\0\0\x07events"[..]),
+        ("3", b"{\"version\": 2}\n"),
+    ];
+    for (name, bytes) in others.into_iter().chain([("2", &damaged[..])]) {
+        fs::write(file(&format!("{name}.events")), bytes).unwrap();
+    }
+    let (mut writer, _) = HistoryWriter::open(folder.path(), 0, 4).unwrap();
+    assert_eq!(fs::read(file("2.events")).unwrap(), damaged);
+    writer.begin(&start.encode().unwrap(), 5).unwrap();
+    for (name, bytes) in others {
+        assert_eq!(fs::read(file(&format!("{name}.unusable"))).unwrap(), bytes);
+    }
+}
+
+#[test]
 fn outage_ends_that_was_over_before_the_history_went_on() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path();

@@ -84,6 +84,20 @@ pub fn replace_with(
     })
 }
 
+/// Gives a file that cannot be used a name that ends with `.unusable`, and that no earlier one has. Returns that name.
+///
+/// # Errors
+/// If it cannot be renamed.
+pub fn set_aside(file: &Path) -> io::Result<PathBuf> {
+    let mut aside = file.with_extension("unusable");
+    let mut number = 1;
+    while aside.symlink_metadata().is_ok() {
+        number += 1;
+        aside = file.with_extension(format!("{number}.unusable"));
+    }
+    fs::rename(file, &aside).map(|()| aside)
+}
+
 /// Returns the stamp of a file; `None` if there is none, or if the file may change again without another one.
 pub fn stamp(file: &Path) -> Option<FileStamp> {
     let about = fs::metadata(file).ok()?;
