@@ -28,9 +28,6 @@ pub(super) const TOP_KEYS: [&str; 3] = ["port", "auto", "auto_most"];
 /// The keys of one service in a list.
 pub(super) const KEYS: [&str; 3] = ["name", "session_timeout", "beat_interval"];
 
-/// More services than these one target does not have.
-const MOST_OF_TARGET: usize = 1000;
-
 /// How many services are adopted at the most unless the configuration says otherwise.
 const AUTO_MOST: u32 = 1000;
 /// More than these it may not say: each has a row, and room is made for all at the start.
@@ -95,16 +92,7 @@ pub(super) struct Named {
 pub(super) fn read_list(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Arc<[Named]> {
     let mut services: Vec<Named> = Vec::new();
     let mut known: HashMap<Arc<str>, Place> = HashMap::new();
-    let items = list(node, path, problems);
-    if items.len() > MOST_OF_TARGET {
-        let what = format!(
-            "has {} services; a target can have {MOST_OF_TARGET}",
-            items.len()
-        );
-        problems.add(node.place, path, what);
-        return Arc::default();
-    }
-    for (index, item) in items.iter().enumerate() {
+    for (index, item) in list(node, path, problems).iter().enumerate() {
         let path = path.item(index);
         let Some(named) = read_one(item, &path, problems) else {
             continue;

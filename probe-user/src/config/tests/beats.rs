@@ -111,13 +111,8 @@ fn too_many_services_are_refused_early() {
         said.contains("hp.yml:3:24: groups[0].targets[0]: 10.0.0.0/18 exceeds the limit of 1048576 services per monitor"),
         "{said}"
     );
-    let said = says(&format!(
-        "groups: [{{name: a, services: [{services}, t], targets: []}}]"
-    ));
-    assert_eq!(
-        said,
-        "hp.yml:1:30: groups[0].services: has 1001 services; a target can have 1000"
-    );
+    let one = format!("groups: [{{name: a, services: [{services}, t], targets: [192.0.2.1]}}]");
+    assert_eq!(read(&one).unwrap().services(), 1001);
 }
 
 #[test]
