@@ -193,11 +193,6 @@ pub fn parse(text: &[u8], folder: &path::Path, problems: &mut Problems) -> Optio
         cluster.share(&mut groups.budget);
     }
     read_groups(&mut groups, &top, entries, folder, problems);
-    if beats.adopt > 0
-        && let Some(node) = get(entries, "groups")
-    {
-        groups::refuse_auto(node, &Path::Top.key("groups"), problems);
-    }
     let actions = get(entries, "actions").map_or_else(ActionRules::default, |node| {
         actions::read(node, folder, &groups.list, problems)
     });

@@ -17,7 +17,7 @@ use super::{
     yaml::{Entry, Node, Value},
 };
 use crate::{
-    fleet::{AUTO_GROUP, Class, Group, LabelSet, LabelSets},
+    fleet::{Class, Group, LabelSet, LabelSets},
     parse::is_invisible,
 };
 
@@ -196,21 +196,6 @@ impl Groups {
             let used = targets.known.keys().flatten().copied().collect();
             let path = path.key("overrides");
             rules.overrides.find_unused(&used, &path, problems);
-        }
-    }
-}
-
-/// Refuses a group of the name that those services get which nobody configured.
-pub(super) fn refuse_auto(node: &Node, path: &Path<'_>, problems: &mut Problems) {
-    for (index, item) in list(node, path, problems).iter().enumerate() {
-        if let Value::Map(entries) = &item.value
-            && let Some(name) = get(entries, "name")
-            && matches!(&name.value, Value::Text(name) if name == AUTO_GROUP)
-        {
-            let what = format!(
-                "{AUTO_GROUP} is the group of the hosts that services.auto finds; choose another name"
-            );
-            problems.add(name.place, path.item(index).key("name"), what);
         }
     }
 }

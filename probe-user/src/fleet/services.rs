@@ -84,7 +84,7 @@ impl Fleet {
         self.target(service.target)
     }
 
-    /// Adds a group with the hosts of adopted services that are not yet targets. They are named by their identities in hex,
+    /// Adds the hosts of adopted services that are not yet targets to their group. They are named by their identities in hex,
     /// because beats contain no names. Must be called before the fleet gets its numbers.
     pub(super) fn add_hosts(&mut self, adopted: &[Adopted]) {
         let mut missing = adopted.to_vec();
@@ -95,12 +95,18 @@ impl Fleet {
         if missing.is_empty() {
             return;
         }
-        let group = self.groups.len() as u32;
-        self.groups.push(Group {
-            name: AUTO_GROUP.into(),
-            labels: [].into(),
-            gone: false,
-        });
+        let configured = self
+            .groups
+            .iter()
+            .position(|group| &*group.name == AUTO_GROUP);
+        let group = configured.unwrap_or_else(|| {
+            self.groups.push(Group {
+                name: AUTO_GROUP.into(),
+                labels: [].into(),
+                gone: false,
+            });
+            self.groups.len() - 1
+        }) as u32;
         let class = ClassIndex(self.classes.len() as u16);
         self.classes.push(Class {
             group,

@@ -69,13 +69,8 @@ fn beat_settings_are_read_or_refused() {
 }
 
 #[test]
-fn name_of_the_adopted_group_is_reserved() {
-    let groups = "groups: [{name: auto, targets: [192.0.2.1]}]";
-    assert!(read(groups).is_ok());
-    assert_eq!(
-        says(&format!("services: {{auto: true}}\n{groups}")),
-        "hp.yml:2:17: groups[0].name: auto is the group of the hosts that services.auto finds; choose another name"
-    );
+fn group_can_have_the_name_of_the_adopted_one() {
+    read("services: {auto: true}\ngroups: [{name: auto, targets: [192.0.2.1]}]").unwrap();
 }
 
 #[test]

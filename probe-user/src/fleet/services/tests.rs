@@ -122,3 +122,16 @@ fn relisted_host_has_each_service_once() {
     assert_eq!(list(&both), [entry(0, "a", "web"), entry(1, "b", "web")]);
     assert_eq!(both.services[0].as_ref().unwrap().target, TargetIndex(1));
 }
+
+#[test]
+fn adopted_hosts_join_a_configured_group_of_that_name() {
+    let mut configured = fleet(&[], &[("a", 1)]);
+    configured.groups[0].name = AUTO_GROUP.into();
+    configured.groups[0].labels = [("dc".into(), "ams".into())].into();
+    let fleet = configured.succeed(&Fleet::default(), &[heard("else", "cron", 77)]);
+    assert_eq!((fleet.groups.len(), fleet.groups[0].labels.len()), (1, 1));
+    let pinged = fleet
+        .iter()
+        .map(|(_, target)| fleet.class_of(target).pinged);
+    assert_eq!(pinged.collect::<Vec<_>>(), [true, false]);
+}
