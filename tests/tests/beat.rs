@@ -227,7 +227,8 @@ fn periodic_beats_are_counted() {
 #[test]
 fn textfile_continues_from_run_to_run() {
     let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("job.prom");
+    // A script may rename it for the collector.
+    let file = folder.path().join("job.prom.tmp");
     let path = file.to_str().unwrap();
     let monitor = Hearing::new();
     let at = monitor.at().to_string();

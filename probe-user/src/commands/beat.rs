@@ -101,9 +101,9 @@ pub struct BeatArgs {
     #[arg(long, value_name = "N", requires = "interval", conflicts_with = "command", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
 
-    /// Write counters to this file for the textfile collector of Prometheus' node exporter; its name must end in .prom.
+    /// Write counters to this file for the textfile collector of Prometheus' node exporter, which reads only *.prom.
     /// Services and runs can share one
-    #[arg(long, value_name = "FILE.prom", value_parser = prom)]
+    #[arg(long, value_name = "FILE")]
     textfile: Option<PathBuf>,
 
     /// Command to run, with its arguments; beats are sent while it runs
@@ -126,18 +126,6 @@ fn interval(text: &str) -> Result<Duration, String> {
     match parse_duration(text)? {
         short if short < Duration::from_millis(10) => Err("must be at least 10ms".into()),
         interval => Ok(interval),
-    }
-}
-
-fn prom(text: &str) -> Result<PathBuf, String> {
-    let path = PathBuf::from(text);
-    if path
-        .extension()
-        .is_some_and(|extension| extension == "prom")
-    {
-        Ok(path)
-    } else {
-        Err("expected a name that ends in .prom".into())
     }
 }
 
