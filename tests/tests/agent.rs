@@ -384,6 +384,19 @@ services: [{name: a, check: {command: [sh, -c, 'sleep 0.1 &']}, interval: 1s, ti
 }
 
 #[test]
+fn trial_only_warns_of_a_monitor_that_does_not_answer() {
+    let monitor = Hearing::new();
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(file(&folder), config(&monitor, "")).unwrap();
+    let mut command = heartprobe();
+    command.args(["agent", "--check", "--config.file"]);
+    let output = command.arg(file(&folder)).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(0), "{said}");
+    assert!(said.contains("WARNING: no answer from"), "{said}");
+}
+
+#[test]
 fn trial_shows_the_checks_and_asks_the_monitor() {
     let monitor = Hearing::new();
     let folder = tempfile::tempdir().unwrap();

@@ -46,8 +46,8 @@ pub struct AgentArgs {
     #[arg(long, value_name = "INTERFACE")]
     xdp: Vec<String>,
 
-    /// Run each check once, ask each monitor whether it knows this host and its services, print the results, and exit with 0 if
-    /// all is well, else with 1
+    /// Run each check once, ask each monitor whether it knows this host and its services, and print the results. Exit with 1 if
+    /// a check fails, or a monitor is not in DNS or does not know a service; a monitor that does not answer is only a warning
     #[arg(long)]
     check: bool,
 

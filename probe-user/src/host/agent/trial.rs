@@ -37,7 +37,17 @@ pub struct Trial {
 struct ResultRow {
     name: String,
     what: String,
-    found: Result<String, String>,
+    found: Result<String, Fault>,
+}
+
+/// Why a check or a monitor is not fine.
+#[derive(Debug, thiserror::Error)]
+enum Fault {
+    #[error("FAILED: {0}")]
+    Failed(String),
+    /// A monitor does not answer. It may be down, which must not keep a host from being set up.
+    #[error("WARNING: {0}")]
+    Unreachable(String),
 }
 
 /// Runs each check once, and asks each monitor for each service, all at the same time.
@@ -74,7 +84,7 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
                 name: service.name,
                 what: service.check.to_string(),
                 found: { found.map(|()| format!("works, {}", show_duration(took))) }
-                    .map_err(|failure| failure.to_string()),
+                    .map_err(|failure| Fault::Failed(failure.to_string())),
             };
             (before + index, row)
         });
@@ -95,15 +105,20 @@ struct Questions {
 }
 
 impl Questions {
-    async fn ask(&self, monitor: EndpointName, socket: BeatSocket) -> Result<String, String> {
-        let address = MonitorEndpoint::follow(monitor).first_lookup().await?;
+    async fn ask(&self, monitor: EndpointName, socket: BeatSocket) -> Result<String, Fault> {
+        let address = MonitorEndpoint::follow(monitor)
+            .first_lookup()
+            .await
+            .map_err(Fault::Failed)?;
         let mut open: HashSet<&str> = self.services.iter().map(|name| &**name).collect();
         let mut unknown = Vec::new();
         for _ in 0..ATTEMPTS {
             for service in &open {
                 let beat = self.question(service);
                 let sent = socket.send(&beat, address);
-                sent.map_err(|error| format!("cannot send to {address}: {error}"))?;
+                sent.map_err(|error| {
+                    Fault::Unreachable(format!("cannot send to {address}: {error}"))
+                })?;
             }
             let answers = async {
                 while !open.is_empty() {
@@ -121,22 +136,22 @@ impl Questions {
         if !unknown.is_empty() {
             unknown.sort_unstable();
             let unknown = unknown.join(", ");
-            Err(format!(
+            Err(Fault::Failed(format!(
                 "{address} does not know {unknown} of host {host}: add it there, or correct host:"
-            ))
+            )))
         } else if open.is_empty() {
             Ok(format!("{address} knows host {host} and its services"))
         } else if open.len() == self.services.len() {
-            Err(format!(
+            Err(Fault::Unreachable(format!(
                 "no answer from {address}: it is down, has another key, or a firewall drops UDP"
-            ))
+            )))
         } else {
             let mut open: Vec<&str> = open.into_iter().collect();
             open.sort_unstable();
             let open = open.join(", ");
-            Err(format!(
+            Err(Fault::Unreachable(format!(
                 "no answer from {address} about {open} of host {host}"
-            ))
+            )))
         }
     }
 
@@ -162,9 +177,12 @@ impl Questions {
 }
 
 impl Trial {
-    /// Returns whether all services work, and all monitors know them.
+    /// Returns whether all services work, and all monitors that answer know them.
     pub fn is_good(&self) -> bool {
-        self.rows.iter().all(|row| row.found.is_ok())
+        !self
+            .rows
+            .iter()
+            .any(|row| matches!(row.found, Err(Fault::Failed(_))))
     }
 }
 
@@ -179,7 +197,7 @@ impl fmt::Display for Trial {
         for row in &self.rows {
             let found = match &row.found {
                 Ok(found) => found.clone(),
-                Err(why) => format!("FAILED: {why}"),
+                Err(fault) => fault.to_string(),
             };
             writeln!(f, "{:<name$}  {:<what$}  {found}", row.name, row.what)?;
         }
@@ -226,7 +244,8 @@ mod tests {
             epoch: 9,
             timeout,
         };
-        questions.ask(name, BeatSocket::open([key; 2]).await).await
+        let found = questions.ask(name, BeatSocket::open([key; 2]).await).await;
+        found.map_err(|fault| fault.to_string())
     }
 
     #[tokio::test]
@@ -243,7 +262,7 @@ mod tests {
         });
         let unknown = unknown.await.unwrap_err();
         assert!(
-            unknown.contains("does not know page of host web-1"),
+            unknown.starts_with("FAILED") && unknown.contains("does not know page of host web-1"),
             "{unknown}"
         );
     }
