@@ -2,7 +2,7 @@
 //!
 //! Each interval has a wheel of slots that covers it once. A target keeps its slot for as long as it is configured, also over
 //! reloads. New targets get slots in a mixed order, which spreads them evenly over the interval, and separates neighbours (a
-//! rack, a network) in time.
+//! rack, a network) in time, except for short runs in a very large fleet.
 //!
 //! In a small fleet several slots are due together, because a wake-up costs more than a few pings.
 //!
@@ -33,6 +33,11 @@ const MOST_LAG: u64 = 200_000_000;
 /// After this many pings the others wait for the next call: a monitor that is behind must not send more in one turn than its
 /// sockets hold, or they overflow and it never recovers.
 const MOST_PINGS: usize = 4096;
+
+/// When the slots of a wheel have `DENSE` targets each, further targets join them in runs of `RUN`. The rows of so many targets
+/// do not fit into the CPU's caches, and consecutive rows share pages and cache lines.
+const DENSE: usize = 64;
+const RUN: usize = 16;
 
 /// The schedule of all targets.
 #[derive(Debug, Default)]
@@ -176,7 +181,10 @@ impl Wheel {
         let slot = self.holes.pop().map_or_else(
             || {
                 let slot = self.next_fill;
-                self.next_fill = (slot + self.stride) % self.slots.len();
+                let is_dense = self.targets >= DENSE * self.slots.len();
+                if !is_dense || (self.targets + 1).is_multiple_of(RUN) {
+                    self.next_fill = (slot + self.stride) % self.slots.len();
+                }
                 slot
             },
             usize::from,
