@@ -124,7 +124,7 @@ fn host_that_needs_a_rule_of_the_firewall_stays_up() {
     net.fleet
         .run("nft", &[&table("input", "ip dscp != 46 drop")]);
     daemon.holds(HOSTS[0], State::Up, 12);
-    daemon.logged_once("seems to answer only pings from sockets");
+    daemon.logged_once("answered the pings from sockets between them");
     let missed = daemon.scrape().sum("heartprobe_pings_missed_total", &[]);
     let scrape = daemon.holds(HOSTS[0], State::Up, 8);
     assert!(scrape.sum("heartprobe_pings_missed_total", &[]) < missed + 2);

@@ -59,7 +59,10 @@ fn assert_no_ping_is_missed(daemon: &Daemon<'_>, engine: &str) {
         "{}",
         daemon.log()
     );
-    assert_eq!(daemon.lines_with("only pings from sockets"), [""; 0]);
+    assert_eq!(
+        daemon.lines_with("the pings from sockets between them"),
+        [""; 0]
+    );
 }
 
 #[test]

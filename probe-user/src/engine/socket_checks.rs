@@ -66,8 +66,8 @@ impl SocketChecks {
         self.pinned[word] |= bit;
         if let (Some((address, _)), Some(_)) = (row.address(), self.log_limit.count((), now)) {
             tracing::info!(
-                "{} seems to answer only pings from sockets, and gets those for up to an hour. If this repeats for many hosts, pings \
-                 may need NAT or another rule of this machine's firewall: set engine: socket",
+                "{} missed three raw frames in a row, but answered the pings from sockets between them, so it gets only those for up to \
+                 an hour. Heavy loss can cause that. If many hosts need NAT or another rule of this machine's firewall, set engine: socket",
                 address.ip()
             );
         }
