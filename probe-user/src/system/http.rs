@@ -146,8 +146,9 @@ impl HttpClient {
         if let Some(authorization) = &self.authorization {
             headers.insert(AUTHORIZATION, authorization.clone());
         }
-        let path = uri.path_and_query().map_or("/", |path| path.as_str());
-        *request.uri_mut() = path.parse()?;
+        // `path` is "/" if the URL has none, which `path_and_query` leaves out before a query.
+        let query = uri.query().map(|query| format!("?{query}"));
+        *request.uri_mut() = format!("{}{}", uri.path(), query.unwrap_or_default()).parse()?;
 
         let connect = async { TcpStream::connect(&*threads::look_up(host, port).await?).await };
         let stream = connect

@@ -85,6 +85,21 @@ async fn body_is_read_up_to_its_limit() {
 }
 
 #[tokio::test]
+async fn url_without_a_path_requests_the_root() {
+    for (rest, target) in [("", "/"), ("?token=x", "/?token=x"), ("#top", "/")] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}{rest}", listener.local_addr().unwrap());
+        let server = tokio::spawn(async move {
+            let (stream, _) = listener.accept().await.unwrap();
+            answer(stream, "HTTP/1.1 204 No Content\r\n\r\n").await
+        });
+        HttpClient::default().send(get(&url), 0).await.unwrap();
+        let request = server.await.unwrap();
+        assert!(request.starts_with(&format!("GET {target} ")), "{request}");
+    }
+}
+
+#[tokio::test]
 async fn both_sides_authenticate_with_tls() {
     let folder = tempfile::tempdir().unwrap();
     let known = files(&folder);
