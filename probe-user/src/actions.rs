@@ -8,6 +8,7 @@ mod agent_check;
 mod command;
 mod control;
 mod coverage;
+mod delivery;
 mod director;
 mod dns;
 mod file;
@@ -16,6 +17,7 @@ mod health;
 mod listen;
 mod observation;
 mod orders;
+mod pace;
 mod permission;
 mod runner;
 mod selection;
@@ -41,6 +43,7 @@ pub use self::{
     command::ActionCommand,
     control::router as control,
     coverage::{Coverage, Scope},
+    delivery::DeliveryError,
     dns::DnsZone,
     file::RenderedFile,
     haproxy::Haproxy,
@@ -225,12 +228,15 @@ impl Action {
     ///
     /// # Errors
     /// With what went wrong.
-    pub async fn carry_out(&self, event: &ActionEvent) -> Result<(), String> {
+    pub async fn carry_out(&self, event: &ActionEvent) -> Result<(), DeliveryError> {
         match self {
             // Others ask, or follow the rule.
             Self::AgentCheck(_) | Self::Dns(_) | Self::File(_) => Ok(()),
             Self::Haproxy(haproxy) => haproxy.carry_out(event).await,
-            Self::Command(command) => command.carry_out(event).await,
+            Self::Command(command) => command
+                .carry_out(event)
+                .await
+                .map_err(DeliveryError::transient),
             Self::Webhook(webhook) => webhook.carry_out(event).await,
         }
     }

@@ -222,6 +222,48 @@ fn every_change_arrives_in_order_despite_failures() {
 }
 
 #[test]
+fn refusals_are_dropped_and_overload_is_retried() {
+    require_root!();
+    let net = Net::new();
+    let host = Host::start(&net.fleet, HOST);
+    let receiver = Receiver::start(&net.monitor);
+    let config = CONFIG.replace("defaults: {", "defaults: {flapping: off, ");
+    let daemon = Daemon::run_in(folder_after(None), &net.monitor, &config);
+    let until_refused = |count| {
+        let labels = [("rule", "tell"), ("result", "refused")];
+        daemon.until("the refusal is counted", WITHIN, |scrape| {
+            scrape.count("heartprobe_action_orders_total", &labels) == Some(count)
+        });
+    };
+    daemon.until_state(HOST, State::Up);
+    receiver.now(429);
+    host.now(silent());
+    daemon.until_logged("answered 429");
+    receiver.now(200);
+    let start = format!("start {HOST} dead");
+    receiver.until(&[&start], &daemon);
+
+    receiver.now(404);
+    host.now(answer());
+    until_refused(1);
+    daemon.until_logged("refused, not tried again: 127.0.0.1:9080 answered 404");
+    receiver.now(200);
+    host.now(silent());
+    receiver.until(&[&start, &start], &daemon);
+
+    receiver.now(410);
+    host.now(answer());
+    until_refused(2);
+    receiver.now(200);
+    host.now(silent());
+    until_refused(3);
+    daemon.reload(&config);
+    daemon.until_logged("configuration reloaded");
+    host.now(answer());
+    receiver.until(&[&start, &start, &format!("end {HOST} up")], &daemon);
+}
+
+#[test]
 fn log_names_whom_a_removed_rule_did_not_end() {
     require_root!();
     let net = Net::new();

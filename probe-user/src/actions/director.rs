@@ -9,15 +9,17 @@ use std::{
     time::Duration,
 };
 
+use hyper::Uri;
 use tokio::{
     runtime::Handle,
     sync::broadcast::{Receiver, error::TryRecvError},
 };
 
 use super::{
-    Action, ActionOptions, ActionRule, ActionRules, ActionStorage,
+    Action, ActionOptions, ActionRule, ActionRules, ActionStorage, DeliveryError,
     observation::Observation,
     orders::OrderFate,
+    pace::Pace,
     permission::Permission,
     runner::{Origins, RuleRunner},
     storage,
@@ -46,6 +48,10 @@ const RULE_INTERVAL: u64 = 500_000_000;
 /// After a longer pause of this thread the whole monitor may have been paused, and knows only how targets were before.
 const PAUSE: Duration = Duration::from_secs(2);
 
+/// Why an order is dropped without a request.
+const GONE: &str =
+    "the receiver answered 410 Gone, and gets nothing for an hour; check webhook.url and reload";
+
 /// What the director is told.
 pub enum DirectorMessage {
     /// These are the rules from now on.
@@ -57,7 +63,7 @@ pub enum DirectorMessage {
         /// Whom it was about.
         subject: Subject,
         /// Why it failed.
-        result: Result<(), String>,
+        result: Result<(), DeliveryError>,
     },
     /// The monitor stops.
     End,
@@ -71,6 +77,8 @@ pub struct Director {
     runtime: Handle,
     notices: mpsc::Sender<DirectorMessage>,
     runners: Vec<RuleRunner>,
+    /// The rate limit of each webhook URL.
+    paces: HashMap<Uri, Pace>,
     /// The orders of rules that every monitor decides on for itself, because others ask it.
     own_orders: Arc<SharedOrders>,
     /// How many runners there have been.
@@ -106,6 +114,7 @@ impl Director {
             runtime,
             notices,
             runners: Vec::new(),
+            paces: HashMap::new(),
             own_orders: Arc::default(),
             numbers: 0,
             origins: HashMap::new(),
@@ -176,6 +185,12 @@ impl Director {
                 None => self.add(rule),
             }
         }
+        self.paces.retain(|url, pace| {
+            pace.revive();
+            self.runners
+                .iter()
+                .any(|runner| webhook_url(runner) == Some(url))
+        });
         self.looked = (0, Moment(0));
     }
 
@@ -344,10 +359,18 @@ impl Director {
             let is_ending = |subject: &Subject| {
                 !ending.is_empty() && ending.contains(&(name.clone(), subject.clone()))
             };
-            let events = runner.start(term, overview, &self.observation, is_ending, now);
+            let pace = webhook_url(runner).map(|url| self.paces.entry(url.clone()).or_default());
+            let is_gone = pace.as_ref().is_some_and(|pace| pace.is_gone(now));
+            // The pause of a former receiver must not hold up the rule that replaces this one.
+            let pace = pace.filter(|_| !is_gone && !runner.orders.is_hurried());
+            let most = pace.as_ref().map_or(usize::MAX, |pace| pace.allowance(now));
+            let events = runner.start(term, most, overview, &self.observation, is_ending, now);
             // What a monitor has forgotten, because it was killed, it would never end.
             if !events.is_empty() {
                 save(runner, &self.storage);
+                if let Some(pace) = pace {
+                    pace.start(now);
+                }
             }
             for event in events {
                 let (notices, number, rule) =
@@ -356,6 +379,8 @@ impl Director {
                     let subject = event.subject();
                     let result = if rule.dry_run {
                         Ok(())
+                    } else if is_gone {
+                        Err(DeliveryError::refused(GONE.to_owned()))
                     } else {
                         rule.action.carry_out(&event).await
                     };
@@ -371,16 +396,29 @@ impl Director {
     }
 
     /// Notes how an order ended.
-    fn finish(&mut self, number: u64, subject: &Subject, result: Result<(), String>) {
+    fn finish(&mut self, number: u64, subject: &Subject, result: Result<(), DeliveryError>) {
         let mut runners = self.runners.iter_mut();
         let Some(runner) = runners.find(|runner| runner.number == number) else {
             return;
         };
         let jitter = random::bytes::<1>().map_or(0.5, |[byte]| f64::from(byte) / 255.0);
-        let fate = runner.finish(subject, result.is_ok(), jitter, clock::monotonic());
+        let now = clock::monotonic();
+        let outcome = result.as_ref().copied().map_err(|error| error.kind);
+        if let Some(pace) = webhook_url(runner).and_then(|url| self.paces.get_mut(url)) {
+            pace.finish(outcome, now);
+        }
+        let fate = runner.finish(subject, outcome, jitter, now);
         let name = &runner.rule.name;
         self.metrics.count(name, fate.name(), 1);
-        match (fate, result) {
+        match (fate, result.map_err(|error| error.to_string())) {
+            (OrderFate::Refused, Err(error)) => {
+                // A rule with `repeat` is refused the same order again and again.
+                let error = format!("{subject}: refused, not tried again: {error}");
+                if runner.rule.repeat.is_none() || runner.last_error.as_ref() != Some(&error) {
+                    tracing::error!("action {name}: {error}");
+                }
+                runner.last_error = Some(error);
+            }
             (OrderFate::GivenUp, Err(error)) => {
                 tracing::error!("action {name}: {subject}: given up: {error}");
             }
@@ -403,6 +441,14 @@ impl Director {
         for runner in &mut self.runners {
             save(runner, &self.storage);
         }
+    }
+}
+
+/// Returns the URL that a rule sends requests to, if any.
+fn webhook_url(runner: &RuleRunner) -> Option<&Uri> {
+    match &runner.rule.action {
+        Action::Webhook(webhook) if !runner.rule.dry_run => Some(&webhook.url),
+        _ => None,
     }
 }
 

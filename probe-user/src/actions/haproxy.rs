@@ -9,7 +9,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{ActionEvent, ActionPhase, Template};
+use super::{ActionEvent, ActionPhase, DeliveryError, Template};
 
 /// HAProxy answers at once, or not at all.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -52,17 +52,20 @@ impl Haproxy {
     ///
     /// # Errors
     /// With what went wrong.
-    pub(super) async fn carry_out(&self, event: &ActionEvent) -> Result<(), String> {
-        let command = self.command(event)?;
+    pub(super) async fn carry_out(&self, event: &ActionEvent) -> Result<(), DeliveryError> {
+        let command = self.command(event).map_err(DeliveryError::refused)?;
         let answer = timeout(ANSWER_TIMEOUT, self.send(&command)).await;
         let answer = answer.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
-        let answer =
-            answer.map_err(|error| format!("cannot reach HAProxy at {}: {error}", self.socket))?;
+        let answer = answer.map_err(|error| {
+            DeliveryError::transient(format!("cannot reach HAProxy at {}: {error}", self.socket))
+        })?;
         match answer.trim() {
             "" => Ok(()),
             // It was removed there, too.
             "No such server." | "No such backend." if event.action == ActionPhase::End => Ok(()),
-            refused => Err(format!("HAProxy refused {command:?}: {refused}")),
+            refused => Err(DeliveryError::transient(format!(
+                "HAProxy refused {command:?}: {refused}"
+            ))),
         }
     }
 

@@ -1,11 +1,11 @@
-//! What is to be done for each target: tried again until it succeeds, and in order for each target. Pure.
+//! What is to be done for each target: retried until it succeeds or is refused, and in order for each target. Pure.
 
 use std::{
     collections::{BTreeMap, VecDeque},
     time::Duration,
 };
 
-use super::{ActionEvent, ActionPhase};
+use super::{ActionEvent, ActionPhase, delivery::FailureKind};
 use crate::{
     core::time::Moment,
     state::{events::Subject, orders::TargetOrders},
@@ -68,6 +68,8 @@ pub enum OrderFate {
     GivenUp,
     /// It failed, and is not tried again because newer ones wait.
     Dropped,
+    /// It failed, and no retry can help.
+    Refused,
 }
 
 impl OrderFate {
@@ -78,6 +80,7 @@ impl OrderFate {
             Self::Failed => "failed",
             Self::GivenUp => "given-up",
             Self::Dropped => "dropped",
+            Self::Refused => "refused",
         }
     }
 }
@@ -96,6 +99,11 @@ impl Orders {
     /// Gives up after some 15 seconds from now on: others wait.
     pub const fn hurry(&mut self) {
         self.most_attempts = MOST_HURRIED_ATTEMPTS;
+    }
+
+    /// Returns whether the orders of another rule wait for these.
+    pub const fn is_hurried(&self) -> bool {
+        self.most_attempts == MOST_HURRIED_ATTEMPTS
     }
 
     /// Adds an order at `now`. Returns how many were dropped for it.
@@ -185,15 +193,20 @@ impl Orders {
         still_holds: impl Fn(&ActionEvent) -> bool,
         now: Moment,
     ) -> Vec<ActionEvent> {
+        if room == 0 {
+            return Vec::new();
+        }
         let due = self.all.values_mut();
-        let due = due.filter(|scheduled| {
+        let due = due.filter(|scheduled| !scheduled.is_running && scheduled.due <= now);
+        let mut due: Vec<_> = due.collect();
+        // Oldest first, or the repetitions for some targets could use up all that a slow receiver accepts.
+        due.sort_by_key(|scheduled| scheduled.due);
+        let due = due.into_iter().filter(|scheduled| {
             let TargetOrders {
                 newest, waiting, ..
             } = &scheduled.orders;
             let is_end = |event: &ActionEvent| event.action == ActionPhase::End;
-            !scheduled.is_running
-                && scheduled.due <= now
-                && (is_end(newest) || waiting.front().is_some_and(is_end) || still_holds(newest))
+            is_end(newest) || waiting.front().is_some_and(is_end) || still_holds(newest)
         });
         let start = |scheduled: &mut ScheduledOrders| {
             (scheduled.is_running, scheduled.has_begun) = (true, true);
@@ -213,7 +226,7 @@ impl Orders {
     pub fn finish(
         &mut self,
         subject: &Subject,
-        succeeded: bool,
+        result: Result<(), FailureKind>,
         repeat: Option<Duration>,
         jitter: f64,
         now: Moment,
@@ -226,7 +239,10 @@ impl Orders {
         let waiting = &mut scheduled.orders.waiting;
         let is_outdated = waiting.len() > self.depth
             || !self.tells_all && waiting.len() > 1 && waiting[0].action == ActionPhase::Start;
-        if !succeeded && !is_outdated && scheduled.attempts + 1 < self.most_attempts {
+        if result.is_err_and(FailureKind::is_retryable)
+            && !is_outdated
+            && scheduled.attempts + 1 < self.most_attempts
+        {
             let doubled = FIRST_RETRY * (1 << scheduled.attempts.min(16));
             let longest = repeat.unwrap_or(LONGEST_RETRY).min(LONGEST_RETRY);
             scheduled.attempts += 1;
@@ -241,12 +257,11 @@ impl Orders {
             Some(repeat) => after(repeat),
             None => NEVER,
         };
-        if succeeded {
-            OrderFate::Done
-        } else if is_outdated {
-            OrderFate::Dropped
-        } else {
-            OrderFate::GivenUp
+        match result {
+            Ok(()) => OrderFate::Done,
+            Err(kind) if !kind.is_retryable() => OrderFate::Refused,
+            Err(_) if is_outdated => OrderFate::Dropped,
+            Err(_) => OrderFate::GivenUp,
         }
     }
 

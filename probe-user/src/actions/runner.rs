@@ -11,6 +11,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 
 use super::{
     ActionEvent, ActionPhase, ActionRule, Coverage, Orders, Selection,
+    delivery::FailureKind,
     observation::Observation,
     orders::OrderFate,
     selection::{Candidate, Decision},
@@ -332,11 +333,12 @@ impl RuleRunner {
         wait.as_nanos() as u64
     }
 
-    /// Returns the orders to be carried out at `now`, in this monitor's `term` as the leader. Nothing begins for those with whom
+    /// Returns up to `most` orders to be carried out at `now`, in this monitor's `term` as the leader. Nothing begins for those with whom
     /// another rule `is_ending` what it did.
     pub fn start(
         &mut self,
         term: Option<Term>,
+        most: usize,
         overview: &Overview<'_>,
         observation: &Observation,
         is_ending: impl Fn(&Subject) -> bool,
@@ -369,7 +371,7 @@ impl RuleRunner {
             let state = State::from_name(&event.to).unwrap_or_default();
             observation.is_enough(index, service.map(|(_, service)| service), state, now)
         };
-        let room = SIDE_BY_SIDE - self.running;
+        let room = most.min(SIDE_BY_SIDE - self.running);
         let mut events = self.orders.start(room, still_holds, now);
         self.running += events.len();
         for event in &mut events {
@@ -382,13 +384,13 @@ impl RuleRunner {
     pub fn finish(
         &mut self,
         subject: &Subject,
-        succeeded: bool,
+        result: Result<(), FailureKind>,
         jitter: f64,
         now: Moment,
     ) -> OrderFate {
         self.running -= 1;
         let repeat = self.rule.repeat.filter(|_| !self.rule.dry_run);
-        let fate = self.orders.finish(subject, succeeded, repeat, jitter, now);
+        let fate = self.orders.finish(subject, result, repeat, jitter, now);
         self.share(now);
         fate
     }

@@ -113,8 +113,14 @@ impl Actor {
     /// Returns the orders to be carried out.
     fn start(&mut self, term: Option<Term>, now: Moment) -> Vec<ActionEvent> {
         let overview = self.live.overview();
-        self.runner
-            .start(term, &overview, &self.observation, |_| false, now)
+        self.runner.start(
+            term,
+            usize::MAX,
+            &overview,
+            &self.observation,
+            |_| false,
+            now,
+        )
     }
 
     /// Does at `now` what its director does, as the leader. Returns the orders that were carried out, or have failed.
@@ -126,7 +132,10 @@ impl Actor {
         self.look(now);
         let started = self.start(Some(term), now);
         for event in &started {
-            self.runner.finish(&event.subject(), succeeded, 1.0, now);
+            let result = succeeded
+                .then_some(())
+                .ok_or(super::delivery::FailureKind::Transient);
+            self.runner.finish(&event.subject(), result, 1.0, now);
         }
         started
     }
@@ -303,7 +312,7 @@ impl ActingCluster {
             self.acted_on[host] = is_start;
             actor
                 .runner
-                .finish(&event.subject(), true, 0.5, Moment(now * MS));
+                .finish(&event.subject(), Ok(()), 0.5, Moment(now * MS));
             let what = event.action.name();
             let text = &mut self.cluster.history.text;
             let _ = writeln!(text, "{now:>6} ms  {number}: {what} {host}");

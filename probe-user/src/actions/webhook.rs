@@ -13,7 +13,7 @@ use ring::hmac;
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::{ActionEvent, Template};
+use super::{ActionEvent, DeliveryError, Template, delivery::FailureKind};
 use crate::system::http::HttpClient;
 
 /// So much of an answer is shown if it is an error.
@@ -128,22 +128,25 @@ impl Webhook {
     ///
     /// # Errors
     /// If the server does not answer in time, or with something else than success.
-    pub(super) async fn carry_out(&self, event: &ActionEvent) -> Result<(), String> {
-        let request = self.request(event, SystemTime::now())?;
+    pub(super) async fn carry_out(&self, event: &ActionEvent) -> Result<(), DeliveryError> {
+        let request = self.request(event, SystemTime::now());
+        let request = request.map_err(DeliveryError::refused)?;
         let client = HttpClient::default();
         let answer = timeout(self.timeout, client.send(request, SHOWN)).await;
         // The path of a URL is often a secret.
         let server = self.url.authority().map_or("", |at| at.as_str());
-        let answer = answer.map_err(|_| format!("no answer from {server} in time"))?;
-        let answer = answer.map_err(|error| format!("{server}: {:#}", error.root_cause()))?;
+        let answer = match answer {
+            Ok(answer) => answer.map_err(|error| format!("{server}: {:#}", error.root_cause())),
+            Err(_) => Err(format!("no answer from {server} in time")),
+        };
+        let answer = answer.map_err(DeliveryError::transient)?;
         if answer.status().is_success() {
             return Ok(());
         }
         let said = String::from_utf8_lossy(answer.body());
-        Err(format!(
-            "{server} answered {}: {}",
-            answer.status(),
-            said.trim()
+        Err(DeliveryError::new(
+            FailureKind::of_response(&answer, SystemTime::now()),
+            format!("{server} answered {}: {}", answer.status(), said.trim()),
         ))
     }
 }

@@ -164,8 +164,7 @@ impl TestArgs {
             );
             return Ok(refuse(&error));
         }
-        let carried_out = runtime()?.block_on(rule.action.carry_out(event));
-        carried_out.map_err(anyhow::Error::msg)?;
+        runtime()?.block_on(rule.action.carry_out(event))?;
         stdout::print(format!("done: {what}\n"))?;
         Ok(ExitCode::SUCCESS)
     }

@@ -73,7 +73,7 @@ impl ActionMetrics {
 
     /// Shows a rule, with zeros for what has not happened.
     pub fn add(&self, rule: &str) {
-        for result in ["done", "failed", "given-up", "dropped"] {
+        for result in ["done", "failed", "given-up", "dropped", "refused"] {
             self.orders.with_label_values(&[rule, result]);
         }
         self.show(rule, [0; 4]);

@@ -2,6 +2,7 @@ use super::*;
 use crate::actions::ActionPhase;
 
 const SECOND: u64 = 1_000_000_000;
+const FAILED: Result<(), FailureKind> = Err(FailureKind::Transient);
 
 /// An order about a host; `time` tells it from others.
 fn order(target: &str, action: ActionPhase, time: u64) -> ActionEvent {
@@ -47,22 +48,22 @@ fn orders_for_a_target_are_retried_in_order() {
         "both are being carried out"
     );
     let [a, b] = ["a", "b"].map(|target| order(target, Start, 0).subject());
-    let finish = |orders: &mut Orders, subject, succeeded, now| {
-        orders.finish(subject, succeeded, None, 1.0, Moment(now * SECOND))
+    let finish = |orders: &mut Orders, subject, result, now| {
+        orders.finish(subject, result, None, 1.0, Moment(now * SECOND))
     };
-    assert_eq!(finish(&mut orders, &a, false, 1), OrderFate::Failed);
-    assert_eq!(finish(&mut orders, &b, true, 1), OrderFate::Done);
+    assert_eq!(finish(&mut orders, &a, FAILED, 1), OrderFate::Failed);
+    assert_eq!(finish(&mut orders, &b, Ok(()), 1), OrderFate::Done);
     assert!(orders.start(9, |_| true, Moment(2 * SECOND - 1)).is_empty());
     assert_eq!(ids(&orders.start(9, |_| true, Moment(2 * SECOND))), ["1"]);
-    assert_eq!(finish(&mut orders, &a, false, 2), OrderFate::Failed);
+    assert_eq!(finish(&mut orders, &a, FAILED, 2), OrderFate::Failed);
     assert!(
         orders.start(9, |_| true, Moment(4 * SECOND - 1)).is_empty(),
         "twice as long"
     );
     assert_eq!(ids(&orders.start(9, |_| true, Moment(4 * SECOND))), ["1"]);
-    assert_eq!(finish(&mut orders, &a, true, 5), OrderFate::Done);
+    assert_eq!(finish(&mut orders, &a, Ok(()), 5), OrderFate::Done);
     assert_eq!(ids(&orders.start(9, |_| true, Moment(5 * SECOND))), ["2"]);
-    assert_eq!(finish(&mut orders, &a, true, 6), OrderFate::Done);
+    assert_eq!(finish(&mut orders, &a, Ok(()), 6), OrderFate::Done);
     assert_eq!(active(&orders), [&b]);
     assert!(orders.start(9, |_| true, Moment(u64::MAX - 1)).is_empty());
 }
@@ -72,7 +73,7 @@ fn failed_start_does_not_delay_the_end() {
     use ActionPhase::{End, Start};
     let subject = order("a", Start, 0).subject();
     let mut orders = Orders::new(1, false);
-    let fail = |orders: &mut Orders| orders.finish(&subject, false, None, 1.0, Moment(0));
+    let fail = |orders: &mut Orders| orders.finish(&subject, FAILED, None, 1.0, Moment(0));
     // The start waits to be tried again when the target is up.
     orders.add(order("a", Start, 1), Moment(0));
     assert_eq!(ids(&orders.start(1, |_| true, Moment(0))), ["1"]);
@@ -102,7 +103,7 @@ fn nothing_begins_late_for_a_target_that_is_up_again() {
     // It may have begun, although it has failed.
     orders.add(order("a", Start, 3), now);
     assert_eq!(started(&mut orders), ["3"]);
-    orders.finish(&subject, false, None, 1.0, now);
+    orders.finish(&subject, FAILED, None, 1.0, now);
     orders.add(order("a", End, 4), now);
     assert_eq!(started(&mut orders), ["4"]);
 
@@ -110,14 +111,14 @@ fn nothing_begins_late_for_a_target_that_is_up_again() {
     orders.add(order("a", Start, 5), now);
     orders.add(order("a", End, 6), now);
     assert_eq!(
-        orders.finish(&subject, false, None, 1.0, now),
+        orders.finish(&subject, FAILED, None, 1.0, now),
         OrderFate::Failed
     );
     let later = Moment(SECOND);
     assert_eq!(ids(&orders.start(1, |_| true, later)), ["4"]);
-    orders.finish(&subject, true, None, 1.0, now);
+    orders.finish(&subject, Ok(()), None, 1.0, now);
     assert_eq!(started(&mut orders), ["6"]);
-    orders.finish(&subject, true, None, 1.0, now);
+    orders.finish(&subject, Ok(()), None, 1.0, now);
 
     // It is up again while that is being done, and then the monitor is killed.
     for is_killed in [false, true] {
@@ -130,7 +131,7 @@ fn nothing_begins_late_for_a_target_that_is_up_again() {
             orders = Orders::new(2, false);
             orders.take_over(left, false, now);
         } else {
-            let fate = orders.finish(&subject, false, None, 1.0, now);
+            let fate = orders.finish(&subject, FAILED, None, 1.0, now);
             assert_eq!(fate, OrderFate::Dropped);
         }
         assert_eq!(started(&mut orders), ["8"]);
@@ -155,7 +156,7 @@ fn waiting_orders_are_bounded_and_expire() {
         }
         assert_eq!(started[0].id, "6", "the newest four are kept");
         attempts += 1;
-        if orders.finish(&subject, false, None, 0.5, now) == OrderFate::GivenUp {
+        if orders.finish(&subject, FAILED, None, 0.5, now) == OrderFate::GivenUp {
             break;
         }
     }
@@ -184,7 +185,7 @@ fn next_leader_continues_with_the_orders() {
     };
     pass_on(&mut leader, &mut next);
     for order in leader.start(2, |_| true, Moment(SECOND)) {
-        leader.finish(&order.subject(), true, None, 0.0, Moment(SECOND));
+        leader.finish(&order.subject(), Ok(()), None, 0.0, Moment(SECOND));
     }
     leader.add(order("a", End, 4), Moment(SECOND));
     pass_on(&mut leader, &mut next);
@@ -203,7 +204,7 @@ fn next_leader_continues_with_the_orders() {
         !next.take_over(again, false, Moment(SECOND)),
         "it is being carried out"
     );
-    next.finish(&started[0].subject(), true, None, 0.0, Moment(SECOND));
+    next.finish(&started[0].subject(), Ok(()), None, 0.0, Moment(SECOND));
     assert!(next.take_changes()[0].is_done());
     assert!(next.newest(&started[0].subject()).is_none());
 }
@@ -217,7 +218,7 @@ fn orders_survive_a_restart() {
     assert_eq!(orders.start(1, |_| true, Moment(0)).len(), 1);
     let subject = order("a", Start, 1).subject();
     let every = Some(Duration::from_secs(10));
-    orders.finish(&subject, true, every, 0.0, Moment(0));
+    orders.finish(&subject, Ok(()), every, 0.0, Moment(0));
     assert_eq!(orders.start(1, |_| true, Moment(0))[0].id, "2");
 
     let changes = orders.take_changes();
@@ -237,7 +238,7 @@ fn orders_survive_a_restart() {
     assert_eq!(active(&loaded).len(), 2);
     let mut repeated = load(true);
     assert_eq!(ids(&repeated.start(9, |_| true, Moment(0))), ["1", "2"]);
-    repeated.finish(&subject, true, every, 0.0, Moment(0));
+    repeated.finish(&subject, Ok(()), every, 0.0, Moment(0));
     assert!(
         repeated
             .start(9, |_| true, Moment(10 * SECOND - 1))
@@ -248,4 +249,23 @@ fn orders_survive_a_restart() {
         ["1"],
         "it still holds"
     );
+}
+
+#[test]
+fn refused_order_does_not_delay_the_next_one() {
+    let mut orders = Orders::new(8, true);
+    orders.add(order("a", ActionPhase::End, 1), Moment(0));
+    orders.add(order("a", ActionPhase::Start, 2), Moment(0));
+    let subject = orders.start(1, |_| true, Moment(0))[0].subject();
+    let fate = orders.finish(&subject, Err(FailureKind::Refused), None, 1.0, Moment(0));
+    assert_eq!(fate, OrderFate::Refused);
+    assert_eq!(ids(&orders.start(1, |_| true, Moment(0))), ["2"]);
+}
+
+#[test]
+fn longest_waiting_order_starts_first() {
+    let mut orders = Orders::new(8, true);
+    orders.add(order("b", ActionPhase::Start, 1), Moment(0));
+    orders.add(order("a", ActionPhase::Start, 2), Moment(1));
+    assert_eq!(ids(&orders.start(1, |_| true, Moment(1))), ["1"]);
 }
