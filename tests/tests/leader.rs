@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use heartprobe_tests::{
     behaviour::{answer, silent},
     cluster::{ALIVE, Cluster, HOST, configure, until_all_up},
@@ -285,6 +286,36 @@ fn etcd_elects_only_one_leader() {
     let (last, _) = monitors.until_led();
     monitors.kill(last);
     monitors.until_followed(last);
+}
+
+#[test]
+fn leader_steps_down_when_it_loses_its_key() {
+    require_root!();
+    let cluster = Cluster::new(3);
+    let etcd = Etcd::start(&cluster.net.fleet, 1);
+    let leader = format!("  leader: {{etcd: {}}}\n", etcd.urls());
+    let mut monitors = Monitors::start(&cluster, leader);
+    let (_, first) = monitors.until_led();
+    let key = STANDARD.encode("/heartprobe/leader");
+    etcd.call("kv/deleterange", &format!(r#"{{"key": "{key}"}}"#));
+    let has_one_new_leader = || {
+        let reports = (0..3).filter_map(|number| monitors.report(number));
+        let tokens: Vec<_> = reports
+            .filter_map(|report| report["fencing_token"].as_u64())
+            .collect();
+        matches!(tokens[..], [token] if token > first).then_some(())
+    };
+    assert!(
+        poll(FOLLOWED, has_one_new_leader).is_some(),
+        "{}",
+        monitors.logs()
+    );
+
+    etcd.call(
+        "kv/put",
+        &format!(r#"{{"key": "{key}", "value": "{key}"}}"#),
+    );
+    monitors.until_nobody_leads();
 }
 
 #[test]

@@ -35,7 +35,7 @@ pub enum EtcdQuestion {
     Grant,
     /// Create the leader's key with this lease, unless there is one.
     Create(LeaseId),
-    /// Renew this lease.
+    /// Renew this lease, and check that the key is still bound to it.
     Renew(LeaseId),
 }
 
@@ -48,7 +48,7 @@ pub enum EtcdAnswer {
     Granted(LeaseId, Duration),
     /// The revision of etcd at which the key was created; `None`: another one was faster.
     Created(Option<u64>),
-    /// How long the lease lasts from now on; `None`: it has ended.
+    /// How long the lease lasts from now on; `None`: it has ended, or has lost the key.
     Renewed(Option<Duration>),
 }
 
@@ -135,7 +135,7 @@ impl Election {
             (ElectionPhase::Candidate(Some(lease)), EtcdAnswer::Created(Some(revision))) => {
                 ElectionPhase::Lead(lease, revision)
             }
-            // The key is bound to the lease: as long as that lives, nobody else can have created it.
+            // The key is still bound to this lease, so nobody else has created it meanwhile.
             (ElectionPhase::Lead(lease, revision), EtcdAnswer::Renewed(Some(length))) => {
                 ElectionPhase::Lead(Lease::new(lease.id, asked, length), revision)
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use hyper::{
-    Request, Uri,
+    Request, StatusCode, Uri,
     body::Bytes,
     header::{AUTHORIZATION, HeaderValue},
 };
@@ -153,10 +153,13 @@ impl Gateway {
                 ))
             }
             EtcdQuestion::Renew(LeaseId(lease)) => {
-                let lease = json!({"ID": lease.to_string()});
-                let answer = self.call("lease/keepalive", &lease).await?;
+                let id = json!({"ID": lease.to_string()});
+                let answer = self.call("lease/keepalive", &id).await?;
+                // A lease outlives the deletion of its key, and another monitor may have created the key since.
+                let present = self.call("kv/range", &json!({"key": key})).await?;
+                let is_own = number(&present["kvs"][0]["lease"]) == Some(lease);
                 let length = number(&answer["result"]["TTL"]);
-                let length = length.filter(|&length| length > 0);
+                let length = length.filter(|&length| is_own && length > 0);
                 Ok(EtcdAnswer::Renewed(length.map(seconds)))
             }
         }
@@ -173,6 +176,10 @@ impl Gateway {
         let answer = self.client.send(request, MAX_ANSWER).await?;
         let status = answer.status();
         let body = answer.into_body();
+        anyhow::ensure!(
+            status != StatusCode::NOT_FOUND || body.starts_with(b"{"),
+            "{server} has no JSON gateway: use etcd 3.4 or later, with enable-grpc-gateway: true"
+        );
         anyhow::ensure!(
             status.is_success(),
             "{server} answered {status}: {}",
