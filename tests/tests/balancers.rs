@@ -247,7 +247,8 @@ fn removed_rule_leaves_no_host_out_of_its_file() {
         let action = format!("file: {{path: {file}, template: nginx, values: {{port: 80}}}}");
         let config = config(&action).replace("services: [web], session_timeout: 500ms, ", "");
         let other = r#"groups: [{name: 'branch "offices" \ {1};', targets: [198.19.0.9]}, "#;
-        config.replace("groups: [", other)
+        let empty = "{name: empty, file_sd_configs: [{files: [none-*.json]}]}, ";
+        config.replace("groups: [", &format!("{other}{empty}"))
     };
     let daemon = Daemon::run_in(folder, &net.monitor, &config("upstreams.conf"));
     for host in HOSTS {
@@ -255,13 +256,18 @@ fn removed_rule_leaves_no_host_out_of_its_file() {
     }
     let until = |file: &str, is_out: bool| {
         let read = || fs::read_to_string(path.join(file)).unwrap_or_default();
-        let is_right = || read().contains("server") && read().contains(" down;") == is_out;
+        let is_right = || read().contains("server") && read().contains(":80 down;") == is_out;
         poll(after(4) + 4 * WRITTEN, || is_right().then_some(()))
             .unwrap_or_else(|| panic!("{}\n{}", read(), daemon.log()));
     };
     hosts[0].now(silent());
     until("upstreams.conf", true);
-    // It understands the names of all groups.
+    // It understands the names of all groups, and the upstream of an empty one.
+    assert!(
+        fs::read_to_string(path.join("upstreams.conf"))
+            .unwrap()
+            .contains("upstream \"empty\"")
+    );
     nginx(&net, &path);
 
     daemon.reload(&config("other.conf"));

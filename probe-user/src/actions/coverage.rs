@@ -24,6 +24,12 @@ pub struct Scope {
 }
 
 impl Scope {
+    /// Returns whether it asks for a group, even while that has no targets.
+    pub fn has_group(&self, name: &str) -> bool {
+        let is_all = self.groups.is_empty() && self.labels.is_empty() && self.targets.is_empty();
+        is_all || self.groups.iter().any(|group| **group == *name)
+    }
+
     /// Returns whether it contains a target.
     pub fn contains(&self, fleet: &Fleet, target: &Target) -> bool {
         let group = fleet.group_of(target);

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     core::verdict::State,
-    fleet::{Fleet, label_texts},
+    fleet::{Fleet, Group, label_texts},
     metrics::ActionMetrics,
     state::{events::Subject, snapshot::Live},
     system::{files::replace, threads},
@@ -72,6 +72,17 @@ struct GroupValues {
     out: Vec<TargetValues>,
 }
 
+impl GroupValues {
+    fn new(group: &Group) -> Self {
+        Self {
+            name: group.name.to_string(),
+            labels: label_texts(group.labels.iter()),
+            targets: Vec::new(),
+            out: Vec::new(),
+        }
+    }
+}
+
 #[derive(Clone, Debug, Serialize)]
 struct TargetValues {
     group: String,
@@ -111,7 +122,12 @@ impl RenderedFile {
         active: &BTreeSet<Subject>,
         state: impl Fn(TargetIndex) -> State,
     ) -> Result<String, String> {
-        let mut groups: BTreeMap<u32, GroupValues> = BTreeMap::new();
+        // A group that discovery has emptied stays in the file: the program's configuration still refers to it.
+        let mut groups: BTreeMap<u32, GroupValues> = (0..)
+            .zip(&fleet.groups)
+            .filter(|(_, group)| !group.gone && rule.scope.has_group(&group.name))
+            .map(|(number, group)| (number, GroupValues::new(group)))
+            .collect();
         let mut all = Vec::new();
         for index in Coverage::of(&rule.scope, fleet).targets {
             let Some(target) = fleet.target(index) else {
@@ -120,12 +136,7 @@ impl RenderedFile {
             let group = fleet.group_of(target);
             let of_group = groups
                 .entry(fleet.class_of(target).group)
-                .or_insert_with(|| GroupValues {
-                    name: group.name.to_string(),
-                    labels: label_texts(group.labels.iter()),
-                    targets: Vec::new(),
-                    out: Vec::new(),
-                });
+                .or_insert_with(|| GroupValues::new(group));
             let Some(address) = target.address else {
                 continue;
             };

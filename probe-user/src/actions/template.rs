@@ -1,6 +1,6 @@
 //! Texts with placeholders, in the language of Jinja2.
 
-use minijinja::{Environment, UndefinedBehavior, Value, syntax::SyntaxConfig};
+use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, syntax::SyntaxConfig};
 
 /// How many steps it may take for each target that it is about, and at least for ten: far more than any needs, but a loop without
 /// an end does not hold up the monitor.
@@ -45,6 +45,9 @@ fn environment<'source>() -> Environment<'source> {
         environment.set_syntax(syntax);
     }
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.add_function("fail", |message: String| -> Result<Value, Error> {
+        Err(Error::new(ErrorKind::InvalidOperation, message))
+    });
     environment
 }
 
