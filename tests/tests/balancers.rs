@@ -13,7 +13,7 @@ use std::{
 use heartprobe_tests::{
     balanced::{Client, WEB_PORT, WebServer, until_listening},
     behaviour::{answer, silent},
-    config::after,
+    config::{after, fleet},
     daemon::{Daemon, State, folder, heartprobe},
     net::Net,
     peer::Host,
@@ -277,6 +277,27 @@ fn removed_rule_leaves_no_host_out_of_its_file() {
     let (without, _) = config.split_once("actions").unwrap();
     daemon.reload(without);
     until("other.conf", false);
+}
+
+#[test]
+fn ask_fails_open_only_on_request() {
+    require_root!();
+    let net = Net::new();
+    let host = Host::start(&net.fleet, HOSTS[0]);
+    let ask = || {
+        [None, Some("--fail-open")].map(|flag| {
+            let mut command = heartprobe();
+            let command = command.args(["ask", HOSTS[0]]).args(flag);
+            let output = net.monitor.enter(|| command.output()).unwrap();
+            output.status.code().unwrap()
+        })
+    };
+    assert_eq!(ask(), [2, 0], "no monitor runs");
+    let daemon = Daemon::run(&net.monitor, &fleet(&HOSTS[..1]));
+    daemon.until_state(HOSTS[0], State::Up);
+    host.now(silent());
+    daemon.until_state(HOSTS[0], State::Dead);
+    assert_eq!(ask(), [1, 1]);
 }
 
 /// Asks the name server of the monitor for the hosts of a group.

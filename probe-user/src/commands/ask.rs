@@ -23,6 +23,7 @@ const MAX_ANSWER: usize = 1 << 16;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe ask web-3
+  heartprobe ask lb-1 --fail-open    # for keepalived, which takes every status but 0 for a failure
   heartprobe ask web-3 --url http://monitor.example.org:9862")]
 pub struct AskArgs {
     /// The target, as its label shows it, or GROUP/TARGET
@@ -38,6 +39,10 @@ pub struct AskArgs {
     /// How long the answer may take, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 1000)]
     timeout: u64,
+
+    /// Exit with 0 instead of 2 if there is no answer or no such target
+    #[arg(long)]
+    fail_open: bool,
 }
 
 impl AskArgs {
@@ -46,7 +51,14 @@ impl AskArgs {
         let answer = runtime()?.block_on(self.ask());
         let (status, answer) = match answer {
             Ok(answer) => answer,
-            Err(error) => return Ok(refuse(&error)),
+            Err(error) => {
+                let code = refuse(&error);
+                return Ok(if self.fail_open {
+                    ExitCode::SUCCESS
+                } else {
+                    code
+                });
+            }
         };
         let of = |key: &str| answer[key].as_str().unwrap_or_default().to_owned();
         let (group, target, state) = (of("group"), of("target"), of("state"));
