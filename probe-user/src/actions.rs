@@ -43,7 +43,7 @@ pub use self::{
     command::ActionCommand,
     control::router as control,
     coverage::{Coverage, Scope},
-    delivery::DeliveryError,
+    delivery::{DeliveryContext, DeliveryError},
     dns::DnsZone,
     file::RenderedFile,
     haproxy::Haproxy,
@@ -56,8 +56,11 @@ pub use self::{
 };
 pub use crate::state::action_event::{ActionEvent, ActionPhase};
 use crate::{
-    cluster::leadership::Leadership, core::verdict::State, metrics::MonitorMetrics,
-    state::snapshot::Live, system::threads,
+    cluster::leadership::Leadership,
+    core::verdict::State,
+    metrics::MonitorMetrics,
+    state::{orders::AdminState, snapshot::Live},
+    system::threads,
 };
 
 /// How long the end of the monitor waits for their thread: a disk that hangs does not keep it from its end.
@@ -224,21 +227,27 @@ impl Action {
         Ok(text)
     }
 
-    /// Carries out an order. Trying again after an error is for the caller.
+    /// Carries out an order. Trying again after an error is for the caller. Returns the state that an operator has set in HAProxy;
+    /// `Ready` for other actions.
     ///
     /// # Errors
     /// With what went wrong.
-    pub async fn carry_out(&self, event: &ActionEvent) -> Result<(), DeliveryError> {
+    pub async fn carry_out(
+        &self,
+        event: &ActionEvent,
+        context: &DeliveryContext,
+    ) -> Result<AdminState, DeliveryError> {
         match self {
             // Others ask, or follow the rule.
-            Self::AgentCheck(_) | Self::Dns(_) | Self::File(_) => Ok(()),
-            Self::Haproxy(haproxy) => haproxy.carry_out(event).await,
+            Self::AgentCheck(_) | Self::Dns(_) | Self::File(_) => {}
+            Self::Haproxy(haproxy) => return haproxy.carry_out(event, context).await,
             Self::Command(command) => command
                 .carry_out(event)
                 .await
-                .map_err(DeliveryError::transient),
-            Self::Webhook(webhook) => webhook.carry_out(event).await,
+                .map_err(DeliveryError::transient)?,
+            Self::Webhook(webhook) => webhook.carry_out(event).await?,
         }
+        Ok(AdminState::Ready)
     }
 }
 

@@ -4,7 +4,9 @@
 
 use std::{
     fs,
+    io::{self, Write as _},
     net::{Ipv4Addr, SocketAddr, UdpSocket},
+    os::unix::net::UnixStream,
     path::Path,
     process::Command,
     time::{Duration, Instant},
@@ -21,6 +23,7 @@ use heartprobe_tests::{
     require_root,
     service::Service,
 };
+use rustix::process::Signal;
 
 const HOSTS: [&str; 3] = ["198.19.0.1", "198.19.0.2", "198.19.0.3"];
 
@@ -220,6 +223,62 @@ fn haproxy_runtime_api_selects_healthy_servers() {
         |net, folder| haproxy(net, folder, ""),
         TOLD,
     );
+}
+
+#[test]
+fn haproxy_keeps_the_states_that_an_operator_has_set() {
+    require_root!("haproxy");
+    let net = Net::new();
+    let mut machines = HOSTS.map(|host| Machine::start(&net, host));
+    let sockets = folder();
+    let socket = sockets.path().join("haproxy.sock");
+    let _haproxy = haproxy(&net, sockets.path(), "");
+    let ask = |command: &str| {
+        let mut stream = UnixStream::connect(&socket).unwrap();
+        stream.write_all(format!("{command}\n").as_bytes()).unwrap();
+        io::read_to_string(stream).unwrap()
+    };
+    let set =
+        |host: usize, state: &str| ask(&format!("set server web/{} state {state}", HOSTS[host]));
+    let action = format!(
+        "at_most: 100%, repeat: 1s, haproxy: {{socket: {}}}",
+        socket.display()
+    );
+    let daemon = Daemon::run(&net.monitor, &config(&action));
+    // In `srv_admin_state`, 0 is ready, 1 maint and 8 drain.
+    let until = |daemon: &Daemon<'_>, active, expected: [&str; 3]| {
+        daemon.until("HAProxy has the states", after(40), |scrape| {
+            let count = |name| scrape.count(name, &[("rule", "drain")]);
+            let listing = ask("show servers state web");
+            let states = listing
+                .lines()
+                .skip(2)
+                .filter_map(|row| row.split(' ').nth(6));
+            count("heartprobe_action_active") == Some(active)
+                && count("heartprobe_action_waiting") == Some(0)
+                && states.eq(expected)
+        });
+    };
+    for host in HOSTS {
+        daemon.until_state(host, State::Up);
+    }
+    set(0, "maint");
+    set(1, "drain");
+    machines.iter_mut().for_each(Machine::die);
+    until(&daemon, 3, ["1", "1", "1"]);
+    let daemon = daemon.restart(Signal::TERM);
+    for (machine, host) in machines.iter_mut().zip(HOSTS) {
+        machine.recover(&net, host);
+    }
+    until(&daemon, 0, ["1", "8", "0"]);
+
+    // The operator steps in while the monitor drains a zombie.
+    machines[2].beats = None;
+    until(&daemon, 1, ["1", "8", "8"]);
+    set(2, "maint");
+    machines[2].beats = Some(Service::of(HOSTS[2], "web").start(&net.fleet));
+    daemon.until_logged("web/198.19.0.3 stays in maint");
+    until(&daemon, 0, ["1", "8", "1"]);
 }
 
 #[test]

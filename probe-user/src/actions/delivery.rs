@@ -1,9 +1,24 @@
-//! Why an order was not delivered, and whether a retry can help.
+//! An attempt to deliver an order: its context, why it failed, and whether a retry can help.
 
-use std::time::{Duration, SystemTime};
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
 use hyper::{Response, StatusCode, header::RETRY_AFTER};
 use jiff::fmt::rfc2822::DateTimeParser;
+
+use super::haproxy::ServerStates;
+use crate::state::orders::AdminState;
+
+/// What earlier attempts have found out about the receiver.
+#[derive(Debug, Default)]
+pub struct DeliveryContext {
+    /// The servers of its HAProxy that this process acts on.
+    pub servers: Arc<ServerStates>,
+    /// The operator's state of the server, if another process has begun the action and may have set the present state.
+    pub inherited: Option<AdminState>,
+}
 
 /// A failed attempt to deliver an order.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

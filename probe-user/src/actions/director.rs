@@ -16,7 +16,8 @@ use tokio::{
 };
 
 use super::{
-    Action, ActionOptions, ActionRule, ActionRules, ActionStorage, DeliveryError,
+    Action, ActionOptions, ActionRule, ActionRules, ActionStorage, DeliveryContext, DeliveryError,
+    haproxy::ServerStates,
     observation::Observation,
     orders::OrderFate,
     pace::Pace,
@@ -33,7 +34,7 @@ use crate::{
     metrics::{ActionMetrics, SuspendReason},
     state::{
         events::{Event, Subject},
-        orders::{SharedOrders, TargetOrders},
+        orders::{AdminState, SharedOrders, TargetOrders},
         overview::Overview,
     },
     system::{clock, random},
@@ -62,8 +63,8 @@ pub enum DirectorMessage {
         runner: u64,
         /// Whom it was about.
         subject: Subject,
-        /// Why it failed.
-        result: Result<(), DeliveryError>,
+        /// The state that an operator has set in HAProxy, or why it failed.
+        result: Result<AdminState, DeliveryError>,
     },
     /// The monitor stops.
     End,
@@ -79,6 +80,8 @@ pub struct Director {
     runners: Vec<RuleRunner>,
     /// The rate limit of each webhook URL.
     paces: HashMap<Uri, Pace>,
+    /// The servers that are acted on, by the socket of their HAProxy.
+    servers: HashMap<Box<str>, Arc<ServerStates>>,
     /// The orders of rules that every monitor decides on for itself, because others ask it.
     own_orders: Arc<SharedOrders>,
     /// How many runners there have been.
@@ -115,6 +118,7 @@ impl Director {
             notices,
             runners: Vec::new(),
             paces: HashMap::new(),
+            servers: HashMap::new(),
             own_orders: Arc::default(),
             numbers: 0,
             origins: HashMap::new(),
@@ -375,14 +379,25 @@ impl Director {
             for event in events {
                 let (notices, number, rule) =
                     (self.notices.clone(), runner.number, runner.rule.clone());
+                let subject = event.subject();
+                let context = match &rule.action {
+                    Action::Haproxy(haproxy) => DeliveryContext {
+                        servers: self
+                            .servers
+                            .entry(haproxy.socket.clone())
+                            .or_default()
+                            .clone(),
+                        inherited: runner.orders.inherited(&subject),
+                    },
+                    _ => DeliveryContext::default(),
+                };
                 self.runtime.spawn(async move {
-                    let subject = event.subject();
                     let result = if rule.dry_run {
-                        Ok(())
+                        Ok(AdminState::Ready)
                     } else if is_gone {
                         Err(DeliveryError::refused(GONE.to_owned()))
                     } else {
-                        rule.action.carry_out(&event).await
+                        rule.action.carry_out(&event, &context).await
                     };
                     // The director may have ended meanwhile.
                     let _ = notices.send(DirectorMessage::Finished {
@@ -396,14 +411,22 @@ impl Director {
     }
 
     /// Notes how an order ended.
-    fn finish(&mut self, number: u64, subject: &Subject, result: Result<(), DeliveryError>) {
+    fn finish(
+        &mut self,
+        number: u64,
+        subject: &Subject,
+        result: Result<AdminState, DeliveryError>,
+    ) {
         let mut runners = self.runners.iter_mut();
         let Some(runner) = runners.find(|runner| runner.number == number) else {
             return;
         };
         let jitter = random::bytes::<1>().map_or(0.5, |[byte]| f64::from(byte) / 255.0);
         let now = clock::monotonic();
-        let outcome = result.as_ref().copied().map_err(|error| error.kind);
+        let outcome = result.as_ref().map(drop).map_err(|error| error.kind);
+        if let Ok(state) = result {
+            runner.orders.set_operator_state(subject, state);
+        }
         if let Some(pace) = webhook_url(runner).and_then(|url| self.paces.get_mut(url)) {
             pace.finish(outcome, now);
         }
@@ -432,7 +455,7 @@ impl Director {
                 runner.last_error = Some(error);
             }
             (_, Err(_)) => {}
-            (_, Ok(())) => runner.last_error = None,
+            (_, Ok(_)) => runner.last_error = None,
         }
     }
 

@@ -8,7 +8,10 @@ use std::{
 use super::{ActionEvent, ActionPhase, delivery::FailureKind};
 use crate::{
     core::time::Moment,
-    state::{events::Subject, orders::TargetOrders},
+    state::{
+        events::Subject,
+        orders::{AdminState, TargetOrders},
+    },
 };
 
 /// Between the first attempt and the second; twice as long after each further one.
@@ -43,6 +46,7 @@ pub struct Orders {
 
 /// The orders for one target or service, and when they are due.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct ScheduledOrders {
     orders: TargetOrders,
     /// When the first that waits is to be tried. If none waits, the newest is to be repeated then.
@@ -53,6 +57,8 @@ struct ScheduledOrders {
     is_running: bool,
     /// Whether something may have begun, also by another monitor or before a restart.
     has_begun: bool,
+    /// Whether they were taken over, and none has succeeded here since.
+    is_inherited: bool,
     /// Whether they have changed since [`Orders::take_changes`].
     has_changed: bool,
 }
@@ -119,11 +125,13 @@ impl Orders {
                 at: 0,
                 seen: 0,
                 by: 0,
+                operator_state: AdminState::Ready,
             },
             due: now,
             attempts: 0,
             is_running: false,
             has_begun: event.action == ActionPhase::End,
+            is_inherited: false,
             has_changed: false,
         });
         let orders = &mut scheduled.orders;
@@ -169,6 +177,7 @@ impl Orders {
             attempts: 0,
             is_running: false,
             has_begun: true,
+            is_inherited: true,
             has_changed: false,
         };
         self.all.insert(subject, scheduled);
@@ -262,6 +271,23 @@ impl Orders {
             Err(kind) if !kind.is_retryable() => OrderFate::Refused,
             Err(_) if is_outdated => OrderFate::Dropped,
             Err(_) => OrderFate::GivenUp,
+        }
+    }
+
+    /// Returns the operator's state of a target's server as another monitor or an earlier run recorded it, until an order
+    /// succeeds here.
+    pub fn inherited(&self, subject: &Subject) -> Option<AdminState> {
+        let scheduled = self.all.get(subject)?;
+        scheduled
+            .is_inherited
+            .then_some(scheduled.orders.operator_state)
+    }
+
+    /// Records the operator's state that a successful order has found. Call it before [`Orders::finish`].
+    pub fn set_operator_state(&mut self, subject: &Subject, state: AdminState) {
+        if let Some(scheduled) = self.all.get_mut(subject) {
+            scheduled.is_inherited = false;
+            scheduled.orders.operator_state = state;
         }
     }
 

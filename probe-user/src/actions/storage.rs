@@ -326,6 +326,7 @@ mod tests {
             at: 0,
             seen: 0,
             by: 0,
+            operator_state: crate::state::orders::AdminState::Ready,
         };
         let orders = serde_json::to_vec(&[orders]).unwrap();
         for (name, content) in [

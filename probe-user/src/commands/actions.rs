@@ -11,11 +11,13 @@ use anyhow::Context as _;
 
 use super::{refuse, runtime};
 use crate::{
-    actions::{Action, ActionEvent, ActionPhase, ActionRule, DEFAULT_FOLDER, hold},
+    actions::{
+        Action, ActionEvent, ActionPhase, ActionRule, DEFAULT_FOLDER, DeliveryContext, hold,
+    },
     config,
     core::verdict::State,
     fleet::{Fleet, ServiceId, Target},
-    state::events::Subject,
+    state::{events::Subject, orders::AdminState},
     system::stdout,
 };
 
@@ -164,7 +166,12 @@ impl TestArgs {
             );
             return Ok(refuse(&error));
         }
-        runtime()?.block_on(rule.action.carry_out(event))?;
+        // A test sets the state that it prints, so that `--end` undoes the test before it.
+        let context = DeliveryContext {
+            inherited: Some(AdminState::Ready),
+            ..DeliveryContext::default()
+        };
+        runtime()?.block_on(rule.action.carry_out(event, &context))?;
         stdout::print(format!("done: {what}\n"))?;
         Ok(ExitCode::SUCCESS)
     }

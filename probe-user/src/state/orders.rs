@@ -39,6 +39,42 @@ pub struct TargetOrders {
     /// Which monitor changed them: a random number that it has from its start.
     #[serde(default)]
     pub by: u64,
+    /// The state in which an operator has put the server in HAProxy. The end of the action restores it.
+    #[serde(default, skip_serializing_if = "AdminState::is_ready")]
+    pub operator_state: AdminState,
+}
+
+/// The administrative state of a server in HAProxy, from the least to the most restrictive.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum AdminState {
+    /// It gets requests.
+    #[default]
+    Ready,
+    /// It only finishes its sessions.
+    Drain,
+    /// It gets nothing.
+    Maint,
+}
+
+impl AdminState {
+    /// Returns HAProxy's word for it.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Ready => "ready",
+            Self::Drain => "drain",
+            Self::Maint => "maint",
+        }
+    }
+
+    /// Returns whether the server gets requests.
+    #[expect(
+        clippy::trivially_copy_pass_by_ref,
+        reason = "serde passes a reference"
+    )]
+    pub const fn is_ready(&self) -> bool {
+        matches!(self, Self::Ready)
+    }
 }
 
 impl TargetOrders {
@@ -126,7 +162,10 @@ impl SharedOrders {
             orders.at = orders.at.max(before.at.saturating_add(1));
             heard = change.heard;
             orders.seen = heard;
-            if before.newest == orders.newest && before.waiting == orders.waiting {
+            if before.newest == orders.newest
+                && before.waiting == orders.waiting
+                && before.operator_state == orders.operator_state
+            {
                 // Only a monitor that was away has to be told.
                 *before = orders;
                 return false;
@@ -281,6 +320,7 @@ mod tests {
             at,
             seen: 0,
             by: 0,
+            operator_state: AdminState::Ready,
         }
     }
 

@@ -199,6 +199,7 @@ fn next_leader_continues_with_the_orders() {
         at: 0,
         seen: 0,
         by: 0,
+        operator_state: AdminState::Ready,
     };
     assert!(
         !next.take_over(again, false, Moment(SECOND)),
