@@ -6,6 +6,7 @@
 
 mod agent_check;
 mod command;
+mod consul;
 mod control;
 mod coverage;
 mod delivery;

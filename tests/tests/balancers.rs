@@ -9,6 +9,7 @@ use std::{
     os::unix::net::UnixStream,
     path::Path,
     process::Command,
+    thread,
     time::{Duration, Instant},
 };
 
@@ -17,6 +18,7 @@ use heartprobe_tests::{
     behaviour::{answer, silent},
     config::{after, fleet},
     daemon::{Daemon, State, folder, heartprobe},
+    http,
     net::Net,
     peer::Host,
     process::{Process, poll},
@@ -24,6 +26,7 @@ use heartprobe_tests::{
     service::Service,
 };
 use rustix::process::Signal;
+use serde_json::Value;
 
 const HOSTS: [&str; 3] = ["198.19.0.1", "198.19.0.2", "198.19.0.3"];
 
@@ -357,6 +360,72 @@ fn ask_fails_open_only_on_request() {
     host.now(silent());
     daemon.until_state(HOSTS[0], State::Dead);
     assert_eq!(ask(), [1, 1]);
+}
+
+#[test]
+fn consul_clients_see_reloads_and_never_lose_a_whole_group() {
+    require_root!();
+    let net = Net::new();
+    let hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
+    let config = |port: u16| {
+        format!(
+            "defaults: {{interval: 250ms, timeout: 200ms, late_after: 80ms}}
+groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
+            HOSTS.join(", ")
+        )
+    };
+    let daemon = Daemon::run(&net.monitor, &config(80));
+    for host in HOSTS {
+        daemon.until_state(host, State::Up);
+    }
+    let get = |path: &str, pointer: &str| {
+        let at = SocketAddr::from(([127, 0, 0, 1], 9862));
+        let answer = http::get(&net.monitor, at, path).unwrap();
+        let mut headers = answer.headers.lines();
+        let index = headers.find_map(|line| line.strip_prefix("x-consul-index: "));
+        let entries: Vec<Value> = serde_json::from_str(&answer.body).unwrap();
+        let values = entries
+            .iter()
+            .map(|entry| entry.pointer(pointer).unwrap().clone());
+        (
+            index.unwrap().parse::<u64>().unwrap(),
+            values.collect::<Vec<_>>(),
+        )
+    };
+    let (index, ports) = get("/v1/catalog/service/web", "/ServicePort");
+    assert_eq!(ports, [80; 3]);
+    let (later, ports) = thread::scope(|scope| {
+        let blocked = scope.spawn(|| {
+            get(
+                &format!("/v1/health/service/web?index={index}"),
+                "/Service/Port",
+            )
+        });
+        daemon.reload(&config(81));
+        blocked.join().unwrap()
+    });
+    assert!(later > index);
+    assert_eq!(ports, [81; 3]);
+
+    let statuses = |query: &str| {
+        get(
+            &format!("/v1/health/service/web{query}"),
+            "/Checks/0/Status",
+        )
+        .1
+    };
+    hosts[0].now(silent());
+    daemon.until_state(HOSTS[0], State::Dead);
+    assert_eq!(statuses("?passing"), ["passing"; 2]);
+    assert_eq!(
+        statuses("?passing=false"),
+        ["critical", "passing", "passing"]
+    );
+    hosts[1].now(silent());
+    daemon.until_state(HOSTS[1], State::Dead);
+    for query in ["", "?passing=1"] {
+        assert_eq!(statuses(query), ["passing"; 3]);
+    }
 }
 
 /// Asks the name server of the monitor for the hosts of a group.
