@@ -11,7 +11,7 @@ use std::{
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     thread::JoinHandle,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use anyhow::Context;
@@ -107,6 +107,7 @@ impl Cluster {
         let mut members = vec![MemberStatus::default(); count];
         members[membership.own].open_stream();
         members[membership.own].hears_beats = true;
+        members[membership.own].clock_offset = Some(0);
         let members = Arc::new(watch::Sender::new(members.into()));
         let own = membership.own;
         orders.share_among(count);
@@ -310,7 +311,7 @@ impl VoteExchange {
                 sent.await.context("sending timed out")??;
                 announced = Some(own);
             }
-            let mut news = maintenance.news(&self.maintenance);
+            let mut news = maintenance.news(&self.maintenance, SystemTime::now());
             changed_orders.mark_unchanged();
             news.extend(orders::news(&self.orders, &mut told_orders));
             if self.members.borrow()[to].hears_beats {
@@ -439,8 +440,14 @@ impl VoteExchange {
                 anyhow::ensure!(is_valid, "invalid message");
                 continue;
             }
-            let heard = maintenance::hear(message, &self.maintenance);
-            if let Some(heard) = heard.or_else(|| orders::hear(message, &self.orders)) {
+            if let Some(heard) = maintenance::hear(message, &self.maintenance, SystemTime::now()) {
+                let offset = heard.context("invalid message")?;
+                if self.members.borrow()[from].clock_offset != offset {
+                    self.update(from, |member| member.clock_offset = offset);
+                }
+                continue;
+            }
+            if let Some(heard) = orders::hear(message, &self.orders) {
                 heard.context("invalid message")?;
                 continue;
             }

@@ -38,6 +38,8 @@ pub struct MemberStatus {
     pub reasons: Vec<Unfit>,
     /// Whether it understands the [beats](super::beats) that others have heard. Older versions do not.
     pub hears_beats: bool,
+    /// By how many seconds its clock is ahead of this monitor's. Older versions do not say.
+    pub clock_offset: Option<i64>,
     /// What its targets are called; `None` until it is known.
     pub fleet: Option<Arc<FleetDigest>>,
 }
@@ -52,6 +54,7 @@ impl Default for MemberStatus {
             is_fit: true,
             reasons: Vec::new(),
             hears_beats: false,
+            clock_offset: None,
             fleet: None,
         }
     }
@@ -84,6 +87,7 @@ impl MemberStatus {
         self.stream = VoteStream::Heard;
         // It may have been replaced by an older version.
         self.hears_beats = false;
+        self.clock_offset = None;
         if self.presence == Presence::Left {
             // It is back, and the gossip does not know yet.
             self.presence = Presence::Missing;

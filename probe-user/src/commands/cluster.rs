@@ -1,6 +1,6 @@
 //! `heartprobe cluster`: what a monitor knows of its cluster.
 
-use std::{fmt, process::ExitCode};
+use std::{fmt, process::ExitCode, time::Duration};
 
 use clap::{Args, Subcommand};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     core::verdict::State,
+    parse::duration,
     web::api::cluster::{ClusterReport, MemberReport, TargetReport},
 };
 
@@ -60,7 +61,7 @@ impl ClusterArgs {
 /// Shows a cluster. Returns whether all is well.
 fn status(report: &ClusterReport) -> (String, bool) {
     let yes_or_no = |is_so| if is_so { "yes" } else { "no" }.to_owned();
-    let mut rows = vec![["monitor", "address", "connected", "fit"].map(str::to_owned)];
+    let mut rows = vec![["monitor", "address", "connected", "fit", "clock"].map(str::to_owned)];
     for member in &report.members {
         let fit = match member {
             MemberReport { live: false, .. } => "unknown".to_owned(),
@@ -75,7 +76,13 @@ fn status(report: &ClusterReport) -> (String, bool) {
             } => "only by UDP".to_owned(),
             member => yes_or_no(member.live),
         };
-        rows.push([member.name.clone(), member.address.clone(), connected, fit]);
+        rows.push([
+            member.name.clone(),
+            member.address.clone(),
+            connected,
+            fit,
+            clock(member.clock_offset_seconds),
+        ]);
     }
     let table = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left));
     let ClusterReport {
@@ -97,6 +104,17 @@ fn status(report: &ClusterReport) -> (String, bool) {
     let mut members = report.members.iter();
     let is_well = |member: &MemberReport| member.live && member.heard && member.fit;
     (text, report.quorum && members.all(is_well))
+}
+
+/// Shows the offset of a monitor's clock, given in seconds.
+fn clock(offset: Option<i64>) -> String {
+    let show = |seconds: i64| duration::show(Duration::from_secs(seconds.unsigned_abs()));
+    match offset {
+        None => "unknown".to_owned(),
+        Some(0) => "in sync".to_owned(),
+        Some(seconds @ 1..) => format!("{} ahead", show(seconds)),
+        Some(seconds) => format!("{} behind", show(seconds)),
+    }
 }
 
 /// Shows the votes on targets. Returns whether all of them are good.
@@ -125,4 +143,15 @@ fn votes(targets: &[TargetReport]) -> (String, bool) {
     };
     let texts: Vec<_> = targets.iter().map(show).collect();
     (texts.join("\n"), targets.iter().all(is_good))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clock_offset_has_a_direction() {
+        let shown = [None, Some(0), Some(90), Some(-3600)].map(clock);
+        assert_eq!(shown, ["unknown", "in sync", "1m30s ahead", "1h behind"]);
+    }
 }

@@ -57,6 +57,8 @@ pub struct MemberReport {
     pub live: bool,
     /// Whether its votes arrive. If it is live nevertheless, UDP passes, but TCP does not.
     pub heard: bool,
+    /// By how much its clock is ahead, or behind if negative; 0 below two seconds. `null` if it is not heard, or has an older version.
+    pub clock_offset_seconds: Option<i64>,
     /// Whether it can judge its targets.
     pub fit: bool,
     /// Why it cannot, in the words of `heartprobe_monitor_unfit`.
