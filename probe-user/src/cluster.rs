@@ -75,16 +75,23 @@ impl Membership {
 
     /// Says whose votes do not arrive although the gossip finds them, and what to do; `None`: nobody's.
     pub fn describe_unheard(&self, members: &[MemberStatus]) -> Option<String> {
-        let members = self.members.iter().zip(members);
-        let unheard = members.filter(|(_, status)| status.is_live && !status.is_heard());
-        let names: Vec<_> = unheard.map(|(member, _)| &*member.name).collect();
-        (!names.is_empty()).then(|| {
-            format!(
-                "no votes arrive from {}, although UDP passes: let TCP pass to port {} of this monitor",
-                names.join(", "),
-                self.members[self.own].port
-            )
-        })
+        let names = |is_direct: bool| {
+            let members = self.members.iter().zip(members);
+            let unheard = members.filter(|(_, status)| {
+                status.is_live && !status.is_heard() && status.is_direct == is_direct
+            });
+            let names: Vec<_> = unheard.map(|(member, _)| &*member.name).collect();
+            (!names.is_empty()).then(|| names.join(", "))
+        };
+        let port = self.members[self.own].port;
+        let no_tcp = names(true).map(|names| {
+            format!("no votes arrive from {names}, although UDP passes: let TCP pass to port {port} of this monitor")
+        });
+        let nothing = names(false).map(|names| {
+            format!("neither TCP nor UDP arrives from {names}: check the route, and let both pass to port {port} of this monitor")
+        });
+        let parts: Vec<_> = no_tcp.into_iter().chain(nothing).collect();
+        (!parts.is_empty()).then(|| parts.join("; "))
     }
 
     /// Returns which targets this monitor observes when it starts; `None`: all.

@@ -230,6 +230,32 @@ fn monitors_that_only_udp_reaches_are_named() {
 }
 
 #[test]
+fn monitor_that_only_others_reach_is_named() {
+    require_root!();
+    let cluster = Cluster::new(3);
+    let _hosts = cluster.start_hosts();
+    let monitors = [0, 1, 2].map(|number| cluster.start(number));
+    until_all_up(&monitors);
+    cluster.namespace(0).ip("route add blackhole 198.18.1.1/32");
+    cluster.namespace(1).ip("route add blackhole 198.18.0.1/32");
+    let status = || {
+        let mut command = heartprobe();
+        let command = command.args(["cluster", "status"]);
+        let output = cluster.namespace(0).enter(|| command.output());
+        String::from_utf8_lossy(&output.expect("it runs").stdout).into_owned()
+    };
+    let text = poll(4 * SILENCE, || {
+        Some(status()).filter(|text| text.contains("only through others"))
+    });
+    let text = text.unwrap_or_else(|| panic!("{}", status()));
+    assert!(
+        text.contains("neither TCP nor UDP arrives from mon-1"),
+        "{text}"
+    );
+    assert!(!text.contains("only by UDP"), "{text}");
+}
+
+#[test]
 fn idle_connections_do_not_block_monitors() {
     require_root!();
     let cluster = Cluster::new(3);

@@ -49,7 +49,7 @@ pub struct Discovery {
     is_fit: bool,
     is_ipv6: bool,
     /// What the rest of the monitor knows of each monitor.
-    published: Vec<(Presence, Option<SocketAddr>)>,
+    published: Vec<(Presence, Option<SocketAddr>, bool)>,
     log_limit: LogLimit<()>,
 }
 
@@ -174,14 +174,20 @@ impl Discovery {
             self.is_fit = is_fit;
             self.gossip.set_fit(is_fit);
         }
+        let now = clock::monotonic();
         for (number, &name) in self.names.iter().enumerate() {
-            let new = (self.gossip.presence(name), self.gossip.address(name));
+            let new = (
+                self.gossip.presence(name),
+                self.gossip.address(name),
+                self.gossip.is_direct(name, now),
+            );
             if self.published[number] != new {
                 self.published[number] = new;
                 self.members.send_modify(|members| {
                     let member = &mut Arc::make_mut(members)[number];
                     member.set_presence(new.0);
                     member.address = new.1;
+                    member.is_direct = new.2;
                 });
             }
         }

@@ -71,6 +71,8 @@ struct GossipPeer {
     /// Where it may be according to the configuration; `None` if it is not configured here.
     configured: Option<Vec<SocketAddr>>,
     received: ReceivedNumbers,
+    /// When its last valid message arrived.
+    last_message: Option<Moment>,
 }
 
 /// Why a message was dropped.
@@ -151,6 +153,14 @@ impl Gossip {
             .map_or_else(Presence::default, |peer| peer.presence)
     }
 
+    /// Returns whether messages of another monitor arrive here at `now`. Without them it is still live if others reach it.
+    pub fn is_direct(&self, name: u64, now: Moment) -> bool {
+        // Each round probes all monitors in a new order, so two rounds can lie between two probes of one.
+        let rounds = self.config.probe_period * 2 * self.peers.len() as u32;
+        let last = self.peers.get(&name).and_then(|peer| peer.last_message);
+        last.is_some_and(|last| now.since(last) <= rounds.max(SILENCE).as_nanos() as u64)
+    }
+
     /// Returns where another monitor was reached last.
     pub fn address(&self, name: u64) -> Option<SocketAddr> {
         self.peers.get(&name)?.address
@@ -207,6 +217,7 @@ impl Gossip {
             self.test_address(sender.name, from, now);
             return is_new.then_some(()).ok_or(Dropped::Stale);
         }
+        peer.last_message = Some(now);
         self.follow_address(sender, from, echo, now);
         header.src.address = self.address(sender.name).unwrap_or(from);
         let mut message = postcard::to_allocvec(&header).map_err(|_| Dropped::Malformed)?;

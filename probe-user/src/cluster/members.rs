@@ -23,6 +23,7 @@ pub enum VoteStream {
 
 /// What is known of a monitor.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct MemberStatus {
     /// Whether it takes part: the gossip finds it, or its votes are heard. This monitor itself always does.
     pub is_live: bool,
@@ -30,6 +31,8 @@ pub struct MemberStatus {
     pub stream: VoteStream,
     /// What the gossip says of it.
     pub presence: Presence,
+    /// Whether its datagrams arrive here, and not only at other monitors.
+    pub is_direct: bool,
     /// Where it was reached last.
     pub address: Option<SocketAddr>,
     /// Whether it can judge its targets, as far as it is known.
@@ -50,6 +53,7 @@ impl Default for MemberStatus {
             is_live: false,
             stream: VoteStream::Silent,
             presence: Presence::Missing,
+            is_direct: false,
             address: None,
             is_fit: true,
             reasons: Vec::new(),

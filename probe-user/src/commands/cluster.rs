@@ -69,6 +69,7 @@ fn status(report: &ClusterReport) -> (String, bool) {
             member => format!("no: {}", member.unfit_reasons.join(", ")),
         };
         let connected = match member {
+            MemberReport { indirect: true, .. } => "only through others".to_owned(),
             MemberReport {
                 live: true,
                 heard: false,

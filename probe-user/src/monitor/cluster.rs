@@ -69,6 +69,7 @@ impl ClusterReader for ClusterView {
             address: format!("{}:{}", configured.host, configured.port),
             live: member.is_live,
             heard: member.is_heard(),
+            indirect: member.is_live && !member.is_heard() && !member.is_direct,
             clock_offset_seconds: member.clock_offset.filter(|_| member.is_heard()),
             fit: member.is_fit,
             unfit_reasons: member

@@ -48,6 +48,7 @@ pub struct ClusterReport {
 
 /// A monitor of a cluster.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[expect(clippy::struct_excessive_bools, reason = "the fields of the API")]
 pub struct MemberReport {
     /// Its name.
     pub name: String,
@@ -55,8 +56,11 @@ pub struct MemberReport {
     pub address: String,
     /// Whether it takes part.
     pub live: bool,
-    /// Whether its votes arrive. If it is live nevertheless, UDP passes, but TCP does not.
+    /// Whether its votes arrive. If it is live nevertheless and not `indirect`, UDP passes, but TCP does not.
     pub heard: bool,
+    /// Whether it is live only because other monitors reach it: neither TCP nor UDP arrives here.
+    #[serde(default)]
+    pub indirect: bool,
     /// By how much its clock is ahead, or behind if negative; 0 below two seconds. `null` if it is not heard, or has an older version.
     pub clock_offset_seconds: Option<i64>,
     /// Whether it can judge its targets.
