@@ -21,7 +21,8 @@ spec:
             httpGet: {port: 8080, path: /ready}
         - name: node
           image: registry.example.org/heartprobe:0.1.0
-          command: [sleep, infinity]
+          # Process 1 ignores SIGTERM unless it has a handler, and would delay the pod's end by the whole grace period.
+          command: [sh, -c, 'trap "exit 0" TERM; sleep infinity & wait']
           env:
             - name: NODE
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}

@@ -17,6 +17,7 @@ use heartprobe_tests::{
     process::{Process, poll},
     require_root,
 };
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 /// Returns the objects of a manifest.
@@ -145,4 +146,30 @@ fn manifests_run_the_agent_and_report_readiness() {
         poll(RUN, || is_ready().then_some(())).is_some(),
         "no monitor is no reason"
     );
+}
+
+#[test]
+fn idle_container_ends_on_sigterm() {
+    require_root!();
+    let net = Net::new();
+    let deployment = &objects("readiness.yaml")[0];
+    let command = texts(&deployment["spec"]["template"]["spec"]["containers"][1]["command"]);
+    // As in a container, the command is process 1 of its namespace.
+    let mut unshare = std::process::Command::new("unshare");
+    unshare.args(["--pid", "--kill-child"]).args(command);
+    let mut container = Process::start(&net.monitor, &mut unshare);
+    let child = |parent: i32| {
+        let mut processes = fs::read_dir("/proc").ok()?.flatten();
+        processes.find_map(|process| {
+            let pid: i32 = process.file_name().to_str()?.parse().ok()?;
+            let status = fs::read_to_string(process.path().join("status")).ok()?;
+            status
+                .contains(&format!("PPid:\t{parent}\n"))
+                .then_some(pid)
+        })
+    };
+    let waiting = || child(container.id() as i32).filter(|&init| child(init).is_some());
+    let init = poll(RUN, waiting).and_then(Pid::from_raw);
+    kill_process(init.expect("the shell waits"), Signal::TERM).expect("it runs");
+    assert!(container.exit(RUN).success());
 }
