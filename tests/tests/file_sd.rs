@@ -304,6 +304,19 @@ fn check_config_reports_file_errors_and_counts_targets() {
         "{report}"
     );
 
+    let wrapped = "- {targets: [198.18.1.1], labels: {note: \"two\\nlines\"}}\n";
+    files.write("t/b.yml", wrapped);
+    assert_eq!(check().0, Some(0));
+
+    files.write("t/b.yml", "- targets: [198.18.1.1, patch panel]\n");
+    let (code, report, errors) = check();
+    assert_eq!(code, Some(2));
+    assert!(report.contains("256 targets"), "{report}");
+    assert!(
+        errors.contains("t/b.yml:1:25: [0].targets[1]: "),
+        "{errors}"
+    );
+
     files.write("t/b.yml", "- targets:\n  - 198.18.1.300\n");
     let (code, _, errors) = check();
     assert_eq!(code, Some(2));

@@ -19,9 +19,12 @@ use self::{
     targets::{ListTable, TargetTable},
     traffic::Traffic,
 };
-use super::table::{Alignment, write_table};
+use super::{
+    refuse,
+    table::{Alignment, write_table},
+};
 use crate::{
-    config::{self, Config, TargetHost},
+    config::{self, Config, ReadList, TargetHost},
     core::mass_failure::MassFailureMode,
     fleet::{Class, Detail, Fleet},
     metrics::exposition::{
@@ -38,7 +41,8 @@ const BEATS_A_SESSION: u64 = 3;
 /// Check a configuration file and print what it would do
 ///
 /// Prints how soon each group's dead hosts are detected, and how much traffic and how many series that takes. Lists of targets
-/// are checked too. Errors are printed one per line, with their place in the file, and the exit code is 2.
+/// are checked too. Errors are printed one per line, with their place in the file, and the exit code is 2. It is also 2 if
+/// the monitor would skip an entry of a list.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe check-config
@@ -70,7 +74,7 @@ impl CheckConfigArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
         let mut config = config::load(&self.config_file)?;
-        if let Some(file) = self.web_config {
+        if let Some(file) = self.web_config.clone() {
             config::web::check(file)?;
         }
         let lists = config.read_lists(!self.no_dns)?;
@@ -78,12 +82,24 @@ impl CheckConfigArgs {
             names::check(&config, &self.config_file, &lists)?;
         }
         config.add(&lists);
+        let printed = self.print(config, &lists);
+        let skipped: usize = lists.iter().map(|list| list.skipped).sum();
+        // Before a failure to print: a reader that leaves early must not turn this into a success.
+        if skipped > 0 {
+            return Ok(refuse(&anyhow::anyhow!(
+                "invalid entries in lists of targets: {skipped}; the monitor skips them and probes the rest. Correct or remove them"
+            )));
+        }
+        printed.map(|()| ExitCode::SUCCESS)
+    }
+
+    fn print(&self, mut config: Config, lists: &[ReadList]) -> anyhow::Result<()> {
         if self.targets {
             stdout::print(TargetTable(&config.take_fleet(|_| None)))?;
-            return Ok(ExitCode::SUCCESS);
+            return Ok(());
         }
         stdout::print(ConfigReport(&config))?;
-        stdout::print(ListTable(&lists))?;
+        stdout::print(ListTable(lists))?;
         let rules = config.actions.clone();
         let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
         for problem in fleet.parent_problems().values() {
@@ -99,7 +115,7 @@ impl CheckConfigArgs {
             };
             stdout::print(report)?;
         }
-        Ok(ExitCode::SUCCESS)
+        Ok(())
     }
 }
 

@@ -25,6 +25,8 @@ pub struct ReadList {
     pub file: PathBuf,
     /// Each with its settings.
     pub targets: Vec<ConfiguredTarget>,
+    /// How many of its entries are invalid, and left out.
+    pub skipped: usize,
 }
 
 /// Adds the targets of these files to a fleet that has no numbers yet. One that its group has already counts once: that of the
@@ -150,6 +152,7 @@ impl Config {
                             group: source.rules.name.clone(),
                             file,
                             targets: std::mem::take(&mut groups.targets),
+                            skipped: listing.skipped.count,
                         });
                     }
                     Err(problems) => errors.extend(problems.0),
