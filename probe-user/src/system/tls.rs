@@ -8,6 +8,11 @@ use tokio_rustls::rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
 };
 
+use super::text;
+
+/// The largest PEM file. A bundle of all public authorities has about 200 KiB.
+const MOST_BYTES: u64 = 16 << 20;
+
 /// Returns the algorithms that connections use.
 #[expect(
     deprecated,
@@ -23,8 +28,9 @@ pub fn cryptography() -> Arc<CryptoProvider> {
 /// If it cannot be read, or has none.
 pub fn read_certificates(file: &Path) -> anyhow::Result<Vec<CertificateDer<'static>>> {
     let read = || -> anyhow::Result<_> {
+        let pem = text::read(file, MOST_BYTES)?;
         let certificates: Vec<_> =
-            CertificateDer::pem_file_iter(file)?.collect::<Result<_, _>>()?;
+            CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>()?;
         anyhow::ensure!(
             !certificates.is_empty(),
             "it has no certificate in PEM format"
@@ -43,7 +49,39 @@ pub fn read_identity(
     key: &Path,
 ) -> anyhow::Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
     let chain = read_certificates(certificate)?;
-    let secret = PrivateKeyDer::from_pem_file(key);
-    let secret = secret.with_context(|| format!("no private key in {}", key.display()))?;
+    let read = || -> anyhow::Result<_> {
+        let pem = text::read(key, MOST_BYTES)?;
+        Ok(PrivateKeyDer::from_pem_slice(pem.as_bytes())?)
+    };
+    let secret = read().with_context(|| format!("no private key in {}", key.display()))?;
     Ok((chain, secret))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn pem_files_are_decoded_and_limited() {
+        let folder = tempfile::tempdir().unwrap();
+        let [certificate, key] = ["CERTIFICATE", "PRIVATE KEY"].map(|kind| {
+            let pem = format!("\u{feff}-----BEGIN {kind}-----\r\nAQID\r\n-----END {kind}-----\r\n");
+            let utf16: Vec<_> = pem.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let file = folder.path().join(kind);
+            fs::write(&file, utf16).unwrap();
+            file
+        });
+        let (chain, secret) = read_identity(&certificate, &key).unwrap();
+        assert_eq!([&*chain[0], secret.secret_der()], [[1, 2, 3]; 2]);
+
+        for file in [&key, &certificate] {
+            let large = fs::File::create(file).unwrap();
+            large.set_len(MOST_BYTES + 1).unwrap();
+            let error = format!("{:#}", read_identity(&certificate, &key).unwrap_err());
+            let expected = format!("{}: it is larger than 16 MiB", file.display());
+            assert!(error.ends_with(&expected), "{error}");
+        }
+    }
 }
