@@ -71,11 +71,6 @@ pub struct LabelsTooLarge {
     most_bytes: usize,
 }
 
-/// Applies rules one after the other. Returns whether the target stays; one whose labels become too large does not.
-pub fn relabel(rules: &[RelabelRule], labels: &mut Labels) -> bool {
-    try_relabel(rules, labels).unwrap_or(false)
-}
-
 /// Applies rules one after the other. Returns whether the target stays.
 ///
 /// # Errors

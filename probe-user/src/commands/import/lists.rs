@@ -207,7 +207,7 @@ mod tests {
             section::list,
             yaml,
         },
-        fleet::relabel::relabel,
+        fleet::relabel::try_relabel,
     };
 
     #[test]
@@ -255,10 +255,8 @@ mod tests {
             let mut labels = labels
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .into();
-            assert!(relabel(
-                &read_rules(&node, &top, &mut problems),
-                &mut labels
-            ));
+            let rules = read_rules(&node, &top, &mut problems);
+            assert!(try_relabel(&rules, &mut labels).unwrap());
             assert_eq!(labels[ADDRESS], pinged, "{written}: {imported}");
         }
     }

@@ -20,7 +20,7 @@ use crate::{
         section::{get, list, named_values, text},
         yaml::{Entry, Node, Value},
     },
-    fleet::relabel::{Labels, RelabelRule, relabel},
+    fleet::relabel::{Labels, RelabelRule, try_relabel},
     parse::duration,
 };
 
@@ -228,8 +228,13 @@ impl<'a> ScrapeJob<'a> {
                 let mut labels = labels.clone();
                 let address = text(target, &path, problems)?;
                 labels.insert("__address__".to_owned(), address.to_owned());
-                if relabel(&self.rules, &mut labels) {
-                    self.add_target(labels);
+                match try_relabel(&self.rules, &mut labels) {
+                    Ok(true) => self.add_target(labels),
+                    Ok(false) => {}
+                    Err(error) => {
+                        problems.add(target.place, path, error);
+                        return None;
+                    }
                 }
             }
         }
@@ -313,6 +318,21 @@ mod tests {
         };
         assert!(!import("http")[0].is_empty());
         assert!(import("https")[0].is_empty());
+    }
+
+    #[test]
+    fn labels_that_grow_without_bound_are_an_error() {
+        let double = "{source_labels: [job, job], target_label: job}";
+        let text = format!(
+            "scrape_configs: [{{job_name: a, static_configs: [{{targets: [192.0.2.1]}}], relabel_configs: [{}]}}]",
+            [double; 34].join(", ")
+        );
+        let file = Path::new("prometheus.yml");
+        let mut problems = Problems::new(file);
+        assert!(read(&text, file, None, &mut problems).is_none());
+        let error = problems.into_errors().to_string();
+        assert!(error.starts_with("prometheus.yml:1:"), "{error}");
+        assert!(error.contains("labels of this target larger"), "{error}");
     }
 
     #[test]
