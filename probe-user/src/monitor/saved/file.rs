@@ -43,7 +43,7 @@ impl SavedFile {
             match self.load(&own, parse) {
                 Err(error) if is_missing(&error) => Ok(None),
                 Err(error) => {
-                    let _ = fs::rename(&own, own.with_extension("unusable"));
+                    let _ = files::set_aside(&own);
                     Err(error)
                 }
                 Ok(content) => Ok(Some(content)),

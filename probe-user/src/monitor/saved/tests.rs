@@ -311,6 +311,11 @@ async fn file_of_another_version_is_set_aside() {
     fs::copy(folder.path().join("verdicts.json.gz"), &file).unwrap();
     assert!(SavedCounters::read(folder.path()).await.is_none());
     assert!(!file.exists() && file.with_extension("unusable").exists());
+
+    let first = fs::read(file.with_extension("unusable")).unwrap();
+    fs::write(&file, "damaged again").unwrap();
+    assert!(SavedCounters::read(folder.path()).await.is_none());
+    assert_eq!(fs::read(file.with_extension("unusable")).unwrap(), first);
 }
 
 #[test]
