@@ -220,8 +220,11 @@ fn read_pumps(node: &Node, problems: &mut Problems) -> Vec<u32> {
     }
     let most = usize::from(MOST_PROBERS);
     if cpus.len() > most {
-        let what = format!("{} CPUs: expected {most} at most", cpus.len());
-        problems.add(node.place, path, what);
+        tracing::warn!(
+            "{}: {path}: only the first {most} of {} CPUs are used, since there are at most {most} probers; remove the others",
+            problems.name(node.place),
+            cpus.len()
+        );
         cpus.truncate(most);
     }
     cpus

@@ -22,6 +22,14 @@ fn engine_and_xdp_are_read_or_refused() {
 }
 
 #[test]
+fn pumps_beyond_the_most_probers_are_ignored() {
+    let config = read("pumps: [9, 8, 7, 6, 5, 4, 3, 2, 1, 0]\ngroups: [{name: a, targets: []}]");
+    let transmit = config.unwrap().transmit;
+    assert_eq!(transmit.pumps, [9, 8, 7, 6, 5, 4, 3, 2]);
+    assert_eq!(transmit.probers, Some(8));
+}
+
+#[test]
 fn transmit_settings_are_read_or_refused() {
     let groups = "groups: [{name: a, targets: []}]";
     assert_eq!(read(groups).unwrap().transmit, TransmitConfig::default());
