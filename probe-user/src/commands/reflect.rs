@@ -23,8 +23,9 @@ use crate::{
     system::{log, privileges, processes},
 };
 
-/// How often the rate is logged to a terminal.
+/// How often the rate is logged by default: to a terminal, and to anything else.
 const WATCHED: Duration = Duration::from_secs(10);
+const UNWATCHED: Duration = Duration::from_mins(1);
 
 /// Answer pings on this host
 ///
@@ -67,7 +68,7 @@ pub struct ReflectArgs {
     #[arg(long, value_name = "PORT", num_args = 0..=1, require_equals = true, default_missing_value = "862")]
     stamp: Option<NonZeroU16>,
 
-    /// How often to log the rate, 0s: never [default: 10s on a terminal, else never]
+    /// How often to log the rate, 0s: never [default: 10s on a terminal, else 60s]
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     report_interval: Option<Duration>,
 
@@ -173,7 +174,7 @@ impl ReflectorReport {
     fn new(every: Option<Duration>) -> Self {
         let watched = io::stderr().is_terminal();
         Self {
-            every: every.unwrap_or(if watched { WATCHED } else { Duration::ZERO }),
+            every: every.unwrap_or(if watched { WATCHED } else { UNWATCHED }),
             last: Instant::now(),
             before: 0,
         }
