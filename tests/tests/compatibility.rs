@@ -1,0 +1,145 @@
+//! What users of a released version rely on works in every later build. The files in `compatibility/` come from the build of commit
+//! a0978bf: add to them, but change nothing that they have.
+
+#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader},
+    net::TcpListener,
+    path::{Path, PathBuf},
+    process::Command,
+    time::{Duration, SystemTime},
+};
+
+use heartprobe_tests::{
+    daemon::{Daemon, State, folder, heartprobe},
+    net::Net,
+    process::poll,
+    require_root,
+};
+use serde_json::Value;
+
+/// Until something is done, on a busy machine.
+const WITHIN: Duration = Duration::from_secs(20);
+
+fn released(name: &str) -> PathBuf {
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
+    tests.join("tests/compatibility").join(name)
+}
+
+/// Returns what a command prints; it must succeed.
+fn output(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn json(daemon: &Daemon<'_>, path: &str) -> Value {
+    let answer = daemon.get(path).unwrap();
+    assert_eq!(answer.status, 200, "{path}: {}", answer.body);
+    serde_json::from_str(&answer.body).unwrap()
+}
+
+fn replace_in(file: &Path, old: &str, new: &str) {
+    let text = fs::read_to_string(file).unwrap();
+    assert!(text.contains(old), "{old}: {text}");
+    fs::write(file, text.replace(old, new)).unwrap();
+}
+
+/// Copies the released storage, and moves the times that expire to the present: verdicts count for an hour, and maintenance ends.
+/// The history is limited by size alone.
+fn copy_storage(to: &Path) {
+    const SAVED_AT: u128 = 1_798_250_053_754_715_524;
+    const CLOCK_OFFSET: u128 = 1_798_246_434_017_618_503;
+    output(
+        Command::new("cp")
+            .arg("-RT")
+            .arg(released("storage"))
+            .arg(to),
+    );
+
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos();
+    let verdicts = to.join("verdicts.json");
+    output(
+        Command::new("gzip")
+            .arg("-d")
+            .arg(to.join("verdicts.json.gz")),
+    );
+    for time in [SAVED_AT, CLOCK_OFFSET] {
+        let moved = time + now - SAVED_AT;
+        replace_in(&verdicts, &time.to_string(), &moved.to_string());
+    }
+    output(Command::new("gzip").arg(verdicts));
+
+    for (old, new) in [
+        ("2026-12-26T01:54:05Z", "1 minute ago"),
+        ("2026-12-26T03:54:05Z", "2 hours"),
+    ] {
+        let new = output(Command::new("date").args(["-u", "+\"%FT%TZ\"", "-d", new]));
+        replace_in(
+            &to.join("maintenance.json"),
+            &format!("\"{old}\""),
+            new.trim(),
+        );
+    }
+}
+
+/// Waits for a webhook with this id.
+fn until_webhook(receiver: &TcpListener, id: &str) -> Option<()> {
+    receiver.set_nonblocking(true).unwrap();
+    poll(WITHIN, || {
+        let (stream, _) = receiver.accept().ok()?;
+        stream.set_read_timeout(Some(WITHIN)).unwrap();
+        let lines = BufReader::new(stream).lines().map_while(Result::ok);
+        let mut head = lines.take_while(|line| !line.is_empty());
+        head.any(|line| line.eq_ignore_ascii_case(&format!("webhook-id: {id}")))
+            .then_some(())
+    })
+}
+
+/// No reflector, sender of beats or list server runs here, so only the storage can be the source of what is asserted.
+#[test]
+fn released_storage_is_opened_whole() {
+    require_root!();
+    let net = Net::new();
+    let storage = folder();
+    copy_storage(storage.path());
+    let config = fs::read_to_string(released("storage/heartprobe.yml")).unwrap();
+    let receiver = net.monitor.enter(|| TcpListener::bind("127.0.0.1:9080"));
+    let receiver = receiver.unwrap();
+    let daemon = Daemon::run_in(storage, &net.monitor, &config);
+
+    // Counters go on, and verdicts are not made a second time.
+    daemon.until_state("silent", State::Zombie);
+    daemon.until_state("127.0.0.4", State::Zombie);
+    let scrape = daemon.until_state("worker", State::Dead);
+    assert_eq!(scrape.pongs("answers"), Some(32));
+    assert_eq!(scrape.fate("ok"), 32);
+    assert_eq!(scrape.sum("heartprobe_service_beats_total", &[]), 1);
+    for (group, state, count) in [("listed", "zombie", 1), ("jobs", "dead", 2)] {
+        let labels = [("group", group), ("state", state)];
+        let changes = scrape.count("heartprobe_state_changes_total", &labels);
+        assert_eq!(changes, Some(count), "{group}\n{}", daemon.log());
+    }
+
+    let listed = json(&daemon, "/api/v1/targets?group=listed");
+    assert_eq!(listed["targets"][0]["labels"]["rack"], "r7", "{listed}");
+
+    let windows = json(&daemon, "/api/v1/maintenance");
+    assert_eq!(windows[0]["hosts"], "web/repaired", "{windows}");
+    assert_eq!(windows[0]["reason"], "a new disk", "{windows}");
+
+    let time = "since=2026-12-26T01:54:05Z&until=2026-12-26T01:54:14Z";
+    let history = json(&daemon, &format!("/api/v1/events?{time}"));
+    let events = history["events"].as_array().unwrap();
+    assert_eq!(events.len(), 14, "{history}");
+    let first_cause = "2 missed in a row; 127.0.0.2 says port unreachable";
+    assert_eq!(events[13]["cause"], first_cause, "{history}");
+
+    let delivered = until_webhook(&receiver, "85344b5f94eef840");
+    assert!(delivered.is_some(), "{}", daemon.log());
+    for complaint in ["cannot use", "set aside", "too old"] {
+        assert_eq!(daemon.lines_with(complaint), [""; 0]);
+    }
+}
