@@ -14,8 +14,9 @@ use std::{
 
 use heartprobe_tests::{
     daemon::{Daemon, State, folder, heartprobe},
+    http,
     net::Net,
-    process::poll,
+    process::{Process, poll},
     require_root,
 };
 use serde_json::Value;
@@ -141,5 +142,133 @@ fn released_storage_is_opened_whole() {
     assert!(delivered.is_some(), "{}", daemon.log());
     for complaint in ["cannot use", "set aside", "too old"] {
         assert_eq!(daemon.lines_with(complaint), [""; 0]);
+    }
+}
+
+/// Reads a list whose lines are `SUBJECT | NAME NAME ..`.
+fn promised(list: &str) -> Vec<(String, Vec<String>)> {
+    let text = fs::read_to_string(released(list)).unwrap();
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    let rows = lines.map(|line| {
+        let (subject, names) = line.split_once(" |").unwrap();
+        let names = names.split_whitespace().map(str::to_owned);
+        (subject.to_owned(), names.collect())
+    });
+    rows.collect()
+}
+
+fn assert_names(subject: &str, names: &[String], text: &str) {
+    let words: Vec<_> = text.split([' ', ',', '=', '[', '\n']).collect();
+    for name in names {
+        // Help marks a flag that can be repeated with dots.
+        let is_there = words.iter().any(|word| word.trim_end_matches('.') == name);
+        assert!(is_there, "{subject}: {name} is gone from: {text}");
+    }
+}
+
+#[test]
+fn released_commands_and_flags_exist() {
+    for (command, flags) in promised("flags.txt") {
+        let help = output(heartprobe().args(command.split(' ').skip(1)).arg("--help"));
+        // Descriptions and examples may name a flag that is gone.
+        let options = help.lines().filter(|line| !line.starts_with("        "));
+        let options = options.map(str::trim).filter(|line| line.starts_with('-'));
+        let options: Vec<_> = options.filter_map(|line| line.split("  ").next()).collect();
+        assert_names(&command, &flags, &options.join("\n"));
+    }
+}
+
+/// The error for an unknown key lists the keys that are known in its place.
+#[test]
+fn released_configuration_keys_exist() {
+    let folder = folder();
+    let valid = "groups: [{name: a, targets: []}]";
+    fs::write(folder.path().join("valid.yml"), valid).unwrap();
+    for (subject, keys) in promised("keys.txt") {
+        let (kind, text) = subject.split_once(' ').unwrap();
+        let arguments = match kind {
+            "monitor" => "check-config --no-dns --config.file",
+            "agent" => "agent --check --config.file",
+            _ => "check-config --no-dns --config.file valid.yml --web.config.file",
+        };
+        let text = text.replace('?', "zzzzzzzz: 1");
+        fs::write(folder.path().join("tried.yml"), text).unwrap();
+        let mut check = heartprobe();
+        check.args(arguments.split(' ')).arg("tried.yml");
+        let checked = check.current_dir(folder.path()).output().unwrap();
+        assert_eq!(checked.status.code(), Some(2), "{subject}: {checked:?}");
+        let errors = String::from_utf8(checked.stderr).unwrap();
+        let known = errors
+            .lines()
+            .find_map(|line| line.split_once("zzzzzzzz: unknown key; the keys here are "));
+        let (_, known) = known.unwrap_or_else(|| panic!("{subject}: {errors}"));
+        assert_names(&subject, &keys, known);
+    }
+}
+
+/// No single scrape has every metric. A unit test holds `metrics.md` against the code.
+#[test]
+fn released_metrics_are_documented() {
+    let monitor = include_str!("../../docs/metrics.md");
+    for (metric, kind) in promised("metrics.txt") {
+        let heading = format!("### `{metric}` · {}", kind[0]);
+        assert!(monitor.contains(&heading), "{heading} is gone");
+    }
+    let agent = include_str!("../../docs/agent.md");
+    for (metric, labels) in promised("agent-metrics.txt") {
+        let row = agent.split_once(&format!("| `{metric}` |"));
+        let (_, row) = row.unwrap_or_else(|| panic!("{metric} is gone"));
+        assert_names(&metric, &labels, row.split_once('|').unwrap().0);
+    }
+}
+
+#[test]
+fn released_routes_and_labels_are_served() {
+    require_root!();
+    let net = Net::new();
+    let mut reflect = heartprobe();
+    reflect.args(["reflect", "--listen", "127.0.0.1:4862"]);
+    let _reflector = Process::start(&net.monitor, &mut reflect);
+    let storage = folder();
+    copy_storage(storage.path());
+    let config = fs::read_to_string(released("storage/heartprobe.yml")).unwrap();
+    let daemon = Daemon::run_in(storage, &net.monitor, &config);
+    daemon.until_state("answers", State::Up);
+
+    let mut beat = heartprobe();
+    beat.args("beat --to 127.0.0.1 --host worker --service backup".split(' '));
+    assert!(
+        Process::start(&net.monitor, &mut beat)
+            .exit(WITHIN)
+            .success()
+    );
+    for (series, labels) in promised("labels.txt") {
+        daemon.until(&format!("{series} has {labels:?}"), WITHIN, |scrape| {
+            scrape.all(&series, &[]).any(|sample| {
+                let has = |label| sample.labels.iter().any(|(name, _)| name == label);
+                labels.iter().all(has)
+            })
+        });
+    }
+
+    let description = json(&daemon, "/api/v1/openapi.json");
+    for (route, parameters) in promised("api.txt") {
+        let (method, path) = route.split_once(' ').unwrap();
+        let operation = &description["paths"][path][method];
+        assert!(operation.is_object(), "{route} is gone");
+        let known = operation["parameters"].as_array().into_iter().flatten();
+        let known: Vec<_> = known.filter_map(|known| known["name"].as_str()).collect();
+        assert_names(&route, &parameters, &known.join(" "));
+    }
+    for (path, methods) in promised("routes.txt") {
+        for method in methods {
+            let request = || match &*method {
+                "POST" => http::post(&net.monitor, Daemon::web(), &path, ""),
+                "PUT" => http::put(&net.monitor, Daemon::web(), &path),
+                _ => daemon.get(&path),
+            };
+            let served = poll(WITHIN, || request().ok().filter(|it| it.status == 200));
+            assert!(served.is_some(), "{method} {path}: {:?}", request());
+        }
     }
 }
