@@ -19,6 +19,7 @@ use heartprobe_tests::{
     process::{Process, poll},
     require_root,
 };
+use rustix::process::Signal;
 use serde_json::Value;
 
 /// Until something is done, on a busy machine.
@@ -271,4 +272,50 @@ fn released_routes_and_labels_are_served() {
             assert!(served.is_some(), "{method} {path}: {:?}", request());
         }
     }
+}
+
+#[test]
+fn second_monitor_without_a_storage_path_runs_without_storage() {
+    require_root!("unshare");
+    let net = Net::new();
+    let [files, var_lib, temporary] = [folder(), folder(), folder()];
+    let config = files.path().join("heartprobe.yml");
+    fs::write(
+        &config,
+        "xdp: off\ngroups: [{name: a, targets: [127.0.0.1]}]",
+    )
+    .unwrap();
+    let start = |address: &str| {
+        // The default folder of this machine stays untouched.
+        let mut run = Command::new("unshare");
+        run.args([
+            "--mount",
+            "sh",
+            "-c",
+            r#"mount --bind "$0" /var/lib && exec "$@""#,
+        ]);
+        run.arg(var_lib.path()).arg(heartprobe().get_program());
+        run.args(["run", "--web.listen-address", address, "--config.file"]);
+        run.arg(&config).env("TMPDIR", temporary.path());
+        let monitor = Process::start(&net.monitor, &mut run);
+        let ready = poll(WITHIN, || {
+            let answer = http::get(&net.monitor, address.parse().unwrap(), "/-/ready");
+            answer.ok().filter(|answer| answer.status == 200)
+        });
+        assert!(ready.is_some(), "{}", monitor.stderr());
+        monitor
+    };
+    let first = start("127.0.0.1:9862");
+    let mut second = start("127.0.0.1:9863");
+    let temporary_folders = || fs::read_dir(temporary.path()).unwrap().count();
+    assert_eq!(temporary_folders(), 1);
+    second.signal(Signal::TERM);
+    assert!(second.exit(WITHIN).success());
+
+    let log = second.stderr();
+    assert!(log.contains("running without storage"), "{log}");
+    assert!(log.contains(&format!("(process {})", first.id())), "{log}");
+    assert!(!first.stderr().contains("without storage"));
+    assert_eq!(temporary_folders(), 0);
+    assert!(var_lib.path().join("heartprobe/lock").exists());
 }

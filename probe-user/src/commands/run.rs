@@ -1,6 +1,13 @@
 //! `heartprobe run`.
 
-use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Instant};
+mod storage;
+
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::Arc,
+    time::Instant,
+};
 
 use anyhow::Context;
 use sd_notify::NotifyState;
@@ -10,8 +17,9 @@ use tokio::{
     task::JoinSet,
 };
 
+use self::storage::StorageFolder;
 use crate::{
-    actions::{self, DEFAULT_FOLDER},
+    actions,
     commands::stop_signal,
     config::{self, Config},
     core::verdict::State,
@@ -71,9 +79,10 @@ pub struct RunArgs {
     #[arg(long = "cluster.name", value_name = "NAME")]
     cluster_name: Option<String>,
 
-    /// Folder for what has to outlive a restart, such as the state of actions
-    #[arg(long = "storage.path", value_name = "FOLDER", default_value = DEFAULT_FOLDER)]
-    storage: PathBuf,
+    /// Folder for what has to outlive a restart, such as the state of actions [default: /var/lib/heartprobe, or none if another
+    /// monitor uses that]
+    #[arg(long = "storage.path", value_name = "FOLDER")]
+    storage: Option<PathBuf>,
 
     /// How large the history of events can become there, before the oldest are removed
     #[arg(long = "storage.retention.size", value_name = "SIZE", default_value = "100MB", value_parser = size::parse)]
@@ -113,19 +122,20 @@ impl RunArgs {
         let (starting, started) = oneshot::channel::<()>();
         let started = web::serve_start(&listener, access.clone(), async { drop(started.await) })?;
         tokio::spawn(started);
+        let storage = StorageFolder::lock(self.storage.as_deref()).await?;
         let mut daemon = tokio::select! {
-            daemon = self.start(config) => daemon?,
+            daemon = self.start(config, &storage.path) => daemon?,
             _ = stop.recv() => return Ok(ExitCode::SUCCESS),
         };
-        daemon.start_actions(self.storage.clone(), rules).await?;
+        daemon.start_actions(storage.path.clone(), rules).await?;
         drop(starting);
         let scheme = access.borrow().scheme();
         tracing::info!("metrics on {scheme}://{}/metrics", listener.local_addr()?);
         let exporter = Arc::new(daemon.exporter());
         let live = exporter.live.clone();
-        let mut readers = self.start_readers(&exporter);
+        let mut readers = Self::start_readers(&exporter, &storage.path);
         let folder = HistoryFolder {
-            path: self.storage.join(history::FOLDER),
+            path: storage.path.join(history::FOLDER),
             most: self.retention,
         };
         let history = Some(folder.path.clone());
@@ -134,7 +144,7 @@ impl RunArgs {
         let (reload, mut reloads) = mpsc::channel(1);
         let (end, ended) = oneshot::channel::<()>();
         let cluster = daemon.cluster();
-        let control = actions::control(self.storage.clone(), live.maintenance.clone());
+        let control = actions::control(storage.path.clone(), live.maintenance.clone());
         let routes = control.merge(actions::health(live.clone()).into());
         let web = Web {
             exporter: exporter.clone(),
@@ -160,37 +170,29 @@ impl RunArgs {
         readers.abort_all();
         let stopped = daemon.stop();
         recorder.close();
-        monitor::save_last_state(exporter, self.storage).await;
+        monitor::save_last_state(exporter, storage.path.clone()).await;
         server.await.context("serving the metrics")?;
         // The error that ended the prober says more than that it has ended.
         stopped.and(followed).map(|()| ExitCode::SUCCESS)
     }
 
     /// Starts the tasks that read verdicts: for systemd, for the log, and for the next start.
-    fn start_readers(&self, exporter: &Arc<Exporter>) -> JoinSet<()> {
+    fn start_readers(exporter: &Arc<Exporter>, storage: &Path) -> JoinSet<()> {
         let live = &exporter.live;
         let mut readers = JoinSet::new();
         readers.spawn(report(exporter.clone()));
         readers.spawn(monitor::log_changes(live.clone()));
-        readers.spawn(monitor::save_state(exporter.clone(), self.storage.clone()));
+        readers.spawn(monitor::save_state(exporter.clone(), storage.to_owned()));
         readers
     }
 
     /// Starts to probe the fleet of a configuration.
-    async fn start(&self, config: Config) -> anyhow::Result<Daemon> {
+    async fn start(&self, config: Config, storage: &Path) -> anyhow::Result<Daemon> {
         let cluster = config.cluster.clone();
         let membership = cluster.map(|cluster| cluster.membership(self.cluster_name.clone()));
         let membership = membership.transpose()?;
-        monitor::lock_folder(&self.storage).await?;
-        let saved = SavedState::read(&self.storage).await;
-        Daemon::start(
-            config,
-            self.config.clone(),
-            membership,
-            saved,
-            &self.storage,
-        )
-        .await
+        let saved = SavedState::read(storage).await;
+        Daemon::start(config, self.config.clone(), membership, saved, storage).await
     }
 }
 
