@@ -545,6 +545,17 @@ tests:
       - {expr: *firing, eval_time: 27m, exp_samples: *HeartprobeActionFailing}
       - {expr: *firing, eval_time: 32m}
 
+  - name: HeartprobeActionFailing, by one refusal
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x10000'}
+      - {series: 'heartprobe_action_waiting{instance="a", job="heartprobe", rule="tell"}', values: '0x100'}
+      - {series: 'heartprobe_action_orders_total{instance="a", job="heartprobe", rule="tell", result="refused"}', values: '0x5 1x100'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - {expr: *firing, eval_time: 15m, exp_samples: *HeartprobeActionFailing}
+      - {expr: *firing, eval_time: 30m}
+
   - name: HeartprobeActionsHeld
     interval: 30s
     input_series:

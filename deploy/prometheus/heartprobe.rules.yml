@@ -592,12 +592,13 @@ groups:
         expr: |
           max by (rule) (heartprobe_action_waiting) > 0
           and sum by (rule) (increase(heartprobe_action_orders_total{result="failed"}[15m])) > 0
+          or sum by (rule) (increase(heartprobe_action_orders_total{result="refused"}[15m])) > 0
         for: 10m
         keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
           summary: An action fails.
-          description: 'The action {{ $labels.rule }} has failed for 10 minutes, and is tried again. {{ $value }} hosts wait for it.'
+          description: 'The action {{ $labels.rule }} has failed for 10 minutes, or its receiver has refused a message for good.'
           runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobeactionfailing
 
       - alert: HeartprobeActionsHeld

@@ -49,12 +49,12 @@ function verdict({ monitor, quorum, unheard, leader, targets }) {
     return element('p', { className: 'verdict' }, mark, `${heard}, ${leads}.${why} ${monitor} observes ${number(targets)} hosts.`);
 }
 
-function row({ name, address, live, heard, fit, unfit_reasons: reasons }, { monitor, leader }) {
+function row({ name, address, live, heard, indirect, fit, unfit_reasons: reasons }, { monitor, leader }) {
     const why = reasons.map((reason) => UNFIT_REASONS[reason] ?? reason).join(', ');
     const state = !live
         ? stateMark('dead', 'not heard')
         : !heard
-          ? stateMark('critical', 'only by UDP')
+          ? stateMark('critical', indirect ? 'only through others' : 'only by UDP')
           : fit
             ? stateMark('up', 'fit')
             : stateMark('critical', `not fit: ${why}`);
