@@ -54,7 +54,7 @@ fn small_conntrack_table_is_named() {
 
     let rule = "table ip t { chain c { type filter hook input priority 0; ct state established accept; }; }";
     net.monitor.run("nft", &[rule]);
-    let warning = "need up to 504 entries of the conntrack table, which holds 900";
+    let warning = "may need 504 entries of the conntrack table, which holds 900";
     let said = check_config(&net, with_limit(), &config);
     assert!(said.contains(warning) && said.contains("notrack"), "{said}");
     let daemon = Daemon::run_by(with_limit(), &net.monitor, &config);

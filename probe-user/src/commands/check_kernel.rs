@@ -132,7 +132,8 @@ fn check_interfaces(
         let driver = link.and_then(Link::driver).unwrap_or("-".to_owned());
         rows.push([name.clone(), driver, receive, transmit]);
     }
-    stdout::print(format_args!("\n{}{}", columns(&rows), notes.concat()))?;
+    stdout::line("\nThe fastest that each interface offers:\n")?;
+    stdout::print(format_args!("{}{}", columns(&rows), notes.concat()))?;
     Ok(all_well)
 }
 

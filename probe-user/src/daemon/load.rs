@@ -65,7 +65,8 @@ impl FleetLoad {
         load
     }
 
-    /// Returns a warning for each table of the kernel that the fleet may fill. `conntrack` is `None` if it sees none of the pings.
+    /// Returns a warning for each table of the kernel that the fleet may fill. That holds with raw frames, too: in an outage, all
+    /// silent hosts are checked through sockets.
     pub fn warnings(&self, conntrack: Option<Conntrack>) -> Vec<String> {
         let mut warnings = Vec::new();
         // Other programs need entries, too.
@@ -73,7 +74,7 @@ impl FleetLoad {
             && self.flows > max as f64 / 2.0
         {
             warnings.push(format!(
-                "pings through sockets need up to {:.0} entries of the conntrack table, which holds {max}. When it is full, hosts become \
+                "pings may need {:.0} entries of the conntrack table, which holds {max}. When it is full, hosts become \
                  unknown and other programs cannot connect: exempt pings by a notrack rule (see the manual's page on sizing), or raise \
                  net.netfilter.nf_conntrack_max",
                 self.flows
@@ -126,7 +127,7 @@ mod tests {
         assert_eq!(load.warnings(table(24)), [""; 0]);
         load.neighbour_limits[0] = Some(1);
         let warnings = load.warnings(table(23));
-        assert!(warnings[0].contains("up to 12 entries"), "{warnings:?}");
+        assert!(warnings[0].contains("need 12 entries"), "{warnings:?}");
         assert!(warnings[1].ends_with("net.ipv4.neigh.default.gc_thresh3=4"));
     }
 }

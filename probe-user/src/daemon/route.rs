@@ -12,7 +12,7 @@ use super::{
 use crate::{
     core::outages::Interface,
     fleet::Fleet,
-    metrics::{InterfaceEngine, Receive, Transmit},
+    metrics::Receive,
     system::network::{Conntrack, FrameLosses, Network},
 };
 
@@ -70,7 +70,7 @@ impl Daemon {
             .interfaces
             .follow(&network, &served, &self.usage.load, &self.monitor);
         let engines = engines.await;
-        self.warn_of_limits(&engines);
+        self.warn_of_limits();
         self.monitor.metrics.set_engines(engines);
         self.update_interfaces(&network);
     }
@@ -88,11 +88,8 @@ impl Daemon {
     }
 
     /// Warns when the fleet may fill a table of the kernel that it did not endanger before.
-    fn warn_of_limits(&mut self, engines: &[InterfaceEngine]) {
-        let is_settled = self.loading.is_none();
-        let uses_sockets = engines.iter().any(|used| used.transmit == Transmit::Socket);
-        let conntrack = (is_settled && uses_sockets).then(Conntrack::read).flatten();
-        let warnings = self.usage.load.warnings(conntrack);
+    fn warn_of_limits(&mut self) {
+        let warnings = self.usage.load.warnings(Conntrack::read());
         if warnings.len() > self.usage.warnings {
             for warning in &warnings {
                 tracing::warn!("{warning}");

@@ -100,7 +100,7 @@ pub enum TransmitError {
     #[error("the prober has ended")]
     Ended,
     /// The program was not run.
-    #[error("the kernel does not run live frames: {0}")]
+    #[error("this kernel refuses live frames: {0}; engine: af-xdp does not need them")]
     Run(io::Error),
 }
 

@@ -23,7 +23,5 @@ pub fn warnings(fleet: &Fleet, transmit: &TransmitConfig) -> anyhow::Result<Vec<
     let network = network.borrow().clone();
     let routing = Routing::find(fleet, &network);
     let load = FleetLoad::of(fleet, &network, &routing, transmit.paths);
-    // Raw frames bypass conntrack.
-    let may_use_sockets = !transmit.engine.requires_raw_frames();
-    Ok(load.warnings(may_use_sockets.then(Conntrack::probe).flatten()))
+    Ok(load.warnings(Conntrack::probe()))
 }

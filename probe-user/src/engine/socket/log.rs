@@ -32,7 +32,7 @@ pub fn log_send_error(errno: i32, error: &io::Error, to: Option<SocketAddr>, tim
              room for so many neighbours (raise net.ipv4.neigh.default.gc_thresh3, or that of ipv6)"
         }
         libc::EMSGSIZE => "the interface's MTU is below 92 bytes",
-        libc::EINVAL => "not an address that can be pinged",
+        libc::EINVAL => "its route is a blackhole, or it is not an address that can be pinged",
         _ => "look into the kernel's log",
     };
     let to = to.map(|to| to.ip().to_string()).unwrap_or_default();
