@@ -24,8 +24,11 @@ use crate::{
     },
 };
 
-/// Pings for one system call. They share a timestamp, so the round-trip time of the last one includes 1 to 2 µs for each other.
+/// Pings for one system call. They share a timestamp, so the round-trip time of the last one includes about 2 µs for each other.
 const BATCH: usize = 16;
+
+/// Pings for one system call if few are due, and up to how many that applies. The CPU has been idle then, and its caches are cold.
+const FEW: (usize, usize) = (4, 128);
 
 const _: () = assert!(BATCH <= TX_RING as usize);
 
@@ -93,6 +96,7 @@ impl AfXdpEngine {
             sources,
             targets: Vec::with_capacity(BATCH),
         };
+        let size = if targets.len() <= FEW.1 { FEW.0 } else { BATCH };
         for number in 0..self.queues.len() {
             let queue = self.queues[number].clone();
             let mut rest = Vec::new();
@@ -103,7 +107,7 @@ impl AfXdpEngine {
                     }
                     _ => rest.push(target),
                 }
-                if batch.targets.len() == BATCH || position + 1 == targets.len() {
+                if batch.targets.len() == size || position + 1 == targets.len() {
                     self.send_batch(&queue, &batch, &mut rest, departures);
                     batch.targets.clear();
                 }
