@@ -31,10 +31,12 @@ impl Line {
         (self.pings - self.lost) / self.seconds
     }
 
-    /// Cores that the machine used for it, its own idleness taken off; `None` where that is hidden in what it does by itself.
+    /// Cores that the machine used for it, its own idleness taken off; `None` where that is hidden in what it does by itself,
+    /// or is less than the program's own: a virtual machine may count more idle time than it had.
     pub fn machine_cores(&self, baseline: Baseline) -> Option<f64> {
         let cores = self.machine / self.seconds - baseline.cores;
-        (baseline.is_quiet() && cores > 2.0 * baseline.noise).then_some(cores)
+        let is_plausible = self.machine >= self.own;
+        (is_plausible && baseline.is_quiet() && cores > 2.0 * baseline.noise).then_some(cores)
     }
 
     /// Cores that it took in all: those of the machine, and no fewer than the program's own.
@@ -103,6 +105,11 @@ mod tests {
         assert_eq!(line.rate() as u64, 9);
         assert_eq!((line.cores(baseline(0.1)) * 10.0).round() as u64, 5);
         assert_eq!((line.cores(baseline(0.4)) * 10.0).round() as u64, 2);
+        let too_idle = Line {
+            own: 7.0,
+            ..line.clone()
+        };
+        assert_eq!(too_idle.machine_cores(baseline(0.1)), None);
         let shown = table(&[line], baseline(0.1)).to_string();
         let cells: Vec<_> = shown
             .lines()

@@ -23,12 +23,13 @@ pub fn run(plan: &Plan) {
     let seconds = targets.div_ceil(Engine::fastest().0.most());
     let mut command = heartprobe();
     command
-        .args(["simulate", "--timeout=900ms", "--for=20s"])
+        .args(["simulate", "--timeout=900ms"])
+        .arg(format!("--for={}s", 10 + 10 * seconds))
         .arg(format!("--interval={seconds}s"))
         // All others are well: every other change of a verdict is false.
         .args(["--dead=0", "--flapping=0", "--lossy=0", "--late=0"])
         .arg(format!("--targets={targets}"))
-        .arg(format!("--outage={DEAD}@5s+10s"))
+        .arg(format!("--outage={DEAD}@5s+{}s", 10 * seconds))
         .arg(format!("--look={}ms", LOOK.as_millis()))
         .stdin(Stdio::null());
     let output = match command.output() {

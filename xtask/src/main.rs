@@ -41,7 +41,7 @@ enum XtaskCommand {
         #[arg(long, value_name = "PATH")]
         output: Option<PathBuf>,
     },
-    /// Measures what heartprobe costs, beside similar tools, and prints tables (needs root; some 15 minutes)
+    /// Measures what heartprobe costs, beside similar tools, and prints tables (needs root; about an hour)
     Bench {
         /// --quick: shorter, and without the million; --targets N[,N...]: numbers of targets; --only
         /// rate|probers|peers|outage|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes: one part; --plot FILE.svg: draw the rates;
