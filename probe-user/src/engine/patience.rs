@@ -1,4 +1,4 @@
-//! How long the engines for raw frames wait for a full queue.
+//! How long the engines wait for a full queue.
 
 use std::time::Duration;
 

@@ -13,6 +13,7 @@ use std::{
     num::NonZeroU16,
     ops::Range,
     sync::Arc,
+    time::Duration,
 };
 
 use probe_common::{
@@ -26,7 +27,9 @@ use probe_common::{
 
 use self::log::{log_forged, log_rejection, log_send_error};
 use super::{
-    outgoing, ports,
+    outgoing,
+    patience::Patience,
+    ports,
     reading::{ReadProgress, read},
 };
 use crate::{
@@ -57,6 +60,7 @@ pub struct SocketEngine {
     inbox: Inbox,
     /// Pings since the sockets were last read. If a turn read fewer pongs than that, a busy monitor would fill its own buffers.
     sent: usize,
+    patience: Patience,
     counters: Arc<ReceiveCounters>,
     metrics: Arc<MonitorMetrics>,
     log_limit: LogLimit<SocketFailure>,
@@ -166,6 +170,7 @@ impl SocketEngine {
             families,
             traffic_class: 0,
             sent: 0,
+            patience: Patience::default(),
             inbox: Inbox::new(BATCH),
             counters,
             metrics,
@@ -250,11 +255,16 @@ impl SocketEngine {
     /// Sends the pings in the outbox, and reports for each whether it left.
     fn flush(&mut self, departures: &mut Vec<Departure>) {
         let at = clock::monotonic();
+        let mut waited = Duration::ZERO;
         let staged = self.channels.iter_mut();
         for channel in staged.filter(|channel| !channel.staged.is_empty()) {
             let mut next = 0;
             while next < channel.staged.len() {
                 let sent = channel.socket.send(&mut channel.outbox, next);
+                let is_full = |error: &io::Error| error.raw_os_error() == Some(libc::ENOBUFS);
+                if sent.as_ref().is_err_and(is_full) && self.patience.wait(&mut waited) {
+                    continue;
+                }
                 let count = match &sent {
                     Ok(count) => *count,
                     // The ping with the error did not leave; those after it may.
