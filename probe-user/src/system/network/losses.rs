@@ -16,6 +16,9 @@ use crate::{
 /// A NIC is lossy if it loses one of so many frames. Fewer hardly ever contain several pongs of one host in a row.
 const ONE_OF: u64 = 20;
 
+/// A change of the network asks again at once. Within so short a time, a single lost frame would be a large share.
+const SHORTEST_WINDOW: u64 = 1_000_000_000;
+
 /// The counters in which drivers report a full ring: ena and gve use only the last two. Not `rx_dropped`, which also counts
 /// protocols that this machine does not speak.
 const LOSS_COUNTERS: [&str; 3] = ["rx_missed_errors", "rx_over_errors", "rx_fifo_errors"];
@@ -36,7 +39,7 @@ struct FrameCounts {
 #[derive(Debug, Default)]
 pub struct FrameLosses {
     /// The counters at the last call of [`Self::is_lossy`], and of [`Self::poll`].
-    judged: HashMap<InterfaceIndex, FrameCounts>,
+    judged: HashMap<InterfaceIndex, (Moment, FrameCounts)>,
     polled: HashMap<InterfaceIndex, (Moment, FrameCounts)>,
     lossy: HashSet<InterfaceIndex>,
 }
@@ -57,9 +60,14 @@ impl FrameLosses {
 
     /// Returns whether an interface has lost many of its frames since the last call, and logs when that begins and ends.
     pub fn is_lossy(&mut self, link: &Link) -> bool {
+        let at = clock::monotonic();
+        let judged = self.judged.get(&link.index);
+        if judged.is_some_and(|&(since, _)| at.since(since) < SHORTEST_WINDOW) {
+            return self.lossy.contains(&link.index);
+        }
         let (interface, now) = (&link.name, read(link));
-        let before = self.judged.insert(link.index, now);
-        let is_lossy = before.is_some_and(|before| now.is_lossy_since(before));
+        let before = self.judged.insert(link.index, (at, now));
+        let is_lossy = before.is_some_and(|(_, before)| now.is_lossy_since(before));
         if is_lossy && self.lossy.insert(link.index) {
             tracing::warn!(
                 "{interface} loses frames, because this machine does not fetch them in time: silent hosts may be alive, so none is held to be \
