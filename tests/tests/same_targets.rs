@@ -67,7 +67,7 @@ const QUESTIONABLE_RULES: [&str; 20] = [
 ];
 
 /// Files of targets: valid ones, and those that Prometheus refuses.
-const FILES: [(&str, &str); 26] = [
+const FILES: [(&str, &str); 20] = [
     (
         "labels.json",
         r#"[{"targets": ["198.19.0.1:1"], "labels": {"a": "\u00e9\/", "b": null}}]"#,
@@ -86,16 +86,7 @@ const FILES: [(&str, &str); 26] = [
         "[{\"targets\": [\"198.19.0.1:1\"]}] # hosts",
     ),
     ("comma.json", r#"[{"targets": ["198.19.0.1:1"],}]"#),
-    (
-        "unquoted.json",
-        r#"[{"targets": ["198.19.0.1:1"], "labels": {"a": 1}}]"#,
-    ),
     ("two.json", r#"[{"targets": ["198.19.0.1:1"]}] []"#),
-    (
-        "unknown-key.json",
-        r#"[{"targets": ["198.19.0.1:1"], "port": "1"}]"#,
-    ),
-    ("unknown-key.yml", "- {targets: ['198.19.0.1:1'], port: 1}"),
     (
         "duplicate-key.yml",
         "- targets: ['198.19.0.1:1']\n  targets: ['198.19.0.2:1']",
@@ -105,16 +96,10 @@ const FILES: [(&str, &str); 26] = [
         "- {targets: ['198.19.0.1:1'], labels: {a: 1, a: 2}}",
     ),
     (
-        "invalid-label.yml",
-        "- {targets: ['198.19.0.1:1'], labels: {1a: 1}}",
-    ),
-    (
         "no-labels.json",
         r#"[{"targets": ["198.19.0.1:1"], "labels": null}]"#,
     ),
     ("no-targets.json", r#"[{"targets": null}, {}]"#),
-    ("nothing.json", r#"[null, {"targets": ["198.19.0.1:1"]}]"#),
-    ("nothing.yml", "-\n- targets: ['198.19.0.1:1']"),
     ("null.json", "null"),
     ("null.yml", "null"),
     ("empty.json", ""),
@@ -124,6 +109,25 @@ const FILES: [(&str, &str); 26] = [
     ("one-target.yml", "- targets: '198.19.0.1:1'"),
     ("anchor.yml", "- &a {targets: ['198.19.0.1:1']}\n- *a"),
     ("byte-order-mark.yml", "\u{feff}- targets: ['198.19.0.1:1']"),
+];
+
+/// Prometheus refuses these as a whole. Here, a fault in one entry does not cost the others.
+const PARTLY_VALID_FILES: [(&str, &str); 6] = [
+    (
+        "unquoted.json",
+        r#"[{"targets": ["198.19.0.1:1"], "labels": {"a": 1}}]"#,
+    ),
+    (
+        "unknown-key.json",
+        r#"[{"targets": ["198.19.0.1:1"], "port": "1"}]"#,
+    ),
+    ("unknown-key.yml", "- {targets: ['198.19.0.1:1'], port: 1}"),
+    (
+        "invalid-label.yml",
+        "- {targets: ['198.19.0.1:1'], labels: {1a: 1}}",
+    ),
+    ("nothing.json", r#"[null, {"targets": ["198.19.0.1:1"]}]"#),
+    ("nothing.yml", "-\n- targets: ['198.19.0.1:1']"),
 ];
 
 /// What is asked of a name server.
@@ -191,10 +195,12 @@ fn compare(net: &Net, etc: &Dns, cases: &[(&str, String)]) {
     if same.is_none() {
         let (ours, theirs) = (of_heartprobe(), of_prometheus());
         assert!(!theirs.is_empty(), "{}", prometheus.log());
-        for (number, (name, _)) in cases.iter().enumerate() {
+        let results = cases.iter().enumerate().map(|(number, (name, _))| {
             let case = format!("case{number}");
-            assert_eq!(ours.get(&case), theirs.get(&case), "{name}");
-        }
+            (name, ours.get(&case), theirs.get(&case))
+        });
+        let different: Vec<_> = results.filter(|(_, a, b)| a != b).collect();
+        assert!(different.is_empty(), "ours, then theirs: {different:?}");
     }
 }
 
@@ -262,6 +268,29 @@ fn files_are_read_as_by_prometheus() {
         (name, format!("{files}, relabel_configs: [{SHOW_ADDRESS}]"))
     };
     compare(&net, &Dns::start(&net.monitor), &FILES.map(case));
+}
+
+#[test]
+fn partly_valid_files_keep_their_targets_and_count_the_fault() {
+    require_root!();
+    let net = Net::new();
+    let folder = folder();
+    let mut groups = "groups:\n".to_owned();
+    for (number, (name, text)) in PARTLY_VALID_FILES.into_iter().enumerate() {
+        let file = folder.path().join(name);
+        fs::write(&file, text).unwrap();
+        let files = format!("file_sd_configs: [{{files: ['{}']}}]", file.display());
+        writeln!(groups, "- {{name: case{number}, {files}}}").unwrap();
+    }
+    let etc = Dns::start(&net.monitor);
+    let daemon = Daemon::run_by(etc.heartprobe(), &net.monitor, &groups);
+    let skipped = "heartprobe_file_sd_skipped_entries";
+    daemon.until("each fault counts", Duration::from_secs(30), |scrape| {
+        scrape.sum(skipped, &[]) == 6
+    });
+    let page = daemon.get("/api/v1/targets").unwrap();
+    let page: Value = serde_json::from_str(&page.body).unwrap();
+    assert_eq!(page["targets"].as_array().unwrap().len(), 6);
 }
 
 #[test]
