@@ -46,14 +46,15 @@ fn stall_is_not_followed_by_a_burst() {
 #[test]
 fn delayed_pings_are_sent_in_portions() {
     let mut schedule = Schedule::new();
-    (0..100_000).for_each(|target| schedule.set(TargetIndex(target), 1000 * MS, Moment(0)));
+    // Whole runs, so that each slot has 96.
+    (0..96_000).for_each(|target| schedule.set(TargetIndex(target), 1000 * MS, Moment(0)));
     let mut pings = 0;
     while schedule.next_due().is_some_and(|at| at.0 <= 150 * MS) {
         let share = collect(&mut schedule, 150 * MS).len();
-        assert!((1..MOST_PINGS + 101).contains(&share), "{share}");
+        assert!((1..MOST_PINGS + 97).contains(&share), "{share}");
         pings += share;
     }
-    assert_eq!(pings, 15_000);
+    assert_eq!(pings, 14_400);
 }
 
 /// Returns how often a second the loop is woken.
