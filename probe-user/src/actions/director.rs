@@ -435,7 +435,7 @@ impl Director {
         self.metrics.count(name, fate.name(), 1);
         match (fate, result.map_err(|error| error.to_string())) {
             (OrderFate::Refused, Err(error)) => {
-                // A rule with `repeat` is refused the same order again and again.
+                // A rule with `repeat` has the same order refused repeatedly.
                 let error = format!("{subject}: refused, not tried again: {error}");
                 if runner.rule.repeat.is_none() || runner.last_error.as_ref() != Some(&error) {
                     tracing::error!("action {name}: {error}");

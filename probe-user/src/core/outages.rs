@@ -9,7 +9,7 @@
 //! | the buffer of a socket was full | what comes in at the port of that socket |
 //! | the monitor was stopped, or its machine suspended | everything |
 //!
-//! A few lost frames are no outage. Each of them explains one missing pong, see [`LocalOutages::claim_lost_frame`].
+//! A few lost frames do not make an outage. Each of them explains one missing pong, see [`LocalOutages::claim_lost_frame`].
 
 mod lost_frames;
 

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Returns the comments and the targets, a line each; `None` if the text is no table.
+/// Returns the comments and the targets, a line each; `None` if the text is not a table.
 fn import(text: &str, expected: Expected<'_>) -> Result<Option<Vec<String>>, String> {
     let mut group = ImportedGroup::new("a");
     let is_table = read(text, expected, &mut group)?;
