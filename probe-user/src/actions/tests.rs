@@ -530,6 +530,7 @@ fn nothing_is_done_again_to_a_host_that_answers_or_is_in_maintenance() {
         server: Template::parse("{{ group }}/{{ target }}").unwrap(),
     });
     let webhook = Action::Webhook(Webhook {
+        client: crate::system::http::HttpClient::default(),
         url: "https://example.org/".parse().unwrap(),
         secrets: Vec::new(),
         headers: Vec::new(),

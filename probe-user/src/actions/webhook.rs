@@ -30,6 +30,8 @@ const SIZES: std::ops::RangeInclusive<usize> = 24..=64;
 pub struct Webhook {
     /// The server's URL.
     pub url: Uri,
+    /// What sends the requests.
+    pub client: HttpClient,
     /// What messages are signed with. While a secret is being replaced there are two.
     pub secrets: Vec<WebhookSecret>,
     /// Further headers.
@@ -131,12 +133,11 @@ impl Webhook {
     pub(super) async fn carry_out(&self, event: &ActionEvent) -> Result<(), DeliveryError> {
         let request = self.request(event, SystemTime::now());
         let request = request.map_err(DeliveryError::refused)?;
-        let client = HttpClient::default();
-        let answer = timeout(self.timeout, client.send(request, SHOWN)).await;
+        let answer = timeout(self.timeout, self.client.send(request, SHOWN)).await;
         // The path of a URL is often a secret.
         let server = self.url.authority().map_or("", |at| at.as_str());
         let answer = match answer {
-            Ok(answer) => answer.map_err(|error| format!("{server}: {:#}", error.root_cause())),
+            Ok(answer) => answer.map_err(|error| error.to_string()),
             Err(_) => Err(format!("no answer from {server} in time")),
         };
         let answer = answer.map_err(DeliveryError::transient)?;

@@ -61,7 +61,7 @@ impl Candidacy {
                 tokio::spawn(elect_by_gossip(names, own, members, sender, resigned))
             }
             LeaderChoice::Etcd(options) => {
-                let gateway = Gateway::new(*options, &names[own])?;
+                let gateway = Gateway::new(*options, &names[own]);
                 let election = Election::new(names[own].clone());
                 tokio::spawn(elect_by_etcd(
                     gateway, election, own, members, sender, resigned,

@@ -1,11 +1,6 @@
 //! Asks a monitor through its API, and prints the answer.
 
-use std::{
-    io::{self, Read as _},
-    path::PathBuf,
-    process::ExitCode,
-    time::Duration,
-};
+use std::{io::Read as _, path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::{Args, ValueEnum};
 use flate2::read::GzDecoder;
@@ -24,7 +19,7 @@ use super::{refuse, runtime};
 use crate::{
     config,
     system::{
-        http::{HttpClient, parse_url},
+        http::{HttpClient, HttpError, parse_url},
         stdout,
     },
 };
@@ -179,7 +174,7 @@ impl ApiClient {
             .header(ACCEPT_ENCODING, "gzip")
             .body(body)?;
         let answer = timeout(ANSWER_TIMEOUT, self.http.send(request, MAX_ANSWER));
-        let answer = async { answer.await? };
+        let answer = async { Ok(answer.await??) };
         let mut answer = answer.await.map_err(|error| unanswered(url, &error))?;
         if answer
             .headers()
@@ -211,8 +206,12 @@ impl ApiClient {
 
 /// Says why a monitor does not answer, and what to do.
 pub fn unanswered(url: &str, error: &anyhow::Error) -> anyhow::Error {
-    let is_no_http = |cause: &hyper::Error| cause.is_parse();
-    let advice = match tls_error(error) {
+    let http = error.downcast_ref::<HttpError>();
+    let tls = match http {
+        Some(HttpError::Tls { cause, .. }) => Some(cause),
+        _ => None,
+    };
+    let advice = match tls {
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
             "this machine does not know its certificate: write tls_config: {ca_file: FILE} with that of its authority into a file, and \
              name this with --http.config.file"
@@ -227,10 +226,13 @@ pub fn unanswered(url: &str, error: &anyhow::Error) -> anyhow::Error {
         Some(rustls::Error::InvalidMessage(_)) => {
             "its port expects no TLS: begin --url with http://"
         }
-        None if error
-            .chain()
-            .filter_map(|cause| cause.downcast_ref())
-            .any(is_no_http) =>
+        None if matches!(
+            http,
+            Some(HttpError::Exchange {
+                is_not_http: true,
+                ..
+            })
+        ) =>
         {
             "its port expects TLS, or is not that of a monitor: begin --url with https://"
         }
@@ -239,12 +241,6 @@ pub fn unanswered(url: &str, error: &anyhow::Error) -> anyhow::Error {
         }
     };
     anyhow::anyhow!("no answer from {url}: {error:#}; {advice}")
-}
-
-/// Returns why there is no encrypted connection, if that is the reason.
-fn tls_error(error: &anyhow::Error) -> Option<&rustls::Error> {
-    let mut causes = error.chain();
-    causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
 }
 
 impl ApiArgs {

@@ -79,7 +79,7 @@ impl AskArgs {
         let request = Request::get(&url).body(Bytes::new())?;
         let client = self.client.http()?;
         let limit = Duration::from_millis(self.timeout);
-        let answer = async { timeout(limit, client.send(request, MAX_ANSWER)).await? };
+        let answer = async { anyhow::Ok(timeout(limit, client.send(request, MAX_ANSWER)).await??) };
         let answer = answer.await;
         let answer = answer.map_err(|error| unanswered(&self.url, &error))?;
         let body = serde_json::from_slice(answer.body());

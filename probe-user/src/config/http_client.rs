@@ -1,25 +1,47 @@
-//! `--http.config.file`: how commands prove to a monitor who asks, in the format of promtool
-//! (<https://prometheus.io/docs/prometheus/latest/command-line/promtool/>).
+//! The settings of an HTTP client, as in Prometheus (<https://prometheus.io/docs/prometheus/latest/configuration/configuration/#http_config>):
+//! for discovery, webhooks, etcd, and in `--http.config.file`.
 
-use std::path;
-
-use axum::http::HeaderValue;
-use base64::{Engine as _, prelude::BASE64_STANDARD};
+use std::path::{self, PathBuf};
 
 use super::{
-    Errors, load_file,
+    Errors, Place, load_file,
     problem::{Path, Problems},
     secret::{self, warn_of_readers},
-    section::{get, mapping, text},
+    section::{get, mapping, switch, text},
     yaml::{self, Entry, Node},
 };
-use crate::system::http::{HttpClient, TlsFiles};
+use crate::system::http::{ClientOptions, Credentials, HttpClient, Proxy, TlsOptions};
 
 /// The keys that describe a client.
-pub(super) const KEYS: [&str; 3] = ["basic_auth", "authorization", "tls_config"];
+pub(super) const KEYS: [&str; 9] = [
+    "basic_auth",
+    "authorization",
+    "bearer_token",
+    "bearer_token_file",
+    "tls_config",
+    "proxy_url",
+    "no_proxy",
+    "proxy_from_environment",
+    "follow_redirects",
+];
 const BASIC_KEYS: [&str; 3] = ["username", "password", "password_file"];
 const AUTHORIZATION_KEYS: [&str; 3] = ["type", "credentials", "credentials_file"];
-const TLS_KEYS: [&str; 3] = ["ca_file", "cert_file", "key_file"];
+const TLS_KEYS: [&str; 5] = [
+    "ca_file",
+    "cert_file",
+    "key_file",
+    "server_name",
+    "insecure_skip_verify",
+];
+
+/// Returns `own` keys, followed by the [`KEYS`]. `N` is the number of all.
+pub(super) const fn with_keys<const N: usize>(own: &[&'static str]) -> [&'static str; N] {
+    let mut all = [""; N];
+    let (first, rest) = all.split_at_mut(own.len());
+    first.copy_from_slice(own);
+    rest.copy_from_slice(&KEYS);
+    all
+}
 
 /// Reads the client that a file describes.
 ///
@@ -32,60 +54,171 @@ pub fn load(file: &path::Path) -> Result<HttpClient, Errors> {
 fn parse(source: &[u8], folder: &path::Path, problems: &mut Problems) -> Option<HttpClient> {
     let top = yaml::parse(source, problems)?;
     let entries = mapping(&top, &Path::Top, &KEYS, problems)?;
-    read(entries, &Path::Top, folder, problems)
+    read(
+        entries,
+        top.place,
+        &Path::Top,
+        folder,
+        ClientOptions::default(),
+        problems,
+    )
 }
 
-/// Reads a client from the entries with the [`KEYS`]. File names are relative to `folder`.
+/// Reads a client from the entries with the [`KEYS`], which replace the `defaults`. File names are relative to `folder`.
 pub(super) fn read(
+    entries: &[Entry],
+    place: Place,
+    top: &Path<'_>,
+    folder: &path::Path,
+    defaults: ClientOptions,
+    problems: &mut Problems,
+) -> Option<HttpClient> {
+    let tls = get(entries, "tls_config");
+    let path = top.key("tls_config");
+    let options = ClientOptions {
+        credentials: read_credentials(entries, top, folder, problems),
+        proxy: read_proxy(entries, top, problems),
+        follows_redirects: read_switch(entries, top, "follow_redirects", problems)
+            .unwrap_or(defaults.follows_redirects),
+        tls: match tls {
+            Some(node) => read_tls(
+                node,
+                mapping(node, &path, &TLS_KEYS, problems)?,
+                &path,
+                folder,
+                problems,
+            )?,
+            None => defaults.tls,
+        },
+    };
+    let client = HttpClient::new(options).inspect_err(|error| match tls {
+        Some(node) => problems.add(node.place, &path, format!("{error:#}")),
+        None => problems.add(place, top, format!("{error:#}")),
+    });
+    client.ok()
+}
+
+fn read_switch(
+    entries: &[Entry],
+    path: &Path<'_>,
+    key: &str,
+    problems: &mut Problems,
+) -> Option<bool> {
+    switch(get(entries, key)?, &path.key(key), problems)
+}
+
+fn read_text<'a>(
+    entries: &'a [Entry],
+    path: &Path<'_>,
+    key: &str,
+    problems: &mut Problems,
+) -> Option<&'a str> {
+    text(get(entries, key)?, &path.key(key), problems)
+}
+
+fn read_proxy(entries: &[Entry], top: &Path<'_>, problems: &mut Problems) -> Proxy {
+    let from_environment = read_switch(entries, top, "proxy_from_environment", problems);
+    let no_proxy = read_text(entries, top, "no_proxy", problems).unwrap_or_default();
+    let Some(node) = get(entries, "proxy_url") else {
+        if let Some(node) = get(entries, "no_proxy") {
+            problems.add(
+                node.place,
+                top.key("no_proxy"),
+                "needs proxy_url; for the proxy variables, set NO_PROXY",
+            );
+        }
+        return if from_environment == Some(false) {
+            Proxy::None
+        } else {
+            Proxy::Environment
+        };
+    };
+    let path = top.key("proxy_url");
+    let url = text(node, &path, problems);
+    if url.is_some_and(|url| !Proxy::is_valid_url(url)) {
+        // The URL can contain a password.
+        problems.add(
+            node.place,
+            &path,
+            "invalid URL: expected http://HOST:PORT or https://HOST:PORT",
+        );
+    }
+    if from_environment == Some(true) {
+        problems.add(
+            node.place,
+            &path,
+            "cannot be used together with proxy_from_environment",
+        );
+    }
+    Proxy::Configured {
+        url: url.unwrap_or_default().to_owned(),
+        no_proxy: no_proxy.to_owned(),
+    }
+}
+
+fn read_credentials(
     entries: &[Entry],
     top: &Path<'_>,
     folder: &path::Path,
     problems: &mut Problems,
-) -> Option<HttpClient> {
-    let client = match get(entries, "tls_config") {
-        Some(node) => read_tls(node, &top.key("tls_config"), folder, problems)?,
-        None => HttpClient::default(),
-    };
-    let basic = get(entries, "basic_auth").and_then(|node| {
-        let path = top.key("basic_auth");
-        let entries = mapping(node, &path, &BASIC_KEYS, problems)?;
-        let user = read_secret(node, entries, &path, ["username", ""], folder, problems)?;
-        let keys = ["password", "password_file"];
-        let password = read_secret(node, entries, &path, keys, folder, problems)?;
-        let credentials = BASE64_STANDARD.encode(format!("{user}:{password}"));
-        Some((node, format!("Basic {credentials}")))
-    });
-    let authorization = get(entries, "authorization").and_then(|node| {
-        let path = top.key("authorization");
-        let entries = mapping(node, &path, &AUTHORIZATION_KEYS, problems)?;
-        let scheme = get(entries, "type").map(|node| text(node, &path.key("type"), problems));
-        let scheme = scheme.unwrap_or(Some("Bearer"))?;
-        let keys = ["credentials", "credentials_file"];
-        let credentials = read_secret(node, entries, &path, keys, folder, problems)?;
-        Some((node, format!("{scheme} {credentials}")))
-    });
-    let (node, value) = match (basic, authorization) {
-        (None, None) => return Some(client),
-        (Some((node, _)), Some(_)) => {
-            let what = "cannot be used together with authorization";
-            problems.add(node.place, top.key("basic_auth"), what);
-            return None;
-        }
-        (Some(one), None) | (None, Some(one)) => one,
-    };
-    let Ok(mut value) = HeaderValue::from_str(&value) else {
+) -> Option<Credentials> {
+    let mut given = KEYS[..4]
+        .iter()
+        .filter_map(|&key| Some((key, get(entries, key)?)));
+    let (key, node) = given.next()?;
+    let path = top.key(key);
+    if let Some((other, _)) = given.next() {
         problems.add(
             node.place,
-            top,
-            "the credentials contain control characters",
+            &path,
+            format!("cannot be used together with {other}"),
         );
         return None;
+    }
+    let (scheme, user, (secret, file)) = match key {
+        "basic_auth" => {
+            let entries = mapping(node, &path, &BASIC_KEYS, problems)?;
+            let (user, _) = read_secret(node, entries, &path, ["username", ""], folder, problems)?;
+            let keys = ["password", "password_file"];
+            (
+                "Basic",
+                Some(user),
+                read_secret(node, entries, &path, keys, folder, problems)?,
+            )
+        }
+        "authorization" => {
+            let entries = mapping(node, &path, &AUTHORIZATION_KEYS, problems)?;
+            let scheme = read_text(entries, &path, "type", problems).unwrap_or("Bearer");
+            let keys = ["credentials", "credentials_file"];
+            (
+                scheme,
+                None,
+                read_secret(node, entries, &path, keys, folder, problems)?,
+            )
+        }
+        _ => {
+            let keys = ["bearer_token", "bearer_token_file"];
+            (
+                "Bearer",
+                None,
+                read_secret(node, entries, top, keys, folder, problems)?,
+            )
+        }
     };
-    value.set_sensitive(true);
-    Some(client.authorized(value))
+    let scheme = scheme.to_owned();
+    let credentials = Credentials {
+        scheme,
+        user,
+        secret,
+        file,
+    };
+    if let Err(error) = credentials.encode(&credentials.secret) {
+        problems.add(node.place, top, error.to_string());
+    }
+    Some(credentials)
 }
 
-/// Returns a value that is written here, or that a file contains.
+/// Returns a value that is written here, or that a file contains, and that file.
 fn read_secret(
     section: &Node,
     entries: &[Entry],
@@ -93,45 +226,48 @@ fn read_secret(
     [direct, in_file]: [&str; 2],
     folder: &path::Path,
     problems: &mut Problems,
-) -> Option<String> {
-    if let Some(node) = get(entries, direct) {
-        return text(node, &path.key(direct), problems).map(str::to_owned);
+) -> Option<(String, Option<PathBuf>)> {
+    if get(entries, direct).is_some() {
+        return Some((read_text(entries, path, direct, problems)?.to_owned(), None));
     }
     let Some(node) = get(entries, in_file) else {
         problems.add(section.place, path.key(direct), "missing");
         return None;
     };
-    secret::read(node, &path.key(in_file), folder, problems)
+    let path = path.key(in_file);
+    let secret = secret::read(node, &path, folder, problems)?;
+    Some((secret, secret::file(node, &path, folder, problems)))
 }
 
-fn read_tls(
-    node: &Node,
+/// Reads the keys of `tls_config` among the entries of a section.
+pub(super) fn read_tls(
+    section: &Node,
+    entries: &[Entry],
     path: &Path<'_>,
     folder: &path::Path,
     problems: &mut Problems,
-) -> Option<HttpClient> {
-    let entries = mapping(node, path, &TLS_KEYS, problems)?;
-    let [ca, certificate] = ["ca_file", "cert_file"].map(|key| {
-        let file = text(get(entries, key)?, &path.key(key), problems)?;
-        Some(folder.join(file))
-    });
-    let key = get(entries, "key_file");
-    if certificate.is_some() != key.is_some() {
-        let what = "cert_file and key_file are needed together";
-        problems.add(node.place, path, what);
-        return None;
-    }
-    let key = match key {
+) -> Option<TlsOptions> {
+    let [ca, certificate] = ["ca_file", "cert_file"]
+        .map(|key| Some(folder.join(read_text(entries, path, key, problems)?)));
+    let key = match get(entries, "key_file") {
         Some(node) => Some(secret::file(node, &path.key("key_file"), folder, problems)?),
         None => None,
     };
+    if certificate.is_some() != key.is_some() {
+        let what = "cert_file and key_file are needed together";
+        problems.add(section.place, path, what);
+        return None;
+    }
     if let Some(key) = &key {
         warn_of_readers(key);
     }
-    let identity = certificate.zip(key);
-    HttpClient::with_tls(&TlsFiles { ca, identity })
-        .inspect_err(|error| problems.add(node.place, path, format!("{error:#}")))
-        .ok()
+    Some(TlsOptions {
+        ca,
+        identity: certificate.zip(key),
+        server_name: read_text(entries, path, "server_name", problems).map(str::to_owned),
+        skips_verification: read_switch(entries, path, "insecure_skip_verify", problems)
+            == Some(true),
+    })
 }
 
 #[cfg(test)]
@@ -155,6 +291,19 @@ mod tests {
                 "tls_config: cannot read certificates",
             ),
             ("tls_config: {cert_file: no}", "are needed together"),
+            (
+                "proxy_url: 'socks5://a:b@c'",
+                "proxy_url: invalid URL: expected http://",
+            ),
+            ("no_proxy: a", "no_proxy: needs proxy_url"),
+            (
+                "bearer_token_file: no",
+                "bearer_token_file: there is no such file",
+            ),
+            (
+                "tls_config: {server_name: 'a b'}",
+                "server_name is not a DNS name",
+            ),
             ("basic_aut: {}", "did you mean basic_auth?"),
             (
                 "{basic_auth: {username: a, password: b}, authorization: {credentials: c}}",

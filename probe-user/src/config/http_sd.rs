@@ -18,16 +18,10 @@ use super::{
     source::{MOST_BYTES, TargetLists},
     yaml::Entry,
 };
-use crate::system::http::{HttpClient, is_json, parse_url, redacted};
+use crate::system::http::{ClientOptions, HttpClient, is_json, parse_url, redacted};
 
 /// The keys of an entry of `http_sd_configs`.
-pub(super) const KEYS: [&str; 5] = [
-    "url",
-    "refresh_interval",
-    "basic_auth",
-    "authorization",
-    "tls_config",
-];
+pub(super) const KEYS: [&str; 11] = http_client::with_keys(&["url", "refresh_interval"]);
 
 /// How often the server is asked.
 pub(super) const REFRESH: Duration = Duration::from_mins(1);
@@ -90,7 +84,11 @@ pub(super) fn read_lists(
     folder: &path::Path,
     problems: &mut Problems,
 ) -> Vec<TargetLists> {
-    let client = http_client::read(entries, path, folder, problems);
+    let defaults = ClientOptions {
+        follows_redirects: true,
+        ..ClientOptions::default()
+    };
+    let client = http_client::read(entries, place, path, folder, defaults, problems);
     let path = path.key("url");
     let Some(node) = get(entries, "url") else {
         let what = "missing; write the URL of a list of targets";

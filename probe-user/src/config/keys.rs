@@ -8,7 +8,8 @@ use std::{
 
 use probe_common::siphash::Key;
 
-use super::secret::{MOST_BYTES, warn_of_readers};
+use super::secret::warn_of_readers;
+use crate::system::text::MOST_SECRET_BYTES;
 use crate::system::{files, text};
 
 /// Why a key file gives no key.
@@ -48,7 +49,7 @@ fn advice(path: &Path, cause: &io::Error) -> String {
 
 /// Reads a key file: 32 hex digits, white space around them allowed. Warns of one that others on this machine can read.
 pub fn read(path: &Path) -> Result<Key, KeyError> {
-    let bytes = files::read(path, MOST_BYTES).map_err(|cause| {
+    let bytes = files::read(path, MOST_SECRET_BYTES).map_err(|cause| {
         match parse(path.as_os_str().as_bytes()) {
             Ok(_) => KeyError::NoFile,
             Err(_) => KeyError::Unreadable {

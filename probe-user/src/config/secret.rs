@@ -11,10 +11,7 @@ use super::{
     section::text,
     yaml::Node,
 };
-use crate::system::{files, text::decode_verbatim};
-
-/// The largest file with a secret, bytes.
-pub(super) const MOST_BYTES: u64 = 1 << 20;
+use crate::system::text::read_secret;
 
 /// Returns the file with a secret that `node` names, relative to `folder`.
 pub(super) fn file(
@@ -44,11 +41,7 @@ pub(super) fn read(
 ) -> Option<String> {
     let file = file(node, path, folder, problems)?;
     warn_of_readers(&file);
-    let secret = files::read(&file, MOST_BYTES).and_then(|bytes| {
-        let secret = decode_verbatim(&bytes).map_err(io::Error::other)?;
-        Ok(secret.trim_end_matches(['\r', '\n']).to_owned())
-    });
-    match secret {
+    match read_secret(&file) {
         Ok(secret) => Some(secret),
         Err(error) => {
             let what = format!("cannot read {}: {error}", file.display());

@@ -117,6 +117,19 @@ fn push_with_plain_spaces(plain: &mut String, line: &str) {
     }
 }
 
+/// The largest file with a secret, bytes.
+pub const MOST_SECRET_BYTES: u64 = 1 << 20;
+
+/// Reads a file with a secret, without its line end.
+///
+/// # Errors
+/// If it cannot be read, is too large, or is not text.
+pub fn read_secret(file: &Path) -> io::Result<String> {
+    let bytes = files::read(file, MOST_SECRET_BYTES)?;
+    let secret = decode_verbatim(&bytes).map_err(io::Error::other)?;
+    Ok(secret.trim_end_matches(['\r', '\n']).to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

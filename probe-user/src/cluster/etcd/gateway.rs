@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::{EtcdAnswer, EtcdQuestion, LEASE, LeaseId};
-use crate::system::http::{HttpClient, TlsFiles, redacted};
+use crate::system::http::{HttpClient, redacted};
 
 /// A server that takes longer than this is left for the next one.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,8 +31,8 @@ pub struct EtcdOptions {
     pub prefix: Box<str>,
     /// User and password, where etcd asks for them.
     pub login: Option<(Box<str>, Password)>,
-    /// Certificates.
-    pub tls: TlsFiles,
+    /// What sends the requests.
+    pub client: HttpClient,
 }
 
 /// The password of a user of etcd.
@@ -61,20 +61,17 @@ pub struct Gateway {
 
 impl Gateway {
     /// Returns a way to etcd for the monitor with this name.
-    ///
-    /// # Errors
-    /// When certificates cannot be read.
-    pub fn new(options: EtcdOptions, name: &str) -> anyhow::Result<Self> {
+    pub fn new(options: EtcdOptions, name: &str) -> Self {
         let prefix = options.prefix.trim_end_matches('/');
-        Ok(Self {
-            client: HttpClient::with_tls(&options.tls)?,
+        Self {
+            client: options.client,
             servers: options.servers,
             login: options.login,
             at: 0,
             token: None,
             key: BASE64.encode(format!("{prefix}/leader")),
             value: BASE64.encode(name),
-        })
+        }
     }
 
     /// Asks one server after the other until one answers.

@@ -8,7 +8,7 @@ use super::texts::{required, template};
 use crate::{
     actions::{Webhook, WebhookSecret},
     config::{
-        duration,
+        duration, http_client,
         problem::{Path, Problems},
         secret,
         section::{get, mapping, named_values, text},
@@ -18,14 +18,14 @@ use crate::{
 };
 
 /// The keys of `webhook`.
-pub(in crate::config) const KEYS: [&str; 6] = [
+pub(in crate::config) const KEYS: [&str; 15] = http_client::with_keys(&[
     "url",
     "secret",
     "previous_secret",
     "headers",
     "body",
     "timeout",
-];
+]);
 
 /// How long an answer may take.
 const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_mins(1);
@@ -58,6 +58,14 @@ pub(super) fn read(
     let body = get(entries, "body").map(|node| template(node, &path.key("body"), problems));
     let timeout = get(entries, "timeout")
         .and_then(|node| duration::read_in(node, &path.key("timeout"), &TIMEOUTS, problems));
+    let client = http_client::read(
+        entries,
+        node.place,
+        path,
+        folder,
+        http::ClientOptions::default(),
+        problems,
+    );
     let url = required(
         node,
         entries,
@@ -70,6 +78,7 @@ pub(super) fn read(
     let url = http::parse_url(url).map_err(|error| problems.add(place, path.key("url"), error));
     Some(Webhook {
         url: url.ok()?,
+        client: client?,
         secrets,
         headers: headers.unwrap_or_default(),
         body: match body {

@@ -5,8 +5,9 @@ use std::path;
 use hyper::Uri;
 
 use super::super::{
+    http_client,
     problem::{Path, Problems},
-    secret::{self, warn_of_readers},
+    secret,
     section::{get, list, mapping, text},
     yaml::{Entry, Node, Value},
 };
@@ -15,11 +16,11 @@ use crate::{
         etcd::gateway::{EtcdOptions, Password},
         leader::LeaderChoice,
     },
-    system::http::{HttpClient, TlsFiles, parse_url},
+    system::http::{ClientOptions, TlsOptions, parse_url},
 };
 
 /// The keys of `cluster.leader` where it is a mapping.
-pub const KEYS: [&str; 7] = [
+pub const KEYS: [&str; 16] = http_client::with_keys(&[
     "etcd",
     "prefix",
     "username",
@@ -27,7 +28,7 @@ pub const KEYS: [&str; 7] = [
     "ca_file",
     "cert_file",
     "key_file",
-];
+]);
 
 /// What the names of heartprobe's keys in etcd begin with.
 const PREFIX: &str = "/heartprobe";
@@ -48,11 +49,12 @@ pub fn read(
         return None;
     }
     let entries = mapping(node, path, &KEYS, problems)?;
-    for [one, other] in [["username", "password_file"], ["cert_file", "key_file"]] {
-        if get(entries, one).is_some() != get(entries, other).is_some() {
-            let what = format!("{one} and {other} are needed together");
-            problems.add(node.place, path, what);
-        }
+    if get(entries, "username").is_some() != get(entries, "password_file").is_some() {
+        problems.add(
+            node.place,
+            path,
+            "username and password_file are needed together",
+        );
     }
     let servers = read_servers(entries, node, path, problems);
     let mut read_text = |key| {
@@ -61,20 +63,20 @@ pub fn read(
     };
     let prefix = read_text("prefix").unwrap_or(PREFIX).into();
     let user = read_text("username");
-    let [ca, certificate] =
-        ["ca_file", "cert_file"].map(|key| read_text(key).map(|file| folder.join(file)));
-    let key = get(entries, "key_file")
-        .and_then(|node| secret::file(node, &path.key("key_file"), folder, problems));
-    if let Some(key) = &key {
-        warn_of_readers(key);
-    }
-    let tls = TlsFiles {
-        ca,
-        identity: certificate.zip(key),
+    // The files for TLS can also stand outside of `tls_config`.
+    let defaults = ClientOptions {
+        tls: http_client::read_tls(node, entries, path, folder, problems).unwrap_or_default(),
+        ..ClientOptions::default()
     };
-    if let Err(error) = HttpClient::with_tls(&tls) {
-        problems.add(node.place, path, format!("{error:#}"));
+    if let Some(tls) = get(entries, "tls_config").filter(|_| defaults.tls != TlsOptions::default())
+    {
+        problems.add(
+            tls.place,
+            path.key("tls_config"),
+            "move ca_file, cert_file and key_file into it",
+        );
     }
+    let client = http_client::read(entries, node.place, path, folder, defaults, problems);
     let password = get(entries, "password_file")
         .and_then(|node| secret::read(node, &path.key("password_file"), folder, problems))
         .map(|password| Password(password.into()));
@@ -82,7 +84,7 @@ pub fn read(
         servers,
         prefix,
         login: user.map(Into::into).zip(password),
-        tls,
+        client: client.unwrap_or_default(),
     })))
 }
 

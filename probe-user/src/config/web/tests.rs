@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::{
-    system::http::{HttpClient, TlsFiles},
+    system::http::{ClientOptions, HttpClient, TlsOptions},
     web::{bind, server},
 };
 
@@ -53,13 +53,15 @@ async fn ask(client: &HttpClient, url: String) -> anyhow::Result<StatusCode> {
 async fn clients_may_need_a_certificate() {
     let files = folder("");
     let identity = files.path().join("identity.pem");
-    let stranger = HttpClient::with_tls(&TlsFiles {
+    let stranger = with_tls(&TlsOptions {
         ca: Some(identity.clone()),
         identity: None,
+        ..TlsOptions::default()
     });
-    let known = HttpClient::with_tls(&TlsFiles {
+    let known = with_tls(&TlsOptions {
         ca: Some(identity.clone()),
         identity: Some((identity.clone(), identity)),
+        ..TlsOptions::default()
     });
     let (stranger, known) = (stranger.unwrap(), known.unwrap());
     let tls = "cert_file: identity.pem, key_file: identity.pem";
@@ -99,9 +101,10 @@ async fn clients_may_need_a_certificate() {
 async fn serves_wildcard(keys: &str) -> bool {
     let files = folder("");
     let wildcard = files.path().join("wildcard.pem");
-    let client = HttpClient::with_tls(&TlsFiles {
+    let client = with_tls(&TlsOptions {
         ca: Some(files.path().join("identity.pem")),
         identity: Some((wildcard.clone(), wildcard)),
+        ..TlsOptions::default()
     });
     let config =
         format!("tls_server_config: {{cert_file: identity.pem, key_file: identity.pem, {keys}}}");
@@ -232,4 +235,11 @@ fn errors_say_what_this_server_supports() {
         let errors = read(&config).err().expect(&config).to_string();
         assert!(errors.contains(said), "{config}: {errors}");
     }
+}
+
+fn with_tls(tls: &TlsOptions) -> anyhow::Result<HttpClient> {
+    HttpClient::new(ClientOptions {
+        tls: tls.clone(),
+        ..ClientOptions::default()
+    })
 }

@@ -22,11 +22,11 @@ impl HttpCheck {
         })
     }
 
-    /// Requests the page, without following redirections.
+    /// Requests the page, without a proxy, and without following redirects.
     pub async fn run(&self) -> Result<(), String> {
         let request = Request::get(&self.uri).body(Bytes::new());
         let request = request.map_err(|error| error.to_string())?;
-        let answer = HttpClient::default().send(request, 0).await;
+        let answer = HttpClient::direct().send(request, 0).await;
         let status = answer.map_err(|error| format!("{error:#}"))?.status();
         if status.is_success() {
             Ok(())

@@ -123,10 +123,7 @@ async fn http_check_requires_a_good_response() {
     let elsewhere = serve_once("HTTP/1.1 302 Found\r\nLocation: /\r\nContent-Length: 0\r\n\r\n");
     fails(page(&elsewhere, LIMIT).await, "answered 302");
     let nonsense = serve_once("SSH-2.0-OpenSSH\r\n");
-    fails(
-        page(&nonsense, LIMIT).await,
-        "no answer from http://127.0.0.1",
-    );
+    fails(page(&nonsense, LIMIT).await, "no answer from 127.0.0.1");
 
     // The kernel accepts the connection, and nobody answers.
     let mute = TcpListener::bind("127.0.0.1:0").unwrap();
