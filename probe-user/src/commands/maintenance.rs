@@ -70,7 +70,7 @@ impl MaintenanceArgs {
                 let body = serde_json::to_vec(&request)?;
                 let show = |added: &MaintenanceReport| {
                     let table = table(std::slice::from_ref(added));
-                    (format!("{table}these are: {}\n", names(added)), true)
+                    with_warning(format!("{table}these are: {}\n", names(added)), Some(added))
                 };
                 api.send(Method::POST, "maintenance", body.into(), show)
             }
@@ -80,10 +80,20 @@ impl MaintenanceArgs {
             MaintenanceCommand::End { hosts, api } => {
                 let hosts = utf8_percent_encode(&hosts, NON_ALPHANUMERIC);
                 let path = format!("maintenance/{hosts}");
-                let show = |ended: &Vec<_>| (format!("ended:\n{}", table(ended)), true);
+                let show = |ended: &Vec<_>| {
+                    with_warning(format!("ended:\n{}", table(ended)), ended.first())
+                };
                 api.send(Method::DELETE, &path, Vec::new().into(), show)
             }
         }
+    }
+}
+
+/// Adds the warning that a change was not saved to `text`. Also returns whether there is none.
+fn with_warning(text: String, changed: Option<&MaintenanceReport>) -> (String, bool) {
+    match changed.and_then(|report| report.warning.as_ref()) {
+        Some(warning) => (format!("{text}warning: {warning}\n"), false),
+        None => (text, true),
     }
 }
 

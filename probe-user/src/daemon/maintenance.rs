@@ -40,6 +40,7 @@ pub async fn keep(maintenance: Arc<Maintenance>, folder: &Path) {
 async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot::Sender<()>) {
     // What begins while a slow disk is read is written, too.
     let mut windows = maintenance.follow();
+    maintenance.set_saved(maintenance.windows(), None);
     let own = file.clone();
     let (saved, is_free) = threads::run(move || read(&own)).await.unwrap_or_default();
     for window in saved {
@@ -47,6 +48,7 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
     }
     let mut is_occupied = !is_free;
     // Nothing changes any more once all others have dropped it.
+    let weak = Arc::downgrade(&maintenance);
     drop((maintenance, is_read));
     let mut is_written = true;
     loop {
@@ -60,6 +62,7 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
             return;
         }
         let (own, now) = (file.clone(), windows.borrow_and_update().clone());
+        let current = now.clone();
         let written = threads::run(move || {
             if is_occupied && own.exists() {
                 set_aside(&own)?;
@@ -73,6 +76,13 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
             tracing::warn!(
                 "cannot write {}: {error}; trying again, until then a restart forgets who is in maintenance",
                 file.display()
+            );
+        }
+        if let Some(maintenance) = weak.upgrade() {
+            let error = written.as_ref().err();
+            maintenance.set_saved(
+                current,
+                error.map(|error| format!("cannot write {}: {error}", file.display())),
             );
         }
         is_written = written.is_ok();
@@ -177,6 +187,30 @@ mod tests {
         while !fs::metadata(&file).unwrap().is_file() {
             tokio::task::yield_now().await;
         }
+    }
+
+    #[tokio::test]
+    async fn failed_write_is_reported_to_whoever_waits() {
+        let folder = tempfile::tempdir().unwrap();
+        let storage = folder.path().join("storage");
+        let maintenance = Arc::<Maintenance>::default();
+        keep(maintenance.clone(), &storage).await;
+        let window = |id: &str| MaintenanceWindow {
+            id: id.to_owned(),
+            labels: [("rack".to_owned(), "r1".to_owned())].into(),
+            reason: "a new disk".to_owned(),
+            since: SystemTime::now(),
+            until: SystemTime::now() + Duration::from_hours(1),
+            ended: false,
+        };
+        fs::write(&storage, "not a folder").unwrap();
+        maintenance.add(window("a"));
+        let error = maintenance.save_error().await.unwrap();
+        assert!(error.starts_with("cannot write"), "{error}");
+        fs::remove_file(&storage).unwrap();
+        maintenance.add(window("b"));
+        assert_eq!(maintenance.save_error().await, None);
+        assert_eq!(read(&storage.join(FILE)).0.len(), 2);
     }
 
     #[tokio::test]

@@ -70,6 +70,8 @@ impl Hold {
 pub struct Maintenance {
     hold: Mutex<Hold>,
     windows: watch::Sender<MaintenanceWindows>,
+    /// The windows that were last written to disk, and why that failed; `None` if nobody writes them.
+    saved: watch::Sender<Option<(MaintenanceWindows, Option<String>)>>,
     /// Those of the last two fleets: where monitors share one, readers ask for the whole and for this monitor's part.
     found: Mutex<VecDeque<FoundTargets>>,
 }
@@ -205,6 +207,23 @@ impl Maintenance {
     /// Follows them.
     pub fn follow(&self) -> watch::Receiver<MaintenanceWindows> {
         self.windows.subscribe()
+    }
+
+    /// Notes that these windows are on disk, or why they are not.
+    pub fn set_saved(&self, windows: MaintenanceWindows, error: Option<String>) {
+        self.saved.send_replace(Some((windows, error)));
+    }
+
+    /// Waits until the current windows are on disk, and returns why not if that fails.
+    pub async fn save_error(&self) -> Option<String> {
+        let mut saved = self.saved.subscribe();
+        let is_current = |saved: &Option<(MaintenanceWindows, _)>| {
+            saved
+                .as_ref()
+                .is_none_or(|(windows, _)| Arc::ptr_eq(windows, &self.windows()))
+        };
+        let saved = saved.wait_for(is_current).await.ok()?;
+        saved.as_ref()?.1.clone()
     }
 
     /// Returns the windows that last.

@@ -15,6 +15,7 @@ use axum::{
 };
 use humantime::format_rfc3339_seconds;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 use utoipa::ToSchema;
 use utoipa_axum::{
     router::{OpenApiRouter, UtoipaMethodRouterExt as _},
@@ -25,13 +26,15 @@ use super::{Problem, answer, search};
 use crate::{
     fleet::{Fleet, TargetId},
     parse::{duration, is_invisible},
-    state::maintenance::{MOST_WINDOWS, MaintenanceWindow, parse},
+    state::maintenance::{MOST_WINDOWS, Maintenance, MaintenanceWindow, parse},
     system::{http::is_json, random},
     web::WebState,
 };
 
 /// How long it can last.
 const LASTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(30 * 24);
+/// How long an answer waits for the disk.
+const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many of its targets are named.
 const NAMED: usize = 10;
 /// The most that the hosts and the reason take, bytes.
@@ -69,6 +72,9 @@ pub struct MaintenanceReport {
     pub until: String,
     /// Why, for people.
     pub reason: String,
+    /// Set if the change holds now, but could not be saved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 impl MaintenanceReport {
@@ -85,6 +91,7 @@ impl MaintenanceReport {
             since: format_rfc3339_seconds(window.since).to_string(),
             until: format_rfc3339_seconds(window.until).to_string(),
             reason: window.reason.clone(),
+            warning: None,
         }
     }
 }
@@ -146,7 +153,18 @@ async fn begin_maintenance(
             format!("there are {MOST_WINDOWS} already; end one, or name a group or a label");
         return Err(Problem(StatusCode::CONFLICT, detail));
     }
-    Ok(answer(&report))
+    let warning = save_warning(&live.maintenance).await;
+    Ok(answer(&MaintenanceReport { warning, ..report }))
+}
+
+/// Waits until a change is on disk, and returns what the operator has to know if it is not.
+async fn save_warning(maintenance: &Maintenance) -> Option<String> {
+    let error = timeout(DISK_TIMEOUT, maintenance.save_error()).await;
+    let error =
+        error.unwrap_or_else(|_| Some("the disk of --storage.path does not answer".to_owned()))?;
+    Some(format!(
+        "the change holds now, but a restart undoes it until it can be saved: {error}"
+    ))
 }
 
 fn window(request: &MaintenanceRequest, fleet: &Fleet) -> Result<MaintenanceWindow, String> {
@@ -228,9 +246,11 @@ async fn end_maintenance(
             ..(**window).clone()
         });
     }
-    let reports = windows
-        .iter()
-        .map(|window| MaintenanceReport::new(window, &fleet));
+    let warning = save_warning(&live.maintenance).await;
+    let reports = windows.iter().map(|window| MaintenanceReport {
+        warning: warning.clone(),
+        ..MaintenanceReport::new(window, &fleet)
+    });
     Ok(answer(&reports.collect::<Vec<_>>()))
 }
 
