@@ -257,7 +257,8 @@ impl ConfigReport<'_> {
                     ""
                 };
                 let group = &config.groups[class.group as usize].name;
-                if limits.interval * BEATS_A_SESSION > limits.timeout {
+                // A job beats once a session by design.
+                if !limits.is_job() && limits.interval * BEATS_A_SESSION > limits.timeout {
                     tight.push(format!("{group} {}", expected.name));
                 }
                 rows.push([

@@ -88,14 +88,18 @@ impl SessionPolicy {
 }
 
 impl SilenceLimits {
+    /// Returns whether these are the limits of a job, which beats about once in a long session.
+    pub const fn is_job(self) -> bool {
+        self.timeout >= JOB && self.timeout > self.interval
+    }
+
     /// Returns until when beats may have been lost that followed the one at `last`. The last receive outage ended at `outage`, the
     /// last one that was not short at `long`.
     ///
     /// A job beats about once in a long session, as much too early as it may be too late: before that, short outages hide nothing.
     pub fn hidden_until(self, last: Moment, outage: Moment, long: Moment) -> Moment {
         let tolerance = self.timeout.saturating_sub(self.interval);
-        let is_job = self.timeout >= JOB && tolerance > 0;
-        if is_job && outage.since(last) + tolerance < self.interval {
+        if self.is_job() && outage.since(last) + tolerance < self.interval {
             outage.min(long)
         } else {
             outage
