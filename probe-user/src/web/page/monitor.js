@@ -46,7 +46,10 @@ function properties(monitor) {
     ]);
 }
 
-function source({ group, source, read_at: time, age_seconds: age, error }) {
+function source({ group, source, read_at: time, age_seconds: age, error, skipped_entries: skipped, skipped_reasons: reasons }) {
     const read = time ? since({ since: time, age_seconds: age }) : 'never';
+    if (!error && skipped > 0) {
+        return [stateMark('overloaded', `${skipped} skipped`), group, source, read, reasons.slice(0, 5).join('; ')];
+    }
     return [stateMark(error ? 'critical' : 'up', error ? 'failed' : 'read'), group, source, read, error ?? ''];
 }
