@@ -6,6 +6,7 @@ mod follow;
 mod hop_finder;
 mod hops;
 mod interfaces;
+mod link_check;
 mod load;
 mod loading;
 mod maintenance;

@@ -37,7 +37,10 @@ pub use self::{
 };
 use crate::{
     cluster::{Membership, leader::Candidacy, leadership::Leadership},
-    core::outages::{FrameLoss, Interface},
+    core::{
+        outages::{FrameLoss, Interface},
+        time::Moment,
+    },
     engine::{BeatSockets, Engines, SocketEngine},
     fleet::{Fleet, FleetChange, Stage, UnknownServices},
     kernel::Directory,
@@ -384,9 +387,9 @@ impl Monitor {
         let _ = self.reports.send(PublisherMessage::Network(network));
     }
 
-    /// Sets all interfaces of the box: pongs and beats may come by any.
-    pub fn set_interfaces(&self, interfaces: &[Interface]) {
-        self.command(|| ProberCommand::Interfaces(interfaces.to_vec()));
+    /// Sets all interfaces of the box: pongs and beats may come by any. They were read at `checked` or later.
+    pub fn set_interfaces(&self, interfaces: &[Interface], checked: Moment) {
+        self.command(|| ProberCommand::Interfaces(interfaces.to_vec(), checked));
     }
 
     /// Notes frames that an interface has dropped, which may have been pongs.

@@ -7,6 +7,7 @@
 
 mod changes;
 mod confirm;
+mod deaths;
 mod fitness;
 mod hosts;
 mod judge;
@@ -30,8 +31,8 @@ use probe_common::{
 };
 
 use self::{
-    changes::Transition, confirm::Confirmations, fitness::Fitness, pace::Pace, services::Services,
-    share::BeatTargets, witnesses::Witnesses,
+    changes::Transition, confirm::Confirmations, deaths::PendingDeaths, fitness::Fitness,
+    pace::Pace, services::Services, share::BeatTargets, witnesses::Witnesses,
 };
 pub use self::{services::DirectoryChange, share::ProberShare};
 use crate::{
@@ -115,6 +116,7 @@ pub struct Prober {
     witnesses: Witnesses,
     rejections: Rejections,
     outages: LocalOutages,
+    deaths: PendingDeaths,
     fitness: Fitness,
     pace: Pace,
     services: Services,
@@ -157,6 +159,7 @@ impl Prober {
             witnesses: Witnesses::default(),
             rejections: Rejections::default(),
             outages: LocalOutages::default(),
+            deaths: PendingDeaths::default(),
             fitness: Fitness::default(),
             pace: Pace::new(now),
             services: Services::new(unknown_services),
@@ -230,6 +233,7 @@ impl Prober {
             self.metrics.pings.evaluation.observe(seconds(took));
         }
         self.judge_sessions(progress.beats_until);
+        self.judge_deaths(progress.beats_until, now);
 
         self.confirm(progress.pongs_until, engine, clock)?;
         self.check_fitness(now);

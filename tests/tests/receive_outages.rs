@@ -245,8 +245,9 @@ fn pong_that_the_card_drops_is_not_missed_and_hides_no_death() {
     // With the pongs of a crowd, the card loses only a small part of its frames.
     let crowd = (1..=30).map(|host| Host::start(&net.fleet, &format!("198.19.1.{host}")));
     let _crowd: Vec<_> = crowd.collect();
+    // The pings of a trace would count as lost frames, too.
     let config = format!(
-        "{}  - {{name: slow, interval: 1s, timeout: 900ms, targets: [{HOST}]}}\n",
+        "trace: off\n{}  - {{name: slow, interval: 1s, timeout: 900ms, targets: [{HOST}]}}\n",
         fleet(&["198.19.1.0/27"])
     );
     let (daemon, file) = with_counter(&net, "rx_over_errors", &config);
@@ -318,4 +319,59 @@ fn overloaded_monitor_reads_all_pongs_that_it_asks_for() {
         scrape.fate("ok") + scrape.fate("late") > 200_000
     });
     assert_eq!(scrape.sum("heartprobe_receive_overflows_total", &[]), 0);
+}
+
+/// Linux reports the carrier of a veth whose ends have the same index at most once a second, for all such links together.
+#[test]
+fn late_report_of_a_lost_carrier_makes_nothing_dead() {
+    require_root!();
+    let net = Net::new();
+    net.unplug();
+    let (monitor, fleet) = (net.monitor.name(), net.fleet.name());
+    for (name, index) in [(WIRE, 70), ("flap", 71)] {
+        net.monitor.ip(&format!("link add {name} index {index} netns {monitor} type veth peer name {name} index {index} netns {fleet}"));
+        for side in [&net.monitor, &net.fleet] {
+            side.ip(&format!("link set {name} up"));
+        }
+    }
+    net.monitor
+        .ip(&format!("addr add 198.18.0.1/24 dev {WIRE}"));
+    net.fleet.ip(&format!("addr add 198.18.0.2/24 dev {WIRE}"));
+    net.route();
+    let (pinged, pushed) = ("198.19.0.1", "web-1");
+    let _host = Host::start(&net.fleet, pinged);
+    let config = format!(
+        "groups:
+- {{name: pinged, interval: 200ms, timeout: 190ms, late_after: 180ms, dead_after: 2, targets: [{pinged}]}}
+- {{name: pushed, pings: off, session_timeout: 600ms, services: [web], targets: [{pushed}]}}"
+    );
+    let daemon = Daemon::run(&net.monitor, &config);
+    let _service = Service::of(pushed, "web").from(pinged).start(&net.fleet);
+    for _ in 0..3 {
+        let until = |state| {
+            let is_reached = |scrape: &Scrape| {
+                [pinged, pushed]
+                    .iter()
+                    .all(|host| scrape.state(host) == Some(state))
+            };
+            daemon.until(
+                "both hosts have the state",
+                Duration::from_secs(20),
+                is_reached,
+            )
+        };
+        until(State::Up);
+        // The first change is reported at once, and delays the second.
+        net.fleet.ip("link set flap down");
+        net.fleet.ip(&format!("link set {WIRE} down"));
+        assert_eq!(
+            until(State::Unknown).changes_to("dead"),
+            0,
+            "{}",
+            daemon.log()
+        );
+        for name in ["flap", WIRE] {
+            net.fleet.ip(&format!("link set {name} up"));
+        }
+    }
 }

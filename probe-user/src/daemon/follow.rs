@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::{signal::unix::Signal, sync::mpsc, time::interval};
 
-use super::{Daemon, changes::Progress, loading, reload::PendingReload};
+use super::{Daemon, changes::Progress, link_check, loading, reload::PendingReload};
 use crate::web::ReloadRequest;
 
 /// How often the daemon checks that probers and publisher run, and whether interfaces have lost frames.
@@ -25,6 +25,7 @@ impl Daemon {
         hangup: &mut Signal,
     ) -> anyhow::Result<()> {
         let mut reading = None;
+        let mut link_checks = link_check::start(self.monitor.live.clone());
         let mut look = interval(CHECK_INTERVAL);
         let mut again = interval(INTERFACE_INTERVAL);
         let mut adopt = interval(ADOPT);
@@ -49,6 +50,7 @@ impl Daemon {
                     self.poll_frame_losses();
                 }
                 Ok(()) = self.network.changed() => self.update_network(),
+                Some(check) = link_checks.recv() => self.use_link_check(&check),
                 routes = self.hops.ready() => self.use_routes(routes?).await?,
                 Ok(()) = self.names.changed() => self.due.names = true,
                 Ok(()) = self.files.changed() => self.due.sources = true,

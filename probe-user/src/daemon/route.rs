@@ -7,13 +7,14 @@ use probe_common::index::InterfaceIndex;
 use super::{
     Daemon,
     hop_finder::{FleetRoutes, RouteJob},
+    link_check::LinkCheck,
     load::FleetLoad,
 };
 use crate::{
-    core::outages::Interface,
+    core::{outages::Interface, time::Moment},
     fleet::Fleet,
     metrics::Receive,
-    system::network::{Conntrack, FrameLosses, Network},
+    system::network::{Conntrack, FrameLosses, Link, Network, carriers},
 };
 
 /// How the fleet uses this machine's network.
@@ -25,6 +26,9 @@ pub(super) struct Usage {
     frame_losses: FrameLosses,
     /// How many warnings about the kernel's tables applied at the last check.
     warnings: usize,
+    /// When the links were last read for a death, and those whose change the kernel had not reported by then.
+    links_checked: Moment,
+    unreported: Vec<Link>,
 }
 
 impl Daemon {
@@ -43,9 +47,27 @@ impl Daemon {
     /// Applies a change of links or routes. Outages count at once; new next hops are found meanwhile.
     pub(super) fn update_network(&mut self) {
         let network = self.network.borrow_and_update().clone();
+        // A reading that began before the check does not replace it.
+        self.usage.unreported.retain(|link| {
+            let known = network.link(link.index);
+            known.is_some_and(|known| known.carrier_changes < link.carrier_changes)
+        });
         self.monitor.set_network(network.clone());
         self.update_interfaces(&network);
         self.hops_due = true;
+    }
+
+    /// Tells the probers what a check of the links has found.
+    pub(super) fn use_link_check(&mut self, check: &LinkCheck) {
+        let network = self.network.borrow().clone();
+        let is_unreported = |link: &&Link| {
+            network.link(link.index).is_some_and(|known| {
+                known.works && !link.works || known.carrier_changes < link.carrier_changes
+            })
+        };
+        self.usage.unreported = check.links.iter().filter(is_unreported).cloned().collect();
+        self.usage.links_checked = check.at;
+        self.update_interfaces(&network);
     }
 
     /// Sets the next hop in every row of the current fleet.
@@ -111,21 +133,34 @@ impl Daemon {
             let engine = engines.iter().find(|engine| engine.interface == *name)?;
             Some(engine.receive != Receive::Socket)
         };
-        let interfaces = network.links.iter().map(|link| {
-            let exit = network.exit(link.index);
-            let parent = exit.map_or(link.index, |exit| exit.interface);
-            Interface {
-                index: link.index,
-                parent,
-                works: link.works,
-                carrier_changes: link.carrier_changes,
-                has_xdp: exit
-                    .and_then(|exit| has_xdp(exit.interface))
-                    .unwrap_or(false),
-                is_lossy: lossy.contains(&parent),
-            }
+        let newest = network.links.iter().map(|link| {
+            let mut unreported = self.usage.unreported.iter();
+            unreported
+                .find(|newer| newer.index == link.index)
+                .unwrap_or(link)
         });
+        let carriers = carriers(&newest.collect::<Vec<_>>());
+        let interfaces =
+            network
+                .links
+                .iter()
+                .zip(carriers)
+                .map(|(link, (works, carrier_changes))| {
+                    let exit = network.exit(link.index);
+                    let parent = exit.map_or(link.index, |exit| exit.interface);
+                    Interface {
+                        index: link.index,
+                        parent,
+                        works,
+                        carrier_changes,
+                        has_xdp: exit
+                            .and_then(|exit| has_xdp(exit.interface))
+                            .unwrap_or(false),
+                        is_lossy: lossy.contains(&parent),
+                    }
+                });
         let interfaces: Vec<_> = interfaces.collect();
-        self.monitor.set_interfaces(&interfaces);
+        self.monitor
+            .set_interfaces(&interfaces, self.usage.links_checked);
     }
 }

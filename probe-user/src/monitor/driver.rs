@@ -50,8 +50,8 @@ pub enum ProberCommand {
     Keys([Key; 2]),
     /// These are the links that targets are reached through now, see [`Prober::set_links`].
     Links(Vec<Link>, Arc<[InterfaceIndex]>),
-    /// These are all interfaces of the box: pongs and beats may come by any.
-    Interfaces(Vec<Interface>),
+    /// These are all interfaces of the box: pongs and beats may come by any. They were read at this time or later.
+    Interfaces(Vec<Interface>, Moment),
     /// An interface has dropped frames.
     FrameLoss(FrameLoss),
     /// Pings of the sockets bear this type of service or traffic class.
@@ -222,7 +222,8 @@ impl Driver {
                 }
                 self.prober.set_links(links, interfaces);
             }
-            ProberCommand::Interfaces(interfaces) => {
+            ProberCommand::Interfaces(interfaces, checked) => {
+                self.prober.set_links_checked(checked);
                 self.prober.set_interfaces(&interfaces, clock::monotonic());
             }
             ProberCommand::FrameLoss(loss) => self.prober.lose_frames(loss),
@@ -288,6 +289,9 @@ impl Driver {
                     }
                 }
             }
+        }
+        if self.prober.take_link_check_request() {
+            self.live.probers.link_checks.notify_one();
         }
         let reports = self.prober.take_reports();
         if !reports.is_empty() {

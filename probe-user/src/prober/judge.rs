@@ -7,7 +7,7 @@ use probe_common::{
     row::{PingAnswer, Row},
 };
 
-use super::{GRACE, Prober, address, prefetch};
+use super::{GRACE, Prober, address, deaths::Silent, prefetch};
 use crate::{
     core::{
         confirm::SuspicionReason,
@@ -171,6 +171,10 @@ impl Prober {
         let dead_after = class.policy.dead_after;
         if after.state == State::Dead && self.witnesses.prove_life(target, dead_after) {
             after.state = State::Critical;
+        }
+        let dies = after.state == State::Dead && before.state != State::Dead;
+        if dies && self.deaths.defer(Silent::Target(target), now) {
+            after.state = before.state;
         }
         // With services, an answered ping can change the opinion even if the ping state stays the same.
         if after == before && self.services.hosts.get(target).is_none() {

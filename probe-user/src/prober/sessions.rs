@@ -2,7 +2,7 @@
 
 use probe_common::index::{InterfaceIndex, ServiceIndex, TargetIndex};
 
-use super::{Prober, Report, services::ServiceSession};
+use super::{Prober, Report, deaths::Silent, services::ServiceSession};
 use crate::core::{
     cause::Cause,
     heard_beat::HeardBeat,
@@ -17,14 +17,14 @@ impl Prober {
     pub(super) fn judge_opened(&mut self, read_until: Moment) {
         self.services.warnings.log(&self.fleet);
         for service in std::mem::take(&mut self.services.opened) {
-            self.judge_service(service, read_until);
+            self.judge_service(service, read_until, false);
         }
     }
 
     /// Judges every service that is due at `read_until`, until when all beats have been read.
     pub(super) fn judge_sessions(&mut self, read_until: Moment) {
         while let Some(service) = self.services.due(read_until) {
-            self.judge_service(service, read_until);
+            self.judge_service(service, read_until, false);
         }
     }
 
@@ -44,8 +44,8 @@ impl Prober {
             .extend(newer.map(|beat| Report::Beat { to: from, beat }));
     }
 
-    /// Judges one service, and its host with it.
-    fn judge_service(&mut self, service: ServiceIndex, now: Moment) {
+    /// Judges one service, and its host with it. `is_checked`: the links were read after its session had run out.
+    pub(super) fn judge_service(&mut self, service: ServiceIndex, now: Moment, is_checked: bool) {
         let live = self.live.clone();
         let row = live.sessions.row(live.table.rows(), service);
         let (before, newest) = (live.sessions.state(service), row.newest_beat());
@@ -66,7 +66,7 @@ impl Prober {
         }
         let timeout = self.fatal_silence(target, silence, limits, now);
         let is_hidden = timeout.is_none();
-        let (after, again) = if has_failed {
+        let (mut after, again) = if has_failed {
             (State::Dead, None)
         } else {
             let outage = silence.outage || is_hidden;
@@ -77,6 +77,10 @@ impl Prober {
                 SilenceLimits { timeout, ..limits },
             )
         };
+        let is_silent = after == State::Dead && before != State::Dead && !has_failed;
+        if is_silent && !is_checked && self.deaths.defer(Silent::Service(service), now) {
+            after = before;
+        }
         self.services
             .watch(service, row, before, limits, &live.sessions, now);
         if is_new {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use probe_common::ports::MOST_PROBERS;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 const PROBERS: usize = MOST_PROBERS as usize;
 
@@ -35,6 +35,8 @@ pub struct ProberHealth {
     /// Whether probers and readers had a fleet once.
     has_fleet: AtomicBool,
     loading: AtomicBool,
+    /// Probers ask by it for the current state of this machine's links.
+    pub link_checks: Notify,
 }
 
 impl Default for ProberHealth {
@@ -49,6 +51,7 @@ impl Default for ProberHealth {
             settled: watch::Sender::new(0),
             has_fleet: AtomicBool::new(false),
             loading: AtomicBool::new(false),
+            link_checks: Notify::new(),
         }
     }
 }

@@ -4,6 +4,7 @@
 //! Links and routes are read again completely when one of them changes. Neighbours are reported one by one, because there can be
 //! thousands that change separately.
 
+mod carrier;
 mod diversions;
 mod dump;
 mod follow;
@@ -22,6 +23,7 @@ use std::net::IpAddr;
 use probe_common::index::InterfaceIndex;
 
 pub use self::{
+    carrier::{carriers, read_links},
     diversions::Diversions,
     follow::{NetworkFollower, follow},
     gro::enable_gro,

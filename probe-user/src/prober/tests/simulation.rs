@@ -455,6 +455,7 @@ impl<'a> World<'a> {
         let now = self.clock.now();
         let interfaces = self.network.interfaces(now);
         let link = |interface: &Interface| Link {
+            master: None,
             index: interface.index,
             name: String::new(),
             works: interface.works,

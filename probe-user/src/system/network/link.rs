@@ -32,6 +32,8 @@ pub struct Link {
     pub mtu: u32,
     /// Set if it is a VLAN on another interface.
     pub vlan: Option<Vlan>,
+    /// The bond or the bridge that it is a member of.
+    pub master: Option<InterfaceIndex>,
 }
 
 /// Where the frames of a VLAN go.
@@ -69,6 +71,7 @@ impl Link {
             ethernet: None,
             mtu: 65_536,
             vlan: None,
+            master: None,
         }
     }
 
@@ -97,13 +100,15 @@ impl Link {
         let mut link = Self {
             index: InterfaceIndex(message.header.index),
             name: String::new(),
-            works: flags.contains(LinkFlags::Up | LinkFlags::Running),
+            // `LowerUp` is the carrier itself. `Running` follows it up to a second later.
+            works: flags.contains(LinkFlags::Up | LinkFlags::Running | LinkFlags::LowerUp),
             carrier_changes: 0,
             loopback: flags.contains(LinkFlags::Loopback),
             is_veth: false,
             ethernet: None,
             mtu: 0,
             vlan: None,
+            master: None,
         };
         let (mut parent, mut is_elsewhere) = (None, false);
         for attribute in message.attributes {
@@ -115,6 +120,7 @@ impl Link {
                     link.ethernet = address.as_slice().try_into().ok();
                 }
                 LinkAttribute::Link(index) => parent = Some(InterfaceIndex(index)),
+                LinkAttribute::Controller(index) => link.master = Some(InterfaceIndex(index)),
                 LinkAttribute::LinkNetNsId(_) => is_elsewhere = true,
                 LinkAttribute::LinkInfo(infos) => {
                     link.is_veth = infos.contains(&LinkInfo::Kind(InfoKind::Veth));

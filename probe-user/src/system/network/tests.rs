@@ -21,7 +21,7 @@ fn link(index: u32, kind: LinkLayerType, more: Vec<LinkAttribute>) -> Link {
     let mut message = LinkMessage::default();
     message.header.index = index;
     message.header.link_layer_type = kind;
-    message.header.flags = LinkFlags::Up | LinkFlags::Running;
+    message.header.flags = LinkFlags::Up | LinkFlags::Running | LinkFlags::LowerUp;
     message.attributes = vec![
         LinkAttribute::IfName(format!("if{index}")),
         LinkAttribute::Mtu(1500),
