@@ -46,9 +46,6 @@ use crate::{
     state::probers::ProberHealth,
 };
 
-/// A prober whose loop has not turned for this long hangs.
-pub const HANGS_AFTER: Duration = Duration::from_secs(5);
-
 /// How many scrapes are written at once, because each takes CPU time from the prober. Scrapes that wait for their client do not
 /// count.
 const SCRAPES: usize = 4;
@@ -231,9 +228,9 @@ async fn healthy(State(shared): State<Arc<WebState>>) -> (StatusCode, String) {
 }
 
 fn health(probers: &ProberHealth, now: Instant) -> (StatusCode, String) {
-    let idle = probers.idle_for(now);
-    if idle < HANGS_AFTER {
-        return (StatusCode::OK, HEALTHY.to_owned());
+    match probers.stall(now) {
+        None => (StatusCode::OK, HEALTHY.to_owned()),
+        Some(stall) => (StatusCode::SERVICE_UNAVAILABLE, format!("{stall}\n")),
     }
     let hangs = format!("prober loop stalled for {} s\n", idle.as_secs());
     (StatusCode::SERVICE_UNAVAILABLE, hangs)

@@ -34,7 +34,7 @@ use crate::{
         systemd::{self, notify},
         threads,
     },
-    web::{self, ExternalLink, HANGS_AFTER, Web},
+    web::{self, ExternalLink, Web},
 };
 
 /// Probe the configured fleet and serve the results to Prometheus
@@ -196,13 +196,13 @@ impl RunArgs {
     }
 }
 
-/// Notifies systemd's watchdog while the prober's loop turns, and reports the state of the fleet.
+/// Notifies systemd's watchdog while probers and publisher run, and reports the state of the fleet.
 async fn report(exporter: Arc<Exporter>) {
     let Some(feed) = systemd::watchdog() else {
         return;
     };
     loop {
-        if exporter.live.probers.idle_for(Instant::now()) < HANGS_AFTER {
+        if exporter.live.probers.stall(Instant::now()).is_none() {
             let status = status(&exporter.live);
             notify(&[NotifyState::Watchdog, NotifyState::Status(&status)]);
         }

@@ -67,6 +67,9 @@ pub enum PublisherMessage {
 /// How often is looked who has settled, and whose death was deferred for long enough.
 const SETTLE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The longest wait for a message: the loop shows that it runs.
+const TURN_INTERVAL: Duration = Duration::from_secs(1);
+
 /// How long a start or a new target leaves others time to answer, ns: mass failures of the last run stay, and so do its verdicts
 /// while too few other monitors are heard.
 const RESTORED_FOR: u64 = 5_000_000_000;
@@ -136,10 +139,11 @@ impl Publisher {
 
     fn run(mut self, messages: &mpsc::Receiver<PublisherMessage>) {
         loop {
+            self.live.probers.turn_publisher();
             let patience = if self.shared.is_due() {
                 Duration::ZERO
             } else {
-                SETTLE_INTERVAL
+                TURN_INTERVAL
             };
             match messages.recv_timeout(patience) {
                 Ok(PublisherMessage::UnwellBefore(unwell)) => self.unwell_before = unwell,

@@ -16,12 +16,20 @@ const PROBERS: usize = MOST_PROBERS as usize;
 /// The version of a prober that does not exist.
 const NONE: u64 = u64::MAX;
 
+/// A prober hangs if its loop has not turned for this long.
+pub const PROBER_STALL: Duration = Duration::from_secs(5);
+
+/// The same for the publisher, which takes over a fleet of a million in one turn.
+const PUBLISHER_STALL: Duration = Duration::from_secs(10);
+
 /// The health of all probers. Each prober writes its own, and everyone can read it.
 #[derive(Debug)]
 pub struct ProberHealth {
     started: Instant,
     /// When each prober last turned, ns since `started`; 0: not yet.
     turned: [AtomicU64; PROBERS],
+    /// The same for the publisher.
+    publisher_turned: AtomicU64,
     /// The share of its time that each prober works, of 1, as the bits of an `f64`.
     busy: [AtomicU64; PROBERS],
     /// Among how many probers each one shares the fleet: it has given up the targets that belong to others then.
@@ -44,6 +52,7 @@ impl Default for ProberHealth {
         Self {
             started: Instant::now(),
             turned: Default::default(),
+            publisher_turned: AtomicU64::new(0),
             busy: Default::default(),
             shared: Default::default(),
             settled_by: [const { AtomicU64::new(NONE) }; PROBERS],
@@ -68,8 +77,29 @@ impl ProberHealth {
         self.turned[usize::from(prober)].store(now.max(1), Relaxed);
     }
 
+    /// Notes a turn of the publisher's loop, which must turn at least once a second.
+    pub fn turn_publisher(&self) {
+        let now = self.started.elapsed().as_nanos() as u64;
+        self.publisher_turned.store(now, Relaxed);
+    }
+
+    /// Returns which thread hangs at `now`, so that verdicts are stale.
+    pub fn stall(&self, now: Instant) -> Option<String> {
+        let turned = self.started + Duration::from_nanos(self.publisher_turned.load(Relaxed));
+        let threads = [
+            ("prober loop", self.idle_for(now), PROBER_STALL),
+            (
+                "publisher",
+                now.saturating_duration_since(turned),
+                PUBLISHER_STALL,
+            ),
+        ];
+        let (name, idle, _) = threads.into_iter().find(|(_, idle, limit)| idle >= limit)?;
+        Some(format!("{name} stalled for {} s", idle.as_secs()))
+    }
+
     /// Returns the time since the last turn of the slowest prober; before the first turn, since the start.
-    pub fn idle_for(&self, now: Instant) -> Duration {
+    fn idle_for(&self, now: Instant) -> Duration {
         let turned = self.turned.iter().map(|turned| turned.load(Relaxed));
         let longest_ago = turned.filter(|&turned| turned != 0).min();
         let turned = self.started + Duration::from_nanos(longest_ago.unwrap_or(0));
@@ -191,6 +221,17 @@ mod tests {
         health.turn(0);
         assert!(health.idle_for(health.started + minute) < minute);
         assert_eq!(health.idle_for(health.started), Duration::ZERO);
+    }
+
+    #[test]
+    fn hanging_publisher_is_a_stall() {
+        let health = ProberHealth::default();
+        let later = health.started + PUBLISHER_STALL;
+        let nanos = PUBLISHER_STALL.as_nanos() as u64;
+        health.turned[0].store(nanos, Relaxed);
+        assert_eq!(health.stall(later).unwrap(), "publisher stalled for 10 s");
+        health.publisher_turned.store(nanos, Relaxed);
+        assert_eq!(health.stall(later), None);
     }
 
     #[test]

@@ -271,11 +271,12 @@ fn ready_once_the_fleet_is_probed() {
 
 #[test]
 fn hanging_prober_is_not_healthy() {
+    use crate::state::probers::PROBER_STALL;
     let probers = ProberHealth::default();
     probers.turn(0);
     let now = Instant::now();
-    assert_eq!(health(&probers, now + HANGS_AFTER / 2).0, StatusCode::OK);
-    let (status, text) = health(&probers, now + HANGS_AFTER);
+    assert_eq!(health(&probers, now + PROBER_STALL / 2).0, StatusCode::OK);
+    let (status, text) = health(&probers, now + PROBER_STALL);
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(text, "prober loop stalled for 5 s\n");
 }
