@@ -2,7 +2,7 @@
 //!
 //! The same source compiles for BPF and for the host: the message on the wire ([`wire`]), its tag
 //! ([`siphash`]) and the headers before it ([`headers`], [`icmp`]), a whole frame ([`ping`]), the messages that routers answer ([`stamp`]), the numbers of targets and services ([`index`]), one target's cache line ([`row`]) and its host's clock ([`clock`]), the pings that
-//! are due ([`batch`]) and the ports that they leave from ([`ports`]), the values of the other BPF maps ([`maps`]), the rules by which a ping is answered
+//! are due ([`batch`]) and the ports that they leave from ([`ports`]), the values of the other BPF maps ([`maps`]) and how they grow ([`pages`]), the rules by which a ping is answered
 //! ([`reflect`]), a pong is judged ([`pong`]) and a beat ([`beat`]), how much of the rest reaches a socket ([`limit`]), what a monitor asks of other hosts
 //! ([`witness`]), and what a simulated fleet does ([`simulation`]).
 #![no_std]
@@ -23,6 +23,7 @@ pub mod icmp;
 pub mod index;
 pub mod limit;
 pub mod maps;
+pub mod pages;
 pub mod ping;
 pub mod pong;
 pub mod ports;

@@ -8,7 +8,7 @@ use crate::{
     maps::{Fate, ProbeKind, ProbePolicy, Settings},
     row::Row,
     stamp::{STAMP, StampPacket},
-    wire::{Kind, Message, Packet},
+    wire::{Kind, LEN, MAGIC, Message, Packet},
 };
 
 impl ProbeKind {
@@ -16,7 +16,8 @@ impl ProbeKind {
     pub fn answer(self, bytes: &[u8]) -> Result<Packet, Fate> {
         let message = match self {
             Self::Heartprobe | Self::Stamp => Some(bytes),
-            Self::Icmp => Echo::reply(bytes).map(|echo| echo.payload),
+            // Some devices pad their replies.
+            Self::Icmp => Echo::reply(bytes).and_then(|echo| echo.payload.get(..LEN)),
         };
         let packet = message.and_then(|bytes| Packet::from_bytes(bytes).ok());
         packet.ok_or(Fate::Malformed)
@@ -28,6 +29,19 @@ impl ProbeKind {
         match self {
             Self::Heartprobe | Self::Stamp => port,
             Self::Icmp => icmp::PORT,
+        }
+    }
+}
+
+impl Fate {
+    /// Returns the fate of a datagram of this length that is not a message, and does not return the tag of a STAMP ping. Only
+    /// the exact length of STAMP tells a forgery from junk.
+    #[inline(always)]
+    pub const fn of_unproven_stamp(length: usize) -> Self {
+        if length == STAMP {
+            Self::Forged
+        } else {
+            Self::Malformed
         }
     }
 }
@@ -89,11 +103,13 @@ impl Pong {
         settings: &Settings,
         now: u64,
     ) -> Result<Self, Fate> {
-        match <&[u8; STAMP]>::try_from(bytes) {
-            Ok(bytes) if probe != ProbeKind::Icmp => {
-                let packet = StampPacket::from_bytes(bytes);
-                let row = rows.get(packet.target() as usize).ok_or(Fate::Forged)?;
-                Self::verify_stamp(&packet, row, settings, now)
+        let is_message = bytes.len() == LEN && bytes.starts_with(&MAGIC.to_be_bytes());
+        match bytes.first_chunk() {
+            Some(answer) if probe != ProbeKind::Icmp && !is_message => {
+                let packet = StampPacket::from_answer(answer);
+                let row = rows.get(packet.target() as usize);
+                row.and_then(|row| Self::verify_stamp(&packet, row, settings, now).ok())
+                    .ok_or(Fate::of_unproven_stamp(bytes.len()))
             }
             _ => Self::verify(&probe.answer(bytes)?, probe, settings),
         }

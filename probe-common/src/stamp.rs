@@ -24,7 +24,10 @@ use crate::{
 /// Bytes of a message of STAMP, in both directions.
 pub const STAMP: usize = 44;
 
-/// Bytes of a UDP datagram that holds one.
+/// The shortest answer that returns sequence number and timestamp, bytes. Reflectors of TWAMP Light send 38, 41 or more.
+pub const SHORTEST_ANSWER: usize = 36;
+
+/// Bytes of a UDP datagram that holds a message.
 pub const STAMP_DATAGRAM: u16 = (UDP_HEADER + STAMP) as u16;
 
 /// The UDP port of reflectors.
@@ -41,6 +44,9 @@ const EPOCH: u64 = 2_208_988_800;
 
 const SECOND: u64 = 1_000_000_000;
 
+/// How far TAI, in which PTP counts, has been ahead of UTC since 2017, s.
+const TAI_OFFSET: u64 = 37;
+
 /// A message's 44 bytes in wire order, as words in memory order. Both directions have the sequence number first, then the time at which it
 /// was sent. An answer also has the time at which the request was received in words 4 and 5, and what it returns from word 6 on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +56,17 @@ impl StampPacket {
     /// Returns the packet that these bytes are.
     #[inline(always)]
     pub fn from_bytes(bytes: &[u8; STAMP]) -> Self {
+        let mut words = [0; STAMP / 4];
+        let (chunks, _) = bytes.as_chunks::<4>();
+        for (to, chunk) in words.iter_mut().zip(chunks) {
+            *to = u32::from_ne_bytes(*chunk);
+        }
+        Self(words)
+    }
+
+    /// Returns the answer that begins with these bytes. The monitor reads none of those that follow.
+    #[inline(always)]
+    pub fn from_answer(bytes: &[u8; SHORTEST_ANSWER]) -> Self {
         let mut words = [0; STAMP / 4];
         let (chunks, _) = bytes.as_chunks::<4>();
         for (to, chunk) in words.iter_mut().zip(chunks) {
@@ -125,11 +142,13 @@ impl StampPacket {
 #[inline(always)]
 const fn unix(seconds: u32, fraction: u32, is_ptp: bool) -> u64 {
     let (seconds, fraction) = (seconds as u64, fraction as u64);
-    if is_ptp {
-        return seconds * SECOND + fraction;
-    }
-    match seconds.checked_sub(EPOCH) {
-        Some(seconds) => seconds * SECOND + ((fraction * SECOND) >> 32),
+    let (epoch, nanos) = if is_ptp {
+        (TAI_OFFSET, fraction)
+    } else {
+        (EPOCH, (fraction * SECOND) >> 32)
+    };
+    match seconds.checked_sub(epoch) {
+        Some(seconds) => seconds * SECOND + nanos,
         None => 0,
     }
 }
@@ -139,7 +158,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{address::Address, index::ClassIndex};
+    use crate::{address::Address, index::ClassIndex, maps::ProbeKind, pong::Pong};
 
     fn settings() -> Settings {
         Settings {
@@ -166,6 +185,16 @@ mod tests {
             prop_assert_eq!(answer.target(), 1);
             let expected = Message { kind: Kind::Pong, received: clock, sent: clock + 7, ..ping };
             prop_assert_eq!(answer.pong(&row, &settings, now), Ok(expected));
+            // 64 bytes are also the length of a message of heartprobe.
+            let rows = [Row::default(), row];
+            let mut padded = [0; 200];
+            padded[..STAMP].copy_from_slice(&answer.to_bytes());
+            let read = |length: usize| Pong::read(&padded[..length], ProbeKind::Heartprobe, &rows, &settings, now);
+            for length in [36, 38, 41, 44, 64, 200] {
+                prop_assert_eq!(read(length).map(|pong| *pong.message()), Ok(expected), "{}", length);
+            }
+            prop_assert_eq!(read(35).err(), Some(Fate::Malformed));
+            let [_, row] = rows;
             answer.0[7 + bit / 32] ^= 1 << (bit % 32);
             prop_assert_eq!(answer.pong(&row, &settings, now), Err(Fate::Forged));
         }
@@ -173,7 +202,8 @@ mod tests {
 
     #[test]
     fn ptp_and_ntp_times_are_read() {
-        assert_eq!(unix(5, 6, true), 5 * SECOND + 6);
+        assert_eq!(unix(42, 6, true), 5 * SECOND + 6, "PTP counts in TAI");
+        assert_eq!(unix(0, 0, true), 0);
         assert_eq!(
             unix(EPOCH as u32 + 5, 1 << 31, false),
             5 * SECOND + SECOND / 2

@@ -10,8 +10,8 @@ use probe_common::{
     icmp,
     maps::ProbeKind,
     ping::{ETHERNET_HEADER, IPV4, IPV6, VLAN},
-    stamp::{STAMP, STAMP_DATAGRAM, StampPacket},
-    wire::{LEN, Packet},
+    stamp::{SHORTEST_ANSWER, STAMP, STAMP_DATAGRAM, StampPacket},
+    wire::{LEN, MAGIC, Packet},
 };
 
 /// More fragments, or an offset: this is not a whole packet (RFC 791).
@@ -24,8 +24,8 @@ const SHORTEST_DATAGRAM: usize = IPV4_HEADER + UDP_HEADER;
 #[derive(Clone, Copy)]
 pub struct Foreign;
 
-/// The shortest IP packet that holds a message: IPv4 without options, and one of STAMP.
-pub const SHORTEST: usize = IPV4_HEADER + STAMP_DATAGRAM as usize;
+/// The shortest IP packet that holds a message: IPv4 without options, and the shortest answer of STAMP.
+pub const SHORTEST: usize = IPV4_HEADER + UDP_HEADER + SHORTEST_ANSWER;
 
 /// All offsets of headers are below this power of two.
 const OFFSETS: usize = 128;
@@ -217,13 +217,19 @@ impl Datagram {
     /// Ethernet, up to two VLAN tags, IPv4 with or without options or IPv6 without extension headers, not a fragment, UDP.
     #[inline(always)]
     pub fn parse(frame: &Frame) -> Result<Self, Foreign> {
-        Self::find(frame, None)
+        Self::find::<false>(frame, None)
     }
 
     /// The same, or an ICMP echo message of this type, which differs between IPv4 and IPv6.
     #[inline(always)]
     pub fn parse_with_echo(frame: &Frame, types: [u8; 2]) -> Result<Self, Foreign> {
-        Self::find(frame, Some(types))
+        Self::find::<false>(frame, Some(types))
+    }
+
+    /// Returns whether it begins like a message.
+    #[inline(always)]
+    pub fn has_magic(&self) -> bool {
+        u32::from_be_bytes(self.udp.read::<UDP_HEADER, 4>()) == MAGIC
     }
 
     /// Returns the message.
@@ -241,7 +247,7 @@ impl StampDatagram {
     /// Finds a UDP datagram in the same frames.
     #[inline(always)]
     pub fn parse_stamp(frame: &Frame) -> Result<Self, Foreign> {
-        Self::find(frame, None)
+        Self::find::<false>(frame, None)
     }
 
     /// Returns the message.
@@ -251,9 +257,35 @@ impl StampDatagram {
     }
 }
 
+/// The beginning of a datagram that is long enough for an answer of STAMP or TWAMP Light.
+pub type StampAnswer = Datagram<{ UDP_HEADER + SHORTEST_ANSWER }>;
+
+impl StampAnswer {
+    /// Finds a UDP datagram of at least this length in the same frames.
+    #[inline(always)]
+    pub fn parse_answer(frame: &Frame) -> Result<Self, Foreign> {
+        Self::find::<true>(frame, None)
+    }
+
+    /// Returns the answer.
+    #[inline(always)]
+    pub fn answer(&self) -> StampPacket {
+        StampPacket::from_answer(&self.udp.read::<UDP_HEADER, SHORTEST_ANSWER>())
+    }
+
+    /// Returns how many bytes follow the UDP header.
+    #[inline(always)]
+    pub fn payload_length(&self) -> usize {
+        self.udp.u16::<4>() as usize - UDP_HEADER
+    }
+}
+
 impl<const N: usize> Datagram<N> {
     #[inline(always)]
-    fn find(frame: &Frame, echo: Option<[u8; 2]>) -> Result<Self, Foreign> {
+    fn find<const MAY_BE_LONGER: bool>(
+        frame: &Frame,
+        echo: Option<[u8; 2]>,
+    ) -> Result<Self, Foreign> {
         // Two tags end before the shortest packet does.
         let head = frame.head::<SHORTEST>()?;
         let (version, at) = internet(frame, head)?;
@@ -263,7 +295,8 @@ impl<const N: usize> Datagram<N> {
             IpVersion::V6 => v6_header(ip)?,
         };
         let udp: FramePart<N> = frame.part(at + header)?;
-        if length != N as u16 {
+        let is_whole = || at + header + length as usize <= frame.end - frame.start;
+        if length != N as u16 && !(MAY_BE_LONGER && length > N as u16 && is_whole()) {
             return Err(Foreign);
         }
         let (probe, ports) = if protocol == UDP {

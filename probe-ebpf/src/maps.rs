@@ -1,12 +1,13 @@
-//! The maps. User space knows them by these names, and gives those with one entry a number for each table, class or group.
+//! The maps. User space knows them by these names, and sets the size of those that have one entry here.
 
 use core::arch::asm;
 
 use aya_ebpf::{
-    bindings::BPF_F_MMAPABLE,
+    bindings::{BPF_F_MMAPABLE, BPF_F_NO_PREALLOC},
+    btf_maps::{self, ArrayOfMaps},
     helpers::{bpf_get_smp_processor_id, bpf_ktime_get_ns},
-    macros::map,
-    maps::{Array, HashMap, LpmTrie, PerCpuArray, lpm_trie},
+    macros::{btf_map, map},
+    maps::{Array, LpmTrie, PerCpuArray, lpm_trie},
 };
 use probe_common::{
     address::Address,
@@ -15,6 +16,9 @@ use probe_common::{
     clock::HostClock,
     limit::{Limit, SOURCE_LIMITS, source_limit},
     maps::{Fate, Histogram, Hop, ProbePolicy, Reflection, Reflector, Settings},
+    pages::{
+        DIRECTORY_BOUNDS, GROUP_PAGES, PAGE_GROUPS, PAGE_ROWS, ROW_PAGES, RowPage, RowPageWords,
+    },
     row::Row,
     simulation::{Reply, Simulation},
     siphash::Key,
@@ -22,13 +26,10 @@ use probe_common::{
 
 use crate::frame::Foreign;
 
-/// The table: one row a target.
-#[map]
-pub static ROWS: Array<Row> = Array::with_max_entries(1, BPF_F_MMAPABLE);
-
-/// What pongs told of their hosts' clocks: beside each row.
-#[map]
-pub static CLOCKS: Array<HostClock> = Array::with_max_entries(1, BPF_F_MMAPABLE);
+/// The table, in pages: one row and one clock for each target.
+#[btf_map]
+static ROWS: ArrayOfMaps<RowPageMap, { ROW_PAGES as usize }> = ArrayOfMaps::new();
+type RowPageMap = btf_maps::Array<RowPageWords, 1, { BPF_F_MMAPABLE as usize }>;
 
 /// What a row's class means.
 #[map]
@@ -65,12 +66,14 @@ pub static BEATS: PerCpuArray<u64> = PerCpuArray::with_max_entries(BeatFate::ALL
 pub static LIMIT: PerCpuArray<Limit> = PerCpuArray::with_max_entries(1, 0);
 
 /// The row of each service, by the identities of its host and its own.
-#[map]
-pub static SERVICES: HashMap<[u64; 2], u32> = HashMap::with_max_entries(1, 0);
+#[btf_map]
+static SERVICES: ArrayOfMaps<DirectoryMap, { DIRECTORY_BOUNDS.len() }> = ArrayOfMaps::new();
+type DirectoryMap = btf_maps::HashMap<[u64; 2], u32, 1, { BPF_F_NO_PREALLOC as usize }>;
 
-/// Round-trip times by group.
-#[map]
-pub static RTT: PerCpuArray<Histogram> = PerCpuArray::with_max_entries(1, 0);
+/// Round-trip times by group, in pages.
+#[btf_map]
+static RTT: ArrayOfMaps<HistogramMap, { GROUP_PAGES as usize }> = ArrayOfMaps::new();
+type HistogramMap = btf_maps::PerCpuArray<Histogram, { PAGE_GROUPS as usize }>;
 
 /// Limits the requests of each source that anybody can send.
 #[map]
@@ -97,12 +100,28 @@ pub static SIMULATION: Array<Simulation> = Array::with_max_entries(1, 0);
 #[map]
 pub static REPLIES: PerCpuArray<u64> = PerCpuArray::with_max_entries(Reply::ALL.len() as u32, 0);
 
+/// Returns the row and the clock with this number, if their page exists.
+#[inline(always)]
+pub fn row(number: u32) -> Option<(&'static Row, &'static HostClock)> {
+    let page = ROWS.get_value_ptr_mut(number / PAGE_ROWS, &0)?;
+    #[expect(
+        clippy::cast_ptr_alignment,
+        reason = "the value of a mappable array begins a page"
+    )]
+    // SAFETY: the value has the size and the alignment of a page, which consists of atomics. Pages are never removed.
+    let page = unsafe { &*page.cast::<RowPage>() };
+    let index = (number % PAGE_ROWS) as usize;
+    Some((&page.rows[index], &page.clocks[index]))
+}
+
 /// Returns the row of a service, if this monitor knows it.
 #[inline(always)]
 pub fn service(identity: &[u64; 2]) -> Option<&'static Row> {
-    // SAFETY: the number is copied at once; user space may change which row is meant, and rows say whose they are.
-    let number = unsafe { SERVICES.get(identity) }.copied()?;
-    ROWS.get(number)
+    let number = (0..DIRECTORY_BOUNDS.len() as u32)
+        .map_while(|part| SERVICES.get(part))
+        // SAFETY: the number is copied at once; user space may change which row is meant, and rows say whose they are.
+        .find_map(|part| unsafe { part.get(identity) }.copied())?;
+    Some(row(number)?.0)
 }
 
 /// Returns whether the daemon has renewed its [`LEASE`] in time.
@@ -134,12 +153,12 @@ pub fn count(counters: &PerCpuArray<u64>, index: u32) {
     }
 }
 
-/// Returns a group's histogram of round-trip times on this CPU; `None` if there is no room for one.
+/// Returns a group's histogram of round-trip times on this CPU; `None` if its page does not exist.
 #[inline(always)]
 pub fn histogram(group: u32) -> Option<&'static mut Histogram> {
+    let histogram = RTT.get_value_ptr_mut(group / PAGE_GROUPS, &(group % PAGE_GROUPS))?;
     // SAFETY: as in `count`.
-    RTT.get_ptr_mut(group)
-        .map(|histogram| unsafe { &mut *histogram })
+    Some(unsafe { &mut *histogram })
 }
 
 /// Adds a round-trip time to a histogram.

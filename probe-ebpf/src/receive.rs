@@ -3,6 +3,7 @@
 use probe_common::{
     address::Address,
     beat::{Beat, BeatFate},
+    clock::HostClock,
     icmp,
     index::InterfaceIndex,
     maps::{Fate, ProbeKind, Settings},
@@ -11,8 +12,8 @@ use probe_common::{
 };
 
 use crate::{
-    frame::{self, Datagram, Foreign, Frame, StampDatagram},
-    maps::{self, CLASSES, CLOCKS, ROWS, SETTINGS},
+    frame::{self, Datagram, Foreign, Frame, StampAnswer},
+    maps::{self, CLASSES, SETTINGS},
 };
 
 /// What was taken in, and what became of it.
@@ -27,7 +28,11 @@ pub enum MessageFate {
 #[inline(always)]
 pub fn receive(frame: &Frame, interface: InterfaceIndex) -> Result<MessageFate, Foreign> {
     let settings = SETTINGS.get(0).ok_or(Foreign)?;
-    let Ok(datagram) = Datagram::parse_with_echo(frame, icmp::REPLY) else {
+    let datagram = Datagram::parse_with_echo(frame, icmp::REPLY).ok();
+    // An answer of STAMP can be as long as a message.
+    let is_message =
+        |datagram: &Datagram| datagram.probe == ProbeKind::Icmp || datagram.has_magic();
+    let Some(datagram) = datagram.filter(is_message) else {
         return other(frame, interface, settings);
     };
     let (family, port) = (datagram.version as usize, datagram.destination.1);
@@ -40,7 +45,7 @@ pub fn receive(frame: &Frame, interface: InterfaceIndex) -> Result<MessageFate, 
     Err(Foreign)
 }
 
-/// Judges a datagram that is not as long as a message: it may be an answer of STAMP.
+/// Judges a datagram that is not a message: it may be an answer of STAMP.
 #[inline(always)]
 fn other(
     frame: &Frame,
@@ -49,7 +54,7 @@ fn other(
 ) -> Result<MessageFate, Foreign> {
     let (version, (_, port)) = frame::destination(frame)?;
     if settings.ports.contain(version as usize, port) {
-        let fate = match StampDatagram::parse_stamp(frame) {
+        let fate = match StampAnswer::parse_answer(frame) {
             Ok(datagram) => stamp_pong(&datagram, interface, settings)?,
             Err(Foreign) => maps::limited(Fate::Malformed)?,
         };
@@ -74,7 +79,7 @@ fn pong(
         Err(_) if probe == ProbeKind::Icmp => return Err(Foreign),
         Err(fate) => return maps::limited(fate),
     };
-    let row = ROWS.get(pong.target().0).ok_or(Foreign)?;
+    let row = maps::row(pong.target().0).ok_or(Foreign)?;
     let (address, port) = datagram.source;
     let source = (address, probe.source_port(port));
     record(&pong, row, source, interface, maps::now())
@@ -82,31 +87,30 @@ fn pong(
 
 #[inline(always)]
 fn stamp_pong(
-    datagram: &StampDatagram,
+    datagram: &StampAnswer,
     interface: InterfaceIndex,
     settings: &Settings,
 ) -> Result<Fate, Foreign> {
-    let (packet, now) = (datagram.stamp_packet(), maps::now());
-    let Some(row) = ROWS.get(packet.target()) else {
-        return maps::limited(Fate::Forged);
-    };
-    match Pong::verify_stamp(&packet, row, settings, now) {
-        Ok(pong) => record(&pong, row, datagram.source, interface, now),
-        Err(fate) => maps::limited(fate),
+    let (packet, now) = (datagram.answer(), maps::now());
+    if let Some(row) = maps::row(packet.target())
+        && let Ok(pong) = Pong::verify_stamp(&packet, row.0, settings, now)
+    {
+        return record(&pong, row, datagram.source, interface, now);
     }
+    maps::limited(Fate::of_unproven_stamp(datagram.payload_length()))
 }
 
 /// Writes a pong into the row of its target.
 #[inline(always)]
 fn record(
     pong: &Pong,
-    row: &Row,
+    (row, clock): (&Row, &HostClock),
     source: (Address, u16),
     interface: InterfaceIndex,
     now: u64,
 ) -> Result<Fate, Foreign> {
     let class = CLASSES.get(row.class().0.into()).ok_or(Foreign)?;
-    // The sockets count what there is no room for here.
+    // The sockets count the pongs of a group that has no histogram here.
     let histogram = maps::histogram(class.group).ok_or(Foreign)?;
     let (fate, rtt) = pong.apply(row, class, source, now);
     if matches!(fate, Fate::Forged) {
@@ -115,9 +119,7 @@ fn record(
     if let Some(rtt) = rtt {
         row.set_ingress(interface);
         maps::observe(histogram, rtt);
-        if let Some(exchange) = pong.exchange(row, rtt)
-            && let Some(clock) = CLOCKS.get(pong.target().0)
-        {
+        if let Some(exchange) = pong.exchange(row, rtt) {
             clock.set(exchange);
         }
     }

@@ -3,7 +3,7 @@
 
 use aya_ebpf::programs::RawTracePointContext;
 
-use crate::maps::{self, ROWS};
+use crate::maps;
 
 /// `ENOBUFS`: the interface had no room, and gave no reason.
 const NO_ROOM: u32 = 105;
@@ -24,7 +24,7 @@ pub fn refused(ctx: &RawTracePointContext) {
     else {
         return;
     };
-    if let Some(row) = ROWS.get(target.0) {
+    if let Some((row, _)) = maps::row(target.0) {
         row.cancel(seq);
     }
 }

@@ -15,7 +15,7 @@ use probe_common::{
 
 use crate::{
     frame::{Foreign, Frame},
-    maps::{self, CLASSES, HOPS, ROWS, SETTINGS},
+    maps::{self, CLASSES, HOPS, SETTINGS},
 };
 
 /// The default interface of live frames: the loopback, which has this number in
@@ -46,7 +46,7 @@ fn ping(ctx: &XdpContext) -> Result<InterfaceIndex, Foreign> {
     let target = batch.take().ok_or(Foreign)?;
     let free = batch.free().ok_or(Foreign)?;
     let interface = batch.interface();
-    let Some(row) = ROWS.get(target.0) else {
+    let Some((row, _)) = maps::row(target.0) else {
         if target == TRIAL {
             batch.record(free, TRIAL, 0);
             return Ok(interface);

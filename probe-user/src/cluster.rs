@@ -9,6 +9,7 @@ pub mod ballot;
 mod beats;
 pub mod broadcast;
 mod by_key;
+pub mod by_number;
 mod connect;
 mod datagram;
 mod discovery;

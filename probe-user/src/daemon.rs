@@ -48,20 +48,21 @@ use crate::{
     cluster::Membership,
     config::{Config, EngineChoice, TargetSource, add_listed},
     fleet::{Capacity, Class, Detail, Fleet, Stage, TargetId, plan},
-    kernel::Kernel,
+    kernel::{Kernel, Pages},
     metrics::{Exporter, MonitorMetrics, received::Source},
     monitor::{BeatOptions, Monitor, OwnShare, PingOptions, SavedState},
     sources::{Adoption, Files, Listed},
     state::table::Table,
     system::{
+        memory,
         network::{self, Network, NetworkFollower},
         resolve,
     },
     web::api::cluster::ClusterReader,
 };
 
-/// How long the start waits for files of targets. Their number determines the size of the table.
-const FILES_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the first ping waits for lists of targets. The targets of a slower list join when it is read.
+const FILES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running monitor with everything that updates it.
 pub struct Daemon {
@@ -99,7 +100,9 @@ pub struct Daemon {
     restart_settings: RestartSettings,
     /// The kernel's counters, if it receives pongs.
     kernel: Option<Arc<dyn Source>>,
-    room: Capacity,
+    /// Its maps that grow with the fleet.
+    pages: Option<Arc<Pages>>,
+    capacity: Capacity,
     scale: Scale,
     adoption: Adoption,
     /// Acts on verdicts, see [`Daemon::start_actions`].
@@ -154,19 +157,23 @@ impl Daemon {
         let listed = files.listed(&config.sources);
         let (fleet, has_faults) = first_fleet(&mut config, &listed, membership.as_ref())?;
         let services = fleet.expected_services();
-        let room = Capacity::of(&fleet, services, config.beats.adopt as usize);
+        let needed =
+            [fleet.targets.len(), services].map(|count| count + config.beats.adopt as usize);
+        let capacity = Capacity::within(memory::reservable(), needed);
 
-        let loading = loading::start(&config, room, fleet.groups.len());
+        let loading = loading::start(&config, capacity);
         let (mut kernel, loading) = loading.await?.unzip();
         let counters = kernel.as_ref().map(Kernel::counters);
+        let pages = kernel.as_ref().map(Kernel::pages);
         let (unknown_services, adoption) = Adoption::new(config.beats);
         let beats = BeatOptions {
             port: config.beats.port,
             needed: services > 0 || config.beats.adopt > 0,
-            kernel: kernel.as_mut().and_then(Kernel::take_services),
+            kernel: pages.clone(),
             unknown_services,
         };
-        let mut monitor = start_monitor(&config, &fleet, room, kernel.as_ref(), metrics, beats)?;
+        let mut monitor =
+            start_monitor(&config, &fleet, capacity, kernel.as_ref(), metrics, beats)?;
         let cluster_keys = membership.as_ref().map(|cluster| cluster.keys.clone());
         let share = match membership {
             Some(membership) => monitor.join(&membership)?,
@@ -180,7 +187,7 @@ impl Daemon {
         let may_send = config.transmit.engine != EngineChoice::Socket;
         let hop_map = kernel.as_mut().filter(|_| may_send);
         let hop_map = hop_map.and_then(Kernel::take_hops);
-        let hops = Hops::new(hop_map.as_ref().map_or(1, |_| loading::hops(room)));
+        let hops = Hops::new(hop_map.as_ref().map_or(1, |_| loading::MOST_HOPS));
         let NetworkFollower {
             network,
             neighbours,
@@ -217,7 +224,8 @@ impl Daemon {
             traffic_class: config.transmit.traffic_class(),
             names: resolve::NameFollower::start(),
             kernel: counters.map(|counters| counters as Arc<dyn Source>),
-            room,
+            pages,
+            capacity,
             scale: Scale::new(&config.transmit),
             adoption,
             actions: None,
@@ -250,8 +258,9 @@ impl Daemon {
     }
 
     /// Starts to probe the first fleet.
-    async fn begin(&mut self, fleet: Fleet, saved: SavedState) -> anyhow::Result<()> {
-        let stages = plan(&self.fleet, fleet, &[], self.room)?;
+    async fn begin(&mut self, fleet: Fleet, mut saved: SavedState) -> anyhow::Result<()> {
+        let stages = plan(&self.fleet, fleet, &[], self.capacity)?;
+        loading::grow(self.pages.as_deref(), &stages);
         self.monitor.set_traffic_class(self.traffic_class);
         self.update_network();
         if let Some(first) = stages.first() {
@@ -338,13 +347,15 @@ impl Daemon {
 fn start_monitor(
     config: &Config,
     fleet: &Fleet,
-    room: Capacity,
+    capacity: Capacity,
     kernel: Option<&Kernel>,
     metrics: Arc<MonitorMetrics>,
     beats: BeatOptions,
 ) -> anyhow::Result<Monitor> {
-    let table = kernel.map_or_else(|| Table::in_memory(room.rows()), Kernel::table);
-    let table = table.context("mapping the table")?;
+    let table = match kernel {
+        Some(kernel) => kernel.table(),
+        None => Arc::new(Table::in_memory(capacity.rows()).context("mapping the table")?),
+    };
     let transmit = &config.transmit;
     let pings = PingOptions {
         probers: scale::first_probers(transmit, fleet),
@@ -352,5 +363,5 @@ fn start_monitor(
         first_port: transmit.first_port,
         paths: transmit.paths,
     };
-    Monitor::start(table, room.targets, config.keys, metrics, &pings, beats)
+    Monitor::start(table, capacity.targets, config.keys, metrics, &pings, beats)
 }

@@ -12,23 +12,19 @@ mod hops;
 mod link;
 mod load;
 mod maps;
+mod pages;
 mod programs;
 pub mod reflect;
 pub mod simulate;
 mod syscall;
 mod transmit;
 
-use std::{
-    io,
-    os::fd::{AsFd as _, OwnedFd},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::sync::Arc;
 
-use aya::maps::{Array, HashMap, MapData, MapError, PerCpuArray, PerCpuValues};
+use aya::maps::{Array, MapData, MapError, PerCpuArray};
 use probe_common::{
     beat::BeatFate,
-    index::RowIndex,
-    maps::{Fate, Histogram, ProbePolicy, Settings},
+    maps::{Fate, ProbePolicy, Settings},
 };
 
 use self::{attach::AttachedInterface, maps::MapValue, transmit::TransmitMaps};
@@ -37,6 +33,7 @@ pub use self::{
     hops::{HopMap, HopTable},
     link::{AttachError, Mode, XdpMode, index_of},
     load::LoadError,
+    pages::{FleetSize, Pages},
     programs::{Loader, Programs},
     transmit::{TransmitError, Transmitter, test_frame},
 };
@@ -48,11 +45,9 @@ use crate::{
 /// A monitor's maps, and its programs as soon as they are loaded.
 pub struct Kernel {
     programs: Option<Programs>,
-    /// Rows and clocks.
-    table: [OwnedFd; 2],
+    table: Arc<Table>,
     settings: Array<MapData, MapValue<Settings>>,
     classes: Array<MapData, MapValue<ProbePolicy>>,
-    services: Option<Directory>,
     hop_map: Option<HopMap>,
     hop_table: Arc<HopTable>,
     transmit: TransmitMaps,
@@ -60,65 +55,63 @@ pub struct Kernel {
     /// Tells this monitor's TC filters from those of another monitor on the same machine.
     filter_handle: u16,
     counters: Arc<Counters>,
-    rows: u32,
     interfaces: Vec<AttachedInterface>,
 }
 
-/// The sizes of the maps.
+/// The limits of the maps.
 #[derive(Clone, Copy, Debug)]
 pub struct MapSizes {
-    /// Targets and services.
-    pub rows: u32,
-    /// Services.
+    /// Rows for targets.
+    pub targets: u32,
+    /// Rows for services, which follow them.
     pub services: u32,
     /// Groups with each of their policies.
     pub classes: u32,
-    /// Groups whose round-trip times are counted; the sockets receive the pongs of others.
-    pub groups: u32,
     /// Next hops, including the unused number 0.
     pub hops: u32,
 }
 
 impl Kernel {
-    /// Creates the maps with these sizes. The programs must be loaded next, on a thread that can wait for them.
-    pub fn create(room: MapSizes) -> Result<(Self, Loader), LoadError> {
+    /// Creates the maps, without pages. The programs must be loaded next, on a thread that can wait for them.
+    pub fn create(sizes: MapSizes) -> Result<(Self, Loader), LoadError> {
         let cpus = cpus()?;
-        let sizes = [
-            ("ROWS", room.rows),
-            ("CLOCKS", room.rows),
-            ("CLASSES", room.classes),
-            ("RTT", room.groups),
-            ("HOPS", room.hops),
-            ("SERVICES", room.services),
+        let ebpf = load::object(&[
+            ("CLASSES", sizes.classes),
+            ("HOPS", sizes.hops),
             ("BATCHES", cpus),
-        ];
-        let ebpf = load::object(&sizes)?;
+        ])?;
+        let table = Table::in_memory(sizes.targets + sizes.services).map_err(load::other)?;
+        let table = Arc::new(table);
         let kernel = Self {
             programs: None,
-            table: [load::map(&ebpf, "ROWS")?, load::map(&ebpf, "CLOCKS")?],
             settings: maps::open(&ebpf, "SETTINGS")?,
             classes: maps::open(&ebpf, "CLASSES")?,
-            services: Some(Directory(maps::open(&ebpf, "SERVICES")?)),
             hop_map: Some(HopMap(maps::open(&ebpf, "HOPS")?)),
-            hop_table: HopTable::map(&load::map(&ebpf, "HOPS")?, room.hops).map_err(load::other)?,
+            hop_table: HopTable::new(load::map(&ebpf, "HOPS")?, sizes.hops),
             transmit: TransmitMaps::open(&ebpf, cpus)?,
             lease: maps::open(&ebpf, "LEASE")?,
             filter_handle: filter::HANDLE_OF_CHECKS,
             counters: Arc::new(Counters {
                 fates: maps::open(&ebpf, "FATES")?,
                 beats: maps::open(&ebpf, "BEATS")?,
-                rtt: Mutex::new(maps::open(&ebpf, "RTT")?),
+                pages: Arc::new(Pages::open(&ebpf, table.clone(), sizes.targets)?),
             }),
-            rows: room.rows,
+            table,
             interfaces: Vec::new(),
         };
         Ok((kernel, Loader(ebpf)))
     }
 
-    /// Creates the maps and loads the programs.
+    /// Creates the maps with all their pages, and loads the programs.
     #[cfg(test)]
-    pub fn load(room: MapSizes) -> Result<Self, LoadError> {
-        let (mut kernel, loader) = Self::create(room)?;
+    pub fn load(sizes: MapSizes) -> Result<Self, LoadError> {
+        let (mut kernel, loader) = Self::create(sizes)?;
+        let size = FleetSize {
+            targets: sizes.targets,
+            services: sizes.services,
+            groups: 1,
+        };
+        kernel.pages().grow(size).map_err(LoadError::Other)?;
         kernel.set_programs(loader.load()?);
         Ok(kernel)
     }
@@ -133,15 +126,14 @@ impl Kernel {
         self.programs = Some(programs);
     }
 
-    /// Takes the directory of services, which only its owner writes.
-    pub fn take_services(&mut self) -> Option<Directory> {
-        self.services.take()
+    /// Returns the maps that grow with the fleet.
+    pub fn pages(&self) -> Arc<Pages> {
+        self.counters.pages.clone()
     }
 
-    /// Maps the table that the programs write pongs into.
-    pub fn table(&self) -> io::Result<Table> {
-        let [rows, clocks] = &self.table;
-        Table::of_maps(rows.as_fd(), clocks.as_fd(), self.rows)
+    /// Returns the table that the programs write pongs into.
+    pub fn table(&self) -> Arc<Table> {
+        self.table.clone()
     }
 
     /// Sets keys, epoch and ports. Until then the programs let everything pass.
@@ -150,7 +142,7 @@ impl Kernel {
         self.settings.set(0, MapValue(*settings), 0)
     }
 
-    /// Sets the classes of the rows, at most as many as there is room for.
+    /// Sets the classes of the rows, at most [`MapSizes::classes`].
     pub fn set_classes(&mut self, classes: &[ProbePolicy]) -> Result<(), MapError> {
         for (number, class) in (0..).zip(classes) {
             self.classes.set(number, MapValue(*class), 0)?;
@@ -194,34 +186,11 @@ fn cpus() -> Result<u32, LoadError> {
     }
 }
 
-/// The row of each service by the identities of host and service, as the programs look it up.
-#[derive(Debug)]
-pub struct Directory(HashMap<MapData, [u64; 2], u32>);
-
-impl Directory {
-    /// Assigns beats with this identity to a row.
-    pub fn insert(&mut self, identity: [u64; 2], row: RowIndex) -> Result<(), MapError> {
-        self.0.insert(identity, row.0, 0)
-    }
-
-    /// Leaves beats with this identity to the daemon.
-    pub fn remove(&mut self, identity: [u64; 2]) {
-        // It fails if the identity is not there, which is fine.
-        let _ = self.0.remove(&identity);
-    }
-}
-
 /// The programs' counters, with a value for each CPU.
 pub struct Counters {
     fates: PerCpuArray<MapData, u64>,
     beats: PerCpuArray<MapData, u64>,
-    rtt: Mutex<PerCpuArray<MapData, MapValue<Histogram>>>,
-}
-
-impl Counters {
-    fn rtt(&self) -> MutexGuard<'_, PerCpuArray<MapData, MapValue<Histogram>>> {
-        self.rtt.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+    pages: Arc<Pages>,
 }
 
 impl Source for Counters {
@@ -229,17 +198,12 @@ impl Source for Counters {
         Received {
             fates: maps::counts(&self.fates),
             beats: maps::counts(&self.beats),
-            rtt: maps::sums(&self.rtt(), |sum: &mut Histogram, MapValue(cpu)| {
-                sum.add(&cpu);
-            }),
+            rtt: self.pages.histograms(),
         }
     }
 
     fn forget_group(&self, group: u32) {
-        let cpus = aya::util::nr_cpus().unwrap_or_default();
-        let none = PerCpuValues::try_from(vec![MapValue(Histogram::default()); cpus]);
-        // It fails if there is no room for the group: then the sockets count it.
-        let _ = none.map(|none| self.rtt().set(group, none, 0));
+        self.pages.clear_histogram(group);
     }
 }
 

@@ -43,7 +43,7 @@ use crate::{
     },
     engine::{BeatSockets, Engines, SocketEngine},
     fleet::{Fleet, FleetChange, Stage, UnknownServices},
-    kernel::Directory,
+    kernel::Pages,
     metrics::{
         Exporter, MonitorMetrics,
         received::{ReceiveCounters, Source},
@@ -79,7 +79,7 @@ pub struct BeatOptions {
     /// Whether it is an error if the port is taken. Otherwise that is logged, and no beats are received.
     pub needed: bool,
     /// The kernel's directory of services, where it takes beats in.
-    pub kernel: Option<Directory>,
+    pub kernel: Option<Arc<Pages>>,
     /// Gets unknown services whose beats have a valid tag.
     pub unknown_services: UnknownServices,
 }
@@ -132,14 +132,14 @@ impl Monitor {
     /// # Errors
     /// When the sockets cannot be opened.
     pub fn start(
-        table: Table,
+        table: Arc<Table>,
         targets: usize,
         keys: [Key; 2],
         metrics: Arc<MonitorMetrics>,
         ping_options: &PingOptions,
         beat_options: BeatOptions,
     ) -> anyhow::Result<Self> {
-        let live = Arc::new(Live::new(Arc::new(table), targets, ping_options.paths));
+        let live = Arc::new(Live::new(table, targets, ping_options.paths));
         let counters = Arc::new(ReceiveCounters::default());
         let probers = ping_options.probers.max(1);
         let mut sockets = SocketEngine::open(
@@ -160,7 +160,7 @@ impl Monitor {
             keys,
             epoch: random::epoch().context("drawing an epoch")?,
             ports,
-            rows: live.target_states.room(),
+            rows: live.target_states.capacity(),
         };
         sockets.settings = settings;
         let _ = live.ports.set(ports);
@@ -445,7 +445,7 @@ mod tests {
     #[test]
     fn monitor_ends_with_its_publisher() {
         let monitor = Monitor::start(
-            Table::in_memory(1).unwrap(),
+            Table::in_memory(1).unwrap().into(),
             1,
             Default::default(),
             Arc::default(),

@@ -129,9 +129,9 @@ fn changes_of_a_target_file_are_followed() {
     assert_eq!(read_well(&scrape), None);
     assert_eq!(scrape.changes_to("dead"), 0);
 
-    // More than there is room for: that file changes nothing, and all else goes on.
-    files.write("t/c.yml", "- targets: [198.18.0.0/17]");
-    daemon.until_logged("restart heartprobe to make room");
+    // A file that exceeds the limit changes nothing, and all else goes on.
+    files.write("t/c.yml", "- targets: [10.0.0.0/11]");
+    daemon.until_logged("a monitor takes 1048576");
     daemon.reload(&config(&HOSTS[2..]).replace("'t/*.yml'", "t/b.yml"));
     until_only(&daemon, "a reload without it", &HOSTS[1..]);
 }

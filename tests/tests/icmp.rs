@@ -66,6 +66,22 @@ fn hosts_without_a_reflector_are_up() {
 }
 
 #[test]
+fn padded_reply_counts_and_a_short_one_is_explained() {
+    require_root!();
+    let net = Net::new();
+    let resized = |length: usize| {
+        move |request: &IcmpMessage| vec![request.reply().changed(|bytes| bytes.resize(length, 0))]
+    };
+    let hosts = EchoHosts::start(&net.fleet, resized(200));
+    let daemon = Daemon::run(&net.monitor, &pinged(&[HOST]));
+    daemon.until_state(HOST, State::Up);
+    daemon.holds(HOST, State::Up, 4);
+    hosts.now(resized(40));
+    daemon.until_state(HOST, State::Dead);
+    daemon.until_logged("have 32 bytes, and need 64");
+}
+
+#[test]
 fn missing_icmp_permission_is_logged_once() {
     require_root!();
     let net = Net::new();

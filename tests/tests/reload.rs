@@ -153,7 +153,7 @@ fn reload_that_does_not_fit_changes_nothing() {
     daemon.until_state(HOST, State::Up);
     daemon.reload(&format!(
         "xdp: off\nkeys: {{current: key}}\n{}",
-        fleet(&[HOST, "198.19.64.0/18"])
+        fleet(&[HOST, "10.0.0.0/11"])
     ));
     daemon.until_logged("configuration unchanged");
     let scrape = daemon.holds(HOST, State::Up, 4);

@@ -7,6 +7,7 @@ use std::{collections::HashSet, sync::Arc};
 use super::{
     ballot::{AnnouncedShare, Ballot, Vote},
     broadcast::Announcement,
+    by_number::ByNumber,
     handover::Handover,
     members::MemberSet,
     quorum::{HeldState, VoteCount, VotingRules},
@@ -37,11 +38,11 @@ pub struct Agreement {
     /// What the others know of the share.
     told: AnnouncedShare,
     /// By number.
-    keys: Vec<u64>,
+    keys: ByNumber<u64>,
     /// The numbers by these keys, in the order of the keys.
     numbers: Vec<(u64, u32)>,
     /// This monitor's own opinions, by number.
-    opinions: Vec<HeldState>,
+    opinions: ByNumber<HeldState>,
     /// Those that were dead when this monitor began to observe them, or down when it was stopped, and have not answered since.
     inherited: HashSet<u32>,
     /// What is to be told.
@@ -65,9 +66,9 @@ impl Agreement {
             patience: Moment(0),
             is_judged: false,
             told: AnnouncedShare::default(),
-            keys: Vec::new(),
+            keys: ByNumber::default(),
             numbers: Vec::new(),
-            opinions: Vec::new(),
+            opinions: ByNumber::default(),
             inherited: HashSet::new(),
             news: Vec::new(),
             elsewhere: Changed::Some(Vec::new()),
@@ -97,37 +98,39 @@ impl Agreement {
     /// count as judged then. Returns the numbers that are new in it.
     pub fn set_fleet(
         &mut self,
-        keys: Vec<u64>,
+        keys: impl Into<ByNumber<u64>>,
         share: Option<Arc<TargetShare>>,
         patience: Moment,
     ) -> Vec<u32> {
         (self.share, self.patience) = (share, patience);
-        let before = std::mem::replace(&mut self.keys, keys);
-        let numbers = self.keys.iter().zip(0..);
-        let numbers = numbers.filter(|(key, _)| **key != NOBODY);
-        self.numbers = numbers.map(|(key, number)| (*key, number)).collect();
+        let before = std::mem::replace(&mut self.keys, keys.into());
+        let numbers = self
+            .keys
+            .numbers()
+            .map(|number| (self.keys[number], number));
+        self.numbers = numbers.filter(|&(key, _)| key != NOBODY).collect();
         self.numbers.sort_unstable();
-        self.opinions.resize(self.keys.len(), HeldState::default());
+        self.opinions.resize_like(&self.keys);
 
         let mut changed = Vec::new();
         let mut gone = Vec::new();
-        for number in 0..before.len().max(self.keys.len()) {
-            let key = |keys: &[u64]| keys.get(number).copied().unwrap_or(NOBODY);
-            let (old, new) = (key(&before), key(&self.keys));
+        let cut_off = before.numbers().filter(|&number| !self.keys.has(number));
+        for number in self.keys.numbers().chain(cut_off) {
+            let (old, new) = (before.get(number), self.keys.get(number));
             if old == new {
                 continue;
             }
-            self.inherited.remove(&(number as u32));
+            self.inherited.remove(&number);
             if old == NOBODY {
                 self.opinions[number] = HeldState::default();
             } else {
                 gone.push(old);
             }
             if new != NOBODY {
-                changed.push(number as u32);
+                changed.push(number);
             }
         }
-        let keys = changed.iter().map(|&number| self.keys[number as usize]);
+        let keys = changed.iter().map(|&number| self.keys[number]);
         for key in keys.chain(gone).collect::<Vec<_>>() {
             self.vote(key);
         }
@@ -136,8 +139,7 @@ impl Agreement {
 
     /// Returns what all monitors know the one with this number by; `None` if nobody has it.
     pub fn key(&self, number: u32) -> Option<u64> {
-        let key = self.keys.get(number as usize).copied();
-        key.filter(|&key| key != NOBODY)
+        Some(self.keys.get(number)).filter(|&key| key != NOBODY)
     }
 
     /// Notes this monitor's new opinion.
@@ -151,7 +153,7 @@ impl Agreement {
             return;
         }
         self.inherited.remove(&number);
-        self.opinions[number as usize] = held;
+        self.opinions[number] = held;
         self.vote(key);
     }
 
@@ -159,15 +161,14 @@ impl Agreement {
     pub fn restore(&mut self, number: u32, held: HeldState) {
         if let Some(key) = self.key(number) {
             self.inherited.insert(number);
-            self.opinions[number as usize] = held;
+            self.opinions[number] = held;
             self.vote(key);
         }
     }
 
     /// Returns this monitor's own opinion.
     pub fn own_opinion(&self, number: u32) -> State {
-        let opinion = self.opinions.get(number as usize);
-        opinion.copied().unwrap_or_default().state
+        self.opinions.get(number).state
     }
 
     /// Takes in what another monitor says at `now`. Returns the numbers that verdicts may have changed on.
@@ -239,8 +240,7 @@ impl Agreement {
             return false;
         };
         let is_probed = self.share.as_ref() == Some(handover.share());
-        let is_pending =
-            |&(_, number): &(u64, u32)| self.opinions[number as usize].state == State::Pending;
+        let is_pending = |&(_, number): &(u64, u32)| self.opinions[number].state == State::Pending;
         // To look for one takes a moment, so it is done only while targets move.
         self.is_judged = is_probed
             && (self.is_judged || now >= self.patience || !self.numbers.iter().any(is_pending));
@@ -260,19 +260,19 @@ impl Agreement {
     pub fn opinions(&mut self, number: u32, now: Moment) -> Option<VoteCount> {
         let key = self.key(number)?;
         let needed = self.rules.quorum.size(self.rules.observers);
-        let own = self.opinions[number as usize];
+        let own = self.opinions[number];
         if self.share.is_some() && is_undecided(own) {
             let others = self.opinions_elsewhere(key, now);
             if others.verdict(self.rules) == State::Dead {
                 self.inherited.insert(number);
-                self.opinions[number as usize] = HeldState {
+                self.opinions[number] = HeldState {
                     state: State::Dead,
                     is_alive: others.has_failed(),
                 };
                 self.vote(key);
             }
         }
-        let own = self.opinions[number as usize];
+        let own = self.opinions[number];
         Some(self.votes.opinions(key, Some(own), needed, now))
     }
 
@@ -298,8 +298,7 @@ impl Agreement {
     /// beat.
     pub fn disagrees(&self, number: u32, with: usize) -> bool {
         let other = self.key(number).and_then(|key| self.votes.by(with, key));
-        let own = self.opinions.get(number as usize);
-        let own = own.copied().unwrap_or_default();
+        let own = self.opinions.get(number);
         other.is_some_and(|other| other.has_failed() != own.has_failed())
     }
 
@@ -335,7 +334,7 @@ impl Agreement {
     /// Has the others told what this monitor holds of a target.
     fn vote(&mut self, subject: u64) {
         let state = match self.find(subject) {
-            Some(number) => Some(self.opinions[number as usize]),
+            Some(number) => Some(self.opinions[number]),
             // It is not among this monitor's targets; silence would mean that it is up.
             None if self.observes(subject) && self.votes.asks_about(subject) => None,
             None => Some(State::Up.into()),

@@ -30,11 +30,10 @@ pub struct CheckKernelArgs {
 }
 
 /// The smallest maps: nothing is probed.
-const ROOM: MapSizes = MapSizes {
-    rows: 1,
+const SIZES: MapSizes = MapSizes {
+    targets: 1,
     services: 1,
     classes: 1,
-    groups: 1,
     hops: 1,
 };
 
@@ -68,7 +67,7 @@ impl CheckKernelArgs {
             columns(&rows),
             took.as_secs_f32()
         ))?;
-        let (mut kernel, loader) = Kernel::create(ROOM)?;
+        let (mut kernel, loader) = Kernel::create(SIZES)?;
         kernel.set_programs(loader.load()?);
         let mut transmitter = kernel
             .transmitter(None)

@@ -90,7 +90,7 @@ impl DemoArgs {
 async fn start() -> anyhow::Result<Monitor> {
     let fleet = fleet::start().await.context("starting the demo's hosts")?;
     let (targets, services) = (fleet.targets.len(), fleet.services.len());
-    let table = Table::in_memory((targets + services) as u32)?;
+    let table = Arc::new(Table::in_memory((targets + services) as u32)?);
     let mut monitor = Monitor::start(
         table,
         targets,

@@ -115,7 +115,8 @@ impl Daemon {
             listed_before: self.listed.clone(),
             detail,
             names: self.names.addresses(),
-            room: self.room,
+            capacity: self.capacity,
+            pages: self.pages.clone(),
             share: self.share.borrow().clone(),
         };
         self.planner.begin(job, desired);

@@ -63,7 +63,7 @@ impl Daemon {
                     self.scale().await?;
                 }
                 // Others wait for the next time.
-                _ = adopt.tick(), if is_idle => self.due.sources |= self.adoption.update(|| self.room.left(&self.fleet)),
+                _ = adopt.tick(), if is_idle => self.due.sources |= self.adoption.update(|| self.capacity.left(&self.fleet)),
                 _ = hangup.recv(), if may_read => reading = Some(PendingReload::start(&self.path, None)),
                 Some(answer) = reloads.recv(), if may_read => {
                     reading = Some(PendingReload::start(&self.path, Some(answer)));

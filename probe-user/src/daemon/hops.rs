@@ -1,8 +1,8 @@
 //! The next hops of all pings: the number of each target's next hop, and the meaning of each number for the engines that
 //! send raw frames.
 //!
-//! Numbers below `room` belong to a [`NextHop`] for as long as a target uses it. If the neighbour's Ethernet address changes,
-//! only the number's [`Hop`] is updated, and no row. Numbers from `room` on mean nothing to the kernel, which leaves their
+//! Numbers below `capacity` belong to a [`NextHop`] for as long as a target uses it. If the neighbour's Ethernet address changes,
+//! only the number's [`Hop`] is updated, and no row. Numbers from `capacity` on mean nothing to the kernel, which leaves their
 //! targets to the sockets. Each interface has one of them, for targets that need sockets; it tells the prober which interface
 //! they use.
 
@@ -41,7 +41,7 @@ const IPV6_PING: u32 = 112;
 #[derive(Debug)]
 pub struct Hops {
     /// The first number that is not in the kernel's map; 1 if the kernel sends nothing.
-    room: u32,
+    capacity: u32,
     traffic_class: u8,
     exits: HashMap<InterfaceIndex, Exit>,
     neighbours: HashMap<(InterfaceIndex, IpAddr), Neighbour>,
@@ -49,7 +49,7 @@ pub struct Hops {
     /// By number, less one.
     slots: Vec<HopSlot>,
     free: Vec<HopIndex>,
-    /// The interfaces of the numbers from `room` on.
+    /// The interfaces of the numbers from `capacity` on.
     interfaces: Vec<InterfaceIndex>,
     /// When to check which neighbour, in order.
     checks: VecDeque<(Instant, HopIndex)>,
@@ -146,10 +146,10 @@ impl Routing {
 }
 
 impl Hops {
-    /// Creates it without next hops. The kernel's map has `room` entries, including the unused number 0; with 1 it sends nothing.
-    pub fn new(room: u32) -> Self {
+    /// Creates it without next hops. The kernel's map has `capacity` entries, including the unused number 0; with 1 it sends nothing.
+    pub fn new(capacity: u32) -> Self {
         Self {
-            room,
+            capacity,
             traffic_class: 0,
             exits: HashMap::new(),
             neighbours: HashMap::new(),
@@ -224,7 +224,7 @@ impl Hops {
         if self.is_full && !is_short && !std::mem::replace(&mut self.told_full, true) {
             tracing::warn!(
                 "more than {} next hops: pings to the others are sent through sockets",
-                self.room - 1
+                self.capacity - 1
             );
         }
         HopAssignment {
@@ -338,7 +338,7 @@ impl Hops {
             return number;
         }
         let next = HopIndex(self.slots.len() as u32 + 1);
-        let fresh = (next.0 < self.room).then_some(next);
+        let fresh = (next.0 < self.capacity).then_some(next);
         let Some(number) = self.free.pop().or(fresh) else {
             self.is_full = true;
             return self.for_sockets(way.interface);
@@ -368,7 +368,7 @@ impl Hops {
             self.interfaces.push(interface);
             self.interfaces.len() - 1
         });
-        HopIndex(self.room + at as u32)
+        HopIndex(self.capacity + at as u32)
     }
 
     /// Calls `tell` if the meaning of a number has changed.
@@ -412,7 +412,7 @@ impl Hops {
     /// Returns the interface of each number. Free numbers keep theirs until they are used again, because pings in flight may
     /// still refer to them.
     fn interfaces(&self) -> Arc<[InterfaceIndex]> {
-        let mut interfaces = vec![InterfaceIndex::default(); self.room as usize];
+        let mut interfaces = vec![InterfaceIndex::default(); self.capacity as usize];
         for (to, slot) in interfaces.iter_mut().skip(1).zip(&self.slots) {
             *to = slot.way.interface;
         }

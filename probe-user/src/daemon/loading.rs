@@ -8,8 +8,8 @@ use tokio::{sync::oneshot, time::timeout};
 use super::Daemon;
 use crate::{
     config::{Config, EngineChoice},
-    fleet::{Capacity, MOST_CLASSES},
-    kernel::{Kernel, LoadError, MapSizes, Programs},
+    fleet::{Capacity, MOST_CLASSES, Stage},
+    kernel::{FleetSize, Kernel, LoadError, MapSizes, Pages, Programs},
     state::snapshot::Live,
     system::memory,
 };
@@ -21,46 +21,30 @@ const READY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAPS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum number of next hops, including the unused number 0.
-const MOST_HOPS: usize = 65_536;
-
-/// How many groups can be added before the kernel has no room for their round-trip times. The sockets receive the pongs of
-/// further groups.
-const SPARE_GROUPS: usize = 256;
-
-/// Returns the number of next hops for which the kernel has room.
-pub fn hops(room: Capacity) -> u32 {
-    (room.targets + 1).min(MOST_HOPS) as u32
-}
-
-/// Returns the sizes of the maps for a first fleet with `groups` groups.
-fn map_sizes(room: Capacity, groups: usize) -> MapSizes {
-    MapSizes {
-        rows: room.rows(),
-        services: room.services as u32,
-        classes: MOST_CLASSES as u32,
-        groups: (groups + SPARE_GROUPS) as u32,
-        hops: hops(room),
-    }
-}
+pub const MOST_HOPS: u32 = 65_536;
 
 /// Programs that are loading.
 pub type Loading = Soon<Programs>;
 
-/// Creates the maps, for a first fleet with `groups` groups, and starts to load the programs. Returns `None` if XDP is off, or
+/// Creates the maps and starts to load the programs. Returns `None` if XDP is off, or
 /// eBPF is not available.
 ///
 /// # Errors
 /// If the configuration requires raw frames, which need them.
 pub async fn start(
     config: &Config,
-    room: Capacity,
-    groups: usize,
+    capacity: Capacity,
 ) -> anyhow::Result<Option<(Kernel, Loading)>> {
     if config.xdp.is_none() {
         tracing::info!("xdp: off: pongs are received through sockets");
         return Ok(None);
     }
-    let (created, programs) = spawn(map_sizes(room, groups))?;
+    let (created, programs) = spawn(MapSizes {
+        targets: capacity.targets as u32,
+        services: capacity.services as u32,
+        classes: MOST_CLASSES as u32,
+        hops: MOST_HOPS,
+    })?;
     let created = timeout(MAPS_TIMEOUT, created).await;
     let created = created.unwrap_or(Ok(Err(LoadError::Slow(MAPS_TIMEOUT))));
     match created.unwrap_or(Err(LoadError::Panicked)) {
@@ -102,6 +86,23 @@ fn refuse(error: LoadError, engine: EngineChoice) -> anyhow::Result<()> {
     }
     tracing::warn!("pings and pongs go through sockets: {error}");
     Ok(())
+}
+
+/// Adds the pages that these fleets need to the kernel's maps. Blocks for a moment.
+pub fn grow(pages: Option<&Pages>, stages: &[Stage]) {
+    for Stage { fleet, .. } in stages {
+        let size = FleetSize {
+            targets: fleet.targets.len() as u32,
+            services: fleet.services.len() as u32,
+            groups: fleet.groups.len() as u32,
+        };
+        if let Some(Err(error)) = pages.map(|pages| pages.grow(size)) {
+            tracing::warn!(
+                "cannot grow the eBPF maps: {error:#}; sockets receive the pongs and beats of some targets. Allow this process more \
+                 memory, and restart it"
+            );
+        }
+    }
 }
 
 /// Waits for the programs, for ever if none are loading.

@@ -12,6 +12,7 @@ use std::{
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 pub use self::job::{DesiredFleet, Job, Plan, PlanResult};
+use super::loading;
 use crate::{
     fleet::Fleet,
     system::{memory, threads},
@@ -85,7 +86,11 @@ fn run(tasks: &mpsc::Receiver<PlanTask>, ready: &UnboundedSender<PlanResult>) {
         match task {
             PlanTask::Plan(plan) => {
                 let (job, desired) = *plan;
-                if ready.send(job.plan(desired)).is_err() {
+                let plan = job.plan(desired);
+                if let Ok(plan) = &plan {
+                    loading::grow(job.pages.as_deref(), &plan.stages);
+                }
+                if ready.send(plan).is_err() {
                     return;
                 }
             }

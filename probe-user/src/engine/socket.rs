@@ -25,7 +25,7 @@ use probe_common::{
     row::Row,
 };
 
-use self::log::{log_forged, log_rejection, log_send_error};
+use self::log::{log_forged, log_rejection, log_send_error, log_unusable, unusable_answer};
 use super::{
     outgoing,
     patience::Patience,
@@ -92,6 +92,7 @@ enum SocketFailure {
     Send(i32),
     Rejected(i32),
     Forged,
+    Unusable,
 }
 
 impl SocketEngine {
@@ -320,6 +321,14 @@ impl SocketEngine {
                         .count(SocketFailure::Forged, datagram.received)
                 {
                     log_forged(datagram, probe, table, settings, times);
+                }
+                if fate == Fate::Malformed
+                    && let Some(cause) = unusable_answer(datagram, probe, classes)
+                    && let Some(times) = self
+                        .log_limit
+                        .count(SocketFailure::Unusable, datagram.received)
+                {
+                    log_unusable(datagram, probe, &cause, times);
                 }
             })?;
             if lost > 0 {

@@ -1,12 +1,16 @@
-//! The capacity for targets and services: a table cannot grow while the daemon runs.
+//! The limits of a fleet. A monitor reserves address space for the largest one, and takes memory as its fleet grows.
 
 use super::Fleet;
 
-/// Room for targets that are added later: a quarter more than the first configuration has, and at least this many.
-const SPARE_ROWS: usize = 4096;
+/// How many numbers there are for targets, and for services: for a million that are configured, and a million more that are
+/// adopted or whose numbers rest.
+const NUMBERS: usize = 1 << 21;
 
-/// The same for services.
-const SPARE_SERVICES: usize = 4096;
+/// The address space that a number for a target and one for a service reserve together, bytes; rounded up.
+const RESERVED: u64 = 512;
+
+/// The fewest spare numbers where address space is short.
+const SPARE: usize = 4096;
 
 /// A row stores the number of its class in 16 bits.
 pub const MOST_CLASSES: usize = 1 << 16;
@@ -16,16 +20,19 @@ pub const MOST_GROUPS: usize = MOST_CLASSES;
 
 /// A fleet that is too large.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("{count} {what}, and room for {room}{}", if *.grows { ": restart heartprobe to make room" } else { "" })]
+#[error("{count} {what} exceed the limit of {limit}{}", if *.is_reduced { ADVICE } else { "" })]
 pub struct Refusal {
     what: &'static str,
     count: usize,
-    room: usize,
-    /// Whether a restart provides more room.
-    grows: bool,
+    limit: usize,
+    /// Whether the limit follows from that of the address space.
+    is_reduced: bool,
 }
 
-/// How large a fleet can become without a restart.
+const ADVICE: &str = " that fit into this process's address space: raise its limit (ulimit -v, LimitAS=, or \
+                      vm.overcommit_memory=2), and restart heartprobe";
+
+/// How many targets and services a monitor has numbers for.
 #[derive(Clone, Copy, Debug)]
 pub struct Capacity {
     /// Targets.
@@ -35,18 +42,13 @@ pub struct Capacity {
 }
 
 impl Capacity {
-    /// Returns the capacity for a fleet with `services` services, of which `adopt` more can be adopted.
-    pub fn of(fleet: &Fleet, services: usize, adopt: usize) -> Self {
-        let monitors = fleet.part.as_ref().map_or(1, |part| part.monitors());
-        let spacious = |count: usize, spare| {
-            // Of those that share the fleet just a majority may be left.
-            let most = count * monitors / (monitors / 2 + 1);
-            (most + most / 4).max(most + spare) + adopt
-        };
-        Self {
-            targets: spacious(fleet.targets.len(), SPARE_ROWS),
-            services: spacious(services, SPARE_SERVICES),
-        }
+    /// Returns the full capacity, unless only `address_space` bytes are left. Then it reserves a quarter of them, or what a
+    /// first fleet of this many targets and services needs.
+    pub fn within(address_space: Option<u64>, first: [usize; 2]) -> Self {
+        let fitting = address_space.map_or(NUMBERS, |bytes| (bytes / 4 / RESERVED) as usize);
+        let [targets, services] =
+            first.map(|count| fitting.max(count + SPARE.max(count / 4)).min(NUMBERS));
+        Self { targets, services }
     }
 
     /// Returns the number of rows: one for each target and each service.
@@ -65,21 +67,40 @@ impl Capacity {
     /// # Errors
     /// If there are not.
     pub(super) fn check(self, fleet: &Fleet) -> Result<(), Refusal> {
-        for (what, count, room, grows) in [
-            ("targets", fleet.targets.len(), self.targets, true),
-            ("services", fleet.services.len(), self.services, true),
-            ("sets of settings", fleet.classes.len(), MOST_CLASSES, false),
-            ("groups", fleet.groups.len(), MOST_GROUPS, false),
+        for (what, count, limit, full) in [
+            ("targets", fleet.targets.len(), self.targets, NUMBERS),
+            ("services", fleet.services.len(), self.services, NUMBERS),
+            (
+                "sets of settings",
+                fleet.classes.len(),
+                MOST_CLASSES,
+                MOST_CLASSES,
+            ),
+            ("groups", fleet.groups.len(), MOST_GROUPS, MOST_GROUPS),
         ] {
-            if count > room {
+            if count > limit {
                 return Err(Refusal {
                     what,
                     count,
-                    room,
-                    grows,
+                    limit,
+                    is_reduced: limit < full,
                 });
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_limited_address_space_reduces_the_capacity() {
+        let targets = |space, first| Capacity::within(space, [first, 0]).targets;
+        assert_eq!(targets(None, 0), NUMBERS);
+        assert_eq!(targets(Some(1 << 40), 0), NUMBERS);
+        assert_eq!(targets(Some(1 << 28), 10), 131_072);
+        assert_eq!(targets(Some(1 << 28), 200_000), 250_000);
     }
 }

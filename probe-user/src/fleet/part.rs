@@ -38,12 +38,6 @@ impl GroupDigest {
 }
 
 impl Part {
-    /// Returns how many monitors share the fleet.
-    pub fn monitors(&self) -> usize {
-        let by = self.share.by.iter();
-        by.map(|by| by.members.len()).max().unwrap_or(1)
-    }
-
     /// Returns it with the whole fleet at the current addresses of its names; the same one if these have not changed.
     #[must_use]
     pub fn at_addresses(self: Arc<Self>, resolve: impl Fn(&str) -> Option<IpAddr>) -> Arc<Self> {

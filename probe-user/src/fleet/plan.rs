@@ -45,15 +45,15 @@ pub fn plan(
     current: &Fleet,
     desired: Fleet,
     adopted: &[Adopted],
-    room: Capacity,
+    capacity: Capacity,
 ) -> Result<Vec<Stage>, Refusal> {
     let fleet = desired.succeed(current, adopted);
-    if room.check(&fleet).is_ok() {
+    if capacity.check(&fleet).is_ok() {
         return Ok(vec![Stage::new(current, fleet)]);
     }
     let kept = current.without_who_left(&fleet);
     let fleet = fleet.into_unnumbered().succeed(&kept, adopted);
-    room.check(&fleet)?;
+    capacity.check(&fleet)?;
     let last = Stage::new(&kept, fleet);
     Ok(vec![Stage::new(current, kept), last])
 }

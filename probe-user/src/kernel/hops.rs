@@ -1,9 +1,8 @@
 //! The map of next hops: the daemon writes it, and both engines for raw frames read it.
 
 use std::{
-    io,
     os::fd::{AsFd as _, OwnedFd},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use aya::maps::{Array, MapData, MapError};
@@ -28,23 +27,36 @@ impl HopMap {
 
 /// Reads the meaning of each next hop without a system call.
 #[derive(Debug)]
-pub struct HopTable(MmapRaw);
+pub struct HopTable {
+    map: OwnedFd,
+    hops: u32,
+    /// Mapped on first use, because a small fleet sends no raw frames. If that fails, sockets send the pings.
+    memory: OnceLock<Option<MmapRaw>>,
+}
 
 impl HopTable {
-    /// Maps the BPF array with this many next hops.
-    pub(super) fn map(map: &OwnedFd, hops: u32) -> io::Result<Arc<Self>> {
-        let length = hops.max(1) as usize * size_of::<Hop>();
+    /// Creates it for a BPF array with this many next hops.
+    pub(super) fn new(map: OwnedFd, hops: u32) -> Arc<Self> {
+        let memory = OnceLock::new();
+        Arc::new(Self { map, hops, memory })
+    }
+
+    fn map(&self) -> Option<MmapRaw> {
+        let length = self.hops.max(1) as usize * size_of::<Hop>();
         let mut options = MmapOptions::new();
-        let memory = options.len(length).map_raw_read_only(&map.as_fd())?;
-        Ok(Arc::new(Self(memory)))
+        options
+            .len(length)
+            .map_raw_read_only(&self.map.as_fd())
+            .ok()
     }
 
     /// Returns a next hop, if the map has its number.
     #[expect(clippy::cast_ptr_alignment, reason = "a mapping is aligned to a page")]
     pub fn get(&self, index: HopIndex) -> Option<Hop> {
+        let memory = self.memory.get_or_init(|| self.map()).as_ref()?;
         let offset = index.get() * size_of::<Hop>();
-        let hop = self.0.as_ptr().wrapping_add(offset);
+        let hop = memory.as_ptr().wrapping_add(offset);
         // SAFETY: the hop lies within the mapping and is aligned. Only the kernel writes it, and any bytes are a valid hop.
-        (offset < self.0.len()).then(|| unsafe { hop.cast::<Hop>().read_volatile() })
+        (offset < memory.len()).then(|| unsafe { hop.cast::<Hop>().read_volatile() })
     }
 }

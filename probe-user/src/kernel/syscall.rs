@@ -18,6 +18,30 @@ pub(super) fn bpf<A>(command: libc::c_int, attributes: &mut A) -> io::Result<lib
     }
 }
 
+/// Puts a map into an array of maps. Unlike aya's method, several threads can call this at once.
+pub(super) fn set_inner_map(
+    outer: BorrowedFd<'_>,
+    index: u32,
+    inner: BorrowedFd<'_>,
+) -> io::Result<()> {
+    const BPF_MAP_UPDATE_ELEM: libc::c_int = 2;
+    #[repr(C)]
+    struct Update {
+        map: RawFd,
+        reserved: u32,
+        key: u64,
+        value: u64,
+    }
+    let inner = inner.as_raw_fd();
+    let mut update = Update {
+        map: outer.as_raw_fd(),
+        reserved: 0,
+        key: (&raw const index) as u64,
+        value: (&raw const inner) as u64,
+    };
+    bpf(BPF_MAP_UPDATE_ELEM, &mut update).map(drop)
+}
+
 /// `BPF_PROG_TEST_RUN` and its flag, of linux/bpf.h.
 const BPF_PROG_TEST_RUN: libc::c_int = 10;
 const BPF_F_TEST_XDP_LIVE_FRAMES: u32 = 1 << 1;

@@ -15,13 +15,14 @@ mod stamp;
 mod xdp_socket;
 
 use std::{
-    env,
+    env, io,
     net::{IpAddr, SocketAddr},
     num::NonZeroU16,
-    os::fd::BorrowedFd,
+    os::fd::{AsFd as _, BorrowedFd},
 };
 
 use probe_common::{
+    maps::Histogram,
     ports::{self, Ports},
     siphash::Key,
     wire::Kind,
@@ -48,13 +49,12 @@ pub(super) const PORTS: Ports = Ports {
     beats: NonZeroU16::new(BEAT_PORT),
 };
 
-/// Room for so many rows, classes, groups and next hops, and for two services.
-pub(super) const fn room(rows: u32, classes: u32, groups: u32, hops: u32) -> MapSizes {
+/// Maps for so many targets, classes and next hops, and for two services.
+pub(super) const fn sizes(targets: u32, classes: u32, hops: u32) -> MapSizes {
     MapSizes {
-        rows,
+        targets,
         services: 2,
         classes,
-        groups,
         hops,
     }
 }

@@ -12,6 +12,7 @@ use crate::{
     cluster::{
         Cluster, Membership, PeerMessage,
         agreement::{Agreement, NOBODY},
+        by_number::ByNumber,
         fleet_digest::FleetDigest,
         leadership::Leadership,
         members::{MemberSet, Members},
@@ -21,7 +22,7 @@ use crate::{
     core::{
         cause::Cause, heard_beat::HeardBeat, shares::TargetShare, time::Moment, verdict::State,
     },
-    fleet::{Fleet, Target},
+    fleet::{Fleet, Service, Target},
     metrics::{ClusterMetrics, MonitorMetrics},
     state::snapshot::Live,
 };
@@ -93,7 +94,7 @@ impl ClusterVerdicts {
             names,
             agreement,
             // Services have the numbers after those of targets.
-            first_service: live.target_states.room() as usize,
+            first_service: live.target_states.capacity() as usize,
             causes: HashMap::new(),
             share_size,
             command: Box::new(command),
@@ -121,15 +122,18 @@ impl ClusterVerdicts {
             let target = target.as_ref();
             target.map_or(NOBODY, |target| fleet.key_of(target))
         };
-        let mut keys: Vec<u64> = fleet.targets.iter().map(key).collect();
-        self.cluster.set_fleet(digest(fleet, &keys));
-        for (number, service) in fleet.services() {
-            let row = self.first_service + number.get();
-            if keys.len() <= row {
-                keys.resize(row + 1, NOBODY);
-            }
-            keys[row] = fleet.service_key(service).unwrap_or(NOBODY);
-        }
+        let service_key = |service: &Option<Service>| {
+            let key = service
+                .as_ref()
+                .and_then(|service| fleet.service_key(service));
+            key.unwrap_or(NOBODY)
+        };
+        let keys = ByNumber {
+            targets: fleet.targets.iter().map(key).collect(),
+            services: fleet.services.iter().map(service_key).collect(),
+            first_service: self.first_service as u32,
+        };
+        self.cluster.set_fleet(digest(fleet, &keys.targets));
         let classes = fleet.classes.iter();
         let pinged = classes.map(|class| class.interval * 2 + class.timeout);
         let patience = pinged.max().unwrap_or_default() + START_TIME;

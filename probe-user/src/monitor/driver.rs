@@ -22,7 +22,7 @@ use crate::{
     },
     engine::{AfXdpEngine, EngineError, Engines, KernelEngine, TransmitQueue},
     fleet::{Fleet, FleetChange},
-    kernel::{Directory, HopTable, TransmitError, Transmitter},
+    kernel::{HopTable, Pages, TransmitError, Transmitter},
     metrics::MonitorMetrics,
     prober::{DirectoryChange, Prober, ProberShare},
     state::snapshot::Live,
@@ -95,7 +95,7 @@ pub struct Driver {
     /// What it sends and receives with.
     pub engines: Engines,
     /// The kernel's directory of services, where it takes beats in.
-    pub directory: Option<Directory>,
+    pub directory: Option<Arc<Pages>>,
     /// Gets what the prober tells.
     pub reports: mpsc::Sender<PublisherMessage>,
     /// Its health is written here.
@@ -277,12 +277,12 @@ impl Driver {
     /// Hands on what the last turn has to tell.
     fn tell(&mut self) {
         let changes = self.prober.take_directory_changes();
-        if let Some(directory) = &mut self.directory {
+        if let Some(directory) = &self.directory {
             for change in changes {
                 match change {
-                    DirectoryChange::Remove(identity) => directory.remove(identity),
+                    DirectoryChange::Remove(identity) => directory.remove_service(identity),
                     DirectoryChange::Insert(identity, row) => {
-                        if let Err(error) = directory.insert(identity, row) {
+                        if let Err(error) = directory.insert_service(identity, row) {
                             // Its beats come up to the sockets then.
                             tracing::warn!("cannot pass a service to the kernel: {error}");
                         }

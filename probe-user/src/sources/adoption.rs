@@ -43,13 +43,13 @@ impl Adoption {
         &self.services
     }
 
-    /// Adopts the services that were reported since the last call, up to the limit and to `room`. Returns whether there were any.
-    pub fn update(&mut self, room: impl FnOnce() -> usize) -> bool {
+    /// Adopts the services that were reported since the last call, up to the limit, and at most `left`. Returns whether there were any.
+    pub fn update(&mut self, left: impl FnOnce() -> usize) -> bool {
         let before = self.services.len();
         if self.unknown_services.is_empty() {
             return false;
         }
-        let most = self.most.min(before + room());
+        let most = self.most.min(before + left());
         let mut known: HashSet<_> = self.services.iter().map(|one| one.identity).collect();
         while let Ok(service) = self.unknown_services.try_recv() {
             if known.contains(&service.identity) {
@@ -60,7 +60,7 @@ impl Adoption {
                 self.services.push(service);
             } else if self.most > 0 && !std::mem::replace(&mut self.limit_logged, true) {
                 let why = if most < self.most {
-                    "there is room for: restart heartprobe to make room"
+                    "this monitor can hold"
                 } else {
                     "services.auto_most allows"
                 };
@@ -72,7 +72,7 @@ impl Adoption {
         self.services.len() > before
     }
 
-    /// Stops adopting, because there is no room.
+    /// Stops adopting, because the fleet has reached a limit.
     pub fn stop(&mut self) {
         self.most = self.services.len();
     }
@@ -110,13 +110,13 @@ mod tests {
             ..Beats::default()
         };
         let (unknown_services, mut adoption) = Adoption::new(beats(3));
-        let report = |adoption: &mut Adoption, room: usize| {
+        let report = |adoption: &mut Adoption, left: usize| {
             for host in 0..10 {
                 let identity = [host, 1];
                 let source = [192, 0, 2, 1].into();
                 unknown_services.report(Adopted { identity, source });
             }
-            adoption.update(|| room);
+            adoption.update(|| left);
             adoption.services().len()
         };
         assert_eq!(report(&mut adoption, 100), 3);

@@ -11,6 +11,8 @@ use std::{
 
 use probe_common::index::TargetIndex;
 
+use super::zeroed::Chunked;
+
 /// How many bounds there are: from 10 µs to 2 s.
 const BOUNDS: usize = 54;
 
@@ -27,12 +29,9 @@ pub const TARGET_RTT_BOUNDS_NS: [u32; BOUNDS] = {
     bounds
 };
 
-/// How many targets' histograms are allocated together, on first use.
-const CHUNK: usize = 64;
-
 /// The histograms of all targets that have one.
 #[derive(Debug)]
-pub struct RttHistograms(Box<[OnceLock<Box<[RttTally]>>]>);
+pub struct RttHistograms(Chunked<OnceLock<Box<RttTally>>>);
 
 #[derive(Debug)]
 struct RttTally {
@@ -68,16 +67,13 @@ impl RttHistograms {
 
     /// Creates it for `targets` targets. It takes no memory for those without a histogram.
     pub fn new(targets: usize) -> Self {
-        let chunks = 0..targets.div_ceil(CHUNK);
-        Self(chunks.map(|_| OnceLock::new()).collect())
+        Self(Chunked::new(targets))
     }
 
     /// Counts the newest pong of a target, given by its sequence number and its time (ns), unless it was counted before. Only for
     /// the prober.
     pub fn observe(&self, target: TargetIndex, (seq, rtt_ns): (u32, u32)) {
-        let Some(tally) = self.create(target) else {
-            return;
-        };
+        let tally = self.create(target);
         if tally.newest.swap(seq, Relaxed) == seq {
             return;
         }
@@ -88,12 +84,11 @@ impl RttHistograms {
 
     /// Continues the histogram of an earlier run. To be called before the target is probed.
     pub fn set(&self, target: TargetIndex, histogram: &RttHistogram) {
-        if let Some(tally) = self.create(target) {
-            for (count, &earlier) in tally.buckets.iter().zip(&histogram.buckets) {
-                count.store(earlier, Relaxed);
-            }
-            tally.sum_ns.store(histogram.sum_ns, Relaxed);
+        let tally = self.create(target);
+        for (count, &earlier) in tally.buckets.iter().zip(&histogram.buckets) {
+            count.store(earlier, Relaxed);
         }
+        tally.sum_ns.store(histogram.sum_ns, Relaxed);
     }
 
     /// Returns the histogram of a target; an empty one before its first pong.
@@ -115,15 +110,13 @@ impl RttHistograms {
     }
 
     /// Returns the histogram of a target, for which there is memory then.
-    fn create(&self, target: TargetIndex) -> Option<&RttTally> {
-        let new = || (0..CHUNK).map(|_| RttTally::new()).collect();
-        let chunk = self.0.get(target.get() / CHUNK)?.get_or_init(new);
-        chunk.get(target.get() % CHUNK)
+    fn create(&self, target: TargetIndex) -> &RttTally {
+        let tally = self.0.get_or_create(target.get());
+        tally.get_or_init(|| Box::new(RttTally::new()))
     }
 
     fn tally(&self, target: TargetIndex) -> Option<&RttTally> {
-        let chunk = self.0.get(target.get() / CHUNK)?.get()?;
-        chunk.get(target.get() % CHUNK)
+        Some(self.0.get(target.get())?.get()?)
     }
 }
 

@@ -4,14 +4,14 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use probe_common::{index::TargetIndex, ports::MOST_PATHS};
 
-use super::zeroed::zeroed;
+use super::zeroed::Zeroed;
 use crate::core::path::{PathHistory, worst};
 
 /// A history for each path of each target.
 #[derive(Debug)]
 pub struct Paths {
     paths: usize,
-    histories: Box<[AtomicU32]>,
+    histories: Zeroed<AtomicU32>,
 }
 
 /// The path of a target that loses more than the others.
@@ -30,7 +30,7 @@ impl Paths {
         let kept = if paths == 1 { 0 } else { targets * paths };
         Self {
             paths,
-            histories: zeroed(kept),
+            histories: Zeroed::new(kept),
         }
     }
 

@@ -1,20 +1,20 @@
 //! The round-trip times of each target's last pings, to show how it went before a host died. Written by the prober.
 
 use std::{
-    sync::atomic::{AtomicU8, Ordering::Relaxed},
+    sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed},
     time::Duration,
 };
 
 use probe_common::index::TargetIndex;
 use zerocopy::FromZeros;
 
-use super::zeroed::zeroed;
+use super::zeroed::Zeroed;
 
 /// How many pings of a target are kept.
 const KEPT: usize = 90;
 
-/// The room of the largest table for which they are kept, because they take a byte each.
-const MOST_TARGETS: usize = 250_000;
+/// The largest fleet for which they are kept, because they take a byte each.
+const MOST_TARGETS: usize = 200_000;
 
 /// What is stored of a ping: nothing yet, that it was missed, or its time from here on.
 const NONE: u8 = 0;
@@ -29,7 +29,10 @@ const SHORTEST: u32 = 1 << 10;
 
 /// The last pings of all targets; none in a large fleet.
 #[derive(Debug)]
-pub struct RecentPings(Box<[PingRing]>);
+pub struct RecentPings {
+    rings: Zeroed<PingRing>,
+    is_off: AtomicBool,
+}
 
 #[derive(Debug, FromZeros)]
 struct PingRing {
@@ -38,16 +41,41 @@ struct PingRing {
     next: AtomicU8,
 }
 
+impl PingRing {
+    /// Writes only to a ring that was used, so that the others take no memory.
+    fn clear(&self) {
+        let used = self.pings.iter().filter(|ping| ping.load(Relaxed) != NONE);
+        used.for_each(|ping| ping.store(NONE, Relaxed));
+    }
+}
+
 impl RecentPings {
     /// Creates it for `targets` targets.
     pub fn new(targets: usize) -> Self {
-        let kept = if targets > MOST_TARGETS { 0 } else { targets };
-        Self(zeroed(kept))
+        // While a fleet is replaced, the numbers of its targets go up to twice its size.
+        Self {
+            rings: Zeroed::new(targets.min(2 * MOST_TARGETS)),
+            is_off: AtomicBool::new(false),
+        }
+    }
+
+    /// Keeps pings from now on only if the fleet is small enough with this many targets.
+    pub fn set_fleet_size(&self, targets: usize) {
+        let is_off = targets > MOST_TARGETS;
+        if self.is_off.swap(is_off, Relaxed) != is_off && is_off {
+            // Otherwise these would look recent when the fleet shrinks again.
+            self.rings.iter().for_each(PingRing::clear);
+        }
+    }
+
+    fn ring(&self, target: TargetIndex) -> Option<&PingRing> {
+        let ring = self.rings.get(target.get());
+        ring.filter(|_| !self.is_off.load(Relaxed))
     }
 
     /// Adds a ping with its round-trip time, ns; `None`: it was missed. Only for the prober.
     pub fn add(&self, target: TargetIndex, rtt_ns: Option<u32>) {
-        if let Some(ring) = self.0.get(target.get()) {
+        if let Some(ring) = self.ring(target) {
             let next = usize::from(ring.next.load(Relaxed));
             ring.pings[next].store(rtt_ns.map_or(MISSED, encode), Relaxed);
             ring.next.store(((next + 1) % KEPT) as u8, Relaxed);
@@ -56,7 +84,7 @@ impl RecentPings {
 
     /// Returns the round-trip times of a target's last pings to 6 %, oldest first; `None`: missed.
     pub fn get(&self, target: TargetIndex) -> Vec<Option<Duration>> {
-        let Some(ring) = self.0.get(target.get()) else {
+        let Some(ring) = self.ring(target) else {
             return Vec::new();
         };
         let (newer, older) = ring.pings.split_at(ring.next.load(Relaxed).into());
@@ -66,8 +94,8 @@ impl RecentPings {
 
     /// Forgets a target, because its number may be reused. Only for the prober.
     pub fn clear(&self, target: TargetIndex) {
-        if let Some(ring) = self.0.get(target.get()) {
-            ring.pings.iter().for_each(|ping| ping.store(NONE, Relaxed));
+        if let Some(ring) = self.ring(target) {
+            ring.clear();
         }
     }
 }
@@ -119,6 +147,11 @@ mod tests {
     fn large_fleets_keep_none() {
         let (pings, target) = (RecentPings::new(1 << 20), TargetIndex(5));
         pings.add(target, Some(1));
+        pings.set_fleet_size(MOST_TARGETS + 1);
+        pings.add(target, Some(1));
         assert_eq!(pings.get(target), []);
+        pings.set_fleet_size(MOST_TARGETS);
+        pings.add(target, None);
+        assert_eq!(pings.get(target), [None]);
     }
 }

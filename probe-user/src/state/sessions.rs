@@ -15,25 +15,27 @@ use probe_common::{
     wire::Message,
 };
 use serde::{Deserialize, Serialize};
+use zerocopy::FromZeros;
 
+use super::zeroed::{Chunked, Zeroed};
 use crate::core::{session::SessionMemory, time::Moment, verdict::State};
 
 /// The state of all services.
 #[derive(Debug)]
 pub struct Sessions {
-    entries: Box<[SessionEntry]>,
+    entries: Zeroed<SessionEntry>,
+    memories: Chunked<ArcSwapOption<SessionMemory>>,
     /// The row of the first service; those before it belong to targets.
     first_row: u32,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, FromZeros)]
 struct SessionEntry {
     state: AtomicU8,
     /// Lost beats, known by gaps in their sequence.
     lost: AtomicU32,
     /// How often its sender has restarted.
     restarts: AtomicU32,
-    memory: ArcSwapOption<SessionMemory>,
 }
 
 /// What outlives the monitor of a service that has sent beats.
@@ -68,7 +70,8 @@ impl Sessions {
     /// Creates it for `services` services, whose rows start at `first_row`.
     pub fn new(services: usize, first_row: usize) -> Self {
         Self {
-            entries: (0..services).map(|_| SessionEntry::default()).collect(),
+            entries: Zeroed::new(services),
+            memories: Chunked::new(services),
             first_row: first_row as u32,
         }
     }
@@ -149,12 +152,12 @@ impl Sessions {
 
     /// Returns what the prober remembers of a service; `None` before its first beat.
     pub fn memory(&self, service: ServiceIndex) -> Option<Arc<SessionMemory>> {
-        self.entries[service].memory.load_full()
+        self.memories.get(service.get())?.load_full()
     }
 
     /// Shows what is remembered of a service. Usually nothing is new, and nothing is written.
     pub fn remember(&self, service: ServiceIndex, memory: &Arc<SessionMemory>) {
-        let shown = &self.entries[service].memory;
+        let shown = self.memories.get_or_create(service.get());
         let is_shown = |shown: &Arc<_>| Arc::ptr_eq(shown, memory);
         if memory.epoch != 0 && !shown.load().as_ref().is_some_and(is_shown) {
             shown.store(Some(memory.clone()));
@@ -193,7 +196,9 @@ impl Sessions {
         for count in [&entry.lost, &entry.restarts] {
             count.store(0, Relaxed);
         }
-        entry.memory.store(None);
+        if let Some(memory) = self.memories.get(service.get()) {
+            memory.store(None);
+        }
     }
 }
 

@@ -53,7 +53,7 @@ pub struct Live {
     pub verdicts: Verdicts<TargetIndex>,
     /// The verdict of each service.
     pub service_verdicts: Verdicts<ServiceIndex>,
-    /// The causes that a verdict has no room for.
+    /// The causes that do not fit into a verdict.
     pub causes: Causes,
     /// Targets about which the monitors of a cluster disagree.
     pub disputes: Disputes,

@@ -11,90 +11,79 @@
 //!   such words of different pings, but never halves of them.
 //! * A row is cleared before its number is used again, and pongs are compared with its address. So a late one finds nothing.
 
-use std::{io, marker::PhantomData, os::fd::BorrowedFd};
+use std::{io, mem::offset_of, os::fd::BorrowedFd};
 
-use memmap2::{MmapOptions, MmapRaw};
-use probe_common::{clock::HostClock, row::Row};
+use probe_common::{
+    clock::HostClock,
+    pages::{PAGE_ROWS, RowPage},
+    row::Row,
+};
+use rustix::mm::{MapFlags, ProtFlags, mmap, mmap_anonymous};
+
+use super::zeroed::Zeroed;
+
+const PAGE: usize = PAGE_ROWS as usize;
 
 /// All rows of this monitor, shared by every thread and by the kernel.
 #[derive(Debug)]
 pub struct Table {
-    rows: Array<Row>,
-    clocks: Array<HostClock>,
+    /// Both consist of whole pages.
+    rows: Zeroed<Row>,
+    clocks: Zeroed<HostClock>,
+    len: usize,
 }
 
 impl Table {
-    /// Creates a table of `rows` empty rows in ordinary memory.
+    /// Creates a table of `rows` empty rows in ordinary memory, which is allocated as rows are written.
     pub fn in_memory(rows: u32) -> io::Result<Self> {
+        let len = rows as usize;
+        let reserved = len.next_multiple_of(PAGE);
         Ok(Self {
-            rows: Array::map(rows, |options| options.map_anon().map(Into::into))?,
-            clocks: Array::map(rows, |options| options.map_anon().map(Into::into))?,
+            // SAFETY: a row consists of atomic integers.
+            rows: unsafe { Zeroed::reserve(reserved) }?,
+            // SAFETY: so does a clock.
+            clocks: unsafe { Zeroed::reserve(reserved) }?,
+            len,
         })
     }
 
-    /// Maps a table that is stored in two `BPF_MAP_TYPE_ARRAY`s of `rows` entries with `BPF_F_MMAPABLE`.
-    pub fn of_maps(
-        row_map: BorrowedFd<'_>,
-        clock_map: BorrowedFd<'_>,
-        rows: u32,
-    ) -> io::Result<Self> {
-        Ok(Self {
-            rows: Array::map(rows, |options| options.map_raw(&row_map))?,
-            clocks: Array::map(rows, |options| options.map_raw(&clock_map))?,
-        })
+    /// Moves an unused page of the table into a mappable BPF array whose value is a [`RowPage`]. Its rows keep their addresses,
+    /// so no reader has to know.
+    ///
+    /// # Errors
+    /// If the array cannot be mapped. The page then stays in ordinary memory.
+    pub fn share_page(&self, page: u32, map: BorrowedFd<'_>) -> io::Result<()> {
+        let page = page as usize * PAGE..(page as usize + 1) * PAGE;
+        remap(&self.rows[page.clone()], map, offset_of!(RowPage, rows))?;
+        remap(&self.clocks[page], map, offset_of!(RowPage, clocks))
     }
 
     /// Returns the rows: first those of targets, then those of services.
     pub fn rows(&self) -> &[Row] {
-        self.rows.entries()
+        &self.rows[..self.len]
     }
 
     /// Returns the clocks of the targets' hosts.
     pub fn clocks(&self) -> &[HostClock] {
-        self.clocks.entries()
+        &self.clocks[..self.len]
     }
 }
 
-/// An entry of a mapping that the kernel also writes.
-///
-/// # Safety
-/// The type must consist of atomics, be valid if all bytes are zero, and have at most the alignment of a page.
-unsafe trait SharedEntry {}
-
-// SAFETY: only atomics.
-unsafe impl SharedEntry for Row {}
-// SAFETY: only atomics.
-unsafe impl SharedEntry for HostClock {}
-
-/// A mapping of entries.
-#[derive(Debug)]
-struct Array<T> {
-    memory: MmapRaw,
-    entries: usize,
-    of: PhantomData<T>,
-}
-
-impl<T: SharedEntry> Array<T> {
-    fn map(
-        entries: u32,
-        map: impl FnOnce(&MmapOptions) -> io::Result<MmapRaw>,
-    ) -> io::Result<Self> {
-        let entries = entries as usize;
-        // The kernel refuses an empty mapping, so an empty array still has room for an entry.
-        let length = entries.max(1) * size_of::<T>();
-        Ok(Self {
-            memory: map(MmapOptions::new().len(length))?,
-            entries,
-            of: PhantomData,
-        })
+/// Replaces the memory of a page of rows or clocks by a part of a BPF array.
+fn remap<T>(entries: &[T], map: BorrowedFd<'_>, offset: usize) -> io::Result<()> {
+    let (start, bytes) = (entries.as_ptr().cast_mut().cast(), size_of_val(entries));
+    let access = ProtFlags::READ | ProtFlags::WRITE;
+    let flags = MapFlags::SHARED | MapFlags::FIXED;
+    // SAFETY: the range lies within the table's own mapping. Its entries consist of atomics, for which any bytes are valid at any
+    // time, and the kernel replaces the range in one step.
+    let shared = unsafe { mmap(start, bytes, access, flags, map, offset as u64) };
+    if shared.is_err() {
+        // SAFETY: as above. A failed call may have left the range unmapped.
+        let restored =
+            unsafe { mmap_anonymous(start, bytes, access, MapFlags::PRIVATE | MapFlags::FIXED) };
+        restored.expect("memory for the table");
     }
-
-    fn entries(&self) -> &[T] {
-        let first = self.memory.as_ptr().cast::<T>();
-        // SAFETY: the mapping is page-aligned, has room for these entries (first zeroed), and lives as long as `self`. They consist
-        // of atomics, so the kernel may write them at any time.
-        unsafe { std::slice::from_raw_parts(first, self.entries) }
-    }
+    Ok(shared.map(drop)?)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use probe_common::{index::TargetIndex, row::Row};
 use serde::{Deserialize, Serialize};
 use zerocopy::FromZeros;
 
-use super::zeroed::zeroed;
+use super::zeroed::Zeroed;
 use crate::core::verdict::{PingState, State};
 
 /// This monitor's opinion of a target, from pings and beats. The publisher makes the [verdict](super::verdicts).
@@ -44,7 +44,7 @@ impl Opinion {
 
 /// The state of all targets.
 #[derive(Debug)]
-pub struct TargetStates(Box<[TargetEntry]>);
+pub struct TargetStates(Zeroed<TargetEntry>);
 
 #[derive(Debug, FromZeros)]
 struct TargetEntry {
@@ -78,11 +78,11 @@ pub struct TargetCounts {
 impl TargetStates {
     /// Creates it for `targets` targets, all pending.
     pub fn new(targets: u32) -> Self {
-        Self(zeroed(targets as usize))
+        Self(Zeroed::new(targets as usize))
     }
 
-    /// Returns for how many targets there is room.
-    pub fn room(&self) -> u32 {
+    /// Returns how many targets it can hold.
+    pub fn capacity(&self) -> u32 {
         self.0.len() as u32
     }
 

@@ -12,7 +12,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::zeroed::zeroed;
+use super::zeroed::Zeroed;
 use crate::core::{cause::Cause, time::Moment, verdict::State};
 
 const MILLISECOND: u64 = 1_000_000;
@@ -60,7 +60,7 @@ impl fmt::Debug for Verdict {
 /// A verdict for each target, or for each service: by `I`, the index of either.
 #[derive(Debug)]
 pub struct Verdicts<I> {
-    words: Box<[AtomicU64]>,
+    words: Zeroed<AtomicU64>,
     by: PhantomData<I>,
 }
 
@@ -68,10 +68,10 @@ impl<I> Verdicts<I>
 where
     [AtomicU64]: Index<I, Output = AtomicU64>,
 {
-    /// Room for so many, each pending.
+    /// Creates `count` verdicts, all pending.
     pub fn new(count: usize) -> Self {
         Self {
-            words: zeroed(count),
+            words: Zeroed::new(count),
             by: PhantomData,
         }
     }

@@ -15,8 +15,8 @@ const MAPPED: i32 = 1 << 20;
 
 /// Sets up the allocator for a daemon. To be called first.
 ///
-/// glibc raises the size from which it maps memory with what is freed. So room for a fleet would come from what the
-/// configuration took, and take memory before it is used. If the address space is limited (`ulimit -v`, systemd's `LimitAS=`),
+/// glibc raises the size from which it maps memory with what is freed. So the large arrays of a fleet would come from
+/// what the configuration took, and never be returned. If the address space is limited (`ulimit -v`, systemd's `LimitAS=`),
 /// its threads share one arena: for each further one glibc reserves 64 MB.
 pub fn set_up() {
     #[cfg(target_env = "gnu")]
@@ -48,6 +48,26 @@ pub fn available() -> Option<u64> {
         .map(|kib| kib << 10);
     let left = [machine, left_by_groups(), left_by_address_space()];
     left.into_iter().flatten().min()
+}
+
+/// Returns how much address space this process can still reserve, bytes; `None` if there is no limit.
+pub fn reservable() -> Option<u64> {
+    left_by_address_space()
+        .into_iter()
+        .chain(left_to_commit())
+        .min()
+}
+
+/// With `vm.overcommit_memory=2`, reserved address space counts as memory.
+fn left_to_commit() -> Option<u64> {
+    let mode = fs::read_to_string("/proc/sys/vm/overcommit_memory").ok();
+    mode.filter(|mode| mode.trim() == "2")?;
+    let memory = fs::read_to_string("/proc/meminfo").ok()?;
+    let (limit, used) = (
+        field(&memory, "CommitLimit:")?,
+        field(&memory, "Committed_AS:")?,
+    );
+    Some(limit.saturating_sub(used) << 10)
 }
 
 fn left_by_address_space() -> Option<u64> {

@@ -50,7 +50,7 @@ impl BenchMonitor {
             .collect();
         let metrics = ClusterMetrics::new(&Arc::default(), &names, own);
         let mut agreement = Agreement::new(&membership.identities(), own, RULES);
-        agreement.set_fleet((0..TARGETS).map(key).collect(), None, Moment(0));
+        agreement.set_fleet((0..TARGETS).map(key).collect::<Vec<_>>(), None, Moment(0));
         (0..TARGETS).for_each(|target| agreement.hold(target, State::Up.into()));
         agreement.take_news();
         let agreement = Arc::new(Mutex::new(agreement));

@@ -92,7 +92,7 @@ impl SimulatedMonitor {
         let patience = Moment((now + 2 * INTERVAL + TIMEOUT) * MS);
         for new in self
             .agreement
-            .set_fleet(keys.collect(), share.cloned(), patience)
+            .set_fleet(keys.collect::<Vec<_>>(), share.cloned(), patience)
         {
             self.pings[new as usize] = PingState::default();
             self.alive[new as usize] = false;

@@ -6,7 +6,8 @@ use anyhow::Context as _;
 
 use crate::{
     config::{Config, Listing, TargetSource, add_listed},
-    fleet::{Adopted, Capacity, Detail, Fleet, Stage, TargetId, plan},
+    fleet::{Adopted, Capacity, Detail, Fleet, Stage, TargetId, UnreadList, plan},
+    kernel::Pages,
     metrics::{ListId, ListProblems},
     monitor::OwnShare,
     sources::Listed,
@@ -25,8 +26,10 @@ pub struct Job {
     pub detail: Option<Detail>,
     /// The addresses of names, as far as they are known.
     pub names: Arc<Addresses>,
-    /// How much there is room for.
-    pub room: Capacity,
+    /// How large the fleet can be.
+    pub capacity: Capacity,
+    /// The kernel's maps that grow with the fleet, if eBPF is used.
+    pub pages: Option<Arc<Pages>>,
     /// Which targets this monitor is to observe; `None`: all.
     pub share: OwnShare,
 }
@@ -75,7 +78,7 @@ impl Job {
     /// Plans the way to the desired fleet.
     ///
     /// # Errors
-    /// When there is no room for it.
+    /// If it exceeds a limit.
     pub fn plan(&self, desired: DesiredFleet) -> PlanResult {
         let resolve = |name: &str| self.names.get(name);
         match desired {
@@ -128,7 +131,7 @@ impl Job {
             let whole = fleet.succeed(self.current.whole(), adopted);
             self.take_part(Arc::new(whole), adopted.to_vec())?
         } else {
-            plan(&self.current, fleet, adopted, self.room)?
+            plan(&self.current, fleet, adopted, self.capacity)?
         };
         let problems = problems.into_iter();
         Ok(Plan {
@@ -148,7 +151,7 @@ impl Job {
     ) -> anyhow::Result<Vec<Stage>> {
         let share = self.share.clone().context("no monitors share the fleet")?;
         let fleet = whole.take_part(share, &mut adopted);
-        Ok(plan(&self.current, fleet, &adopted, self.room)?)
+        Ok(plan(&self.current, fleet, &adopted, self.capacity)?)
     }
 }
 

@@ -3,8 +3,11 @@
 use std::{io, net::SocketAddr};
 
 use probe_common::{
-    maps::{ProbeKind, Settings},
+    icmp::Echo,
+    maps::{ProbeKind, ProbePolicy, Settings},
     row::Row,
+    stamp::SHORTEST_ANSWER,
+    wire::LEN,
 };
 
 use super::verify;
@@ -84,6 +87,35 @@ pub fn log_forged(
     let pinged = shown(SocketAddr::new(address.ip(), port), probe);
     tracing::warn!(
         "{source} answers pings that were sent to {pinged}: such pongs do not count. Look for NAT on the way{times}"
+    );
+}
+
+/// Returns why a malformed datagram proves nothing, if it looks like an answer to ICMP or STAMP pings.
+pub fn unusable_answer(
+    datagram: &ReceivedDatagram<'_>,
+    probe: ProbeKind,
+    classes: &[ProbePolicy],
+) -> Option<String> {
+    let (length, needed) = if probe == ProbeKind::Icmp {
+        (Echo::reply(datagram.bytes)?.payload.len(), LEN)
+    } else {
+        classes
+            .iter()
+            .find(|class| class.probe == ProbeKind::Stamp)?;
+        (datagram.bytes.len(), SHORTEST_ANSWER)
+    };
+    Some(if length < needed {
+        format!("have {length} bytes, and need {needed} to return the signature of the ping")
+    } else {
+        "do not return the content of the ping".to_owned()
+    })
+}
+
+/// Logs the source of such an answer.
+pub fn log_unusable(datagram: &ReceivedDatagram<'_>, probe: ProbeKind, cause: &str, times: u64) {
+    let (source, times) = (shown(datagram.source, probe), again(times));
+    tracing::warn!(
+        "answers from {source} {cause}: they do not count. If that host is a target, give it another kind of probe{times}"
     );
 }
 

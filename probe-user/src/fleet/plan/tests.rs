@@ -14,7 +14,7 @@ use crate::{
 /// Live targets and groups at the most; there is room for little more.
 const TARGETS: u64 = 40;
 const GROUPS: u64 = 8;
-const ROOM: Capacity = Capacity {
+const CAPACITY: Capacity = Capacity {
     targets: 50,
     services: 100,
 };
@@ -115,13 +115,15 @@ fn changing_fleet_does_not_use_up_numbers() {
     let mut staged = 0;
     for step in 0..5000 {
         wanted = next(&mut draw, &wanted, step);
-        let stages = plan(&current, fleet(&wanted), &[], ROOM).unwrap();
+        let stages = plan(&current, fleet(&wanted), &[], CAPACITY).unwrap();
         staged += usize::from(stages.len() > 1);
         let before = targets(&current);
         for stage in stages {
             let new = Arc::unwrap_or_clone(stage.fleet);
             assert!(new.version > current.version);
-            assert!(new.targets.len() <= ROOM.targets && new.services.len() <= ROOM.services);
+            assert!(
+                new.targets.len() <= CAPACITY.targets && new.services.len() <= CAPACITY.services
+            );
             assert_eq!(new.services().count(), new.len());
             // A number that was in use is now that of the same target or of nobody.
             let old = targets(&current);
@@ -166,10 +168,10 @@ fn changing_fleet_does_not_use_up_numbers() {
 #[test]
 fn fleet_that_does_not_fit_is_refused() {
     let wanted = |hosts| DesiredGroups::from([("a".into(), (1, (0..hosts).collect()))]);
-    assert!(plan(&Fleet::default(), fleet(&wanted(50)), &[], ROOM).is_ok());
-    let refusal = plan(&Fleet::default(), fleet(&wanted(51)), &[], ROOM).unwrap_err();
+    assert!(plan(&Fleet::default(), fleet(&wanted(50)), &[], CAPACITY).is_ok());
+    let refusal = plan(&Fleet::default(), fleet(&wanted(51)), &[], CAPACITY).unwrap_err();
     assert_eq!(
-        refusal.to_string(),
-        "51 targets, and room for 50: restart heartprobe to make room"
+        refusal.to_string().split(':').next().unwrap(),
+        "51 targets exceed the limit of 50 that fit into this process's address space"
     );
 }

@@ -16,13 +16,12 @@ const SENDER: u32 = 99;
 /// A monitor that knows one service, whose row is the second.
 struct BeatReceiver {
     kernel: Kernel,
-    directory: Directory,
-    table: Table,
+    table: Arc<Table>,
 }
 
 impl BeatReceiver {
     fn new() -> Option<Self> {
-        let mut kernel = privileged(Kernel::load(room(2, 1, 1, 1)))?;
+        let mut kernel = privileged(Kernel::load(sizes(1, 1, 1)))?;
         kernel
             .set_settings(&Settings {
                 keys: keys(),
@@ -31,15 +30,10 @@ impl BeatReceiver {
                 ports: PORTS,
             })
             .unwrap();
-        let mut directory = kernel.take_services().unwrap();
-        directory.insert(WHO, RowIndex(1)).unwrap();
-        let table = kernel.table().unwrap();
+        kernel.pages().insert_service(WHO, RowIndex(1)).unwrap();
+        let table = kernel.table();
         table.rows()[1].assign_service(WHO);
-        Some(Self {
-            kernel,
-            directory,
-            table,
-        })
+        Some(Self { kernel, table })
     }
 
     fn row(&self) -> &Row {
@@ -143,7 +137,7 @@ fn stale_beats_are_dropped_and_change_nothing() {
 
 #[test]
 fn beats_for_the_daemon_pass() {
-    let Some(mut monitor) = BeatReceiver::new() else {
+    let Some(monitor) = BeatReceiver::new() else {
         return;
     };
     let key = keys()[0];
@@ -172,8 +166,48 @@ fn beats_for_the_daemon_pass() {
     // A row given to another service meanwhile is not written.
     monitor.row().assign_service([11, 33]);
     assert_eq!(monitor.run(&beat(3).encode(&key)), [XDP_PASS; 2]);
-    monitor.directory.remove(WHO);
+    monitor.kernel.pages().remove_service(WHO);
     monitor.row().assign_service(WHO);
     monitor.row().open_session(&beat(1), 7);
     assert_eq!(monitor.run(&beat(3).encode(&key)), [XDP_PASS; 2]);
+}
+
+#[test]
+fn services_are_found_in_pages_that_are_added_later() {
+    let services = probe_common::pages::DIRECTORY_BOUNDS[1] + 1;
+    let Some((mut kernel, loader)) = privileged(Kernel::create(MapSizes {
+        services,
+        ..sizes(1, 1, 1)
+    })) else {
+        return;
+    };
+    kernel.set_programs(loader.load().unwrap());
+    let settings = Settings {
+        keys: keys(),
+        epoch: EPOCH,
+        rows: 1,
+        ports: PORTS,
+    };
+    kernel.set_settings(&settings).unwrap();
+    let monitor = BeatReceiver {
+        table: kernel.table(),
+        kernel,
+    };
+    let beat = |seq| Message::beat(WHO[0], WHO[1], seq, 7, u64::from(seq) << 30);
+    // The identity moves from one part of the directory to another, in both directions.
+    for service in [0, services - 1, 5_000] {
+        let size = FleetSize {
+            services: service + 1,
+            ..FleetSize::default()
+        };
+        let (pages, index) = (monitor.kernel.pages(), RowIndex(1 + service));
+        pages.grow(size).unwrap();
+        let row = &monitor.table.rows()[index];
+        row.assign_service(WHO);
+        row.open_session(&beat(1), 7);
+        pages.insert_service(WHO, index).unwrap();
+        let before = row.received();
+        assert_eq!(monitor.run(&beat(2).encode(&keys()[0])), [XDP_DROP; 2]);
+        assert_eq!(row.received(), before + 1, "service {service}");
+    }
 }

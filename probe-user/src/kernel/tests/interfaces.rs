@@ -18,7 +18,7 @@ use crate::kernel::{
 };
 
 fn kernel() -> Option<Kernel> {
-    privileged(Kernel::load(room(1, 1, 1, 1)))
+    privileged(Kernel::load(sizes(1, 1, 1)))
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn veth_pair() {
 /// Pings over IPv4 and IPv6, from a socket at one end to the program at the other, and back. Without a mode, TC receives.
 fn round_trips(want: Option<XdpMode>) {
     let (Some(mut monitor), Some(mut host)) = (
-        privileged(Kernel::load(room(2, 1, 1, 1))),
+        privileged(Kernel::load(sizes(2, 1, 1))),
         privileged(ReflectKernel::load()),
     ) else {
         return;
@@ -201,7 +201,7 @@ fn round_trips(want: Option<XdpMode>) {
     };
     host.set(&reflector).unwrap();
     host.set_addresses(everything()).unwrap();
-    let table = monitor.table().unwrap();
+    let table = monitor.table();
     in_namespace(move || {
         veth_pair();
         let mut attached = monitor.attach_tc("probe0").unwrap();
@@ -238,19 +238,4 @@ fn ping_is_stamped_reflected_and_received_generically() {
 #[test]
 fn ping_is_stamped_reflected_and_received_at_tc() {
     round_trips(None);
-}
-
-#[test]
-fn table_of_any_size_is_shared() {
-    let Some(mut kernel) = privileged(Kernel::load(room(100_000, 2, 2, 1))) else {
-        return;
-    };
-    let (one, two) = (kernel.table().unwrap(), kernel.table().unwrap());
-    assert_eq!(one.rows().len(), 100_000);
-    one.rows()[99_999].open();
-    assert_eq!(two.rows()[99_999].sent(), 1);
-    kernel.set_classes(&[ProbePolicy::default(); 2]).unwrap();
-    assert!(kernel.set_classes(&[ProbePolicy::default(); 3]).is_err());
-    assert_eq!(kernel.counters().received().rtt.len(), 2);
-    kernel.set_settings(&Settings::default()).unwrap();
 }

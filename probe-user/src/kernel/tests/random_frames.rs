@@ -81,6 +81,7 @@ fn contents(row: &Row) -> impl PartialEq + std::fmt::Debug + use<> {
 
 /// Sets all rows to what they are before each frame.
 fn reset(rows: &[Row]) {
+    rows.iter().for_each(Row::clear);
     let hosts = ends().map(|(_, host)| host);
     for (row, number) in rows.iter().zip(0..TARGETS) {
         let host = hosts[number as usize / 3];
@@ -105,7 +106,7 @@ fn reset(rows: &[Row]) {
 
 #[test]
 fn monitor_receives_random_frames_as_its_sockets_do() {
-    let Some(mut kernel) = privileged(Kernel::load(room(TARGETS + 1, 3, 1, 1))) else {
+    let Some(mut kernel) = privileged(Kernel::load(sizes(TARGETS, 3, 1))) else {
         return;
     };
     let settings = Settings {
@@ -122,9 +123,11 @@ fn monitor_receives_random_frames_as_its_sockets_do() {
     });
     kernel.set_settings(&settings).unwrap();
     kernel.set_classes(&classes).unwrap();
-    let mut directory = kernel.take_services().unwrap();
-    directory.insert(SERVICE, RowIndex(TARGETS)).unwrap();
-    let table = kernel.table().unwrap();
+    kernel
+        .pages()
+        .insert_service(SERVICE, RowIndex(TARGETS))
+        .unwrap();
+    let table = kernel.table();
     let model = MonitorModel {
         settings,
         classes: classes.to_vec(),
@@ -275,7 +278,7 @@ fn host_answers_random_frames_as_its_sockets_do() {
 
 #[test]
 fn random_frames_leave_unchanged_unless_they_are_pings() {
-    let Some(mut kernel) = privileged(Kernel::load(room(1, 1, 1, 1))) else {
+    let Some(mut kernel) = privileged(Kernel::load(sizes(1, 1, 1))) else {
         return;
     };
     let settings = Settings {

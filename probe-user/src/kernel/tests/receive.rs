@@ -6,17 +6,19 @@ use probe_common::{
     wire::Message,
 };
 
+use probe_common::pages::PAGE_GROUPS;
+
 use super::*;
 
 /// A monitor with one IPv4 and one IPv6 target, of which a pong after 1 s is late and after 4 s is stale.
 struct PongReceiver {
     kernel: Kernel,
-    table: Table,
+    table: Arc<Table>,
 }
 
 impl PongReceiver {
     fn new() -> Option<Self> {
-        let mut kernel = privileged(Kernel::load(room(3, 2, 2, 1)))?;
+        let mut kernel = privileged(Kernel::load(sizes(3, 2, 1)))?;
         kernel
             .set_settings(&Settings {
                 keys: keys(),
@@ -34,7 +36,7 @@ impl PongReceiver {
         kernel
             .set_classes(&[ProbePolicy::default(), class])
             .unwrap();
-        let table = kernel.table().unwrap();
+        let table = kernel.table();
         for (row, (_, host)) in table.rows().iter().zip(ends()) {
             row.assign(Some((host.ip().into(), host.port())), ClassIndex(1));
         }
@@ -223,6 +225,14 @@ fn stamp_answers_are_received_with_their_times() {
         }
         let told = monitor.table.clocks()[target].get().unwrap();
         assert_eq!((told.seq, told.delay), (row.sent(), row.pong().1 - 5));
+
+        // As reflectors of TWAMP Light answer.
+        for length in [36, 38, 41, 64, 100] {
+            let whole = answer(target, row.open(), &key, 0);
+            let frame = changed(&whole, |frame| frame.payload.resize(length, 0));
+            assert_eq!(monitor.run(&frame), XDP_DROP, "{length} bytes");
+            assert_eq!(row.answer(row.sent()), PingAnswer::Good, "{length} bytes");
+        }
 
         let again = answer(target, row.sent(), &key, 0);
         let late = answer(target, row.open(), &key, 2_500_000_000);
@@ -437,7 +447,7 @@ fn pongs_of_groups_without_a_histogram_pass() {
         (action, monitor.row(0).received())
     };
     assert_eq!(set_group(1), (XDP_DROP, 1));
-    assert_eq!(set_group(2), (XDP_PASS, 1));
+    assert_eq!(set_group(PAGE_GROUPS), (XDP_PASS, 1));
     let count = |monitor: &PongReceiver| {
         let received = monitor.kernel.counters().received();
         received
@@ -448,13 +458,13 @@ fn pongs_of_groups_without_a_histogram_pass() {
     };
     assert_eq!(count(&monitor), 1);
     monitor.kernel.counters().forget_group(1);
-    monitor.kernel.counters().forget_group(2);
+    monitor.kernel.counters().forget_group(PAGE_GROUPS);
     assert_eq!(count(&monitor), 0);
 }
 
 #[test]
 fn everything_passes_without_settings() {
-    let Some(kernel) = privileged(Kernel::load(room(1, 1, 1, 1))) else {
+    let Some(kernel) = privileged(Kernel::load(sizes(1, 1, 1))) else {
         return;
     };
     let frame = frame(&pong(0, 1, 0)).bytes();

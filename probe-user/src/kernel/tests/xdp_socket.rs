@@ -10,7 +10,7 @@ use crate::system::xdp_socket::{FlushError, TX_RING, XdpSocket};
 
 /// Runs a test with a socket on one end of a veth pair.
 fn with_socket(test: fn(XdpSocket)) {
-    if privileged(Kernel::create(room(1, 1, 1, 1))).is_none() {
+    if privileged(Kernel::create(sizes(1, 1, 1))).is_none() {
         return;
     }
     in_namespace(move || {

@@ -26,7 +26,7 @@ use crate::{
             frames::{TestFrame, run_as_live},
             keys,
             network::TestNamespace,
-            now, privileged, room,
+            now, privileged, sizes,
         },
     },
     metrics::received::Source as _,
@@ -52,14 +52,14 @@ const MACS: [[u8; 6]; 2] = [[2, 0, 0, 0, 0, 2], [2, 0, 0, 0, 0, 1]];
 pub(super) struct PingSender {
     pub(super) kernel: Kernel,
     hops: HopMap,
-    pub(super) table: Table,
+    pub(super) table: Arc<Table>,
 }
 
 impl PingSender {
     fn new(rows: u32) -> Option<Self> {
-        let mut kernel = privileged(Kernel::load(room(rows, 1, 1, 8)))?;
+        let mut kernel = privileged(Kernel::load(sizes(rows, 1, 8)))?;
         kernel.set_settings(&settings(rows)).unwrap();
-        let table = kernel.table().unwrap();
+        let table = kernel.table();
         let hops = kernel.take_hops().unwrap();
         let mut sender = Self {
             kernel,

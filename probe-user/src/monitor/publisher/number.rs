@@ -40,7 +40,7 @@ impl Number {
 
     /// Returns what has this row.
     pub fn of_row(row: u32, live: &Live) -> Self {
-        match row.checked_sub(live.target_states.room()) {
+        match row.checked_sub(live.target_states.capacity()) {
             None => Self::Target(TargetIndex(row)),
             Some(service) => Self::Service(ServiceIndex(service)),
         }
