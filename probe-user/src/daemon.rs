@@ -19,7 +19,7 @@ mod scale;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
@@ -105,6 +105,8 @@ pub struct Daemon {
     capacity: Capacity,
     scale: Scale,
     adoption: Adoption,
+    /// What the last run has left, while lists are unread whose targets may continue with it.
+    earlier: Option<Arc<SavedState>>,
     /// Acts on verdicts, see [`Daemon::start_actions`].
     actions: Option<Actions>,
 }
@@ -127,7 +129,10 @@ fn first_fleet(
     let detail = config.detail;
     let share = membership.and_then(Membership::first_share);
     let mut fleet = config.take_fleet(|_| None);
-    let faults = add_listed(&mut fleet, listed, detail, share.as_deref(), |_| None)?;
+    fleet.unread = listed.unread.clone();
+    let faults = add_listed(&mut fleet, &listed.lists, detail, share.as_deref(), |_| {
+        None
+    })?;
     if let Some(share) = share {
         let whole = fleet.succeed(&Fleet::default(), &[]);
         fleet = Arc::new(whole).take_part(share, &mut Vec::new());
@@ -154,7 +159,7 @@ impl Daemon {
         let metrics = Arc::new(MonitorMetrics::new());
         let mut files = Files::start(metrics.clone(), &storage.join("lists"), &config.sources);
         files.first(Instant::now() + FILES_TIMEOUT).await;
-        let listed = files.listed(&config.sources);
+        let listed = files.listed(&config.sources, &Fleet::default(), &Listed::default());
         let (fleet, has_faults) = first_fleet(&mut config, &listed, membership.as_ref())?;
         let services = fleet.expected_services();
         let needed =
@@ -228,6 +233,7 @@ impl Daemon {
             capacity,
             scale: Scale::new(&config.transmit),
             adoption,
+            earlier: None,
             actions: None,
         };
         daemon.begin(fleet, saved).await?;
@@ -265,6 +271,7 @@ impl Daemon {
         self.update_network();
         if let Some(first) = stages.first() {
             saved.restore(&self.monitor, &first.fleet);
+            self.earlier = (!first.fleet.unread.is_empty()).then(|| Arc::new(saved));
         }
         for stage in stages {
             self.find_hops(stage.fleet.clone());
@@ -280,6 +287,14 @@ impl Daemon {
             self.fleet.groups.len()
         );
         Ok(())
+    }
+
+    /// Returns what the last run has left, for as long as a part of it has to be saved again.
+    pub fn earlier_state(&self) -> Weak<SavedState> {
+        self.earlier
+            .as_ref()
+            .map(Arc::downgrade)
+            .unwrap_or_default()
     }
 
     /// Returns what scrapes read.
@@ -315,6 +330,10 @@ impl Daemon {
             }
         }
         let old = std::mem::replace(&mut self.fleet, fleet.clone());
+        if let Some(earlier) = &self.earlier {
+            earlier.restore_late(&self.monitor, &old, &stage);
+        }
+        self.report_unread(&old);
         self.update_receivers()?;
         if self.fleet.detail != old.detail {
             tracing::info!(

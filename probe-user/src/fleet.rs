@@ -17,6 +17,7 @@ mod services;
 mod target;
 mod unknown_services;
 mod unnumbered;
+mod unread;
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -40,6 +41,7 @@ pub use self::{
     services::{AUTO_GROUP, Adopted, ExpectedService, Service},
     target::{Alias, Label, Name, Origin, Target},
     unknown_services::UnknownServices,
+    unread::UnreadList,
 };
 use crate::core::{
     confirm::ConfirmPolicy,
@@ -69,6 +71,8 @@ pub struct Fleet {
     pub index: Index,
     /// Which part of the targets it has, where several monitors share them.
     pub part: Option<Arc<Part>>,
+    /// The lists whose targets are missing in it.
+    pub unread: Arc<[UnreadList]>,
 }
 
 /// Targets that share labels and a histogram.

@@ -36,7 +36,7 @@ use self::{
 };
 use crate::{
     core::{cause::Cause, verdict::State},
-    fleet::ServiceId,
+    fleet::{Fleet, ServiceId},
     metrics::MonitorMetrics,
     state::{
         events::{Event, Subject},
@@ -212,8 +212,13 @@ impl Recorder {
         };
         let mut records = start.encode()?;
         let mut states = self.unwell();
-        if !gap.is_empty() {
-            states.extend(self.recovered(unwell_at_end(&self.folder.path)?, gap.start));
+        let fleet = self.live.fleet.load_full();
+        if !gap.is_empty() || !fleet.unread.is_empty() {
+            let unwell = unwell_at_end(&self.folder.path)?;
+            states.extend(unlisted(&unwell, &fleet, gap.start));
+            if !gap.is_empty() {
+                states.extend(self.recovered(unwell, gap.start));
+            }
         }
         states.sort_by_key(|event| event.time);
         // What happened in the gap is recorded now. There were at least as many events, whose numbers are free.
@@ -291,6 +296,19 @@ impl Recorder {
         });
         recovered.collect()
     }
+}
+
+/// Returns those of the `unwell` whose list is unread, each as an event before `until` (ms since the Unix epoch): their outage
+/// goes on.
+fn unlisted(unwell: &HashMap<Subject, State>, fleet: &Fleet, until: u64) -> Vec<PastEvent> {
+    let events = unwell.iter().filter_map(|(subject, &state)| {
+        let target = subject.target();
+        let list = fleet.unread_list_of(&target.group)?;
+        let (change, time) = ([Some(State::Pending), Some(state)], until.saturating_sub(1));
+        let event = || PastEvent::new(0, time, subject, change, list.to_string());
+        fleet.find(target).is_none().then(event)
+    });
+    events.collect()
 }
 
 fn is_unwell(state: State) -> bool {

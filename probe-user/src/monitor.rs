@@ -33,7 +33,7 @@ use self::{
 pub use self::{
     cluster_verdicts::OwnShare,
     log::log_changes,
-    saved::{SavedState, lock_folder, save_last_state, save_state},
+    saved::{SavedState, StateSaver, lock_folder},
 };
 use crate::{
     cluster::{Membership, leader::Candidacy, leadership::Leadership},

@@ -232,16 +232,23 @@ fn health(probers: &ProberHealth, now: Instant) -> (StatusCode, String) {
         None => (StatusCode::OK, HEALTHY.to_owned()),
         Some(stall) => (StatusCode::SERVICE_UNAVAILABLE, format!("{stall}\n")),
     }
-    let hangs = format!("prober loop stalled for {} s\n", idle.as_secs());
-    (StatusCode::SERVICE_UNAVAILABLE, hangs)
 }
 
-async fn ready(State(shared): State<Arc<WebState>>) -> (StatusCode, &'static str) {
-    if shared.web.exporter.live.probers.is_ready() {
-        (StatusCode::OK, "heartprobe is ready\n")
+async fn ready(State(shared): State<Arc<WebState>>) -> (StatusCode, String) {
+    let live = &shared.web.exporter.live;
+    let fleet = live.whole_fleet();
+    let not_ready = "heartprobe does not probe all targets yet";
+    if !live.probers.is_ready() {
+        (StatusCode::SERVICE_UNAVAILABLE, format!("{not_ready}\n"))
+    } else if let Some(list) = fleet.awaited_list() {
+        (
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("{not_ready}: {list}\n"),
+        )
+    } else if let Some(list) = fleet.unread.first() {
+        (StatusCode::OK, format!("heartprobe is ready, but {list}\n"))
     } else {
-        let why = "heartprobe does not probe all targets yet\n";
-        (StatusCode::SERVICE_UNAVAILABLE, why)
+        (StatusCode::OK, "heartprobe is ready\n".to_owned())
     }
 }
 

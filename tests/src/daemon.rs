@@ -156,15 +156,46 @@ impl<'net> Daemon<'net> {
 
     /// The same, by this program.
     #[must_use]
-    pub fn restart_by(mut self, program: Command, signal: Signal) -> Self {
+    pub fn restart_by(self, program: Command, signal: Signal) -> Self {
+        self.relaunch(program, signal, || {}).until_ready()
+    }
+
+    /// Ends it by this signal, calls `meanwhile`, and starts it again. Waits only until its API answers.
+    #[must_use]
+    pub fn restart_unready(self, signal: Signal, meanwhile: impl FnOnce()) -> Self {
+        self.relaunch(heartprobe(), signal, meanwhile)
+            .until_serving()
+    }
+
+    /// Starts the daemon with the files in this folder, and waits only until its API answers.
+    pub fn run_unready(folder: TempDir, namespace: &'net Namespace, config: &str) -> Self {
+        Self::launch(namespace, folder, config, heartprobe()).until_serving()
+    }
+
+    fn until_serving(self) -> Self {
+        let page = || {
+            self.get("/api/v1/monitor")
+                .ok()
+                .filter(|page| page.status == 200)
+        };
+        assert!(
+            poll(START, page).is_some(),
+            "the daemon does not answer\n{}",
+            self.log()
+        );
+        self
+    }
+
+    fn relaunch(mut self, program: Command, signal: Signal, meanwhile: impl FnOnce()) -> Self {
         self.signal(signal);
         self.exit(START);
+        meanwhile();
         let Self {
             namespace, folder, ..
         } = self;
         let config = fs::read_to_string(folder.path().join("heartprobe.yml"));
         let config = config.expect("it was started with it");
-        Self::launch(namespace, folder, &config, program).until_ready()
+        Self::launch(namespace, folder, &config, program)
     }
 
     /// Starts a daemon that is not expected to run.

@@ -24,6 +24,7 @@ pub mod http;
 pub mod icmp;
 pub mod junk;
 pub mod lease;
+pub mod lists;
 pub mod memory;
 pub mod metrics;
 pub mod net;

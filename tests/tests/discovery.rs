@@ -2,17 +2,12 @@
 
 #![expect(clippy::unwrap_used, reason = "tests and their helpers")]
 
-use std::{
-    io::{Read as _, Write as _},
-    net::{TcpListener, TcpStream},
-    sync::{Arc, Mutex},
-    thread,
-    time::Duration,
-};
+use std::time::Duration;
 
 use heartprobe_tests::{
     daemon::{Daemon, State},
     dns::{Dns, dnsmasq},
+    lists::ListServer,
     net::{Namespace, Net},
     peer::Host,
     process::{Process, poll},
@@ -27,43 +22,6 @@ const HOSTS: [&str; 3] = ["198.19.0.1", "198.19.0.2", "198.19.0.3"];
 const NOTICED: Duration = Duration::from_secs(20);
 
 const DEFAULTS: &str = "defaults: {interval: 250ms, timeout: 200ms, late_after: 80ms}\n";
-
-/// A web server with a list of targets.
-#[derive(Clone, Default)]
-struct ListServer {
-    /// `None`: requests are not answered.
-    list: Arc<Mutex<Option<String>>>,
-    hanging: Arc<Mutex<Vec<TcpStream>>>,
-}
-
-impl ListServer {
-    fn start(namespace: &Namespace) -> Self {
-        let listener = namespace.enter(|| TcpListener::bind("127.0.0.1:9080"));
-        let listener = listener.unwrap();
-        let server = Self::default();
-        let own = server.clone();
-        thread::spawn(move || {
-            for stream in listener.incoming() {
-                let mut stream = stream.unwrap();
-                let _ = stream.read(&mut [0; 1024]);
-                let Some(list) = own.list.lock().unwrap().clone() else {
-                    own.hanging.lock().unwrap().push(stream);
-                    continue;
-                };
-                let length = list.len();
-                let head = format!("Content-Type: application/json\r\nContent-Length: {length}");
-                let _ = write!(stream, "HTTP/1.1 200 OK\r\n{head}\r\n\r\n{list}");
-            }
-        });
-        server
-    }
-
-    fn set(&self, targets: Option<&str>) {
-        let list = targets.map(|targets| format!(r#"[{{"targets": ["{targets}"]}}]"#));
-        *self.list.lock().unwrap() = list;
-        self.hanging.lock().unwrap().clear();
-    }
-}
 
 /// Returns what the API reports of a list.
 fn report(daemon: &Daemon<'_>, source: &str) -> Value {
@@ -118,21 +76,25 @@ fn unusable_list_of_a_web_server_stops_no_reload() {
     let _hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
     let server = ListServer::start(&net.monitor);
     let url = "http://127.0.0.1:9080/hosts";
+    // Many services reach a limit with few targets.
+    let services: Vec<_> = (0..1024).map(|number| format!("s{number}")).collect();
+    let services = format!("session_timeout: 1h, services: [{}]", services.join(", "));
     let config = |target: &str| {
         let list = format!("http_sd_configs: [{{url: '{url}', refresh_interval: 1s}}]");
         format!(
-            "{DEFAULTS}groups:\n- {{name: test, targets: [{target}]}}\n- {{name: listed, {list}}}\n"
+            "{DEFAULTS}groups:\n- {{name: test, session_timeout: 1h, services: [a], targets: [{target}]}}\n\
+             - {{name: listed, {services}, {list}}}\n"
         )
     };
     server.set(Some(HOSTS[0]));
-    let daemon = Daemon::run(&net.monitor, &config(""));
+    let daemon = Daemon::run(&net.monitor, &config("198.19.0.9"));
     daemon.until_state(HOSTS[0], State::Up);
     assert_eq!(error(&daemon, url), None);
 
-    // More than there is room for.
-    server.set(Some("198.18.0.0/17"));
+    // Together with the configured target it exceeds the limit.
+    server.set(Some(r#"10.0.0.0/22", "10.0.4.0/30"#));
     let said = poll(NOTICED, || error(&daemon, url)).expect("an error");
-    assert!(said.contains("make room"), "{said}");
+    assert!(said.contains("exceeds the limit"), "{said}");
     daemon.reload(&config(HOSTS[1]));
     daemon.until_state(HOSTS[1], State::Up);
     daemon.holds(HOSTS[0], State::Up, 4);

@@ -89,8 +89,8 @@ async fn health(
     wait_for_change(&catalog, &query, |changed| changed == group).await;
     let passing = query.get(PASSING).map(|value| value.to_ascii_lowercase());
     let is_filtered = passing.is_some_and(|value| !matches!(&*value, "0" | "f" | "false"));
-    search(catalog, move |overview| {
-        let readings: Vec<_> = members(overview, &group).collect();
+    search(catalog, group, move |overview, group| {
+        let readings: Vec<_> = members(overview, group).collect();
         let failing = readings
             .iter()
             .filter(|reading| status(reading).1 != PASSING);
@@ -113,8 +113,8 @@ async fn instances(
     Query(query): Query<Parameters>,
 ) -> Response {
     wait_for_change(&catalog, &query, |changed| changed == group).await;
-    search(catalog, move |overview| {
-        members(overview, &group)
+    search(catalog, group, move |overview, group| {
+        members(overview, group)
             .map(|reading| Instance::new(&overview.fleet, reading.target).catalog_entry())
             .collect()
     })
@@ -143,10 +143,16 @@ async fn own() -> Response {
 /// Answers on another thread: going through a large fleet takes a while.
 async fn search(
     catalog: Arc<Catalog>,
-    list: impl FnOnce(&Overview<'_>) -> Value + Send + 'static,
+    group: String,
+    list: impl FnOnce(&Overview<'_>, &str) -> Value + Send + 'static,
 ) -> Response {
     let found = threads::run_in_turn(&threads::SEARCHES, move || {
-        with_index(catalog.index(), &list(&catalog.live.overview()))
+        let (index, overview) = (catalog.index(), catalog.live.overview());
+        match overview.fleet.unread_list_of(&group) {
+            // After an error clients keep the instances that they know.
+            Some(list) => (StatusCode::SERVICE_UNAVAILABLE, format!("{list}\n")).into_response(),
+            None => with_index(index, &list(&overview, &group)),
+        }
     });
     found.await.unwrap_or_else(|error| {
         (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response()

@@ -7,7 +7,7 @@ use probe_common::index::{ServiceIndex, TargetIndex};
 use super::observation::judging_time;
 use crate::{
     core::verdict::State,
-    fleet::{Fleet, LabelSet, Target},
+    fleet::{Fleet, LabelSet, Target, UnreadList},
 };
 
 /// Which targets or services a rule is about. An empty list stands for all.
@@ -28,6 +28,12 @@ impl Scope {
     pub fn has_group(&self, name: &str) -> bool {
         let is_all = self.groups.is_empty() && self.labels.is_empty() && self.targets.is_empty();
         is_all || self.groups.iter().any(|group| **group == *name)
+    }
+
+    /// Returns an unread list that may have targets which it contains.
+    pub fn unread_list<'a>(&self, fleet: &'a Fleet) -> Option<&'a UnreadList> {
+        let mut unread = fleet.unread.iter();
+        unread.find(|list| self.groups.is_empty() || self.has_group(&list.group))
     }
 
     /// Returns whether it contains a target.
@@ -52,6 +58,8 @@ pub struct GroupCoverage {
     pub members: usize,
     /// How long it takes at most until all that live are seen again after an outage, ns.
     pub recovery: u64,
+    /// Whether it may have more members, because a list is unread.
+    pub is_incomplete: bool,
 }
 
 /// The targets or services of one fleet that a rule covers.
@@ -69,6 +77,13 @@ impl Coverage {
     /// Returns what a rule covers of a fleet.
     pub fn of(scope: &Scope, fleet: &Fleet) -> Self {
         let mut coverage = Self::default();
+        for list in fleet.unread.iter() {
+            coverage
+                .groups
+                .entry(list.group.clone())
+                .or_default()
+                .is_incomplete = true;
+        }
         let count = |groups: &mut HashMap<Arc<str>, GroupCoverage>, target: &Target| {
             let group = groups.entry(fleet.group_of(target).name.clone());
             let group = group.or_default();

@@ -59,8 +59,8 @@ pub struct DnsZone {
     pub ttl: Duration,
 }
 
-/// The addresses in service, by the name of the group in lower case.
-type GroupAddresses = HashMap<String, Vec<IpAddr>>;
+/// The addresses in service, by the name of the group in lower case; `None` while a list of the group is unread.
+type GroupAddresses = HashMap<String, Option<Vec<IpAddr>>>;
 
 /// The same for those who ask; `None` until the monitor knows the targets.
 type LatestGroupAddresses = ArcSwapOption<GroupAddresses>;
@@ -184,12 +184,16 @@ impl DnsZone {
             // Resolvers then ask another monitor.
             return ResponseCode::ServFail;
         };
-        answer.metadata.authoritative = true;
         let ttl = self.ttl.as_secs() as u32;
         let below = name.iter().count() - self.zone.iter().count();
         let labels = name.iter().take(below);
         let labels: Vec<_> = labels.map(String::from_utf8_lossy).collect();
         let group = addresses.get(&labels.join(".").to_lowercase());
+        let group = match group {
+            Some(None) => return ResponseCode::ServFail,
+            group => group.and_then(Option::as_ref),
+        };
+        answer.metadata.authoritative = true;
         let is_asked = |address: &&IpAddr| match query.query_type() {
             RecordType::A => address.is_ipv4(),
             RecordType::AAAA => address.is_ipv6(),
@@ -277,8 +281,12 @@ fn in_service(rule: &ActionRule, fleet: &Fleet, rule_targets: &RuleTargets) -> G
     let addresses =
         |[serving, out]: [Vec<IpAddr>; 2]| if serving.is_empty() { out } else { serving };
     let groups = groups.into_iter();
+    let unread = fleet.unread.iter();
+    let unread =
+        unread.filter(|list| rule.scope.groups.is_empty() || rule.scope.has_group(&list.group));
     groups
-        .map(|(group, both)| (group, addresses(both)))
+        .map(|(group, both)| (group, Some(addresses(both))))
+        .chain(unread.map(|list| (list.group.to_lowercase(), None)))
         .collect()
 }
 

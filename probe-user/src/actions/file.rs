@@ -191,6 +191,8 @@ impl RenderedFile {
         let mut seen: Option<FileInputs> = None;
         let mut needs_reload = false;
         let mut told = None;
+        // When it last waited for a list.
+        let mut last_unread: Option<Instant> = None;
         loop {
             sleep(CHECK_INTERVAL).await;
             let Some(rule_targets) = rule_targets.load_full() else {
@@ -213,7 +215,21 @@ impl RenderedFile {
             {
                 continue;
             }
-            let is_new = live.new_targets.get().is_none() && live.probers.age() < LEARNING_TIME;
+            if let Some(list) = rule.scope.unread_list(&now.fleet)
+                && seen.is_none()
+                && this.exists().await
+            {
+                if last_unread.replace(Instant::now()).is_none() {
+                    tracing::warn!(
+                        "action {}: {} stays as it is: {list}",
+                        rule.name,
+                        this.path.display()
+                    );
+                }
+                continue;
+            }
+            let learning = last_unread.map_or_else(|| live.probers.age(), |since| since.elapsed());
+            let is_new = live.new_targets.get().is_none() && learning < LEARNING_TIME;
             let may_wait = is_new && seen.is_none() && !is_last;
             let (file, own, verdicts) = (this.clone(), rule.clone(), live.clone());
             let (fleet, rule_targets) = (now.fleet.clone(), now.rule_targets.clone());
@@ -252,6 +268,12 @@ impl RenderedFile {
             }
             told = failed;
         }
+    }
+
+    /// Returns whether there may be a file of before.
+    async fn exists(&self) -> bool {
+        let path = self.path.clone();
+        threads::run(move || path.exists()).await.unwrap_or(true)
     }
 
     /// Returns whether the file exists, while a target that was out of service may still be so: it neither answers yet nor has the

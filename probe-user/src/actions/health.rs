@@ -76,7 +76,13 @@ async fn health(
 /// Tells about the target with this name, if there is one.
 fn tell(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &str) -> Response {
     let Some(reading) = found else {
-        return (StatusCode::NOT_FOUND, format!("no such target: {name}\n")).into_response();
+        let unread = overview
+            .fleet
+            .unread
+            .first()
+            .map(|list| format!("; {list}"));
+        let text = format!("no such target: {name}{}\n", unread.unwrap_or_default());
+        return (StatusCode::NOT_FOUND, text).into_response();
     };
     let id = overview.fleet.id_of(reading.target);
     let since = overview.time(reading.verdict.since());

@@ -24,6 +24,8 @@ pub struct Observation {
     fleet: Arc<Fleet>,
     /// When targets got another address.
     moved: HashMap<TargetIndex, Moment>,
+    /// When groups got the targets of a list that was unread. These may have verdicts of the last run.
+    completed: HashMap<Arc<str>, Moment>,
 }
 
 impl Observation {
@@ -31,6 +33,7 @@ impl Observation {
     pub fn interrupt(&mut self, now: Moment) {
         self.since = now;
         self.moved.clear();
+        self.completed.clear();
     }
 
     /// Notes at `now` which targets of a new fleet have another address than before.
@@ -39,6 +42,8 @@ impl Observation {
             return;
         }
         let old = std::mem::replace(&mut self.fleet, fleet.clone());
+        let groups = old.unread.iter().map(|list| (list.group.clone(), now));
+        self.completed.extend(groups);
         let moved = fleet.iter().filter(|&(index, target)| {
             let before = old.target(index);
             before.is_some_and(|before| before.address != target.address)
@@ -59,6 +64,8 @@ impl Observation {
             return true;
         };
         let since = self.moved.get(&target).copied().unwrap_or(self.since);
+        let completed = self.completed.get(&self.fleet.group_of(known).name);
+        let since = since.max(completed.copied().unwrap_or_default());
         let time = match service {
             Some(service) => beat_time(service.policy),
             None => judging_time(self.fleet.class_of(known), state),

@@ -396,7 +396,7 @@ impl RuleRunner {
     }
 
     /// Returns those that are in a state that the rule acts on, as far as they were observed for long enough, and those that it
-    /// acts on already and that are not up or flap.
+    /// acts on already and that are not up, flap, or may be in an unread list.
     fn candidates(
         &self,
         overview: &Overview<'_>,
@@ -441,7 +441,15 @@ impl RuleRunner {
                 self.rule.scope.contains(&self.fleet, known.target)
                     && self.fleet.judges(known.index)
             };
-            let known = overview.find(subject).filter(is_covered);
+            let known = overview.find(subject);
+            if known.is_none() && self.fleet.is_incomplete(&subject.target().group) {
+                candidates.push(Candidate {
+                    subject: subject.clone(),
+                    since: None,
+                    is_up: false,
+                });
+            }
+            let known = known.filter(is_covered);
             let is_left = |known: &SubjectReading<'_>| {
                 let reason = self.rule.reason(known.verdict, known.maintenance.is_some());
                 reason.is_none() && (known.is_flapping || !known.verdict.state().is_up())

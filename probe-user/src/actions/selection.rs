@@ -170,8 +170,10 @@ impl Selection {
             // Whoever fails again has its own place.
             let own = usize::from(self.leaving.contains_key(&subject));
             let others = if is_new { *kept - own } else { 0 };
-            let members = groups.get(group).map_or(0, |group| group.members);
-            if *taken + others >= limits.limit(members) {
+            let covered = groups.get(group).copied().unwrap_or_default();
+            // A limit from too few members must put nobody back into service.
+            let stays = !is_new && covered.is_incomplete;
+            if !stays && *taken + others >= limits.limit(covered.members) {
                 if !up.contains(&subject) {
                     *decision.beyond_share.entry(group.clone()).or_default() += 1;
                 }

@@ -26,7 +26,7 @@ use crate::{
     daemon::Daemon,
     history::{self, History, HistoryFolder},
     metrics::Exporter,
-    monitor::{self, SavedState},
+    monitor::{self, SavedState, StateSaver},
     parse::size,
     state::snapshot::Live,
     system::{
@@ -133,7 +133,12 @@ impl RunArgs {
         tracing::info!("metrics on {scheme}://{}/metrics", listener.local_addr()?);
         let exporter = Arc::new(daemon.exporter());
         let live = exporter.live.clone();
-        let mut readers = Self::start_readers(&exporter, &storage.path);
+        let saver = StateSaver {
+            exporter: exporter.clone(),
+            folder: storage.path.clone(),
+            earlier: daemon.earlier_state(),
+        };
+        let mut readers = Self::start_readers(&saver);
         let folder = HistoryFolder {
             path: storage.path.join(history::FOLDER),
             most: self.retention,
@@ -168,21 +173,24 @@ impl RunArgs {
         daemon.resign().await;
         drop(end);
         readers.abort_all();
+        // The last save needs it after the daemon has gone.
+        let _earlier = saver.earlier.upgrade();
         let stopped = daemon.stop();
         recorder.close();
-        monitor::save_last_state(exporter, storage.path.clone()).await;
+        saver.save_last().await;
         server.await.context("serving the metrics")?;
         // The error that ended the prober says more than that it has ended.
         stopped.and(followed).map(|()| ExitCode::SUCCESS)
     }
 
     /// Starts the tasks that read verdicts: for systemd, for the log, and for the next start.
-    fn start_readers(exporter: &Arc<Exporter>, storage: &Path) -> JoinSet<()> {
+    fn start_readers(saver: &StateSaver) -> JoinSet<()> {
+        let exporter = &saver.exporter;
         let live = &exporter.live;
         let mut readers = JoinSet::new();
         readers.spawn(report(exporter.clone()));
         readers.spawn(monitor::log_changes(live.clone()));
-        readers.spawn(monitor::save_state(exporter.clone(), storage.to_owned()));
+        readers.spawn(saver.clone().run());
         readers
     }
 
@@ -227,5 +235,14 @@ fn status(live: &Live) -> String {
     let counts: Vec<_> = counts
         .map(|(state, count)| format!("{count} {}", state.name()))
         .collect();
-    format!("{all} targets: {}", counts.join(", "))
+    let unread = live
+        .whole_fleet()
+        .unread
+        .first()
+        .map(|list| format!("; {list}"));
+    format!(
+        "{all} targets: {}{}",
+        counts.join(", "),
+        unread.unwrap_or_default()
+    )
 }

@@ -13,7 +13,13 @@ use super::{
     planner::{DesiredFleet, Job, Plan, PlanResult},
     reload::NewSettings,
 };
-use crate::{config::Config, fleet::TargetId, metrics::ListProblems, web::ReloadRequest};
+use crate::{
+    config::{Config, TargetSource},
+    fleet::{Fleet, TargetId, UnreadList},
+    metrics::ListProblems,
+    sources::Listed,
+    web::ReloadRequest,
+};
 
 /// The next changes to plan. They wait here while a plan is made.
 #[derive(Default)]
@@ -80,7 +86,7 @@ impl Daemon {
                 .adoption
                 .after(config.beats, &self.fleet, &self.monitor.live);
             let settings = NewSettings::of(&config, adopted.clone(), answer);
-            (detail, listed) = (config.detail, Arc::new(self.files.listed(&config.sources)));
+            (detail, listed) = (config.detail, self.listed_by(&config.sources));
             (
                 ChangeReason::Config(Box::new(settings)),
                 DesiredFleet::Configured(config, adopted),
@@ -94,7 +100,7 @@ impl Daemon {
             let desired = DesiredFleet::PartOf(part.whole.clone(), adopted);
             (ChangeReason::Share, desired)
         } else if due.sources || due.share {
-            listed = Arc::new(self.files.listed(&self.sources));
+            listed = self.listed_by(&self.sources);
             (
                 if due.share {
                     ChangeReason::Share
@@ -120,6 +126,10 @@ impl Daemon {
             share: self.share.borrow().clone(),
         };
         self.planner.begin(job, desired);
+    }
+
+    fn listed_by(&self, sources: &[Arc<TargetSource>]) -> Arc<Listed> {
+        Arc::new(self.files.listed(sources, &self.fleet, &self.listed))
     }
 
     /// Takes a finished plan. A refused one changes nothing.
@@ -163,6 +173,27 @@ impl Daemon {
         }
         self.list_problems = said;
         self.monitor.metrics.files.set_problems(problems);
+    }
+
+    /// Reports the lists that the current fleet lacks, and logs what has changed since the `old` one.
+    pub(super) fn report_unread(&self, old: &Fleet) {
+        let unread = &self.fleet.unread;
+        for list in unread.iter() {
+            let is_same =
+                |old: &UnreadList| (&old.group, &old.source) == (&list.group, &list.source);
+            if !old.unread.iter().any(is_same) {
+                tracing::warn!(
+                    "{list}: its targets are not probed until then, and keep their verdicts and actions"
+                );
+            }
+        }
+        if unread.is_empty() && !old.unread.is_empty() {
+            tracing::info!(
+                "all lists of targets are read: {} targets",
+                self.fleet.len()
+            );
+        }
+        self.monitor.metrics.files.set_unread(unread.clone());
     }
 
     /// Logs once what is wrong with parents. Files may list them later, so that refuses no fleet.

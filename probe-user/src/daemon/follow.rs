@@ -61,6 +61,10 @@ impl Daemon {
                 _ = again.tick() => {
                     self.update_engines().await;
                     self.scale().await?;
+                    // The state is saved from the fleet that readers see.
+                    if self.monitor.live.probers.is_ready() && self.monitor.live.fleet.load().unread.is_empty() {
+                        self.earlier = None;
+                    }
                 }
                 // Others wait for the next time.
                 _ = adopt.tick(), if is_idle => self.due.sources |= self.adoption.update(|| self.capacity.left(&self.fleet)),

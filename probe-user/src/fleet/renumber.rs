@@ -29,6 +29,7 @@ pub(super) fn renumber(new: Fleet, old: &Fleet) -> Fleet {
         detail: new.detail,
         labels: new.labels,
         part: new.part,
+        unread: new.unread,
         ..Fleet::default()
     };
     let group_numbers = place_groups(&mut fleet.groups, new.groups, old);

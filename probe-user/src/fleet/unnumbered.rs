@@ -26,6 +26,7 @@ impl Fleet {
         let mut fleet = Self {
             detail: self.detail,
             part: self.part.clone(),
+            unread: self.unread.clone(),
             ..Self::default()
         };
         let mut groups = vec![None; self.groups.len()];

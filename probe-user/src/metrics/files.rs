@@ -3,13 +3,16 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use prometheus::{IntCounter, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 
 use super::register::register;
+use crate::fleet::UnreadList;
+
+const NOT_READ: &str = "not read since the monitor started";
 
 /// Metrics of each list.
 pub struct FileMetrics {
@@ -18,6 +21,8 @@ pub struct FileMetrics {
     successful: IntGaugeVec,
     read_at: IntGaugeVec,
     skipped: IntGaugeVec,
+    unread_count: IntGauge,
+    unread: Mutex<Arc<[UnreadList]>>,
     known: Mutex<BTreeMap<ListId, KnownList>>,
     problems: Mutex<ListProblems>,
 }
@@ -77,6 +82,14 @@ impl FileMetrics {
                 "heartprobe_file_sd_skipped_entries",
                 "Invalid targets and labels of a list (file, web server or DNS name) that are left out.",
             ),
+            unread_count: register(
+                registry,
+                IntGauge::new(
+                    "heartprobe_file_sd_unread_sources",
+                    "Sources of targets that have never been read. Their targets are unknown, and not probed.",
+                ),
+            ),
+            unread: Mutex::default(),
             known: Mutex::default(),
             problems: Mutex::default(),
         }
@@ -90,7 +103,7 @@ impl FileMetrics {
             let file = file.to_string_lossy();
             let successful = self.successful.with_label_values(&[group, &file]);
             successful.set(0);
-            let error = Some("not read since the monitor started".to_owned());
+            let error = Some(NOT_READ.to_owned());
             KnownList {
                 result: ReadResult { at: None, error },
                 ..KnownList::default()
@@ -151,6 +164,12 @@ impl FileMetrics {
         *lock(&self.problems) = problems;
     }
 
+    /// Notes which sources the fleet lacks.
+    pub fn set_unread(&self, unread: Arc<[UnreadList]>) {
+        self.unread_count.set(unread.len() as i64);
+        *lock(&self.unread) = unread;
+    }
+
     /// Returns how each list was read.
     pub fn all(&self) -> BTreeMap<ListId, ReadResult> {
         let known = lock(&self.known);
@@ -161,6 +180,14 @@ impl FileMetrics {
         for (id, problem) in lock(&self.problems).iter() {
             if let Some(result) = results.get_mut(id) {
                 result.error.get_or_insert_with(|| problem.clone());
+            }
+        }
+        // A folder that hangs or is forbidden has no files to report.
+        for list in lock(&self.unread).iter() {
+            let mut known = results.iter();
+            if !known.any(|((group, _), result)| **group == *list.group && result.error.is_some()) {
+                let id = (list.group.to_string(), list.source.clone().into());
+                results.entry(id).or_default().error = Some(NOT_READ.to_owned());
             }
         }
         results

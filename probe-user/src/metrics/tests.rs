@@ -136,6 +136,7 @@ pub fn sample() -> Exporter {
     let mut gone = group("old", &[]);
     gone.gone = true;
     let fleet = Fleet {
+        unread: Arc::default(),
         version: 1,
         detail: Detail::All,
         groups: vec![

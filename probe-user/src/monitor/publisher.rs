@@ -4,6 +4,7 @@
 mod cluster;
 mod deferred;
 mod flapping;
+mod fleet;
 mod number;
 mod shared;
 
@@ -48,6 +49,8 @@ use crate::{
 pub enum PublisherMessage {
     /// These were not well when the history of the last run ended.
     UnwellBefore(HashMap<Subject, State>),
+    /// Which targets of the next fleet are not new, but continue from the last run after their list was read; by number.
+    Continued(Vec<bool>),
     /// By a prober.
     Reports(Vec<Report>),
     /// By another monitor of the cluster.
@@ -87,6 +90,8 @@ pub struct Publisher {
     restored: RestoredVerdicts,
     /// Who was not well when the history of the last run ended, and has not been judged since.
     unwell_before: HashMap<Subject, State>,
+    /// See [`PublisherMessage::Continued`].
+    continued: Vec<bool>,
     /// Until when these need no other monitors, and mass failures of the last run no silent hosts.
     restored_until: Moment,
     suspects: Suspects,
@@ -113,6 +118,7 @@ impl Publisher {
             shared: SharedVerdicts::default(),
             restored: RestoredVerdicts::default(),
             unwell_before: HashMap::new(),
+            continued: Vec::new(),
             restored_until: Moment(0),
             suspects: Suspects::default(),
             deferred: DeferredDeaths::default(),
@@ -147,6 +153,7 @@ impl Publisher {
             };
             match messages.recv_timeout(patience) {
                 Ok(PublisherMessage::UnwellBefore(unwell)) => self.unwell_before = unwell,
+                Ok(PublisherMessage::Continued(targets)) => self.continued = targets,
                 Ok(PublisherMessage::Reports(reports)) => self.publish(reports),
                 Ok(PublisherMessage::Peer(message)) => self.receive(message),
                 Ok(PublisherMessage::Cluster(cluster)) => self.cluster = Some(cluster),
@@ -370,87 +377,6 @@ impl Publisher {
         let number = Number::Target(reading.index);
         let states = [Some(State::Dead); 2];
         self.publish_event(&self.fleet, number, states, cause, clock::monotonic());
-    }
-
-    /// Shows this fleet from `now` on. Whoever is new in it is pending before anybody sees it: under its name nobody reads or
-    /// hears of another one that had its number before.
-    fn set_fleet(&mut self, fleet: Arc<Fleet>, now: Moment) {
-        let old = std::mem::replace(&mut self.fleet, fleet);
-        self.suspects.forget_fleet();
-        let fleet = &self.fleet.clone();
-        let cluster = self.cluster.as_mut();
-        let new = cluster.map_or_else(Vec::new, |cluster| cluster.set_fleet(fleet, now));
-        let changed: Vec<Number> = Number::all_of([&old, fleet])
-            .filter(|number| number.name(&old) != number.name(fleet))
-            .collect();
-        // At the start there may be verdicts of the last run.
-        let is_first = old.groups.is_empty();
-        if is_first {
-            self.restored_until = now + RESTORED_FOR;
-            self.suspects.restore(&self.live);
-        }
-        for &number in &changed {
-            self.note_change(&old, number);
-            self.note_change(fleet, number);
-            if is_first
-                && self.state(number) != State::Pending
-                && (self.cluster.is_none() || self.restore_opinion(number))
-            {
-                self.restored.insert(number.row(&self.live));
-                continue;
-            }
-            self.restored.remove(number.row(&self.live));
-            self.forget_outages(number);
-            // Who is only called otherwise from now on stays in its state. If its death waits, it goes on waiting.
-            let is_renamed = [&old, fleet].map(|fleet| number.target(fleet).is_some()) == [true; 2];
-            if is_renamed && self.deferred.contains_key(&number) {
-                continue;
-            }
-            self.deferred.remove(&number);
-            let known = number
-                .target(&old)
-                .map(|_| (self.state(number), Cause::Renamed));
-            let (state, cause) = known.unwrap_or_else(|| self.first_verdict(number, now));
-            self.set(number, state, &cause, now);
-            if let Number::Target(target) = number {
-                self.live.disputes.set(target, false, now);
-            }
-        }
-        self.metrics.set_groups(&fleet.groups);
-        self.live.fleet.store(fleet.clone());
-        // Whoever left comes first: its name may be another number's now.
-        for &number in &changed {
-            let states = [Some(self.state(number)), None];
-            self.publish_event(&old, number, states, Cause::Removed, now);
-        }
-        for &number in &changed {
-            let verdict = self.verdict(number);
-            let cause = number.cause(verdict, fleet, &self.live.service_verdicts);
-            self.publish_event(fleet, number, [None, Some(verdict.state())], cause, now);
-        }
-        for row in new {
-            let number = Number::of_row(row, &self.live);
-            // The others may not have it yet. Until they have said so, it is not up.
-            if !is_first && self.state(number) == State::Pending {
-                self.restored.insert(row);
-                self.restored_until = now + RESTORED_FOR;
-            }
-            self.update_from_cluster(number, now);
-        }
-        self.set_whole_fleet(now);
-        self.live.probers.set_published(fleet.version);
-    }
-
-    /// Returns the verdict on something new. Where monitors share the fleet, another one may have observed it before.
-    fn first_verdict(&mut self, number: Number, now: Moment) -> (State, Cause) {
-        let is_shared = self.fleet.part.is_some();
-        match is_shared
-            .then(|| self.verdict_of_cluster(number, now))
-            .flatten()
-        {
-            Some((state, cause, _)) => (state, cause),
-            None => (State::Pending, Cause::NoResult),
-        }
     }
 
     /// Publishes an event about the one that has this number in `fleet`, if there is one.

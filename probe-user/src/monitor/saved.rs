@@ -11,42 +11,26 @@
 mod counters;
 mod file;
 mod lock;
+mod saver;
 mod verdicts;
 
-use std::{
-    collections::HashMap,
-    io,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, path::Path};
 
-use tokio::time::{sleep, timeout};
+use probe_common::index::TargetIndex;
+use tokio::time::timeout;
 
 use self::file::DISK_TIMEOUT;
-pub use self::{counters::SavedCounters, lock::lock_folder, verdicts::SavedVerdicts};
+pub use self::{
+    counters::SavedCounters, lock::lock_folder, saver::StateSaver, verdicts::SavedVerdicts,
+};
 use super::{Monitor, PublisherMessage};
 use crate::{
     core::{time::Moment, verdict::State},
-    fleet::Fleet,
+    fleet::{Fleet, FleetChange, Stage},
     history,
-    metrics::Exporter,
-    state::events::Subject,
+    state::{events::Subject, snapshot::Live},
     system::{clock, threads},
 };
-
-/// How often it is looked whether verdicts have changed.
-const VERDICTS_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How often verdicts are saved without a change: the time of the file shows until when the monitor ran.
-const REFRESH_INTERVAL: Duration = Duration::from_mins(5);
-
-/// How often the changes by beats are saved.
-const COUNTERS_INTERVAL: Duration = Duration::from_secs(10);
-
-/// To save the state of a large fleet takes a while. The pause after it is so many times as long: for verdicts, and for counters,
-/// which are more.
-const PAUSES: [u32; 2] = [9, 19];
 
 /// What the last run has left.
 #[derive(Debug)]
@@ -80,25 +64,66 @@ impl SavedState {
     }
 
     /// Has a monitor continue with it. To be called before the first fleet is probed.
-    pub fn restore(self, monitor: &Monitor, fleet: &Fleet) {
+    pub fn restore(&mut self, monitor: &Monitor, fleet: &Fleet) {
         let live = &monitor.live;
         // Whoever ended the publisher is noticed by whoever waits for that.
         let _ = monitor
             .reports
-            .send(PublisherMessage::UnwellBefore(self.unwell));
-        let has_verdicts = self.verdicts.is_some();
-        if let Some(verdicts) = self.verdicts {
-            verdicts.restore(live, fleet);
+            .send(PublisherMessage::UnwellBefore(std::mem::take(
+                &mut self.unwell,
+            )));
+        if let Some(verdicts) = &self.verdicts {
+            verdicts.restore_mass_failures(live);
         }
-        if let Some(counters) = self.counters {
-            counters.restore(
-                live,
-                fleet,
-                has_verdicts,
-                &monitor.metrics,
-                &monitor.counters,
-            );
+        if let Some(counters) = &self.counters {
+            counters.restore_totals(live, fleet, &monitor.metrics, &monitor.counters);
         }
+        self.restore_first_targets(live, fleet);
+    }
+
+    fn restore_first_targets(&self, live: &Live, fleet: &Fleet) {
+        if let Some(is_known) = self.restore_targets(live, fleet, |_| true) {
+            let new = fleet.iter().filter(|(index, _)| !is_known[index.get()]);
+            // It is set only here.
+            let _ = live
+                .new_targets
+                .set(new.map(|(_, target)| fleet.id_of(target)).collect());
+        }
+    }
+
+    /// Has the targets continue that the `old` fleet lacked because their list was unread. To be called before the stage is
+    /// probed.
+    pub fn restore_late(&self, monitor: &Monitor, old: &Fleet, stage: &Stage) {
+        let fleet = &stage.fleet;
+        let mut is_late = vec![false; fleet.targets.len()];
+        for change in &stage.changes {
+            if let FleetChange::Add(index) = *change
+                && let Some(target) = fleet.target(index)
+            {
+                is_late[index.get()] = old.is_incomplete(&fleet.group_of(target).name);
+            }
+        }
+        if is_late.contains(&true) {
+            let is_known = self.restore_targets(&monitor.live, fleet, |index| is_late[index.get()]);
+            let continued = PublisherMessage::Continued(is_known.unwrap_or(is_late));
+            // Whoever ended the publisher is noticed by whoever waits for that.
+            let _ = monitor.reports.send(continued);
+        }
+    }
+
+    /// Restores verdicts, counters and sessions of the wanted targets. Returns which of them the last run had, by number, if that
+    /// is known.
+    fn restore_targets(
+        &self,
+        live: &Live,
+        fleet: &Fleet,
+        is_wanted: impl Fn(TargetIndex) -> bool,
+    ) -> Option<Vec<bool>> {
+        if let Some(verdicts) = &self.verdicts {
+            verdicts.restore(live, fleet, &is_wanted);
+        }
+        let counters = self.counters.as_ref()?;
+        Some(counters.restore_targets(live, fleet, self.verdicts.is_some(), is_wanted))
     }
 }
 
@@ -110,85 +135,6 @@ fn by_this_clock(offset: u64) -> impl Fn(Moment) -> Moment {
         Moment(0) => moment,
         Moment(at) => Moment(at.wrapping_add(offset).saturating_sub(now).max(1)),
     }
-}
-
-/// Writes one of the files.
-type Save = fn(&Exporter, &Path) -> io::Result<()>;
-
-/// Saves the state in `folder` until it is dropped.
-pub async fn save_state(exporter: Arc<Exporter>, folder: PathBuf) {
-    tokio::join!(
-        save_verdicts(&exporter, &folder),
-        save_counters(&exporter, &folder)
-    );
-}
-
-async fn save_verdicts(exporter: &Arc<Exporter>, folder: &Path) {
-    let live = &exporter.live;
-    let mut saved = (0, Instant::now());
-    let mut is_logged = false;
-    loop {
-        sleep(VERDICTS_INTERVAL).await;
-        let (sequence, started) = (live.events.sequence(), Instant::now());
-        // Before the first fleet is probed, the file has what the last run knew.
-        if !live.probers.is_ready() || saved.0 == sequence && saved.1.elapsed() < REFRESH_INTERVAL {
-            continue;
-        }
-        let written = save(exporter, folder, SavedVerdicts::save).await;
-        if written.is_ok() {
-            saved = (sequence, started);
-        }
-        if let Err(error) = &written
-            && !is_logged
-        {
-            tracing::warn!(
-                "cannot save verdicts in {}: {error}; after a restart all targets are pending until they are judged again, and \
-                 counters start at 0. Choose another folder with --storage.path",
-                folder.display()
-            );
-        }
-        is_logged = written.is_err();
-        sleep(started.elapsed() * PAUSES[0]).await;
-    }
-}
-
-async fn save_counters(exporter: &Arc<Exporter>, folder: &Path) {
-    let live = &exporter.live;
-    // Soon, because the counters of the last run are not complete any more.
-    let mut pause = VERDICTS_INTERVAL;
-    let mut saved = None;
-    loop {
-        sleep(pause).await;
-        let started = Instant::now();
-        let fleet = live.fleet.load_full();
-        // A monitor that is killed leaves nothing but the names of its targets and what beats have changed.
-        let is_changed = saved != Some(fleet.version) || !fleet.services.is_empty();
-        if live.probers.is_ready() && is_changed {
-            // If this fails, verdicts cannot be saved either, and that is logged.
-            let written = save(exporter, folder, SavedCounters::save).await;
-            saved = written.is_ok().then_some(fleet.version);
-        }
-        pause = COUNTERS_INTERVAL.max(started.elapsed() * PAUSES[1]);
-    }
-}
-
-/// Saves the last state when the monitor ends. A disk that hangs does not keep it from that.
-pub async fn save_last_state(exporter: Arc<Exporter>, folder: PathBuf) {
-    if exporter.live.probers.is_ready() {
-        let verdicts = save(&exporter, &folder, SavedVerdicts::save);
-        let counters = save(&exporter, &folder, SavedCounters::save_complete);
-        // A failure was logged before.
-        let _ = timeout(DISK_TIMEOUT, async { tokio::join!(verdicts, counters) }).await;
-    }
-}
-
-async fn save(exporter: &Arc<Exporter>, folder: &Path, save: Save) -> io::Result<()> {
-    let (exporter, folder) = (exporter.clone(), folder.to_owned());
-    threads::run(move || {
-        threads::lower_priority();
-        save(&exporter, &folder)
-    })
-    .await?
 }
 
 #[cfg(test)]

@@ -180,7 +180,7 @@ fn answers_rotate_through_a_very_large_group() {
     let all: Vec<_> = all.collect();
     let group = "a".repeat(63);
     for group in ["web", &group] {
-        let addresses = [(group.to_owned(), all.clone())].into();
+        let addresses = [(group.to_owned(), Some(all.clone()))].into();
         let name = format!("{group}.hosts.example.org.");
         let mut told = BTreeSet::new();
         for _ in 0..100 {

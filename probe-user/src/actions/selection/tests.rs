@@ -27,7 +27,14 @@ fn members(count: usize) -> HashMap<Arc<str>, GroupCoverage> {
 }
 
 fn members_seen_within(recovery: u64, members: usize) -> HashMap<Arc<str>, GroupCoverage> {
-    HashMap::from([("web".into(), GroupCoverage { members, recovery })])
+    HashMap::from([(
+        "web".into(),
+        GroupCoverage {
+            members,
+            recovery,
+            is_incomplete: false,
+        },
+    )])
 }
 
 #[test]

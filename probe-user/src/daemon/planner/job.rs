@@ -124,7 +124,8 @@ impl Job {
     /// Plans for what is configured, listed and adopted.
     fn add(&self, mut fleet: Fleet, listed: &Arc<Listed>, adopted: &[Adopted]) -> PlanResult {
         let share = self.share.as_deref();
-        let problems = add_listed(&mut fleet, listed, self.detail, share, |name| {
+        fleet.unread = listed.unread.clone();
+        let problems = add_listed(&mut fleet, &listed.lists, self.detail, share, |name| {
             self.names.get(name)
         })?;
         let stages = if self.share.is_some() {
@@ -137,7 +138,7 @@ impl Job {
         Ok(Plan {
             listed: Some(listed.clone()),
             list_problems: problems
-                .map(|(list, what)| (id(&listed[list]), what))
+                .map(|(list, what)| (id(&listed.lists[list]), what))
                 .collect(),
             ..Plan::new(stages)
         })
@@ -156,14 +157,14 @@ impl Job {
 }
 
 fn listings(listed: &Listed) -> impl Iterator<Item = &Arc<Listing>> {
-    listed.iter().map(|(_, listing)| listing)
+    listed.lists.iter().map(|(_, listing)| listing)
 }
 
 /// Returns why the targets of some lists are not probed: of those of the `new` ones that differ from those `used` instead.
 fn refused(refusal: &anyhow::Error, new: &Listed, used: &Listed) -> ListProblems {
     let what = format!("targets of files stay as they were: {refusal:#}");
     let is_used = |listing| listings(used).any(|used| Arc::ptr_eq(used, listing));
-    let refused = new.iter().filter(|(_, listing)| !is_used(listing));
+    let refused = new.lists.iter().filter(|(_, listing)| !is_used(listing));
     refused.map(|list| (id(list), what.clone())).collect()
 }
 
@@ -178,5 +179,17 @@ fn still_configured(config: &Config, listed: &Listed) -> Listed {
         let source = sources.find(|configured| configured.is_same(source))?;
         Some((source.clone(), listing.clone()))
     };
-    listed.iter().filter_map(find).collect()
+    let is_configured = |list: &&UnreadList| {
+        let mut sources = config.sources.iter();
+        sources.any(|source| *source.group() == *list.group)
+    };
+    Listed {
+        lists: listed.lists.iter().filter_map(find).collect(),
+        unread: listed
+            .unread
+            .iter()
+            .filter(is_configured)
+            .cloned()
+            .collect(),
+    }
 }

@@ -22,7 +22,7 @@ use probe_common::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{by_this_clock, file::SavedFile};
+use super::{SavedState, by_this_clock, file::SavedFile};
 use crate::{
     core::{cause::Cause, outages, session::PlannedRestart, time::Moment},
     fleet::{Fleet, Service, TargetId},
@@ -143,110 +143,198 @@ impl SavedCounters {
         })
     }
 
-    /// Saves the counters in `folder` while the monitor runs.
-    pub fn save(exporter: &Exporter, folder: &Path) -> io::Result<()> {
-        FILE.replace(folder, |file| write(exporter, false, file))
+    /// Saves the counters in `folder` while the monitor runs, and the `earlier` ones of targets whose list is unread.
+    pub fn save(
+        exporter: &Exporter,
+        earlier: Option<&SavedState>,
+        folder: &Path,
+    ) -> io::Result<()> {
+        FILE.replace(folder, |file| write(exporter, earlier, false, file))
     }
 
-    /// Saves them in `folder` when nothing is counted any more.
-    pub fn save_complete(exporter: &Exporter, folder: &Path) -> io::Result<()> {
-        FILE.replace(folder, |file| write(exporter, true, file))
+    /// Saves them likewise when nothing is counted any more.
+    pub fn save_complete(
+        exporter: &Exporter,
+        earlier: Option<&SavedState>,
+        folder: &Path,
+    ) -> io::Result<()> {
+        FILE.replace(folder, |file| write(exporter, earlier, true, file))
     }
 
-    /// Has a monitor continue with them. To be called when the verdicts are restored, and before the first fleet is probed.
-    /// `has_verdicts`: there were some. Otherwise nobody knows who was alive, and services are pending until their next beat.
-    pub fn restore(
+    /// Has the monitor and its groups continue with their counters. To be called before the first fleet is probed.
+    pub fn restore_totals(
         &self,
         live: &Live,
         fleet: &Fleet,
-        has_verdicts: bool,
         metrics: &MonitorMetrics,
         received: &ReceiveCounters,
     ) {
-        let numbers = fleet.groups.iter().zip(0..);
-        let numbers: HashMap<&str, usize> = numbers
-            .map(|(group, number)| (&*group.name, number))
-            .collect();
+        let numbers = group_numbers(fleet);
         let mut sum = Received {
             rtt: vec![Histogram::default(); fleet.groups.len()],
             ..Received::default()
         };
         let (mut series, mut groups) = (HashMap::new(), Vec::<(Arc<str>, _)>::new());
-        let (mut is_complete, mut convert) = (false, None);
-        let (mut target, mut count) = (None, 0);
-        let mut targets = TargetFinder {
-            fleet,
-            next: TargetIndex(0),
-            label: String::new(),
-        };
-        let mut is_known = vec![false; fleet.targets.len()];
-        let rows = live.table.rows();
         for record in self.records().flatten() {
             match record {
                 Record::Start {
-                    time,
-                    offset,
-                    is_complete: all,
-                    ..
+                    time, is_complete, ..
                 } => {
-                    is_complete = all;
                     if clock::realtime().saturating_sub(time) > outages::SHORT {
                         // It is set only here.
                         let _ = live.long_stop.set(clock::monotonic());
                     }
-                    convert = has_verdicts.then(|| by_this_clock(offset));
+                    if !is_complete {
+                        tracing::info!(
+                            "counters start at 0: the last run was killed, or could not save them"
+                        );
+                        return;
+                    }
                 }
                 Record::Series(id, total) => drop(series.insert(id, total)),
                 Record::Received(fates, beats) => (sum.fates, sum.beats) = (fates, beats),
                 Record::Group(name, totals, buckets, sum_ns) => {
                     groups.push((name.into(), totals));
                     if let Some(&number) = numbers.get(name) {
-                        sum.rtt[number] = Histogram { buckets, sum_ns };
+                        sum.rtt[number as usize] = Histogram { buckets, sum_ns };
                     }
                 }
-                Record::Target(group, name, counts) => {
-                    let group = groups.get(group as usize);
-                    target = group.and_then(|(group, _)| targets.find(group, name));
-                    if let Some(TargetIndex(number)) = target {
-                        is_known[number as usize] = true;
-                    }
-                    if let Some(target) = target.filter(|_| is_complete) {
-                        live.target_states.set_counts(rows, target, counts);
+                Record::Target(..) | Record::TargetRtt(..) | Record::Service(..) => break,
+            }
+        }
+        metrics.set_totals(groups.into_iter(), series);
+        received.add(&sum);
+    }
+
+    /// Has the wanted targets and their services continue, and returns which of them the last run had, by number. To be called
+    /// when their verdicts are restored, and before they are probed.
+    pub fn restore_targets(
+        &self,
+        live: &Live,
+        fleet: &Fleet,
+        has_verdicts: bool,
+        is_wanted: impl Fn(TargetIndex) -> bool,
+    ) -> Vec<bool> {
+        let mut targets = TargetFinder {
+            fleet,
+            next: TargetIndex(0),
+            label: String::new(),
+        };
+        let mut is_known = vec![false; fleet.targets.len()];
+        let (mut target, mut count) = (None, 0);
+        for (group, record) in self.target_records(has_verdicts) {
+            if let Record::Target(_, name, _) = record {
+                target = targets.find(&group, name).filter(|&index| is_wanted(index));
+            }
+            let Some(target) = target else { continue };
+            match record {
+                Record::Target(.., counts) => {
+                    is_known[target.get()] = true;
+                    if counts != TargetCounts::default() {
+                        live.target_states
+                            .set_counts(live.table.rows(), target, counts);
                         count += 1;
                     }
                 }
                 Record::TargetRtt(buckets, sum_ns) => {
-                    if let Some(target) = target.filter(|_| is_complete) {
-                        live.rtt_histograms.set(target, &unfold(&buckets, sum_ns));
-                    }
+                    live.rtt_histograms.set(target, &unfold(&buckets, sum_ns));
                 }
-                Record::Service(name, mut session) => {
-                    if !is_complete {
-                        session.counts = ServiceCounts::default();
-                    }
-                    let mut services = target.into_iter().flat_map(|on| fleet.services_of(on));
+                Record::Service(name, session) => {
+                    let mut services = fleet.services_of(target);
                     if let Some((index, service)) = services.find(|(_, known)| *known.name == *name)
                     {
-                        restore_session(live, index, service, session, convert.as_ref());
+                        restore_session(live, index, service, session);
                     }
                 }
+                _ => {}
             }
         }
-        let new = fleet
-            .iter()
-            .filter(|(index, _)| !is_known[index.0 as usize]);
-        // It is set only here.
-        let _ = live
-            .new_targets
-            .set(new.map(|(_, target)| fleet.id_of(target)).collect());
-        if !is_complete {
-            tracing::info!("counters start at 0: the last run was killed, or could not save them");
-            return;
+        if count > 0 {
+            tracing::info!("the counters of {count} targets continue");
         }
-        metrics.set_totals(groups.into_iter(), series);
-        received.add(&sum);
-        tracing::info!("the counters of {count} targets continue");
+        is_known
     }
+
+    /// Returns the records about targets and services as they count in this run, each with the name of its group. Without
+    /// verdicts nobody knows who was alive, and services are pending until their next beat.
+    fn target_records(&self, has_verdicts: bool) -> impl Iterator<Item = (Arc<str>, Record<'_>)> {
+        let (mut groups, mut group) = (Vec::<Arc<str>>::new(), None);
+        let (mut is_complete, mut convert) = (false, None);
+        self.records().flatten().filter_map(move |mut record| {
+            match &mut record {
+                Record::Start {
+                    offset,
+                    is_complete: all,
+                    ..
+                } => {
+                    (is_complete, convert) = (*all, has_verdicts.then(|| by_this_clock(*offset)));
+                    return None;
+                }
+                Record::Group(name, ..) => {
+                    groups.push((*name).into());
+                    return None;
+                }
+                Record::Series(..) | Record::Received(..) => return None,
+                Record::Target(number, _, counts) => {
+                    group = groups.get(*number as usize).cloned();
+                    if !is_complete {
+                        *counts = TargetCounts::default();
+                    }
+                }
+                Record::TargetRtt(..) if !is_complete => return None,
+                Record::TargetRtt(..) => {}
+                Record::Service(
+                    _,
+                    SavedSession {
+                        counts, at, memory, ..
+                    },
+                ) => {
+                    if !is_complete {
+                        *counts = ServiceCounts::default();
+                    }
+                    (*at, memory.restart) = match &convert {
+                        Some(convert) => (
+                            convert(*at).min(clock::monotonic()),
+                            memory.restart.by_clock(convert),
+                        ),
+                        None => (Moment(0), PlannedRestart::default()),
+                    };
+                }
+            }
+            Some((group.clone()?, record))
+        })
+    }
+
+    /// Returns the records of the targets that a fleet may only lack because a list is unread.
+    fn missing_in<'a>(
+        &'a self,
+        fleet: &Fleet,
+        has_verdicts: bool,
+    ) -> impl Iterator<Item = Record<'a>> {
+        let numbers = group_numbers(fleet);
+        let mut is_missing = false;
+        self.target_records(has_verdicts)
+            .filter_map(move |(group, mut record)| {
+                if let Record::Target(number, name, _) = &mut record {
+                    let id = TargetId {
+                        group,
+                        target: (*name).into(),
+                    };
+                    is_missing = fleet.is_incomplete(&id.group) && fleet.find(&id).is_none();
+                    *number = numbers.get(&*id.group).copied().unwrap_or(u32::MAX);
+                }
+                is_missing.then_some(record)
+            })
+    }
+}
+
+fn group_numbers(fleet: &Fleet) -> HashMap<&str, u32> {
+    fleet
+        .groups
+        .iter()
+        .map(|group| &*group.name)
+        .zip(0..)
+        .collect()
 }
 
 /// Finds targets of the last run. Most follow one another as they did then, and to search for each of a million takes a second.
@@ -254,7 +342,7 @@ struct TargetFinder<'a> {
     fleet: &'a Fleet,
     /// The one after the last that was found.
     next: TargetIndex,
-    /// Room for its name.
+    /// A buffer for its name.
     label: String,
 }
 
@@ -277,34 +365,23 @@ impl TargetFinder<'_> {
     }
 }
 
-/// Has a service continue. `convert` returns the moments of this run; `None`: nobody knows whether it was alive.
-fn restore_session(
-    live: &Live,
-    index: ServiceIndex,
-    service: &Service,
-    mut session: SavedSession,
-    convert: Option<impl Fn(Moment) -> Moment>,
-) {
+/// Has a service continue.
+fn restore_session(live: &Live, index: ServiceIndex, service: &Service, mut session: SavedSession) {
     // The verdict is newer than this: what it tells of a failure counts.
     let cause = live.service_verdicts.get(index).cause(|_| Arc::default());
     let has_failed = matches!(cause, Cause::FailureReported(_));
-    let SavedSession {
-        at, seq, memory, ..
-    } = &mut session;
-    memory.failed = if has_failed { *seq } else { 0 };
-    (*at, memory.restart) = match convert {
-        Some(convert) => (
-            convert(*at).min(clock::monotonic()),
-            memory.restart.by_clock(convert),
-        ),
-        None => (Moment(0), PlannedRestart::default()),
-    };
+    session.memory.failed = if has_failed { session.seq } else { 0 };
     let rows = live.table.rows();
     live.sessions
         .restore(rows, index, service.identity, &session);
 }
 
-fn write(exporter: &Exporter, is_complete: bool, file: &mut impl Write) -> io::Result<()> {
+fn write(
+    exporter: &Exporter,
+    earlier: Option<&SavedState>,
+    is_complete: bool,
+    file: &mut impl Write,
+) -> io::Result<()> {
     let mut records = RecordWriter {
         file,
         portion: Vec::new(),
@@ -348,6 +425,16 @@ fn write(exporter: &Exporter, is_complete: bool, file: &mut impl Write) -> io::R
             if let Some(session) = live.sessions.save(rows, service) {
                 records.write(&Record::Service(&known.name, session))?;
             }
+        }
+    }
+    if let Some(SavedState {
+        counters: Some(counters),
+        verdicts,
+        ..
+    }) = earlier
+    {
+        for record in counters.missing_in(&fleet, verdicts.is_some()) {
+            records.write(&record)?;
         }
     }
     records.flush()

@@ -8,7 +8,10 @@ use probe_common::{
 };
 use proptest::{prelude::*, sample::Index};
 
+use std::sync::Arc;
+
 use super::*;
+use crate::metrics::Exporter;
 use crate::{
     core::{
         cause::Cause,
@@ -101,16 +104,14 @@ impl Run {
     async fn after(folder: &Path, fleet: &Fleet) -> Self {
         let run = Self::new(fleet);
         let Exporter { live, metrics, .. } = &run.exporter;
-        let SavedState {
-            verdicts, counters, ..
-        } = SavedState::read(folder).await;
-        let has_verdicts = verdicts.is_some();
-        if let Some(verdicts) = verdicts {
-            verdicts.restore(live, fleet);
+        let saved = SavedState::read(folder).await;
+        if let Some(verdicts) = &saved.verdicts {
+            verdicts.restore_mass_failures(live);
         }
-        if let Some(counters) = counters {
-            counters.restore(live, fleet, has_verdicts, metrics, &run.received);
+        if let Some(counters) = &saved.counters {
+            counters.restore_totals(live, fleet, metrics, &run.received);
         }
+        saved.restore_first_targets(live, fleet);
         metrics.set_groups(&fleet.groups);
         run
     }
@@ -120,8 +121,8 @@ impl Run {
     }
 
     fn save(&self, folder: &Path) {
-        SavedVerdicts::save(&self.exporter, folder).unwrap();
-        SavedCounters::save_complete(&self.exporter, folder).unwrap();
+        SavedVerdicts::save(&self.exporter, None, folder).unwrap();
+        SavedCounters::save_complete(&self.exporter, None, folder).unwrap();
     }
 
     /// A service hears a beat, as the prober notes it.

@@ -10,11 +10,12 @@ use std::{
 };
 
 use anyhow::Context as _;
+use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::{
-    by_this_clock,
+    SavedState, by_this_clock,
     file::{DISK_TIMEOUT, SavedFile},
 };
 use crate::{
@@ -57,7 +58,7 @@ pub struct SavedVerdicts {
     mass_failures: Vec<MassFailure>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct SavedTarget {
     #[serde(flatten)]
     id: TargetId,
@@ -158,14 +159,49 @@ impl SavedVerdicts {
         }
     }
 
-    /// Saves the verdicts of now in `folder`.
-    pub fn save(exporter: &Exporter, folder: &Path) -> io::Result<()> {
-        let content = serde_json::to_vec(&Self::of(&exporter.live.snapshot()))?;
+    /// Saves the verdicts of now in `folder`, and the `earlier` ones of targets whose list is unread.
+    pub fn save(
+        exporter: &Exporter,
+        earlier: Option<&SavedState>,
+        folder: &Path,
+    ) -> io::Result<()> {
+        let snapshot = exporter.live.snapshot();
+        let mut saved = Self::of(&snapshot);
+        if let Some(earlier) = earlier.and_then(|earlier| earlier.verdicts.as_ref()) {
+            saved.targets.extend(earlier.missing_in(&snapshot.fleet));
+        }
+        let content = serde_json::to_vec(&saved)?;
         FILE.replace(folder, |file| file.write_all(&content))
     }
 
-    /// Gives the targets and services of the first fleet their verdicts. To be called before it is probed.
-    pub fn restore(self, live: &Live, fleet: &Fleet) {
+    /// Returns the targets that a fleet may only lack because a list is unread, by this run's clock.
+    fn missing_in(&self, fleet: &Fleet) -> impl Iterator<Item = SavedTarget> {
+        let convert = by_this_clock(self.offset);
+        let is_missing = |target: &&SavedTarget| {
+            fleet.is_incomplete(&target.id.group) && fleet.find(&target.id).is_none()
+        };
+        self.targets.iter().filter(is_missing).map(move |target| {
+            let mut target = target.clone();
+            let services = target.services.iter_mut().map(|(_, verdict)| verdict);
+            for verdict in services.chain([&mut target.verdict]) {
+                *verdict = verdict.at(convert(verdict.since()));
+            }
+            target
+        })
+    }
+
+    /// Continues the mass failures. To be called before the first fleet is probed.
+    pub fn restore_mass_failures(&self, live: &Live) {
+        let convert = by_this_clock(self.offset);
+        let failures = self.mass_failures.iter().map(|failure| MassFailure {
+            since: convert(failure.since),
+            ..failure.clone()
+        });
+        live.mass_failures.store(Arc::new(failures.collect()));
+    }
+
+    /// Gives the wanted targets and their services their verdicts. To be called before they are probed.
+    pub fn restore(&self, live: &Live, fleet: &Fleet, is_wanted: impl Fn(TargetIndex) -> bool) {
         let convert = by_this_clock(self.offset);
         let moved = |verdict: Verdict| verdict.at(convert(verdict.since()));
         let mut count = 0;
@@ -178,7 +214,7 @@ impl SavedVerdicts {
             let Some(index) = fleet.find(id) else {
                 continue;
             };
-            if !fleet.judges(index) {
+            if !fleet.judges(index) || !is_wanted(index) {
                 continue;
             }
             count += 1;
@@ -196,12 +232,6 @@ impl SavedVerdicts {
                 }
             }
         }
-        let failures = self.mass_failures.into_iter();
-        let failures = failures.map(|failure| MassFailure {
-            since: convert(failure.since),
-            ..failure
-        });
-        live.mass_failures.store(Arc::new(failures.collect()));
         if count > 0 {
             tracing::info!("{count} targets keep their verdicts of the last run");
         }

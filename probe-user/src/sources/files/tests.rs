@@ -1,4 +1,4 @@
-use std::{fs, os::unix::fs::symlink};
+use std::{fs, os::unix::fs::symlink, path::PathBuf, time::Duration};
 
 use tempfile::TempDir;
 use tokio::{
@@ -41,7 +41,9 @@ impl Followed {
     /// Waits until the files list as many sets of targets as this.
     async fn until(&mut self, what: &str, sets: usize) {
         let count = |files: &Files, wanted: &[Arc<TargetSource>]| {
-            let listed = files.listed(wanted);
+            let listed = files
+                .listed(wanted, &Fleet::default(), &Listed::default())
+                .lists;
             listed
                 .iter()
                 .map(|(_, listing)| listing.count())
@@ -224,7 +226,9 @@ async fn last_list_of_a_web_server_outlives_a_restart() {
     let wanted = config::load(&file).unwrap().sources;
     let follow = || async {
         let files = follow(&wanted, folder.path()).await;
-        let listed = files.listed(&wanted);
+        let listed = files
+            .listed(&wanted, &Fleet::default(), &Listed::default())
+            .lists;
         let targets = listed.iter().map(|(_, listing)| listing.count()).sum();
         (files, targets)
     };
@@ -246,5 +250,12 @@ async fn last_list_of_a_web_server_outlives_a_restart() {
         files.changed(),
     );
     changed.await.expect("the next answer counts").unwrap();
-    assert_eq!(files.listed(&wanted)[0].1.count(), 0);
+    assert_eq!(
+        files
+            .listed(&wanted, &Fleet::default(), &Listed::default())
+            .lists[0]
+            .1
+            .count(),
+        0
+    );
 }

@@ -1,0 +1,45 @@
+//! Lists of targets that have not been read yet. Their targets are unknown, which does not mean that there are none.
+
+use std::{fmt, sync::Arc};
+
+use super::Fleet;
+
+/// A source of targets that has not been read since the monitor started, or since its group was added.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnreadList {
+    /// The group that its targets will join.
+    pub group: Arc<str>,
+    /// Its path, URL or DNS name, without secrets.
+    pub source: String,
+    /// Whether the first attempt since the start of the monitor is still in progress.
+    pub is_loading: bool,
+}
+
+impl fmt::Display for UnreadList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "list {} of group {} has not been read yet",
+            self.source, self.group
+        )
+    }
+}
+
+impl Fleet {
+    /// Returns whether a group may have targets that this fleet lacks.
+    pub fn is_incomplete(&self, group: &str) -> bool {
+        self.unread_list_of(group).is_some()
+    }
+
+    /// Returns a list of this group that has not been read.
+    pub fn unread_list_of(&self, group: &str) -> Option<&UnreadList> {
+        self.unread.iter().find(|list| *list.group == *group)
+    }
+
+    /// Returns a list without which the monitor is not ready. After a failed attempt, that is only so while there is nothing else
+    /// to probe: one broken list must not take a working monitor out of service.
+    pub fn awaited_list(&self) -> Option<&UnreadList> {
+        let mut unread = self.unread.iter();
+        unread.find(|list| list.is_loading || self.iter().next().is_none())
+    }
+}
