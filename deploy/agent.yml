@@ -17,7 +17,7 @@ keys:
 #  xdp_mode: auto
 #  stamp: 862              # also answer STAMP; the unit file says what that needs
 
-# Where heartprobe guard asks whether a service of this host lives, so that a zombie runs no jobs: docs/zombies.md
+# Where heartprobe guard asks whether a service of this host lives, so that a zombie runs no jobs: docs/agent.md
 #socket: /run/heartprobe-agent/agent.sock
 
 # Where heartbeats are sent.

@@ -22,7 +22,7 @@
 # The only interfaces that use eBPF; without this key, all that lead to targets.
 #interfaces: [eth0]
 
-# The port for heartbeats of services, and whether services that nobody configured are adopted. See docs/beats.md.
+# The port for heartbeats of services, and whether services that nobody configured are adopted. See docs/agent.md.
 #services: {port: 4863, auto: false, auto_most: 1000}
 
 # Settings for all groups; each can have its own. These are the defaults: a dead host is detected within 3 × 5s + 1s.

@@ -85,7 +85,7 @@ pub struct KernelOptions {
     /// In place of the tests, try network cards, with the drivers of Debian's full kernels
     #[arg(long)]
     drivers: bool,
-    /// Run no tests, but see what works, on network cards too, and write it to docs/kernels.md
+    /// Run no tests, but see what works, on network cards too, and write it to docs/internals/kernel-tests.md
     #[arg(long)]
     write: bool,
 }

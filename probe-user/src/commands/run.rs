@@ -71,7 +71,7 @@ pub struct RunArgs {
     #[arg(long = "web.enable-lifecycle")]
     allows_changes: bool,
 
-    /// A link on the web page, with {group} and {target} for the host, see docs/api.md; can be repeated
+    /// A link on the web page, with {group} and {target} for the host, see docs/operating.md; can be repeated
     #[arg(long = "web.external-links", value_name = "NAME=URL")]
     links: Vec<ExternalLink>,
 

@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn record_takes_about_fifty_bytes() {
         let size = event(1_767_225_600_000_000).encode().unwrap().len();
-        assert!(size < 60, "{size}: docs/events.md tells how many fit");
+        assert!(size < 60, "{size}: docs/operating.md tells how many fit");
     }
 
     proptest! {

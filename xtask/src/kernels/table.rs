@@ -1,4 +1,4 @@
-//! What works on which kernel, as `docs/kernels.md` tells it.
+//! What works on which kernel, as `docs/internals/kernel-tests.md` tells it.
 
 use std::{fmt, fs, path::Path};
 
@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use crate::digest;
 
 /// The page, relative to the top of the repository.
-const PAGE: &str = "docs/kernels.md";
+const PAGE: &str = "docs/internals/kernel-tests.md";
 
 /// The line of the page after which everything is written here; the object's digest follows.
 const MARK: &str = "<!-- `cargo xtask kernels --write` wrote what follows, with the eBPF object ";
