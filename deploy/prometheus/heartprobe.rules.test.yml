@@ -1059,7 +1059,7 @@ tests:
             exp_annotations:
               summary: A quarter of a group or more is down.
               description: 40% of the hosts of group web are dead or zombies, or were within the last 5 minutes.
-              runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobegroupdown
+              runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobegroupdown
       - alertname: HeartprobeTargetDead
         eval_time: 5m
         exp_alerts:
@@ -1067,7 +1067,7 @@ tests:
             exp_annotations:
               summary: A host is dead.
               description: db-1 of group db does not answer.
-              runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobetargetdead
+              runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetdead
       - alertname: Watchdog
         eval_time: 0s
         exp_alerts:
@@ -1075,4 +1075,4 @@ tests:
             exp_annotations:
               summary: Alerts are delivered.
               description: This alert always fires, and shows that alerts are delivered.
-              runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#watchdog
+              runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#watchdog

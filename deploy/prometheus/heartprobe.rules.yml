@@ -156,7 +156,7 @@ groups:
         annotations:
           summary: Most hosts of a group, or behind an interface or a gateway, are silent.
           description: '{{ $value }} hosts that share {{ $labels.scope }} {{ $labels.name }} do not answer. Look there first.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemassfailure
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemassfailure
 
       - alert: HeartprobeFleetDown
         expr: |
@@ -167,7 +167,7 @@ groups:
         annotations:
           summary: Hosts of many groups are down.
           description: '{{ $value | humanizePercentage }} of all hosts are dead or zombies, or were within the last 5 minutes, in more than 3 groups.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobefleetdown
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobefleetdown
 
       - alert: HeartprobeGroupDown
         expr: |
@@ -181,7 +181,7 @@ groups:
         annotations:
           summary: A quarter of a group or more is down.
           description: '{{ $value | humanizePercentage }} of the hosts of group {{ $labels.group }} are dead or zombies, or were within the last 5 minutes.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobegroupdown
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobegroupdown
 
       - alert: HeartprobeGroupDegraded
         expr: |
@@ -196,7 +196,7 @@ groups:
         annotations:
           summary: Many hosts of a group are down.
           description: '{{ $value | humanizePercentage }} of the hosts of group {{ $labels.group }} are dead or zombies, or were within the last 5 minutes.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobegroupdegraded
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobegroupdegraded
 
       - alert: HeartprobeTargetDead
         expr: |
@@ -210,7 +210,7 @@ groups:
         annotations:
           summary: A host is dead.
           description: '{{ $labels.target }} of group {{ $labels.group }} does not answer.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobetargetdead
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetdead
 
       # If only one service is dead, HeartprobeServiceDead names it. A host that is dead and a zombie in turn lives, too
       - alert: HeartprobeTargetZombie
@@ -232,7 +232,7 @@ groups:
         annotations:
           summary: A host lives, but its services or its reflector do not.
           description: '{{ $labels.target }} of group {{ $labels.group }} lives, but several of its services send no heartbeats, or nothing answers pings.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobetargetzombie
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetzombie
 
       - alert: HeartprobeServiceDead
         expr: |
@@ -250,7 +250,7 @@ groups:
         annotations:
           summary: A service is dead.
           description: '{{ $labels.service }} on {{ $labels.target }} of group {{ $labels.group }} sends no heartbeats or reported a failure; its host is not dead.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobeservicedead
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobeservicedead
 
   # These wake nobody. If many hosts of a group have the same problem, only the ten worst are reported.
   - name: heartprobe-troubles
@@ -264,7 +264,7 @@ groups:
         annotations:
           summary: A host misses pings, but is not dead.
           description: '{{ $labels.target }} of group {{ $labels.group }} has been critical for 10 minutes.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobetargetcritical
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetcritical
 
       - alert: HeartprobeTargetOverloaded
         expr: |
@@ -275,7 +275,7 @@ groups:
         annotations:
           summary: A host is overloaded.
           description: '{{ $labels.target }} of group {{ $labels.group }} has answered late or reported too much load for 10 minutes.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobetargetoverloaded
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetoverloaded
 
       - alert: HeartprobeTargetPathBroken
         expr: |
@@ -289,7 +289,7 @@ groups:
         annotations:
           summary: One of several paths to a host is broken.
           description: 'One path to {{ $labels.target }} of group {{ $labels.group }} loses {{ $value | humanizePercentage }} of the pings.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobetargetpathbroken
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetpathbroken
 
       # Only for hosts that are up: others have their own alerts
       - alert: HeartprobeTargetDisputed
@@ -304,7 +304,7 @@ groups:
         annotations:
           summary: Some monitors do not reach a host that is up.
           description: '{{ $labels.target }} of group {{ $labels.group }} answers only some monitors of the cluster.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobetargetdisputed
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetdisputed
 
       - alert: HeartprobeGroupImpaired
         expr: |
@@ -320,7 +320,7 @@ groups:
         annotations:
           summary: Many hosts of a group are overloaded or miss pings.
           description: '{{ $value | humanizePercentage }} of the hosts of group {{ $labels.group }} have been overloaded or critical for 10 minutes.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobegroupimpaired
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobegroupimpaired
 
       - alert: HeartprobeTargetFlapping
         expr: |
@@ -332,7 +332,7 @@ groups:
         annotations:
           summary: A host goes down again and again.
           description: '{{ $labels.target }} of group {{ $labels.group }} has gone down at least three times within a short time.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobetargetflapping
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetflapping
 
   # These look back for hours, which costs much with many hosts, so they are evaluated less often
   - name: heartprobe-hours
@@ -354,7 +354,7 @@ groups:
         annotations:
           summary: A host loses pings.
           description: '{{ $labels.target }} of group {{ $labels.group }} lost {{ $value | humanizePercentage }} of its pings within an hour.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobetargetloss
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetloss
 
       # Medians, so that single slow pongs do not count
       - alert: HeartprobeTargetSlow
@@ -369,7 +369,7 @@ groups:
         annotations:
           summary: The round-trip time of a host has doubled since yesterday.
           description: 'The round-trip time of {{ $labels.target }} of group {{ $labels.group }} is {{ $value | humanizeDuration }}, more than twice that of yesterday.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobetargetslow
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetslow
 
       - alert: HeartprobeGroupSlow
         expr: |
@@ -381,7 +381,7 @@ groups:
         annotations:
           summary: The round-trip time of a group has doubled since yesterday.
           description: 'The median round-trip time of group {{ $labels.group }} is {{ $value | humanizeDuration }}, more than twice that of yesterday.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobegroupslow
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobegroupslow
 
       # Only if hosts that are up have no series of their own; otherwise HeartprobeTargetFlapping names the host. An outage of many hosts
       # counts as many deaths, so they are compared with how many hosts were dead at the same time.
@@ -395,7 +395,7 @@ groups:
         annotations:
           summary: Hosts of a group keep dying and recovering.
           description: 'Hosts of group {{ $labels.group }} died {{ $value | humanize }} times within an hour, few of them at once.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobegroupflapping
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobegroupflapping
 
       # Where hosts that are up have series of their own, HeartprobeTargetLoss tells which it is
       - alert: HeartprobeGroupLoss
@@ -411,7 +411,7 @@ groups:
         annotations:
           summary: A group loses pings.
           description: 'The hosts of group {{ $labels.group }} lost {{ $value | humanizePercentage }} of their pings within an hour.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobegrouploss
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobegrouploss
 
   - name: heartprobe-monitors
     rules:
@@ -426,7 +426,7 @@ groups:
         annotations:
           summary: No monitor watches the hosts.
           description: 'No working monitor is scraped. Hosts that die now are not reported.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitorabsent
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorabsent
 
       - alert: HeartprobeMonitorDown
         expr: |
@@ -437,7 +437,7 @@ groups:
         annotations:
           summary: One of several monitors is down.
           description: 'The monitor {{ $labels.instance }} cannot be scraped. Another one watches the hosts.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitordown
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitordown
 
       - alert: HeartprobeMonitorBlind
         expr: |
@@ -448,7 +448,7 @@ groups:
         annotations:
           summary: An interface of a monitor is down.
           description: 'The monitor {{ $labels.instance }} does not reach all of its targets: an interface is down, or there is none.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitorblind
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorblind
 
       - alert: HeartprobeMonitorBehindSchedule
         expr: |
@@ -459,7 +459,7 @@ groups:
         annotations:
           summary: A monitor pings less often than configured.
           description: 'The monitor {{ $labels.instance }} is overloaded, so it detects dead hosts later.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitorbehindschedule
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorbehindschedule
 
       # Any other reason
       - alert: HeartprobeMonitorUnfit
@@ -471,7 +471,7 @@ groups:
         annotations:
           summary: A monitor cannot judge its hosts.
           description: 'The monitor {{ $labels.instance }} cannot judge its hosts: {{ $labels.reason }}.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitorunfit
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorunfit
 
       - alert: HeartprobeMonitorReceiverLost
         expr: |
@@ -483,7 +483,7 @@ groups:
         annotations:
           summary: A monitor has lost its receive program on an interface.
           description: 'The monitor {{ $labels.instance }} no longer receives by eBPF on {{ $labels.interface }} but through sockets.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitorreceiverlost
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorreceiverlost
 
       - alert: HeartprobeMonitorConfigNotReloaded
         expr: |
@@ -494,7 +494,7 @@ groups:
         annotations:
           summary: A monitor uses an old configuration.
           description: 'The monitor {{ $labels.instance }} cannot use its new configuration and keeps the old one.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitorconfignotreloaded
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorconfignotreloaded
 
       - alert: HeartprobeMonitorTargetsNotReloaded
         expr: |
@@ -505,7 +505,7 @@ groups:
         annotations:
           summary: A monitor cannot use a list of targets.
           description: 'The monitor {{ $labels.instance }} keeps the last valid targets of {{ $labels.filename }} of group {{ $labels.group }}.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitortargetsnotreloaded
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitortargetsnotreloaded
 
       - alert: HeartprobeMonitorStorageFailing
         expr: |
@@ -516,7 +516,7 @@ groups:
         annotations:
           summary: A monitor cannot write to its disk.
           description: 'The monitor {{ $labels.instance }} cannot record events. After a restart it may have forgotten verdicts, maintenance and actions.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitorstoragefailing
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorstoragefailing
 
       - alert: HeartprobeMonitorNoQuorum
         expr: |
@@ -527,7 +527,7 @@ groups:
         annotations:
           summary: A monitor does not hear most monitors of its cluster.
           description: 'The monitor {{ $labels.instance }} holds no host dead until it hears most monitors of its cluster.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitornoquorum
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitornoquorum
 
       # Only if no monitor is down or without quorum: there are other alerts for these
       - alert: HeartprobeMonitorNotHeard
@@ -540,7 +540,7 @@ groups:
         annotations:
           summary: Other monitors of the cluster do not hear a monitor.
           description: 'The opinions of the monitor {{ $labels.peer }} do not reach {{ $value }} of the others.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitornotheard
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitornotheard
 
       - alert: HeartprobeMonitorNoLeader
         expr: |
@@ -552,7 +552,7 @@ groups:
         annotations:
           summary: No monitor leads the cluster.
           description: 'Verdicts are not affected, but nothing acts on them. The logs of the monitors say why they cannot elect a leader.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitornoleader
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitornoleader
 
       - alert: HeartprobeMonitorFleetDiffers
         expr: |
@@ -563,7 +563,7 @@ groups:
         annotations:
           summary: Monitors of the cluster have different groups or targets.
           description: 'Dead hosts that the monitors do not know by the same names may stay unknown. The logs of the monitors name the groups.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitorfleetdiffers
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorfleetdiffers
 
       # Without this alert, a host that is dead for only one monitor would never be reported
       - alert: HeartprobeMonitorsDisagree
@@ -575,7 +575,7 @@ groups:
         annotations:
           summary: Hosts are down for one monitor but not for another.
           description: '{{ $value }} hosts of group {{ $labels.group }} are down for one monitor, and fewer for another.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobemonitorsdisagree
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorsdisagree
 
       - alert: HeartprobeActionLimited
         expr: |
@@ -586,7 +586,7 @@ groups:
         annotations:
           summary: An action leaves hosts as they are, because too many are down.
           description: 'The action {{ $labels.rule }} would act on {{ $value }} more hosts if at_most allowed it.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobeactionlimited
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobeactionlimited
 
       - alert: HeartprobeActionFailing
         expr: |
@@ -599,7 +599,7 @@ groups:
         annotations:
           summary: An action fails.
           description: 'The action {{ $labels.rule }} has failed for 10 minutes, or its receiver has refused a message for good.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobeactionfailing
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobeactionfailing
 
       - alert: HeartprobeActionsHeld
         expr: |
@@ -610,7 +610,7 @@ groups:
         annotations:
           summary: Somebody holds all actions, and may have forgotten it.
           description: 'The monitor {{ $labels.instance }} carries out no actions.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#heartprobeactionsheld
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobeactionsheld
 
       # Always fires. Send it to a service that raises an alarm when it stops: then Prometheus, Alertmanager or the delivery of alerts is broken
       - alert: Watchdog
@@ -620,4 +620,4 @@ groups:
         annotations:
           summary: Alerts are delivered.
           description: 'This alert always fires, and shows that alerts are delivered.'
-          runbook_url: file:///usr/share/doc/heartprobe/runbooks.md#watchdog
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#watchdog
