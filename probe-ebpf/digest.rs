@@ -1,7 +1,7 @@
 //! The digest of the sources that the eBPF object is built from.
 //!
 //! One file for two users: `cargo xtask build-ebpf` writes the digest beside the committed object, and the build script of
-//! `probe-user` refuses an object whose digest is not that of the sources it sees.
+//! `crates/kernel` refuses an object whose digest is not that of the sources it sees.
 
 use std::{
     fs, io,

@@ -12,7 +12,6 @@ mod demo;
 mod events;
 mod generate;
 mod guard;
-mod import;
 mod init;
 mod keygen;
 mod maintenance;
@@ -20,7 +19,6 @@ mod ping;
 mod reflect;
 mod report;
 mod run;
-mod simulate;
 mod status;
 mod table;
 mod targets;
@@ -28,19 +26,12 @@ mod top;
 mod version;
 mod wrapper;
 
-use std::{io, process::ExitCode};
+use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
-use tokio::{
-    runtime::Runtime,
-    signal::unix::{SignalKind, signal},
-};
-
-use crate::{
-    config,
-    system::{log, memory, privileges, stdout},
-};
+use heartprobe_config as config;
+use heartprobe_sys::{log, memory, privileges, stdout};
 
 /// A heartbeat prober: pings a fleet over UDP, measures every pong in the kernel, and shows which hosts are
 /// up, overloaded, critical, dead or zombies.
@@ -59,14 +50,14 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum HeartprobeCommand {
     Init(init::InitArgs),
-    Import(import::ImportArgs),
+    Import(heartprobe_import::ImportArgs),
     Run(run::RunArgs),
     Reflect(reflect::ReflectArgs),
     Agent(agent::AgentArgs),
     Beat(beat::BeatArgs),
     Guard(guard::GuardArgs),
     Demo(demo::DemoArgs),
-    Simulate(simulate::SimulateArgs),
+    Simulate(heartprobe_simulate::SimulateArgs),
     Actions(actions::ActionsArgs),
     Top(top::TopArgs),
     Status(status::StatusArgs),
@@ -175,38 +166,4 @@ fn fail(error: &anyhow::Error) -> ExitCode {
     }
     log::fatal(&format!("heartprobe: {error:#}"));
     ExitCode::FAILURE
-}
-
-/// Logs what the user must change, and returns its exit code.
-pub fn refuse(error: &anyhow::Error) -> ExitCode {
-    log::fatal(&format!("heartprobe: {error:#}"));
-    ExitCode::from(2)
-}
-
-/// Creates a runtime that uses only the calling thread.
-pub fn runtime() -> anyhow::Result<Runtime> {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime
-        .enable_all()
-        .build()
-        .context("starting the event loop")
-}
-
-/// Returns a channel that gets a message for each SIGTERM or SIGINT.
-pub fn stop_signal() -> io::Result<tokio::sync::mpsc::Receiver<()>> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let (sender, receiver) = tokio::sync::mpsc::channel(1);
-    tokio::spawn(async move {
-        loop {
-            tokio::select! {
-                _ = terminate.recv() => {}
-                _ = interrupt.recv() => {}
-            }
-            if sender.send(()).await.is_err() {
-                return;
-            }
-        }
-    });
-    Ok(receiver)
 }

@@ -10,6 +10,14 @@
 
 use std::{net::SocketAddr, path::Path};
 
+use heartprobe_agent as host;
+use heartprobe_cluster::{ballot::Ballot, gossip::Gossip, members::MemberStatus};
+use heartprobe_config as config;
+use heartprobe_core::time::Moment;
+use heartprobe_monitor::{SavedCounters, SavedVerdicts};
+use heartprobe_state::history::record;
+use heartprobe_sys::network;
+use heartprobe_yaml::problem::Problems;
 use probe_common::{
     beat::Beat,
     icmp::Echo,
@@ -19,16 +27,6 @@ use probe_common::{
     siphash::Key,
     wire::Packet,
     witness::{self, WitnessRequest},
-};
-
-use crate::{
-    cluster::{ballot::Ballot, gossip::Gossip, members::MemberStatus},
-    config::{self, problem::Problems},
-    core::time::Moment,
-    history::record,
-    host,
-    monitor::{SavedCounters, SavedVerdicts},
-    system::network,
 };
 
 /// A parser.

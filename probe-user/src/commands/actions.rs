@@ -8,17 +8,18 @@ use std::{
 };
 
 use anyhow::Context as _;
-
-use super::{refuse, runtime};
-use crate::{
-    actions::{
-        Action, ActionEvent, ActionPhase, ActionRule, DEFAULT_FOLDER, DeliveryContext, hold,
-    },
-    config,
-    core::verdict::State,
+use heartprobe_actions::{
+    Action, ActionEvent, ActionPhase, ActionRule, DEFAULT_FOLDER, DeliveryContext, hold,
+};
+use heartprobe_config as config;
+use heartprobe_core::{
     fleet::{Fleet, ServiceId, Target},
-    state::{events::Subject, orders::AdminState},
-    system::stdout,
+    verdict::State,
+};
+use heartprobe_state::{events::Subject, orders::AdminState};
+use heartprobe_sys::{
+    program::{refuse, runtime},
+    stdout,
 };
 
 /// Try the actions of a configuration, or hold them all

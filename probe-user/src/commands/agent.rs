@@ -2,17 +2,17 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use tokio::signal::unix::{SignalKind, signal};
-
-use crate::{
-    commands::{self, stop_signal},
-    host::{
-        agent::{Agent, trial},
-        config,
-    },
-    system::{log, processes, stdout},
-    web,
+use heartprobe_agent::{
+    agent::{Agent, trial},
+    config,
 };
+use heartprobe_http::bind::bind;
+use heartprobe_sys::{
+    log, processes,
+    program::{runtime, stop_signal},
+    stdout,
+};
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Send beats for the services of this host that work, and answer pings
 ///
@@ -59,7 +59,7 @@ pub struct AgentArgs {
 impl AgentArgs {
     /// Runs the command until it is stopped.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        let runtime = commands::runtime()?;
+        let runtime = runtime()?;
         let code = runtime.block_on(self.watch());
         // Lookups and file systems that hang are not waited for.
         runtime.shutdown_background();
@@ -84,8 +84,8 @@ impl AgentArgs {
         let hangup = signal(SignalKind::hangup())?;
         let web = match &self.listen {
             Some(address) => {
-                let access = crate::config::web::follow(self.web_config, false)?;
-                Some((web::bind(address).await?, access))
+                let access = heartprobe_http::server_config::follow(self.web_config, false)?;
+                Some((bind(address).await?, access))
             }
             None => None,
         };

@@ -4,6 +4,12 @@ use std::{io::Read as _, path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::{Args, ValueEnum};
 use flate2::read::GzDecoder;
+use heartprobe_config as config;
+use heartprobe_http::{HttpClient, HttpError, parse_url};
+use heartprobe_sys::{
+    program::{refuse, runtime},
+    stdout,
+};
 use hyper::{
     Method, Request, Response, StatusCode, Uri,
     body::Bytes,
@@ -14,15 +20,6 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tokio_rustls::rustls::{self, CertificateError};
-
-use super::{refuse, runtime};
-use crate::{
-    config,
-    system::{
-        http::{HttpClient, HttpError, parse_url},
-        stdout,
-    },
-};
 
 /// The monitor that is asked if nobody names another.
 pub const DEFAULT_URL: &str = "http://127.0.0.1:9862";
@@ -70,7 +67,10 @@ impl ClientArgs {
     /// If the file has errors.
     pub fn http(&self) -> Result<HttpClient, config::Errors> {
         let file = self.http_config.as_deref();
-        file.map_or_else(|| Ok(HttpClient::default()), config::http_client::load)
+        file.map_or_else(
+            || Ok(HttpClient::default()),
+            heartprobe_http::client_config::load,
+        )
     }
 }
 

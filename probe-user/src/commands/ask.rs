@@ -2,16 +2,16 @@
 
 use std::{process::ExitCode, time::Duration};
 
+use heartprobe_sys::{
+    program::{refuse, runtime},
+    stdout,
+};
 use hyper::{Request, StatusCode, body::Bytes};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::{
-    api::{ClientArgs, DEFAULT_URL, unanswered},
-    refuse, runtime,
-};
-use crate::system::stdout;
+use super::api::{ClientArgs, DEFAULT_URL, unanswered};
 
 /// More than any answer has.
 const MAX_ANSWER: usize = 1 << 16;

@@ -11,6 +11,14 @@ use std::{
 };
 
 use anyhow::Context;
+use heartprobe_agent::beats::{endpoint::EndpointName, socket::BeatSocket};
+use heartprobe_core::{beat_sequence::BeatSequence, parse::duration::parse as parse_duration};
+use heartprobe_sys::{
+    log, processes,
+    program::{refuse, runtime, stop_signal},
+    random,
+};
+use heartprobe_yaml::keys;
 use probe_common::siphash::Key;
 use tokio::process::Command;
 
@@ -18,13 +26,7 @@ use self::{
     sender::{BeatReport, LOOKUP_GRACE, Sender},
     textfile::Textfile,
 };
-use crate::{
-    commands::{self, refuse, stop_signal, wrapper::Wrapped},
-    config::keys,
-    host::beats::{endpoint::EndpointName, sequence::BeatSequence, socket::BeatSocket},
-    parse::duration::parse as parse_duration,
-    system::{log, processes, random},
-};
+use crate::commands::wrapper::Wrapped;
 
 /// The default time between two beats.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -154,7 +156,7 @@ impl BeatArgs {
             Ok(key) => key.unwrap_or_default(),
             Err(error) => return Ok(refuse(&error.into())),
         };
-        let runtime = commands::runtime()?;
+        let runtime = runtime()?;
         let code = runtime.block_on(self.beat(key));
         // A lookup that hangs is not waited for.
         runtime.shutdown_background();
@@ -275,7 +277,7 @@ impl BeatArgs {
     /// Returns the host's name in its beats.
     fn host(&self) -> String {
         let host = self.host.clone();
-        host.unwrap_or_else(crate::host::status::host_name)
+        host.unwrap_or_else(heartprobe_agent::status::host_name)
     }
 
     /// Returns whether a beat reports something that must arrive.

@@ -12,6 +12,19 @@ use std::{
     collections::BTreeSet, fmt, net::IpAddr, path::PathBuf, process::ExitCode, time::Duration,
 };
 
+use heartprobe_config::{self as config, Config, ReadList, TargetHost};
+use heartprobe_core::{
+    fleet::{Class, Detail, Fleet},
+    mass_failure::MassFailureMode,
+    parse::duration::show,
+};
+use heartprobe_state::{
+    histograms::RttHistograms,
+    metrics::exposition::{
+        SERIES_PER_GROUP, SERIES_PER_HISTOGRAM, SERIES_PER_SERVICE, SERIES_PER_TARGET,
+    },
+};
+use heartprobe_sys::{program::refuse, stdout};
 use probe_common::wire;
 
 use self::{
@@ -19,21 +32,7 @@ use self::{
     targets::{ListTable, TargetTable},
     traffic::Traffic,
 };
-use super::{
-    refuse,
-    table::{Alignment, write_table},
-};
-use crate::{
-    config::{self, Config, ReadList, TargetHost},
-    core::mass_failure::MassFailureMode,
-    fleet::{Class, Detail, Fleet},
-    metrics::exposition::{
-        SERIES_PER_GROUP, SERIES_PER_HISTOGRAM, SERIES_PER_SERVICE, SERIES_PER_TARGET,
-    },
-    parse::duration::show,
-    state::histograms::RttHistograms,
-    system::stdout,
-};
+use super::table::{Alignment, write_table};
 
 /// A session that is too short for this many beats causes a warning.
 const BEATS_A_SESSION: u64 = 3;
@@ -75,7 +74,7 @@ impl CheckConfigArgs {
     pub fn run(self) -> anyhow::Result<ExitCode> {
         let mut config = config::load(&self.config_file)?;
         if let Some(file) = self.web_config.clone() {
-            config::web::check(file)?;
+            heartprobe_http::server_config::check(file)?;
         }
         let lists = config.read_lists(!self.no_dns)?;
         if !self.no_dns {

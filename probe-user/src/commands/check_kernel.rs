@@ -2,17 +2,18 @@
 
 use std::{fmt, process::ExitCode, time::Duration};
 
-use super::table::{Alignment, write_table};
-use crate::{
-    daemon::{FLOOD_FROM, NATIVE_FROM, RAW_FRAMES_FROM},
-    engine::{QueueError, open_queues},
-    kernel::{AttachError, Hook, Kernel, LoadError, MapSizes, Mode, Transmitter, XdpMode, check},
-    system::{
-        network::{self, Link},
-        stdout,
-        xdp_socket::XdpSocket,
-    },
+use heartprobe_daemon::{FLOOD_FROM, NATIVE_FROM, RAW_FRAMES_FROM};
+use heartprobe_engine::{QueueError, open_queues};
+use heartprobe_kernel::{
+    AttachError, Hook, Kernel, LoadError, MapSizes, Mode, Transmitter, XdpMode, check,
 };
+use heartprobe_sys::{
+    network::{self, Link},
+    stdout,
+    xdp_socket::XdpSocket,
+};
+
+use super::table::{Alignment, write_table};
 
 /// Check what the kernel of this machine can do for heartprobe
 ///
@@ -103,7 +104,9 @@ fn check_interfaces(
     transmitter: &mut Result<Transmitter, String>,
     names: &[String],
 ) -> anyhow::Result<bool> {
-    let network = super::runtime()?.block_on(network::follow()).network;
+    let network = heartprobe_sys::program::runtime()?
+        .block_on(network::follow())
+        .network;
     let network = network.borrow().clone();
     let mut all_well = true;
     let mut notes = Vec::new();

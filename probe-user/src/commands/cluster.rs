@@ -3,16 +3,13 @@
 use std::{fmt, process::ExitCode, time::Duration};
 
 use clap::{Args, Subcommand};
+use heartprobe_core::{parse::duration, verdict::State};
+use heartprobe_web::api::cluster::{ClusterReport, MemberReport, TargetReport};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{
     api::ApiArgs,
     table::{Alignment, write_table},
-};
-use crate::{
-    core::verdict::State,
-    parse::duration,
-    web::api::cluster::{ClusterReport, MemberReport, TargetReport},
 };
 
 /// Show what a monitor knows of its cluster

@@ -8,22 +8,23 @@ mod script;
 use std::{io::IsTerminal as _, process::ExitCode, sync::Arc, time::Duration};
 
 use anyhow::Context;
+use heartprobe_actions as actions;
+use heartprobe_core::fleet::{Fleet, Stage};
+use heartprobe_http::{
+    HttpClient,
+    bind::{BindError, bind},
+};
+use heartprobe_monitor::{self as monitor, BeatOptions, Monitor, PingOptions};
+use heartprobe_state::{metrics::InterfaceEngine, table::Table};
+use heartprobe_sys::{network::Link, program::stop_signal, stdout};
+use heartprobe_web::{self as web, Web};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinHandle,
     time::{interval, sleep},
 };
 
-use super::{api::ApiClient, status, stop_signal, top};
-use crate::{
-    actions,
-    fleet::{Fleet, Stage},
-    metrics::InterfaceEngine,
-    monitor::{self, BeatOptions, Monitor, PingOptions},
-    state::table::Table,
-    system::{http::HttpClient, network::Link, stdout},
-    web::{self, BindError, Web},
-};
+use super::{api::ApiClient, status, top};
 
 /// Time between two summaries, where there is no terminal.
 const STATUS: Duration = Duration::from_secs(5);
@@ -120,8 +121,8 @@ async fn start() -> anyhow::Result<Monitor> {
 
 /// Serves the page, the API and the metrics of the monitor, and returns where.
 async fn serve(monitor: &Monitor, address: &str) -> anyhow::Result<(String, JoinHandle<()>)> {
-    let listener = match web::bind(address).await {
-        Err(BindError::InUse(_)) => web::bind("127.0.0.1:0").await?,
+    let listener = match bind(address).await {
+        Err(BindError::InUse(_)) => bind("127.0.0.1:0").await?,
         bound => bound?,
     };
     let url = format!("http://{}", listener.local_addr()?);

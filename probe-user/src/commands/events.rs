@@ -2,17 +2,16 @@
 
 use std::{fmt, process::ExitCode, time::Duration};
 
+use heartprobe_core::{parse::moment::with_local_offset, verdict::State};
+use heartprobe_state::history::PastEvent;
+use heartprobe_sys::{program::runtime, stdout};
+use heartprobe_web::api::events::EventPage;
 use hyper::{Method, body::Bytes};
 use tokio::time::sleep;
 
 use super::{
     api::{ApiArgs, query, read},
-    runtime,
     table::{self, Alignment, write_table},
-};
-use crate::{
-    core::verdict::State, history::PastEvent, parse::moment::with_local_offset, system::stdout,
-    web::api::events::EventPage,
 };
 
 /// How often new events are asked for.

@@ -5,17 +5,12 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_agent::liveness::{Liveness, SOCKET, ask};
+use heartprobe_core::parse::duration::parse as parse_duration;
+use heartprobe_sys::{clock, log, program::runtime};
 use tokio::{process::Command, time::sleep};
 
-use super::{
-    runtime,
-    wrapper::{Wrapped, not_started},
-};
-use crate::{
-    host::liveness::{Liveness, SOCKET, ask},
-    parse::duration::parse as parse_duration,
-    system::{clock, log},
-};
+use super::wrapper::{Wrapped, not_started};
 
 /// `EX_TEMPFAIL` of sysexits.h(3): not now, perhaps later.
 const NOT_NOW: u8 = 75;

@@ -8,9 +8,10 @@ use std::{
 };
 
 use anyhow::Context as _;
+use heartprobe_config as config;
+use heartprobe_sys::stdout;
 
 use super::keygen;
-use crate::{config, system::stdout};
 
 /// A first configuration. It probes only this machine until the user adds hosts: example addresses would get real pings.
 const CONFIG: &str = include_str!("init/heartprobe.yml");

@@ -9,11 +9,8 @@ use std::{
 };
 
 use anyhow::Context;
-
-use crate::{
-    config::keys,
-    system::{random, stdout},
-};
+use heartprobe_sys::stdout;
+use heartprobe_yaml::{keys, keys::new_key};
 
 /// Make a new key for the fleet
 ///
@@ -43,15 +40,9 @@ impl KeygenArgs {
     }
 }
 
-/// Returns a new key in the format of key files.
-pub fn new_key() -> anyhow::Result<String> {
-    let key = random::bytes().context("asking the kernel for random bits")?;
-    Ok(keys::format(key))
-}
-
 /// Creates a file with a new key, which only its owner can read. An existing file is replaced only with `force`.
 pub fn create(path: &Path, force: bool) -> anyhow::Result<()> {
-    let text = new_key()?;
+    let text = keys::new_key()?;
     let mut options = OpenOptions::new();
     options.write(true).mode(0o600);
     if force {

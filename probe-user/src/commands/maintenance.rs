@@ -3,6 +3,7 @@
 use std::{fmt, process::ExitCode};
 
 use clap::{Args, Subcommand};
+use heartprobe_web::api::maintenance::{MaintenanceReport, MaintenanceRequest};
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -10,7 +11,6 @@ use super::{
     api::ApiArgs,
     table::{Alignment, write_table},
 };
-use crate::web::api::maintenance::{MaintenanceReport, MaintenanceRequest};
 
 /// Tell the monitors that people work on hosts, so that nobody is alerted
 ///

@@ -12,19 +12,17 @@ use std::{
 };
 
 use anyhow::Context;
+use heartprobe_core::parse::{
+    address::{self, AddressKind, ParsedAddress},
+    duration::parse as parse_duration,
+};
+use heartprobe_sys::program::{refuse, runtime, stop_signal};
+use heartprobe_yaml::keys;
 use probe_common::{maps::ProbeKind, siphash::Key, stamp::STAMP_PORT, wire::REFLECTOR_PORT};
 
 use self::{
     host::PingedHost,
     pinger::{MOST_IN_FLIGHT, PingPace, Pinger},
-};
-use crate::{
-    commands::{self, refuse, stop_signal},
-    config::keys,
-    parse::{
-        address::{self, AddressKind, ParsedAddress},
-        duration::parse as parse_duration,
-    },
 };
 
 /// The round-trip time has 32 bits of ns, which is just above this.
@@ -116,7 +114,7 @@ impl PingArgs {
             timeout: self.timeout,
         };
         let pinger = Pinger::new(hosts, self.probe(), key, pace, self.quiet, io::stdout())?;
-        commands::runtime()?.block_on(ping(pinger))
+        runtime()?.block_on(ping(pinger))
     }
 
     /// Returns the hosts and the key, if the arguments are valid.

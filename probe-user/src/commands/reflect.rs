@@ -9,19 +9,18 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_agent::{
+    reflector::{HostReflector, ReflectorConfig},
+    status::Health,
+};
+use heartprobe_kernel::XdpMode;
+use heartprobe_sys::{
+    log, privileges, processes,
+    program::{refuse, runtime, stop_signal},
+};
+use heartprobe_yaml::keys;
 use probe_common::{maps::Reflection, siphash::Key};
 use tokio::time::{Instant, MissedTickBehavior};
-
-use crate::{
-    commands::{self, refuse, stop_signal},
-    config::keys,
-    host::{
-        reflector::{HostReflector, ReflectorConfig},
-        status::Health,
-    },
-    kernel::XdpMode,
-    system::{log, privileges, processes},
-};
 
 /// How often the rate is logged by default: to a terminal, and to anything else.
 const WATCHED: Duration = Duration::from_secs(10);
@@ -102,7 +101,7 @@ impl ReflectArgs {
 
     /// Runs the command until it is stopped.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        commands::runtime()?.block_on(self.reflect())
+        runtime()?.block_on(self.reflect())
     }
 
     async fn reflect(self) -> anyhow::Result<ExitCode> {

@@ -2,13 +2,12 @@
 
 use std::{fmt, process::ExitCode, time::Duration};
 
+use heartprobe_core::parse::moment::with_local_offset;
+use heartprobe_web::api::report::{AvailabilityReport, FleetReport};
+
 use super::{
     api::{ApiArgs, query},
     table::{self, Alignment, write_table},
-};
-use crate::{
-    parse::moment::with_local_offset,
-    web::api::report::{AvailabilityReport, FleetReport},
 };
 
 /// Report how available groups and targets were

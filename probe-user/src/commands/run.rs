@@ -10,6 +10,23 @@ use std::{
 };
 
 use anyhow::Context;
+use heartprobe_actions as actions;
+use heartprobe_config::{self as config, Config};
+use heartprobe_core::{parse::size, verdict::State};
+use heartprobe_daemon::Daemon;
+use heartprobe_monitor::{self as monitor, SavedState, StateSaver};
+use heartprobe_state::{
+    history::{self, History, HistoryFolder},
+    metrics::Exporter,
+    snapshot::Live,
+};
+use heartprobe_sys::{
+    log, open_files, processes,
+    program::stop_signal,
+    systemd::{self, notify},
+    threads,
+};
+use heartprobe_web::{self as web, ExternalLink, Web};
 use sd_notify::NotifyState;
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -18,24 +35,6 @@ use tokio::{
 };
 
 use self::storage::StorageFolder;
-use crate::{
-    actions,
-    commands::stop_signal,
-    config::{self, Config},
-    core::verdict::State,
-    daemon::Daemon,
-    history::{self, History, HistoryFolder},
-    metrics::Exporter,
-    monitor::{self, SavedState, StateSaver},
-    parse::size,
-    state::snapshot::Live,
-    system::{
-        log, open_files, processes,
-        systemd::{self, notify},
-        threads,
-    },
-    web::{self, ExternalLink, Web},
-};
 
 /// Probe the configured fleet and serve the results to Prometheus
 ///
@@ -117,8 +116,9 @@ impl RunArgs {
         let mut hangup = signal(SignalKind::hangup())?;
         let config = config::load(&self.config)?;
         let rules = config.actions.clone();
-        let access = config::web::follow(self.web_config.clone(), self.allows_changes)?;
-        let listener = web::bind(&self.listen).await?;
+        let access =
+            heartprobe_http::server_config::follow(self.web_config.clone(), self.allows_changes)?;
+        let listener = heartprobe_http::bind::bind(&self.listen).await?;
         let (starting, started) = oneshot::channel::<()>();
         let started = web::serve_start(&listener, access.clone(), async { drop(started.await) })?;
         tokio::spawn(started);

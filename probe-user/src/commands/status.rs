@@ -2,17 +2,17 @@
 
 use std::{collections::BTreeMap, env, fmt, process::ExitCode};
 
+use heartprobe_core::verdict::State;
+use heartprobe_sys::{
+    program::{refuse, runtime},
+    stdout,
+};
+use heartprobe_web::api::summary::{FleetSummary, GroupSummary};
 use hyper::{Method, body::Bytes};
 
 use super::{
     api::{ApiArgs, options, query, read},
-    refuse, runtime,
     table::{Alignment, write_table},
-};
-use crate::{
-    core::verdict::State,
-    system::stdout,
-    web::api::summary::{FleetSummary, GroupSummary},
 };
 
 /// The states of targets that somebody should look at, the worst first.

@@ -2,14 +2,15 @@
 
 use std::{fmt, process::ExitCode, time::Duration};
 
+use heartprobe_sys::{
+    program::{refuse, runtime},
+    stdout,
+};
+use heartprobe_web::api::targets::{TargetPage, TargetSummary};
+
 use super::{
     api::{ApiArgs, ApiClient, query},
-    refuse, runtime,
     table::{Alignment, csv, write_table},
-};
-use crate::{
-    system::stdout,
-    web::api::targets::{TargetPage, TargetSummary},
 };
 
 /// The most targets that one answer has.

@@ -17,6 +17,10 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
+use heartprobe_sys::{
+    program::{runtime, stop_signal},
+    threads,
+};
 use ratatui::{
     Terminal,
     backend::Backend,
@@ -29,11 +33,7 @@ use tokio::{
 };
 
 use self::{answer::TopQuery, view::TopView};
-use super::{
-    api::{ApiClient, MonitorArgs},
-    runtime, stop_signal,
-};
-use crate::system::threads;
+use super::api::{ApiClient, MonitorArgs};
 
 /// Time between two pictures in which nothing happens: they tell how old the last answer is.
 const TICK: Duration = Duration::from_secs(1);

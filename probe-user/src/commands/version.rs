@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-use crate::system::stdout;
+use heartprobe_state::metrics::EBPF_DIGEST;
+use heartprobe_sys::stdout;
 
 /// Print the version of the program and of what is built into it
 #[derive(Debug, clap::Args)]
@@ -12,12 +13,9 @@ impl VersionArgs {
     /// Runs the command.
     #[expect(clippy::unused_self, reason = "all commands are run alike")]
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        stdout::print(concat!(
-            "heartprobe ",
-            env!("CARGO_PKG_VERSION"),
-            "\neBPF programs ",
-            env!("HEARTPROBE_EBPF_DIGEST"),
-            "\nwire format 1\n"
+        stdout::print(format!(
+            "heartprobe {}\neBPF programs {EBPF_DIGEST}\nwire format 1\n",
+            env!("CARGO_PKG_VERSION")
         ))?;
         Ok(ExitCode::SUCCESS)
     }

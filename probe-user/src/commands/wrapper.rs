@@ -7,14 +7,13 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_sys::processes::{self, Awaited};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
 use tokio::{
     process::{Child, Command},
     signal::unix::{self, SignalKind},
     time::{Instant, sleep},
 };
-
-use crate::system::processes::{self, Awaited};
 
 /// How often to look whether all processes of a group have ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);

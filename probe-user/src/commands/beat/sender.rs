@@ -3,22 +3,22 @@
 use std::{net::SocketAddr, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
+use heartprobe_agent::{
+    beats::{
+        endpoint::{EndpointName, MonitorEndpoint},
+        socket::{BeatSocket, beats_every},
+    },
+    status::{self, Health},
+};
+use heartprobe_core::{
+    beat_sequence::{BeatAnswer, BeatSequence, HostHealth},
+    parse::duration::show as show_duration,
+};
+use heartprobe_sys::clock;
 use probe_common::{beat::BeatFate, wire::Message};
 use tokio::time::{Instant, timeout};
 
 use super::textfile::{BeatCounts, Textfile};
-use crate::{
-    host::{
-        beats::{
-            endpoint::{EndpointName, MonitorEndpoint},
-            sequence::{BeatAnswer, BeatSequence, HostHealth},
-            socket::{BeatSocket, beats_every},
-        },
-        status::{self, Health},
-    },
-    parse::duration::show as show_duration,
-    system::clock,
-};
 
 /// How long regular beats wait for the first lookups.
 const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);

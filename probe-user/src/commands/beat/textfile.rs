@@ -10,12 +10,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use heartprobe_sys::files;
 use rustix::{
     fs::{FlockOperation, flock},
     io::Errno,
 };
-
-use crate::system::files;
 
 const SENT: &str = "heartprobe_beat_sent_total";
 const ACKED: &str = "heartprobe_beat_acked_total";

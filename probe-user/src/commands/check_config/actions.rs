@@ -5,15 +5,12 @@ use std::{
     fmt::{self, Write as _},
 };
 
-use crate::{
-    actions::{Action, ActionRules, Coverage},
-    commands::{
-        check_config::programs,
-        table::{Alignment, write_table},
-    },
-    core::verdict::State,
-    fleet::Fleet,
-    parse::duration::show,
+use heartprobe_actions::{Action, ActionRules, Coverage};
+use heartprobe_core::{fleet::Fleet, parse::duration::show, verdict::State};
+
+use crate::commands::{
+    check_config::programs,
+    table::{Alignment, write_table},
 };
 
 /// Targets that are named of each action.

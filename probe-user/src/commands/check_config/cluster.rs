@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use crate::{cluster::ballot, config::ClusterConfig};
+use heartprobe_cluster::ballot;
+use heartprobe_config::ClusterConfig;
 
 /// Writes how the monitors divide so many targets, and what their votes take.
 pub fn write(f: &mut fmt::Formatter<'_>, cluster: &ClusterConfig, targets: usize) -> fmt::Result {

@@ -1,11 +1,11 @@
 //! Checks whether the fleet fits into the kernel's tables on this machine.
 
-use crate::{
-    commands,
-    config::TransmitConfig,
-    daemon::{FleetLoad, Routing},
-    fleet::Fleet,
-    system::network::{self, Conntrack},
+use heartprobe_config::TransmitConfig;
+use heartprobe_core::fleet::Fleet;
+use heartprobe_daemon::{FleetLoad, Routing};
+use heartprobe_sys::{
+    network::{self, Conntrack},
+    program::runtime,
 };
 
 /// No table of the kernel is too small for so many targets.
@@ -19,7 +19,7 @@ pub fn warnings(fleet: &Fleet, transmit: &TransmitConfig) -> anyhow::Result<Vec<
     if fleet.len() <= HARMLESS {
         return Ok(Vec::new());
     }
-    let network = commands::runtime()?.block_on(network::follow()).network;
+    let network = runtime()?.block_on(network::follow()).network;
     let network = network.borrow().clone();
     let routing = Routing::find(fleet, &network);
     let load = FleetLoad::of(fleet, &network, &routing, transmit.paths);

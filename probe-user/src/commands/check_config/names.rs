@@ -7,13 +7,13 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream};
-use tokio::time::{Instant, timeout_at};
-
-use crate::{
-    commands,
-    config::{Config, Errors, Place, ReadList},
-    system::resolve::{AT_ONCE, System, Unresolved, summary},
+use heartprobe_config::{Config, ReadList};
+use heartprobe_sys::{
+    program::runtime,
+    resolve::{AT_ONCE, System, Unresolved, summary},
 };
+use heartprobe_yaml::problem::{Errors, Place};
+use tokio::time::{Instant, timeout_at};
 
 /// How long to wait for DNS if it answers nothing.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,7 +27,7 @@ pub fn check(config: &Config, file: &Path, lists: &[ReadList]) -> anyhow::Result
     let listed = lists.iter().map(|list| (&*list.file, &*list.targets));
     let files = [(file, &*config.targets)].into_iter().chain(listed);
     let names: Vec<(&Path, (&str, Place))> = files.flat_map(of_file).collect();
-    let runtime = commands::runtime()?;
+    let runtime = runtime()?;
     let failures = runtime.block_on(look_up(names.iter().map(|(_, (name, _))| *name).collect()));
     // A lookup that hangs is not waited for.
     runtime.shutdown_background();

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::actions::Action;
+use heartprobe_actions::Action;
 
 /// Returns what is missing on this machine for an action.
 pub fn missing(action: &Action) -> Vec<String> {

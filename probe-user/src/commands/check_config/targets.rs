@@ -2,11 +2,10 @@
 
 use std::fmt;
 
-use crate::{
-    commands::table::{Alignment, write_table},
-    config::ReadList,
-    fleet::Fleet,
-};
+use heartprobe_config::ReadList;
+use heartprobe_core::fleet::Fleet;
+
+use crate::commands::table::{Alignment, write_table};
 
 /// Prints how many targets each list has; nothing without lists.
 pub struct ListTable<'a>(pub &'a [ReadList]);

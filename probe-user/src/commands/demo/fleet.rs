@@ -8,6 +8,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use heartprobe_core::{
+    fleet::{Class, ExpectedService, Fleet, Group, Name, Target},
+    session::SessionPolicy,
+};
+use heartprobe_sys::{clock, random};
 use probe_common::{
     index::ClassIndex,
     maps::Reflector,
@@ -17,11 +22,6 @@ use probe_common::{
 use tokio::net::UdpSocket;
 
 use super::script::{self, HostBehaviour, behaviour};
-use crate::{
-    core::session::SessionPolicy,
-    fleet::{Class, ExpectedService, Fleet, Group, Name, Target},
-    system::{clock, random},
-};
 
 /// The groups of the fleet: name, number of hosts, and their service.
 const GROUPS: [(&str, u32, Option<&str>); 3] = [

@@ -2,6 +2,8 @@
 
 use std::{fmt::Write as _, fs, path::Path, time::Duration};
 
+use heartprobe_core::verdict::State;
+use heartprobe_http::HttpClient;
 use ratatui::{
     Terminal,
     backend::TestBackend,
@@ -12,11 +14,7 @@ use ratatui::{
 use tokio::{sync::mpsc, time::sleep};
 
 use super::{serve, start};
-use crate::{
-    commands::{api::ApiClient, top},
-    core::verdict::State,
-    system::http::HttpClient,
-};
+use crate::commands::{api::ApiClient, top};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/pictures");
 

@@ -11,6 +11,15 @@ use std::{
 };
 
 use anyhow::Context;
+use heartprobe_core::{
+    in_flight::{PingInFlight, PingsInFlight},
+    time::Moment,
+};
+use heartprobe_state::table::Table;
+use heartprobe_sys::{
+    clock, random,
+    udp::{ICMP_NEEDS, Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions, Waker, wait},
+};
 use probe_common::{
     icmp::{self, Echo},
     index::{ClassIndex, TargetIndex},
@@ -23,17 +32,6 @@ use probe_common::{
 };
 
 use super::host::PingedHost;
-use crate::{
-    core::{
-        in_flight::{PingInFlight, PingsInFlight},
-        time::Moment,
-    },
-    state::table::Table,
-    system::{
-        clock, random,
-        udp::{ICMP_NEEDS, Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions, Waker, wait},
-    },
-};
 
 /// How many pings to a host can be in flight. A few less than its row can distinguish, because some leave early or end late.
 pub(super) const MOST_IN_FLIGHT: u32 = WINDOW - 4;

@@ -7,6 +7,7 @@ use std::{
 };
 
 use clap::Parser;
+use heartprobe_agent::reflector::{SocketReflector, listen};
 use probe_common::{
     maps,
     wire::{LEN, Message, Packet},
@@ -14,7 +15,6 @@ use probe_common::{
 use proptest::prelude::*;
 
 use super::{pinger::after, *};
-use crate::host::reflector::{SocketReflector, listen};
 
 const KEY: Key = Key::from_bytes([7; 16]);
 

@@ -9,8 +9,8 @@ use std::{
 };
 
 use anyhow::Context as _;
-
-use crate::{actions::DEFAULT_FOLDER, monitor::lock_folder};
+use heartprobe_actions::DEFAULT_FOLDER;
+use heartprobe_monitor::lock_folder;
 
 /// A folder that no other monitor uses.
 pub struct StorageFolder {

@@ -2,21 +2,19 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use heartprobe_core::fleet::TargetId;
+use heartprobe_state::history::PastEvent;
+use heartprobe_web::api::{
+    events::EventPage, states::FleetStates, summary::FleetSummary, target::TargetDetail,
+    targets::TargetPage,
+};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::{
     sync::{mpsc, watch},
     time::sleep,
 };
 
-use crate::{
-    commands::api::{ApiClient, LastAnswer, query},
-    fleet::TargetId,
-    history::PastEvent,
-    web::api::{
-        events::EventPage, states::FleetStates, summary::FleetSummary, target::TargetDetail,
-        targets::TargetPage,
-    },
-};
+use crate::commands::api::{ApiClient, LastAnswer, query};
 
 /// Time between an answer and the next question. A slow monitor gets more: as long as it needed.
 const PAUSE: Duration = Duration::from_secs(1);

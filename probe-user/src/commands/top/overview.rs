@@ -1,5 +1,7 @@
 //! Draws the fleet: groups with their hosts by state, a sign for each host, those in trouble, and the last events.
 
+use heartprobe_core::verdict::State;
+use heartprobe_web::api::states::{self, FleetStates};
 use ratatui::{
     Frame,
     layout::{Constraint, Layout, Rect},
@@ -13,11 +15,7 @@ use super::{
     screen::{fitted, rule, short, state, style},
     view::{GROUPS, TopList, TopView},
 };
-use crate::{
-    commands::targets::why,
-    core::verdict::State,
-    web::api::states::{self, FleetStates},
-};
+use crate::commands::targets::why;
 
 /// The columns of the list of groups.
 const COLUMNS: [State; 7] = [

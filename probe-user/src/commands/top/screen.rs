@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use heartprobe_core::verdict::State;
 use ratatui::{
     Frame,
     buffer::Buffer,
@@ -12,7 +13,7 @@ use ratatui::{
 };
 
 use super::{overview, target, view::TopView};
-use crate::{commands::status::notes, core::verdict::State};
+use crate::commands::status::notes;
 
 const HELP: &str = "
  ↑ ↓  k j       move; PageUp, PageDown, Home and End, too

@@ -1,5 +1,6 @@
 //! Draws all that is known of a host.
 
+use heartprobe_web::api::{target::TargetDetail, targets::TargetSummary};
 use ratatui::{
     Frame,
     layout::{Constraint, Layout, Rect},
@@ -13,10 +14,7 @@ use super::{
     overview::draw_events,
     screen::{fitted, rule, short, state},
 };
-use crate::{
-    commands::targets::why,
-    web::api::{target::TargetDetail, targets::TargetSummary},
-};
+use crate::commands::targets::why;
 
 /// The height of the chart, with its title.
 const CHART: u16 = 5;

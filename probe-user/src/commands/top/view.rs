@@ -6,10 +6,11 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use heartprobe_core::{fleet::TargetId, verdict::State};
+use heartprobe_web::api::summary::GroupSummary;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::answer::{TopAnswer, TopOrder, TopQuery};
-use crate::{core::verdict::State, fleet::TargetId, web::api::summary::GroupSummary};
 
 /// The lines of the list of groups. If there are more groups, the worst come first.
 pub const GROUPS: usize = 6;

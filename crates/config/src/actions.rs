@@ -1,0 +1,209 @@
+//! The list of actions: rules that say when to act, on whom, and how.
+
+pub(super) mod kinds;
+mod texts;
+mod webhook;
+
+use std::{collections::HashMap, ops::RangeInclusive, path, sync::Arc, time::Duration};
+
+use heartprobe_actions::{ActionLimits, ActionRule, ActionRules, Scope};
+use heartprobe_core::{
+    fleet::{AUTO_GROUP, Group, LabelSet},
+    parse::did_you_mean,
+    verdict::State,
+};
+use heartprobe_yaml::{
+    Entry, Node, Value, duration,
+    problem::{Path, Place, Problems},
+    section::{get, list, mapping, number, percent, switch, text, word},
+};
+
+use super::labels::read_labels;
+
+/// The keys of a rule besides those that say what it does.
+pub(super) const KEYS: [&str; 11] = [
+    "name",
+    "groups",
+    "labels",
+    "targets",
+    "services",
+    "states",
+    "for",
+    "at_most",
+    "per_minute",
+    "dry_run",
+    "repeat",
+];
+pub(super) use kinds::KINDS;
+
+/// How long a state can have to last.
+const WAITS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(7 * 24);
+/// Between two repetitions.
+const REPEATS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(7 * 24);
+
+/// Reads `actions` at the top of the file. Files that it names are relative to `folder`.
+pub(super) fn read(
+    node: &Node,
+    folder: &path::Path,
+    groups: &[Group],
+    problems: &mut Problems,
+) -> ActionRules {
+    let path = Path::Top.key("actions");
+    let mut names = HashMap::new();
+    let items = list(node, &path, problems).iter().enumerate();
+    let rules = items.filter_map(|(index, item)| {
+        let path = path.item(index);
+        let known = [&KEYS[..], &KINDS[..]].concat();
+        let entries = mapping(item, &path, &known, problems)?;
+        let name = read_name(item, entries, &path, &mut names, problems);
+        let rule = read_rule(item, entries, &path, folder, groups, problems);
+        let (name, rule) = (name?, rule?);
+        Some(Arc::new(ActionRule { name, ..rule }))
+    });
+    rules.collect()
+}
+
+/// Reads a rule but for its name.
+fn read_rule(
+    node: &Node,
+    entries: &[Entry],
+    path: &Path<'_>,
+    folder: &path::Path,
+    groups: &[Group],
+    problems: &mut Problems,
+) -> Option<ActionRule> {
+    let scope = read_scope(entries, path, groups, problems);
+    let states = get(entries, "states").map_or_else(
+        || vec![Some(State::Dead), Some(State::Zombie)],
+        |node| read_states(node, &path.key("states"), problems),
+    );
+    let mut time = |key: &str, range: &RangeInclusive<Duration>| {
+        duration::read_in(get(entries, key)?, &path.key(key), range, problems)
+    };
+    let (wait, repeat) = (time("for", &WAITS), time("repeat", &REPEATS));
+    let mut limits = ActionLimits::default();
+    if let Some(node) = get(entries, "at_most") {
+        let read = percent(node, &path.key("at_most"), 1, problems);
+        limits.at_most = read.unwrap_or(limits.at_most);
+    }
+    if let Some(node) = get(entries, "per_minute") {
+        let path = path.key("per_minute");
+        let read = number(node, &path, problems);
+        limits.per_minute = read.unwrap_or(limits.per_minute);
+        if limits.per_minute == 0 {
+            let what = "0 would never act; write dry_run: on to only log what would be done";
+            problems.add(node.place, path, what);
+        }
+    }
+    let dry_run =
+        get(entries, "dry_run").and_then(|node| switch(node, &path.key("dry_run"), problems));
+    let action = kinds::read(node, entries, path, folder, &scope, problems)?;
+    Some(ActionRule {
+        name: "".into(),
+        scope,
+        in_maintenance: states.contains(&None),
+        states: states.into_iter().flatten().collect(),
+        wait: wait.unwrap_or_default(),
+        limits,
+        dry_run: dry_run.unwrap_or(false),
+        repeat: repeat.or(action.default_repeat()),
+        action,
+    })
+}
+
+fn read_name(
+    node: &Node,
+    entries: &[Entry],
+    path: &Path<'_>,
+    names: &mut HashMap<Arc<str>, Place>,
+    problems: &mut Problems,
+) -> Option<Arc<str>> {
+    let path = path.key("name");
+    let Some(node) = get(entries, "name") else {
+        problems.add(node.place, path, "missing; an action needs a name");
+        return None;
+    };
+    let name: Arc<str> = text(node, &path, problems)?.into();
+    // It is also the name of a file, and a word on command lines.
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+    if name.is_empty() || name.len() > 100 || !name.chars().all(is_plain) {
+        let what = format!("invalid name {name:?}: expected up to 100 letters, digits, - and _");
+        problems.add(node.place, path, what);
+    } else if let Some(&first) = names.get(&name) {
+        let what = format!(
+            "duplicate action {name}: already defined at {}",
+            problems.name(first)
+        );
+        problems.add(node.place, path, what);
+    } else {
+        names.insert(name.clone(), node.place);
+        return Some(name);
+    }
+    None
+}
+
+fn read_scope(
+    entries: &[Entry],
+    path: &Path<'_>,
+    groups: &[Group],
+    problems: &mut Problems,
+) -> Scope {
+    let mut texts = |key: &str| {
+        let Some(node) = get(entries, key) else {
+            return Vec::new();
+        };
+        let path = path.key(key);
+        let items = list(node, &path, problems).iter().enumerate();
+        let texts = items.filter_map(|(index, item)| text(item, &path.item(index), problems));
+        texts.map(Box::from).collect()
+    };
+    let scope = Scope {
+        groups: texts("groups"),
+        targets: texts("targets"),
+        services: texts("services"),
+        labels: get(entries, "labels").map_or_else(LabelSet::default, |node| {
+            read_labels(node, &path.key("labels"), &[], problems)
+        }),
+    };
+    if let Some(node) = get(entries, "groups") {
+        let names = || groups.iter().map(|group| &*group.name).chain([AUTO_GROUP]);
+        for unknown in scope
+            .groups
+            .iter()
+            .filter(|name| !names().any(|known| known == &***name))
+        {
+            let advice = match did_you_mean(unknown, names()) {
+                Some(close) => format!("did you mean {close}?"),
+                None => "write the name of a group under groups".to_owned(),
+            };
+            problems.add(
+                node.place,
+                path.key("groups"),
+                format!("unknown group {unknown:?}; {advice}"),
+            );
+        }
+    }
+    scope
+}
+
+/// Reads the states that a rule acts on; `None` stands for maintenance.
+fn read_states(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Vec<Option<State>> {
+    let items = list(node, path, problems);
+    if items.is_empty() && matches!(node.value, Value::Null | Value::List(_)) {
+        problems.add(node.place, path, "expected at least one state");
+    }
+    // Nobody is acted on because the monitor cannot tell how it is.
+    let words = [
+        ("overloaded", Some(State::Overloaded)),
+        ("critical", Some(State::Critical)),
+        ("dead", Some(State::Dead)),
+        ("zombie", Some(State::Zombie)),
+        ("maintenance", None),
+    ];
+    let items = items.iter().enumerate();
+    let states = items.filter_map(|(index, item)| word(item, &path.item(index), &words, problems));
+    states.collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,161 @@
+use std::collections::BTreeSet;
+
+use heartprobe_actions::Action;
+use heartprobe_state::events::Subject;
+
+use super::*;
+use crate::tests::{read, says};
+
+const GROUPS: &str = "groups: [{name: web, targets: [192.0.2.1, 192.0.2.2, 192.0.2.3]}]";
+
+fn action(keys: &str) -> String {
+    format!("{GROUPS}\nactions: [{{{keys}}}]")
+}
+
+#[test]
+fn rule_has_safe_defaults() {
+    let config = read(&action("name: drain, haproxy: {socket: /run/haproxy.sock}")).unwrap();
+    let rule = &config.actions[0];
+    assert_eq!(rule.states, [State::Dead, State::Zombie]);
+    assert_eq!(rule.limits, ActionLimits::default());
+    assert_eq!((rule.wait, rule.dry_run), (Duration::ZERO, false));
+    assert_eq!(rule.repeat, Some(Duration::from_secs(10)));
+    assert!(
+        matches!(&rule.action, Action::Haproxy(haproxy) if &*haproxy.socket == "/run/haproxy.sock")
+    );
+}
+
+#[test]
+fn every_mistake_is_reported() {
+    let agent = "agent_check: {listen: '127.0.0.1:9'}";
+    for (keys, said) in [
+        ("name: a", "an action needs one of agent_check"),
+        (agent, "an action needs a name"),
+        (&format!("name: a/b, {agent}"), "invalid name"),
+        (
+            &format!("name: a, {agent}, groups: [wbe]"),
+            "did you mean web?",
+        ),
+        (
+            &format!("name: a, {agent}, states: [unknown]"),
+            "expected one of overloaded",
+        ),
+        (
+            &format!("name: a, {agent}, states: []"),
+            "at least one state",
+        ),
+        (
+            &format!("name: a, {agent}, at_most: 0%"),
+            "expected 1% to 100%",
+        ),
+        (
+            &format!("name: a, {agent}, at_most: 30"),
+            "expected 1% to 100%",
+        ),
+        (
+            &format!("name: a, {agent}, per_minute: 0"),
+            "would never act",
+        ),
+        (
+            &format!("name: a, {agent}, services: [db]"),
+            "remove services",
+        ),
+        (
+            &format!("name: a, {agent}, haproxy: {{socket: /a}}"),
+            "there is agent_check already",
+        ),
+        (
+            "name: a, agent_check: {listen: 9863}",
+            "such as 127.0.0.1:9863",
+        ),
+        (
+            "name: a, dns: {listen: '127.0.0.1:9853', zone: 'a..b'}",
+            "such as hosts.example.org",
+        ),
+        ("name: a, dns: {zone: a}", "that resolvers ask"),
+        (
+            "name: a, haproxy: {socket: a}",
+            "an absolute path or HOST:PORT",
+        ),
+        (
+            "name: a, haproxy: {socket: /a, server: '{{ target'}",
+            "invalid template",
+        ),
+        ("name: a, haproxy: {server: a}", "write the path"),
+        ("name: a, command: {timeout: 5s}", "write a program"),
+        (
+            "name: a, command: {start: reboot now}",
+            "no shell splits this",
+        ),
+        ("name: a, command: {start: []}", "expected a program"),
+        (
+            "name: a, webhook: {url: 'ftp://a/'}",
+            "expected http://HOST",
+        ),
+        (
+            "name: a, webhook: {url: 'http://a/', secret: /nonexistent}",
+            "there is no such file",
+        ),
+        (
+            "name: a, webhook: {url: 'http://a/', secret: /dev/null}",
+            "expected whsec_",
+        ),
+        (
+            "name: a, webhook: {url: 'http://a/', headers: {'a b': c}}",
+            "invalid header",
+        ),
+        ("name: a, webhook: {body: a}", "write the URL"),
+        ("name: a, file: {path: /a}", "write nginx, envoy"),
+        (
+            "name: a, file: {path: /a, template: /nonexistent}",
+            "cannot read /nonexistent",
+        ),
+        (
+            "name: a, file: {template: nginx, values: 8080}",
+            "such as {port: 8080}",
+        ),
+        (
+            "name: a, file: {template: nginx}",
+            "write the file to be written",
+        ),
+    ] {
+        let all = says(&action(keys));
+        assert!(all.contains(said), "{keys}: {all}");
+    }
+    let twice = format!("{GROUPS}\nactions: [{{name: a, {agent}}}, {{name: a, {agent}}}]");
+    assert!(says(&twice).contains("duplicate action a: already defined at hp.yml:2"));
+}
+
+#[test]
+fn templates_produce_valid_input() {
+    let config = |template| {
+        let file =
+            format!("file: {{path: /nonexistent, template: {template}, values: {{port: 8080}}}}");
+        let mut config = read(&action(&format!("name: a, {file}"))).unwrap();
+        let rule = config.actions[0].clone();
+        let fleet = config.take_fleet(|_| None);
+        let (_, target) = fleet.iter().next().unwrap();
+        let out = BTreeSet::from([Subject::Target(fleet.id_of(target))]);
+        let Action::File(file) = &rule.action else {
+            panic!("{rule:?}");
+        };
+        file.render(&rule, &fleet, &out, |_| State::Up).unwrap()
+    };
+    let nginx = config("nginx");
+    let expected = "upstream \"web\" {
+    server 192.0.2.2:8080;
+    server 192.0.2.3:8080;
+    server 192.0.2.1:8080 down;
+}
+";
+    assert!(nginx.ends_with(expected), "{nginx}");
+    let envoy: serde_json::Value = serde_saphyr::from_str(&config("envoy")).unwrap();
+    let endpoint = &envoy["resources"][0]["endpoints"][0]["lb_endpoints"][1]["endpoint"];
+    assert_eq!(
+        endpoint["address"]["socket_address"]["address"],
+        "192.0.2.3"
+    );
+    let prometheus: serde_json::Value = serde_json::from_str(&config("prometheus")).unwrap();
+    assert_eq!(prometheus[1]["targets"][0], "192.0.2.3:8080");
+    assert_eq!(prometheus.as_array().unwrap().len(), 2);
+}

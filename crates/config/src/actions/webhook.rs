@@ -1,0 +1,107 @@
+//! Webhooks.
+
+use std::{ops::RangeInclusive, path, time::Duration};
+
+use heartprobe_actions::{Webhook, WebhookSecret};
+use heartprobe_http::{self as http, client_config as http_client};
+use heartprobe_yaml::{
+    Entry, Node, duration,
+    problem::{Path, Problems},
+    secret,
+    section::{get, mapping, named_values, text},
+};
+use hyper::header::{HeaderName, HeaderValue};
+
+use super::texts::{required, template};
+
+/// The keys of `webhook`.
+pub(crate) const KEYS: [&str; 15] = http_client::with_keys(&[
+    "url",
+    "secret",
+    "previous_secret",
+    "headers",
+    "body",
+    "timeout",
+]);
+
+/// How long an answer may take.
+const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Reads a webhook, whose files are relative to `folder`.
+pub(super) fn read(
+    node: &Node,
+    path: &Path<'_>,
+    folder: &path::Path,
+    problems: &mut Problems,
+) -> Option<Webhook> {
+    let entries = mapping(node, path, &KEYS, problems)?;
+    let mut secrets = Vec::new();
+    for key in ["secret", "previous_secret"] {
+        let Some(node) = get(entries, key) else {
+            continue;
+        };
+        let path = path.key(key);
+        let Some(secret) = secret::read(node, &path, folder, problems) else {
+            continue;
+        };
+        match WebhookSecret::parse(&secret) {
+            Ok(secret) => secrets.push(secret),
+            Err(error) => problems.add(node.place, path, error),
+        }
+    }
+    let headers =
+        get(entries, "headers").map(|node| read_headers(node, &path.key("headers"), problems));
+    let body = get(entries, "body").map(|node| template(node, &path.key("body"), problems));
+    let timeout = get(entries, "timeout")
+        .and_then(|node| duration::read_in(node, &path.key("timeout"), &TIMEOUTS, problems));
+    let client = http_client::read(
+        entries,
+        node.place,
+        path,
+        folder,
+        http::ClientOptions::default(),
+        problems,
+    );
+    let url = required(
+        node,
+        entries,
+        path,
+        "url",
+        "the URL that gets the messages",
+        problems,
+    )?;
+    let place = get(entries, "url")?.place;
+    let url = http::parse_url(url).map_err(|error| problems.add(place, path.key("url"), error));
+    Some(Webhook {
+        url: url.ok()?,
+        client: client?,
+        secrets,
+        headers: headers.unwrap_or_default(),
+        body: match body {
+            Some(body) => Some(body?),
+            None => None,
+        },
+        timeout: timeout.unwrap_or(TIMEOUT),
+    })
+}
+
+fn read_headers(
+    node: &Node,
+    path: &Path<'_>,
+    problems: &mut Problems,
+) -> Vec<(HeaderName, HeaderValue)> {
+    let entries = named_values(node, path, "{X-Team: web}", problems).unwrap_or_default();
+    let mut headers = Vec::new();
+    for Entry { place, key, node } in entries {
+        let path = path.key(key);
+        let Some(value) = text(node, &path, problems) else {
+            continue;
+        };
+        match (key.parse(), value.parse()) {
+            (Ok(name), Ok(value)) => headers.push((name, value)),
+            _ => problems.add(*place, path, "invalid header"),
+        }
+    }
+    headers
+}

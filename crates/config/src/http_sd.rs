@@ -1,0 +1,107 @@
+//! Targets that a web server lists, as Prometheus' `http_sd_configs` has them
+//! (<https://prometheus.io/docs/prometheus/latest/http_sd/>).
+
+use std::{fmt, path, time::Duration};
+
+use anyhow::{Context as _, ensure};
+use heartprobe_http::{
+    ClientOptions, HttpClient, client_config as http_client, is_json, parse_url, redacted,
+};
+use heartprobe_yaml::{
+    Entry,
+    problem::{Path, Place, Problems},
+    section::{get, text},
+};
+use hyper::{
+    Request, StatusCode, Uri,
+    body::Bytes,
+    header::{ACCEPT, CONTENT_TYPE},
+};
+use tokio::time::timeout;
+
+use super::source::{MOST_BYTES, TargetLists};
+
+/// The keys of an entry of `http_sd_configs`.
+pub(super) const KEYS: [&str; 11] = http_client::with_keys(&["url", "refresh_interval"]);
+
+/// How often the server is asked.
+pub(super) const REFRESH: Duration = Duration::from_mins(1);
+
+/// How long an answer may take.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A list on a web server.
+#[derive(Clone)]
+pub struct WebList {
+    /// Where it is.
+    pub url: Uri,
+    client: HttpClient,
+}
+
+impl fmt::Debug for WebList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The client knows a password.
+        redacted(&self.url).fmt(f)
+    }
+}
+
+impl WebList {
+    /// Asks for the list, and returns its text. Takes 30 s at most.
+    ///
+    /// # Errors
+    /// If there is no answer, or another one than a list.
+    pub async fn download(&self, refresh_interval: Duration) -> anyhow::Result<Bytes> {
+        let seconds = refresh_interval.as_secs();
+        let request = Request::get(self.url.clone())
+            .header(ACCEPT, "application/json")
+            .header("X-Prometheus-Refresh-Interval-Seconds", seconds)
+            .body(Bytes::new())?;
+        let most = MOST_BYTES as usize;
+        let answer = timeout(TIMEOUT, self.client.send(request, most + 1)).await;
+        let answer = answer.context("no answer within 30 s")??;
+        let status = answer.status();
+        ensure!(status == StatusCode::OK, "the server answered {status}");
+        let content_type = answer.headers().get(CONTENT_TYPE);
+        let content_type = content_type.map_or("", |value| value.to_str().unwrap_or_default());
+        ensure!(
+            is_json(answer.headers()),
+            "the server answered with Content-Type {content_type:?}: expected application/json"
+        );
+        let list = answer.into_body();
+        ensure!(
+            list.len() <= most,
+            "the list is larger than {} MiB",
+            MOST_BYTES >> 20
+        );
+        Ok(list)
+    }
+}
+
+/// Reads an entry of `http_sd_configs`; files are relative to `folder`.
+pub(super) fn read_lists(
+    entries: &[Entry],
+    place: Place,
+    path: &Path<'_>,
+    folder: &path::Path,
+    problems: &mut Problems,
+) -> Vec<TargetLists> {
+    let defaults = ClientOptions {
+        follows_redirects: true,
+        ..ClientOptions::default()
+    };
+    let client = http_client::read(entries, place, path, folder, defaults, problems);
+    let path = path.key("url");
+    let Some(node) = get(entries, "url") else {
+        let what = "missing; write the URL of a list of targets";
+        problems.add(place, path, what);
+        return Vec::new();
+    };
+    match (text(node, &path, problems).map(parse_url), client) {
+        (Some(Ok(url)), Some(client)) => vec![TargetLists::Web(WebList { url, client })],
+        (Some(Err(error)), _) => {
+            problems.add(node.place, path, error);
+            Vec::new()
+        }
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,30 @@
+//! The engines send pings to targets that are due, and receive pongs and beats. They use sockets and the eBPF programs, and know
+//! nothing about verdicts.
+//!
+//! Each prober gets one [`Engines`]. It sends raw frames (by AF_XDP or by the kernel's live frames) where the daemon has chosen them,
+//! and uses sockets everywhere else.
+
+#![forbid(unsafe_code)]
+
+mod af_xdp;
+mod beats;
+mod kernel;
+mod outgoing;
+mod patience;
+mod ports;
+mod reading;
+mod set;
+mod socket;
+mod socket_checks;
+mod trace;
+mod witnesses;
+
+pub use self::{
+    af_xdp::{AfXdpEngine, QueueError, TransmitQueue, open_queues},
+    beats::BeatSockets,
+    kernel::KernelEngine,
+    set::Engines,
+    socket::SocketEngine,
+    trace::TraceSocket,
+    witnesses::WitnessSockets,
+};

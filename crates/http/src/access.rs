@@ -1,0 +1,325 @@
+//! Who may ask the web server, and how: TLS, users with passwords, and who may change something.
+
+use std::{
+    collections::HashSet,
+    future::pending,
+    io,
+    net::IpAddr,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use axum::{
+    Extension,
+    extract::Request,
+    http::{HeaderMap, StatusCode, header},
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    sync::watch,
+};
+use tokio_rustls::{TlsAcceptor, server::TlsStream};
+
+use super::{
+    alt_names::{self, AltName},
+    passwords::Users,
+    server::ConnectionState,
+};
+use crate::problem::Problem;
+
+/// The access that counts now. A server looks at it for each connection and each request.
+pub type CurrentAccess = watch::Receiver<Arc<WebAccess>>;
+
+/// What the server requires of its clients, and adds to its answers. By default everybody can read, and only clients on this
+/// machine can change something.
+#[derive(Default)]
+pub struct WebAccess {
+    /// How connections are encrypted; `None`: they are not.
+    pub tls: Option<TlsAccess>,
+    /// Who can read; if there are none, everybody can.
+    pub users: Users,
+    /// The users who can also change something.
+    pub operators: HashSet<String>,
+    /// Whether everybody who can read can also change something.
+    pub allows_changes: bool,
+    /// Headers of each answer that does not have them already.
+    pub headers: HeaderMap,
+}
+
+/// How connections are encrypted.
+#[derive(Clone)]
+pub struct TlsAccess {
+    /// Has the certificate of this server, and knows whether clients need one.
+    pub acceptor: TlsAcceptor,
+    /// The certificate of a client must have one of these names; `None`: any name will do.
+    pub clients: Option<Arc<[AltName]>>,
+}
+
+impl TlsAccess {
+    /// Returns the encrypted connection.
+    ///
+    /// # Errors
+    /// If the client does not use TLS, or may not connect.
+    pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+    ) -> io::Result<TlsStream<S>> {
+        let stream = self.acceptor.accept(stream).await?;
+        if let Some(allowed) = &self.clients {
+            let (_, session) = stream.get_ref();
+            let certificate = session.peer_certificates().and_then(<[_]>::first);
+            let Some(certificate) = certificate else {
+                return Err(io::Error::other("the client has no certificate"));
+            };
+            if !alt_names::of_certificate(certificate).any(|name| allowed.contains(&name)) {
+                return Err(io::Error::other(
+                    "the certificate of the client is for another name",
+                ));
+            }
+        }
+        Ok(stream)
+    }
+}
+
+/// Who sends the requests of a connection, and what let it in.
+#[derive(Clone)]
+pub struct Client {
+    /// The address that they come from.
+    pub address: IpAddr,
+    /// The address that they come to.
+    pub server: IpAddr,
+    /// The access that counted when the connection began.
+    pub access: CurrentAccess,
+    /// What the server knows of the connection.
+    pub(super) state: Arc<ConnectionState>,
+}
+
+impl Client {
+    /// Notes whether it may be somebody who tries passwords. Then its connection makes room for others first.
+    fn suspect(&self, is_suspect: bool) {
+        self.state.is_suspect.store(is_suspect, Relaxed);
+    }
+
+    /// Returns whether another access counts by now. The connection is about to end.
+    fn is_outdated(&self) -> bool {
+        self.access.has_changed().unwrap_or(false)
+    }
+
+    /// Waits until another access counts. Without a file that says who has access, none ever does.
+    pub async fn access_changed(mut self) {
+        if self.access.changed().await.is_err() {
+            pending::<()>().await;
+        }
+    }
+}
+
+/// Answers a request if its client may make it.
+pub(super) async fn guard(
+    Extension(client): Extension<Client>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let access = client.access.borrow().clone();
+    let is_change = !request.method().is_safe();
+    let authorization = request.headers().get(header::AUTHORIZATION).cloned();
+    let refusal = if client.is_outdated() {
+        Some(outdated())
+    } else if is_change && is_of_other_site(request.headers()) {
+        let detail = "the page of another site cannot change something".to_owned();
+        Some(Problem(StatusCode::FORBIDDEN, detail).into_response())
+    } else {
+        let is_local = is_local(&client, request.headers());
+        let user = access
+            .users
+            .authenticate(authorization, client.address, || client.suspect(true))
+            .await;
+        access.refusal(user, is_change, is_local)
+    };
+    client.suspect(refusal.is_some());
+    let mut answer = match refusal {
+        Some(refusal) => refusal,
+        // What has begun is not broken off.
+        None if is_change => next.run(request).await,
+        // A question can wait for minutes.
+        None => tokio::select! {
+            answer = next.run(request) => answer,
+            () = client.access_changed() => outdated(),
+        },
+    };
+    for (name, value) in &access.headers {
+        answer
+            .headers_mut()
+            .entry(name)
+            .or_insert_with(|| value.clone());
+    }
+    answer
+}
+
+fn outdated() -> Response {
+    let detail = "who has access has just changed: ask again".to_owned();
+    Problem(StatusCode::SERVICE_UNAVAILABLE, detail).into_response()
+}
+
+/// Returns whether a browser asks for the page of another site: it adds the password of its user by itself. The rule is that of Go's
+/// `CrossOriginProtection`.
+fn is_of_other_site(headers: &HeaderMap) -> bool {
+    let get = |name| Some(headers.get(name)?.to_str().unwrap_or_default());
+    if let Some(site) = get("sec-fetch-site") {
+        return !["same-origin", "none"].contains(&site);
+    }
+    get("origin").is_some_and(|origin| {
+        let host = origin.split_once("://").map(|(_, host)| host);
+        host != get("host")
+    })
+}
+
+/// Returns whether a program on this machine asks for itself. A proxy asks for others, and a browser for the page of any site.
+fn is_local(client: &Client, headers: &HeaderMap) -> bool {
+    let asks_for_others = ["forwarded", "x-forwarded-for", "via", "origin"]
+        .iter()
+        .any(|name| headers.contains_key(*name));
+    let is_here = client.address == client.server || client.address.to_canonical().is_loopback();
+    is_here && !asks_for_others
+}
+
+impl WebAccess {
+    /// Returns what URLs of the server begin with: `http` or `https`.
+    pub fn scheme(&self) -> &'static str {
+        if self.tls.is_some() { "https" } else { "http" }
+    }
+
+    /// Returns the answer to a request of this user that is refused; `None` if it is allowed.
+    fn refusal(&self, user: Option<String>, is_change: bool, is_local: bool) -> Option<Response> {
+        if user.is_none() && !self.users.is_empty() {
+            let detail = "a valid user name and password are required".to_owned();
+            let basic = [(header::WWW_AUTHENTICATE, "Basic realm=\"heartprobe\"")];
+            return Some((basic, Problem(StatusCode::UNAUTHORIZED, detail)).into_response());
+        }
+        let may_change = match &user {
+            Some(user) => self.operators.contains(user),
+            None => is_local,
+        };
+        if !is_change || may_change || self.allows_changes {
+            return None;
+        }
+        let detail = match user {
+            Some(user) => format!(
+                "{user} can only read; to let this user change something, add the name to operators in --web.config.file"
+            ),
+            None => "only clients on the monitor itself can change something; to allow it to others, name operators in \
+                     --web.config.file, or start the monitor with --web.enable-lifecycle"
+                .to_owned(),
+        };
+        Some(Problem(StatusCode::FORBIDDEN, detail).into_response())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashMap;
+
+    use axum::http::HeaderValue;
+    use base64::{Engine as _, prelude::BASE64_STANDARD};
+
+    use super::*;
+
+    /// Everybody has the password `sesame`, and Ann is an operator.
+    fn access() -> WebAccess {
+        let hash = bcrypt::hash("sesame", 4).unwrap();
+        WebAccess {
+            users: HashMap::from(["ann", "bob"].map(|name| (name.to_owned(), hash.clone()))).into(),
+            operators: HashSet::from(["ann".to_owned()]),
+            ..WebAccess::default()
+        }
+    }
+
+    async fn status(access: &WebAccess, credentials: Option<&str>, change: bool) -> u16 {
+        let authorization = credentials.map(|credentials| {
+            let encoded = BASE64_STANDARD.encode(credentials);
+            HeaderValue::from_str(&format!("Basic {encoded}")).unwrap()
+        });
+        let client = [192, 0, 2, 1].into();
+        let user = access.users.authenticate(authorization, client, || {});
+        let refusal = access.refusal(user.await, change, false);
+        refusal.map_or(200, |refusal| refusal.status().as_u16())
+    }
+
+    #[tokio::test]
+    async fn users_need_their_password_each_time() {
+        let access = access();
+        for _ in 0..2 {
+            assert_eq!(status(&access, Some("bob:sesame"), false).await, 200);
+            assert_eq!(status(&access, Some("bob:sesam"), false).await, 401);
+            assert_eq!(status(&access, Some("eve:sesame"), false).await, 401);
+            assert_eq!(status(&access, Some("sesame"), false).await, 401);
+            assert_eq!(status(&access, None, false).await, 401);
+        }
+    }
+
+    #[tokio::test]
+    async fn only_operators_change_something() {
+        let mut access = access();
+        assert_eq!(status(&access, Some("ann:sesame"), true).await, 200);
+        assert_eq!(status(&access, Some("bob:sesame"), true).await, 403);
+        access.allows_changes = true;
+        assert_eq!(status(&access, Some("bob:sesame"), true).await, 200);
+        assert_eq!(status(&access, None, true).await, 401);
+    }
+
+    #[tokio::test]
+    async fn without_users_only_this_machine_changes_something() {
+        let mut access = WebAccess::default();
+        assert!(access.refusal(None, true, true).is_none());
+        assert_eq!(status(&access, None, true).await, 403);
+        assert_eq!(status(&access, None, false).await, 200);
+        access.allows_changes = true;
+        assert_eq!(status(&access, None, true).await, 200);
+    }
+
+    #[test]
+    fn pages_of_other_sites_are_known() {
+        let is_other = |headers: &[(&'static str, &str)]| {
+            let headers = headers.iter().map(|(name, value)| {
+                let name = header::HeaderName::from_static(name);
+                (name, HeaderValue::from_str(value).unwrap())
+            });
+            is_of_other_site(&headers.collect())
+        };
+        let host = ("host", "hp:9862");
+        assert!(!is_other(&[host]), "no browser");
+        assert!(!is_other(&[host, ("origin", "https://hp:9862")]));
+        for origin in ["http://evil", "http://hp", "null"] {
+            assert!(is_other(&[host, ("origin", origin)]), "{origin}");
+        }
+        // A proxy may change the host.
+        let proxied = [host, ("origin", "https://hp.example")];
+        assert!(!is_other(
+            &[&proxied[..], &[("sec-fetch-site", "same-origin")]].concat()
+        ));
+        assert!(is_other(&[host, ("sec-fetch-site", "cross-site")]));
+    }
+
+    #[test]
+    fn only_programs_of_this_machine_are_local() {
+        let request = |address: &str, header: Option<&str>| {
+            let client = Client {
+                address: address.parse().unwrap(),
+                server: [10, 0, 0, 1].into(),
+                access: watch::channel(Arc::default()).1,
+                state: Arc::default(),
+            };
+            let header = header.map(|name| {
+                let name = header::HeaderName::from_bytes(name.as_bytes()).unwrap();
+                (name, HeaderValue::from_static("192.0.2.1"))
+            });
+            is_local(&client, &header.into_iter().collect())
+        };
+        assert!(request("127.0.0.1", None));
+        assert!(request("::ffff:127.0.0.1", None));
+        assert!(request("10.0.0.1", None));
+        assert!(!request("127.0.0.1", Some("Origin")));
+        assert!(!request("192.0.2.1", None));
+        assert!(!request("127.0.0.1", Some("X-Forwarded-For")));
+    }
+}

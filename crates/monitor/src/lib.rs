@@ -1,0 +1,468 @@
+//! A running monitor: the threads that drive the probers, the publisher that turns opinions into verdicts, the tracer, and the state
+//! that is saved for the next run. It reads no configuration: `run` and `demo` each give it a fleet.
+
+#![forbid(unsafe_code)]
+
+mod cluster;
+mod cluster_verdicts;
+mod driver;
+mod log;
+mod publisher;
+mod raw_frames;
+mod restored;
+mod saved;
+mod suspects;
+mod tracer;
+
+use std::{
+    sync::{Arc, mpsc},
+    thread::JoinHandle,
+};
+
+use anyhow::Context;
+use heartprobe_cluster::{Membership, leader::Candidacy};
+use heartprobe_core::{
+    fleet::{Fleet, FleetChange, Stage, UnknownServices},
+    outages::{FrameLoss, Interface},
+    time::Moment,
+};
+use heartprobe_engine::{BeatSockets, Engines, SocketEngine};
+use heartprobe_kernel::Pages;
+use heartprobe_prober::{Prober, ProberShare};
+use heartprobe_state::{
+    leadership::Leadership,
+    metrics::{
+        Exporter, MonitorMetrics,
+        received::{ReceiveCounters, Source},
+    },
+    shared_fleet::SharedFleet,
+    snapshot::Live,
+    table::Table,
+};
+use heartprobe_sys::{
+    clock,
+    network::{Link, Network},
+    random,
+};
+use heartprobe_web::api::cluster::ClusterReader;
+use probe_common::{index::InterfaceIndex, maps::Settings, ports::Ports, siphash::Key};
+use tokio::sync::watch;
+
+use self::{
+    cluster::ClusterView,
+    cluster_verdicts::ClusterVerdicts,
+    driver::{Driver, Handle, ProberCommand},
+    publisher::{Publisher, PublisherMessage},
+    tracer::Tracer,
+};
+pub use self::{
+    cluster_verdicts::OwnShare,
+    log::log_changes,
+    saved::{SavedCounters, SavedState, SavedVerdicts, StateSaver, lock_folder},
+};
+
+/// How pings leave.
+#[derive(Clone, Debug, Default)]
+pub struct PingOptions {
+    /// How many probers share the fleet; 0 is 1.
+    pub probers: u8,
+    /// The CPUs that they are bound to, as far as there are any.
+    pub cpus: Vec<u32>,
+    /// The first of the monitor's ports; `None`: wherever there are enough free ones in a row.
+    pub first_port: Option<u16>,
+    /// Over how many of them a target's pings go in turn, see [`Ports::paths`].
+    pub paths: u8,
+}
+
+/// How beats are received.
+#[derive(Debug, Default)]
+pub struct BeatOptions {
+    /// The UDP port that they come to; 0: any.
+    pub port: u16,
+    /// Whether it is an error if the port is taken. Otherwise that is logged, and no beats are received.
+    pub needed: bool,
+    /// The kernel's directory of services, where it takes beats in.
+    pub kernel: Option<Arc<Pages>>,
+    /// Gets unknown services whose beats have a valid tag.
+    pub unknown_services: UnknownServices,
+}
+
+impl BeatOptions {
+    fn open(
+        &self,
+        counters: Arc<ReceiveCounters>,
+        metrics: Arc<MonitorMetrics>,
+    ) -> anyhow::Result<Option<BeatSockets>> {
+        match BeatSockets::open(self.port, counters, metrics) {
+            Ok(sockets) => Ok(Some(sockets)),
+            Err(error) if self.needed => Err(error).with_context(|| {
+                format!(
+                    "receiving beats on UDP port {} (choose another with services.port)",
+                    self.port
+                )
+            }),
+            Err(error) => {
+                tracing::info!("cannot receive beats: UDP port {}: {error}", self.port);
+                Ok(None)
+            }
+        }
+    }
+}
+
+/// The probers' threads and what they share.
+pub struct Monitor {
+    /// Fleet, rows, verdicts.
+    pub live: Arc<Live>,
+    /// The engines' own health.
+    pub metrics: Arc<MonitorMetrics>,
+    /// What the sockets received.
+    pub counters: Arc<ReceiveCounters>,
+    /// What the kernel's receiver must know.
+    pub settings: Settings,
+    probers: Vec<Handle>,
+    traffic_class: u8,
+    /// As [`Monitor::set_links`] got them, for the next prober.
+    links: (Vec<Link>, Arc<[InterfaceIndex]>),
+    reports: mpsc::Sender<PublisherMessage>,
+    publisher: JoinHandle<()>,
+    cluster: Option<(Arc<ClusterView>, Candidacy)>,
+    tracer: Option<Tracer>,
+}
+
+impl Monitor {
+    /// Starts the probers on this table, which probe nobody yet: the first `targets` rows are targets', the rest services'.
+    ///
+    /// # Errors
+    /// When the sockets cannot be opened.
+    pub fn start(
+        table: Arc<Table>,
+        targets: usize,
+        keys: [Key; 2],
+        metrics: Arc<MonitorMetrics>,
+        ping_options: &PingOptions,
+        beat_options: BeatOptions,
+    ) -> anyhow::Result<Self> {
+        let live = Arc::new(Live::new(table, targets, ping_options.paths));
+        let counters = Arc::new(ReceiveCounters::default());
+        let probers = ping_options.probers.max(1);
+        let mut sockets = SocketEngine::open(
+            ping_options.first_port,
+            probers,
+            counters.clone(),
+            metrics.clone(),
+        )
+        .context("opening the sockets that pings leave by")?;
+        let beats = beat_options.open(counters.clone(), metrics.clone())?;
+        let ports = Ports {
+            first: sockets.ports(),
+            paths: ping_options.paths,
+            probers,
+            beats: beats.as_ref().map(BeatSockets::port).transpose()?.flatten(),
+        };
+        let settings = Settings {
+            keys,
+            epoch: random::epoch().context("drawing an epoch")?,
+            ports,
+            rows: live.target_states.capacity(),
+        };
+        sockets.settings = settings;
+        let _ = live.ports.set(ports);
+
+        let (reports, inbox) = mpsc::channel();
+        let publisher = Publisher::new(live.clone(), metrics.clone()).start(inbox)?;
+        let mut monitor = Self {
+            live,
+            metrics,
+            counters,
+            settings,
+            probers: Vec::new(),
+            traffic_class: 0,
+            links: (Vec::new(), Arc::default()),
+            reports,
+            publisher,
+            cluster: None,
+            tracer: None,
+        };
+        let engines = Engines::new(sockets, beats);
+        let mut cpus = ping_options.cpus.iter().copied();
+        monitor.start_prober(engines, beat_options, cpus.next())?;
+        for _ in 1..probers {
+            monitor.start_next(cpus.next())?;
+        }
+        Ok(monitor)
+    }
+
+    /// Starts one more prober, which has nothing to do before [`Monitor::share`]. The kernel's receiver has to know the new
+    /// `settings` before that.
+    ///
+    /// # Errors
+    /// When there are no ports for it, or no thread.
+    pub fn add_prober(&mut self) -> anyhow::Result<()> {
+        self.settings.ports.probers += 1;
+        let started = self.start_next(None);
+        if started.is_err() {
+            self.settings.ports.probers -= 1;
+        }
+        started
+    }
+
+    /// Joins a cluster: verdicts are made together with its other monitors from now on. To be called before there is a fleet.
+    /// Returns which targets this monitor is to observe.
+    ///
+    /// # Errors
+    /// When the others cannot be listened for.
+    pub fn join(&mut self, membership: &Membership) -> anyhow::Result<watch::Receiver<OwnShare>> {
+        if membership.first_share().is_some() {
+            // It is set only once.
+            let _ = self.live.shared.set(SharedFleet::default());
+        }
+        let reports = self.reports.clone();
+        // The publisher ends after the cluster's thread.
+        let on_message = move |message| drop(reports.send(PublisherMessage::Peer(message)));
+        // Only the first one receives beats.
+        let prober = self.probers.first();
+        let prober = prober.map(|prober| prober.commander.clone());
+        let command = move |command| {
+            if let Some(prober) = &prober {
+                prober.command(command);
+            }
+        };
+        let mut cluster = ClusterVerdicts::new(
+            membership.clone(),
+            &self.metrics,
+            &self.live,
+            on_message,
+            command,
+        )?;
+        let share = cluster.share();
+        let (metrics, live) = (&self.metrics, self.live.clone());
+        let (view, candidacy) = ClusterView::start(
+            membership,
+            cluster.members(),
+            metrics,
+            live,
+            self.reports.clone(),
+        )?;
+        cluster.follow_leader(candidacy.leadership());
+        self.cluster = Some((view.into(), candidacy));
+        // Whoever ended it is noticed by whoever waits for that.
+        let _ = self
+            .reports
+            .send(PublisherMessage::Cluster(Box::new(cluster)));
+        Ok(share)
+    }
+
+    /// Returns what is known of the cluster, if this monitor belongs to one.
+    pub fn cluster(&self) -> Option<Arc<dyn ClusterReader>> {
+        let (view, _) = self.cluster.as_ref()?;
+        Some(view.clone())
+    }
+
+    /// Returns whether this monitor leads, and follows it. Outside of a cluster it always does.
+    pub fn leadership(&self) -> watch::Receiver<Leadership> {
+        match &self.cluster {
+            Some((_, candidacy)) => candidacy.leadership(),
+            None => watch::Sender::new(Leadership::alone()).subscribe(),
+        }
+    }
+
+    /// Lets another monitor lead, because this one is about to stop.
+    pub async fn resign(&mut self) {
+        if let Some((_, candidacy)) = self.cluster.take() {
+            candidacy.resign().await;
+        }
+    }
+
+    fn start_next(&mut self, cpu: Option<u32>) -> anyhow::Result<()> {
+        let number = self.probers.len() as u8;
+        let (counters, metrics) = (self.counters.clone(), self.metrics.clone());
+        let sockets = SocketEngine::open_next(self.settings, number, counters, metrics);
+        let sockets = sockets.context("opening the sockets of another prober")?;
+        let engines = Engines::new(sockets, None);
+        self.start_prober(engines, BeatOptions::default(), cpu)
+    }
+
+    fn start_prober(
+        &mut self,
+        mut engines: Engines,
+        beat_options: BeatOptions,
+        cpu: Option<u32>,
+    ) -> anyhow::Result<()> {
+        engines.sockets.set_traffic_class(self.traffic_class);
+        let number = self.probers.len() as u8;
+        let share = ProberShare {
+            prober: number,
+            of: self.settings.ports.probers,
+        };
+        let mut prober = Prober::new(
+            self.live.clone(),
+            self.metrics.clone(),
+            self.settings.ports,
+            beat_options.unknown_services,
+            share,
+            clock::monotonic(),
+        );
+        let (links, interfaces) = self.links.clone();
+        prober.set_links(links, interfaces);
+        let driver = Driver {
+            number,
+            cpu,
+            prober,
+            engines,
+            directory: beat_options.kernel,
+            reports: self.reports.clone(),
+            live: self.live.clone(),
+            metrics: self.metrics.clone(),
+        };
+        let prober = driver.start().context("starting a prober's thread")?;
+        // From now on the next fleet waits for this prober, too.
+        self.live.probers.set_settled(number, 0);
+        self.probers.push(prober);
+        Ok(())
+    }
+
+    /// Returns how many probers there are.
+    pub fn probers(&self) -> usize {
+        self.probers.len()
+    }
+
+    /// Shares this fleet, which is probed now, among all probers: the last was added since it was shared before.
+    pub fn share(&self, fleet: Arc<Fleet>) {
+        let all = fleet.iter().map(|(number, _)| FleetChange::Change(number));
+        let all = all.collect();
+        let of = self.probers.len() as u8;
+        let Some((last, others)) = self.probers.split_last() else {
+            return;
+        };
+        for (prober, other) in (0..).zip(others) {
+            other.command(ProberCommand::ProberShare(ProberShare { prober, of }));
+        }
+        last.command(ProberCommand::Fleet(fleet, all));
+    }
+
+    fn command(&self, command: impl Fn() -> ProberCommand) {
+        for prober in &self.probers {
+            prober.command(command());
+        }
+    }
+
+    /// Probes this fleet from now on in place of the one before. Readers see it as soon as a prober begins with it: who is new in
+    /// it is pending until the prober has come to that.
+    pub fn set_fleet(&self, Stage { fleet, changes }: Stage) {
+        self.command(|| ProberCommand::Fleet(fleet.clone(), changes.clone()));
+    }
+
+    /// Signs with the first key from now on, and accepts both.
+    pub fn set_keys(&self, keys: [Key; 2]) {
+        self.command(|| ProberCommand::Keys(keys));
+        if let Some(tracer) = &self.tracer {
+            tracer.set(Settings {
+                keys,
+                ..self.settings
+            });
+        }
+    }
+
+    /// Sets whether it finds out where the path to a dead host ends.
+    pub fn set_trace(&mut self, is_on: bool) {
+        if is_on == self.tracer.is_some() {
+            return;
+        }
+        let start = || Tracer::start(self.live.clone(), self.settings, self.reports.clone());
+        self.tracer = match is_on.then(start).transpose() {
+            Ok(tracer) => tracer,
+            Err(error) => {
+                tracing::warn!("cannot find out where paths end: {error}");
+                None
+            }
+        };
+    }
+
+    /// Sets the links that targets are reached through, see [`Prober::set_links`].
+    pub fn set_links(&mut self, links: Vec<Link>, interfaces: Arc<[InterfaceIndex]>) {
+        self.command(|| ProberCommand::Links(links.clone(), interfaces.clone()));
+        self.links = (links, interfaces);
+    }
+
+    /// Sets the network by which targets are reached, so that what silent ones share can be named.
+    pub fn set_network(&self, network: Arc<Network>) {
+        // Whoever ended the publisher is noticed by whoever waits for that.
+        let _ = self.reports.send(PublisherMessage::Network(network));
+    }
+
+    /// Sets all interfaces of the box: pongs and beats may come by any. They were read at `checked` or later.
+    pub fn set_interfaces(&self, interfaces: &[Interface], checked: Moment) {
+        self.command(|| ProberCommand::Interfaces(interfaces.to_vec(), checked));
+    }
+
+    /// Notes frames that an interface has dropped, which may have been pongs.
+    pub fn lose_frames(&self, loss: FrameLoss) {
+        self.command(|| ProberCommand::FrameLoss(loss));
+    }
+
+    /// Pings of the sockets bear this type of service or traffic class from now on.
+    pub fn set_traffic_class(&mut self, traffic_class: u8) {
+        self.traffic_class = traffic_class;
+        self.command(|| ProberCommand::TrafficClass(traffic_class));
+    }
+
+    /// Returns what scrapes read: of the sockets, and of the kernel where it receives.
+    pub fn exporter(&self, kernel: Option<Arc<dyn Source>>) -> Exporter {
+        let sockets: Arc<dyn Source> = self.counters.clone();
+        Exporter {
+            live: self.live.clone(),
+            metrics: self.metrics.clone(),
+            sources: [Some(sockets), kernel].into_iter().flatten().collect(),
+        }
+    }
+
+    /// Returns whether a prober or the publisher has ended, which they do only when told to or when they cannot go on.
+    pub fn has_ended(&self) -> bool {
+        self.probers.iter().any(Handle::has_ended) || self.publisher.is_finished()
+    }
+
+    /// Ends the probers, and the publisher when it has told all, and waits for them.
+    ///
+    /// # Errors
+    /// With what ended one, if it had not been told to.
+    pub fn stop(self) -> anyhow::Result<()> {
+        let stopped: Vec<_> = self.probers.into_iter().map(Handle::stop).collect();
+        let _ = self.reports.send(PublisherMessage::End);
+        let published = self.publisher.join();
+        let stopped: anyhow::Result<()> = stopped.into_iter().collect();
+        stopped.context("the prober failed")?;
+        published.map_err(|_| anyhow::anyhow!("the publisher's thread panicked"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        thread,
+        time::{Duration, Instant},
+    };
+
+    use super::*;
+
+    /// Otherwise it would go on showing the last verdicts, and look healthy.
+    #[test]
+    fn monitor_ends_with_its_publisher() {
+        let monitor = Monitor::start(
+            Table::in_memory(1).unwrap().into(),
+            1,
+            Default::default(),
+            Arc::default(),
+            &PingOptions::default(),
+            BeatOptions::default(),
+        )
+        .unwrap();
+        assert!(!monitor.has_ended());
+        assert!(monitor.reports.send(PublisherMessage::End).is_ok());
+        let limit = Instant::now() + Duration::from_secs(30);
+        while !monitor.has_ended() {
+            assert!(Instant::now() < limit, "it goes on without verdicts");
+            thread::yield_now();
+        }
+        monitor.stop().unwrap();
+    }
+}

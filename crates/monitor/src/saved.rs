@@ -1,0 +1,141 @@
+//! What a monitor leaves for its next run, in two files of its folder:
+//!
+//! | file | has | is written |
+//! | --- | --- | --- |
+//! | [`verdicts`] | targets and services that are not up, so that their alerts go on | within a second of a change |
+//! | [`counters`] | counters, histograms, and what replayed beats are told by | at the end. While services send beats every ten seconds |
+//!
+//! Each is replaced at once and has a checksum, see [`file`]. The schedule needs no file: it depends only on the clock and on the
+//! order of the targets, so pings keep their rhythm.
+
+mod counters;
+mod file;
+mod lock;
+mod saver;
+mod verdicts;
+
+use std::{collections::HashMap, path::Path};
+
+use heartprobe_core::{
+    fleet::{Fleet, FleetChange, Stage},
+    time::Moment,
+    verdict::State,
+};
+use heartprobe_state::{events::Subject, history, snapshot::Live};
+use heartprobe_sys::{clock, threads};
+use probe_common::index::TargetIndex;
+use tokio::time::timeout;
+
+use self::file::DISK_TIMEOUT;
+pub use self::{
+    counters::SavedCounters, lock::lock_folder, saver::StateSaver, verdicts::SavedVerdicts,
+};
+use super::{Monitor, PublisherMessage};
+
+/// What the last run has left.
+#[derive(Debug)]
+pub struct SavedState {
+    verdicts: Option<SavedVerdicts>,
+    counters: Option<SavedCounters>,
+    /// Who was not well when its history ended. Not all of them have a verdict.
+    unwell: HashMap<Subject, State>,
+}
+
+impl SavedState {
+    /// Reads it from `folder`.
+    pub async fn read(folder: &Path) -> Self {
+        let history = folder.join(history::FOLDER);
+        let unwell = threads::run(move || history::unwell_at_end(&history));
+        let (verdicts, counters, unwell) = tokio::join!(
+            SavedVerdicts::read(folder),
+            SavedCounters::read(folder),
+            timeout(DISK_TIMEOUT, unwell)
+        );
+        // A history that cannot be read now cannot be continued either, and that is logged.
+        let unwell = match unwell {
+            Ok(Ok(Ok(unwell))) => unwell,
+            _ => HashMap::new(),
+        };
+        Self {
+            verdicts,
+            counters,
+            unwell,
+        }
+    }
+
+    /// Has a monitor continue with it. To be called before the first fleet is probed.
+    pub fn restore(&mut self, monitor: &Monitor, fleet: &Fleet) {
+        let live = &monitor.live;
+        // Whoever ended the publisher is noticed by whoever waits for that.
+        let _ = monitor
+            .reports
+            .send(PublisherMessage::UnwellBefore(std::mem::take(
+                &mut self.unwell,
+            )));
+        if let Some(verdicts) = &self.verdicts {
+            verdicts.restore_mass_failures(live);
+        }
+        if let Some(counters) = &self.counters {
+            counters.restore_totals(live, fleet, &monitor.metrics, &monitor.counters);
+        }
+        self.restore_first_targets(live, fleet);
+    }
+
+    fn restore_first_targets(&self, live: &Live, fleet: &Fleet) {
+        if let Some(is_known) = self.restore_targets(live, fleet, |_| true) {
+            let new = fleet.iter().filter(|(index, _)| !is_known[index.get()]);
+            // It is set only here.
+            let _ = live
+                .new_targets
+                .set(new.map(|(_, target)| fleet.id_of(target)).collect());
+        }
+    }
+
+    /// Has the targets continue that the `old` fleet lacked because their list was unread. To be called before the stage is
+    /// probed.
+    pub fn restore_late(&self, monitor: &Monitor, old: &Fleet, stage: &Stage) {
+        let fleet = &stage.fleet;
+        let mut is_late = vec![false; fleet.targets.len()];
+        for change in &stage.changes {
+            if let FleetChange::Add(index) = *change
+                && let Some(target) = fleet.target(index)
+            {
+                is_late[index.get()] = old.is_incomplete(&fleet.group_of(target).name);
+            }
+        }
+        if is_late.contains(&true) {
+            let is_known = self.restore_targets(&monitor.live, fleet, |index| is_late[index.get()]);
+            let continued = PublisherMessage::Continued(is_known.unwrap_or(is_late));
+            // Whoever ended the publisher is noticed by whoever waits for that.
+            let _ = monitor.reports.send(continued);
+        }
+    }
+
+    /// Restores verdicts, counters and sessions of the wanted targets. Returns which of them the last run had, by number, if that
+    /// is known.
+    fn restore_targets(
+        &self,
+        live: &Live,
+        fleet: &Fleet,
+        is_wanted: impl Fn(TargetIndex) -> bool,
+    ) -> Option<Vec<bool>> {
+        if let Some(verdicts) = &self.verdicts {
+            verdicts.restore(live, fleet, &is_wanted);
+        }
+        let counters = self.counters.as_ref()?;
+        Some(counters.restore_targets(live, fleet, self.verdicts.is_some(), is_wanted))
+    }
+}
+
+/// Returns the moment of this run for each of another run, whose [`clock::offset`] is given. A time before the start of this
+/// machine becomes that start; 0 stands for none, and stays.
+fn by_this_clock(offset: u64) -> impl Fn(Moment) -> Moment {
+    let now = clock::offset();
+    move |moment| match moment {
+        Moment(0) => moment,
+        Moment(at) => Moment(at.wrapping_add(offset).saturating_sub(now).max(1)),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,189 @@
+//! Judges each ping once, at its timeout, by its row.
+
+use std::hint::black_box;
+
+use heartprobe_core::{
+    confirm::SuspicionReason,
+    in_flight::PingInFlight,
+    outages::Port,
+    time::Moment,
+    verdict::{Outcome, State},
+};
+use heartprobe_state::engine::BATCH;
+use probe_common::{
+    index::{ClassIndex, InterfaceIndex, TargetIndex},
+    row::{PingAnswer, Row},
+};
+
+use super::{GRACE, Prober, address, deaths::Silent, prefetch};
+
+impl Prober {
+    /// Judges every ping whose timeout ended before `read_until`: until then all pongs have been read. If more pongs wait than
+    /// one turn reads, their pings are judged later. Returns whether there were any.
+    pub(super) fn evaluate(&mut self, read_until: Moment, now: Moment) -> bool {
+        let read_until = read_until.saturating_sub(GRACE);
+        if self.flights.next_end().is_none_or(|end| end > read_until) {
+            return false;
+        }
+        let live = self.live.clone();
+        let rows = live.table.rows();
+        let mut ended = Vec::with_capacity(BATCH);
+        loop {
+            ended.extend(std::iter::from_fn(|| self.flights.pop_ended(read_until)).take(BATCH));
+            if ended.is_empty() {
+                return true;
+            }
+            prefetch(&live, ended.iter().map(|flight| flight.target));
+            for flight in &ended {
+                // With several probers, each target's place in the schedule is another cache miss.
+                black_box(self.has_target(flight.target));
+            }
+            for flight in ended.drain(..) {
+                self.end(flight, &rows[flight.target], now);
+            }
+        }
+    }
+
+    /// Judges a ping whose timeout has ended.
+    fn end(&mut self, flight: PingInFlight, row: &Row, now: Moment) {
+        // The number may belong to another target now.
+        if !row.is_open(flight.seq) || !self.has_target(flight.target) {
+            return;
+        }
+        let outcome = match row.answer(flight.seq) {
+            PingAnswer::Good if self.is_overloaded(row) => Outcome::Loaded,
+            PingAnswer::Good => Outcome::Good,
+            PingAnswer::Late => Outcome::Late,
+            PingAnswer::None if self.claim_lost_frame(row, flight) => {
+                self.metrics.pings.unsent.inc();
+                Outcome::Unsent
+            }
+            PingAnswer::None if self.may_have_lost(row, flight) => {
+                self.need_return_link(row);
+                Outcome::Unsent
+            }
+            PingAnswer::None => match self.judge_silence(flight.target, row.class(), now) {
+                Some(outcome) => outcome,
+                None => return,
+            },
+        };
+        if let Some(host) = self.services.hosts.get_mut(flight.target) {
+            match outcome {
+                Outcome::Missed if self.live.target_states.get(flight.target).missed == 0 => {
+                    host.missed = flight.at;
+                }
+                Outcome::Missed | Outcome::Unsent => {}
+                Outcome::Good | Outcome::Loaded | Outcome::Late => host.answered = flight.at,
+            }
+        }
+        let path = self.ports.path(flight.seq);
+        match outcome {
+            Outcome::Missed => {
+                self.live.recent_pings.add(flight.target, None);
+                self.live.paths.record_miss(flight.target, path);
+                self.rejections.miss(flight, address(row));
+                if self.fleet.classes[row.class().get()].witnesses > 0 {
+                    self.witnesses.miss(flight.target, flight.seq);
+                }
+            }
+            Outcome::Good | Outcome::Loaded | Outcome::Late => {
+                self.witnesses.answer(flight.target, flight.seq, now);
+                self.rejections.forget(flight.target);
+                self.live.paths.record_answer(flight.target, path);
+                self.live.target_states.see_boot(flight.target, row.boot());
+                let (_, rtt_ns) = row.pong();
+                self.live.recent_pings.add(flight.target, Some(rtt_ns));
+                if self.fleet.classes[row.class().get()].own_histogram {
+                    self.live.rtt_histograms.observe(flight.target, row.pong());
+                }
+            }
+            Outcome::Unsent => {}
+        }
+        self.judge(flight.target, row.class(), outcome, now);
+        if outcome == Outcome::Missed {
+            self.suspect(SuspicionReason::Missed, flight);
+        }
+    }
+
+    /// Returns whether this prober still has a target. If not, another prober judges it.
+    pub(super) fn has_target(&self, target: TargetIndex) -> bool {
+        self.share.of == 1 || self.schedule.has(target)
+    }
+
+    /// Returns whether this machine may have lost a ping or its pong.
+    pub(super) fn may_have_lost(&self, row: &Row, flight: PingInFlight) -> bool {
+        let interface = self.interface(row);
+        let is_ipv6 = row.address().is_some_and(|(ip, _)| ip.v4().is_none());
+        let ports = &self.ports;
+        // The target may use other ports since then.
+        [row.round(), ports.previous_round(row.round())]
+            .into_iter()
+            .filter_map(|round| ports.port(usize::from(is_ipv6), round, flight.seq))
+            .any(|number| {
+                let port = Port { is_ipv6, number };
+                self.outages
+                    .may_have_lost(interface, row.ingress(), port, flight.at)
+            })
+    }
+
+    /// Returns whether a frame that this machine dropped explains a missing pong. That counts only for the first ping in a row
+    /// without a pong: otherwise a NIC that always drops a few frames would hide a dead host.
+    fn claim_lost_frame(&mut self, row: &Row, flight: PingInFlight) -> bool {
+        let state = self.live.target_states.get(flight.target);
+        let end = flight.at + u64::from(self.classes[row.class()].timeout_ns);
+        let interface = self.interface(row);
+        state.missed == 0
+            && !state.is_blind()
+            && (self.outages).claim_lost_frame(interface, row.ingress(), (flight.at, end))
+    }
+
+    /// Returns the interface that the target's pings leave by.
+    pub(super) fn interface(&self, row: &Row) -> InterfaceIndex {
+        let interface = self.interfaces.get(row.hop().get());
+        interface.copied().unwrap_or_default()
+    }
+
+    /// Returns whether the host's newest pong reported more load than its policy allows.
+    fn is_overloaded(&self, row: &Row) -> bool {
+        let class = &self.fleet.classes[row.class().get()];
+        class.policy.overload.shows(row.health())
+    }
+
+    /// Applies the outcome of a ping. The class is that of the target's row, which is already at hand.
+    pub(super) fn judge(
+        &mut self,
+        target: TargetIndex,
+        class: ClassIndex,
+        outcome: Outcome,
+        now: Moment,
+    ) {
+        let class = &self.fleet.classes[class.get()];
+        let target_states = &self.live.target_states;
+        let before = target_states.get(target);
+        match outcome {
+            Outcome::Late => target_states.count_late(target),
+            Outcome::Missed => self.metrics.count_missed(class.group, before.state),
+            Outcome::Good | Outcome::Loaded | Outcome::Unsent => {}
+        }
+        let mut after = before.after(outcome, class.policy);
+        let dead_after = class.policy.dead_after;
+        if after.state == State::Dead && self.witnesses.prove_life(target, dead_after) {
+            after.state = State::Critical;
+        }
+        let dies = after.state == State::Dead && before.state != State::Dead;
+        if dies && self.deaths.defer(Silent::Target(target), now) {
+            after.state = before.state;
+        }
+        // With services, an answered ping can change the opinion even if the ping state stays the same.
+        if after == before && self.services.hosts.get(target).is_none() {
+            return;
+        }
+        let paths = u32::from(self.ports.paths).max(1);
+        if after.missed > before.missed && after.missed.is_multiple_of(paths) {
+            // Every path was tried. A firewall may have stale sessions, so the target gets other ports.
+            let row = &self.live.table.rows()[target];
+            row.set_round(self.ports.next_round(row.round()));
+        }
+        self.conclude(target, after, now);
+    }
+}

@@ -1,0 +1,107 @@
+//! Sends the pings that are due, and records which of them left.
+
+use heartprobe_core::{
+    in_flight::{Departure, PingInFlight},
+    time::Moment,
+    verdict::Outcome,
+};
+use heartprobe_state::engine::{Engine, EngineError};
+use heartprobe_sys::clock::Clock;
+use probe_common::index::TargetIndex;
+
+use super::{Prober, prefetch, seconds};
+
+/// Pings for one call of the engine: few enough that one timestamp is right for all.
+const BATCH: usize = 1024;
+
+/// Why pings are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PingReason {
+    /// They are due.
+    Schedule,
+    /// Their targets seem silent.
+    Confirmation,
+}
+
+impl Prober {
+    /// Sends every ping that is due.
+    pub(super) fn ping(
+        &mut self,
+        engine: &mut impl Engine,
+        clock: &impl Clock,
+    ) -> Result<(), EngineError> {
+        let now = clock.monotonic();
+        let mut due = std::mem::take(&mut self.targets);
+        let mut first = None;
+        self.schedule.due(now, |target, at| {
+            first.get_or_insert(at);
+            due.push(target);
+        });
+        if let Some(first) = first {
+            self.metrics.pings.lag.observe(seconds(now.since(first)));
+        }
+        for batch in due.chunks(BATCH) {
+            self.send(batch, PingReason::Schedule, engine, clock)?;
+        }
+        due.clear();
+        self.targets = due;
+        Ok(())
+    }
+
+    /// Sends a ping to each of these targets.
+    pub(super) fn send(
+        &mut self,
+        targets: &[TargetIndex],
+        reason: PingReason,
+        engine: &mut impl Engine,
+        clock: &impl Clock,
+    ) -> Result<(), EngineError> {
+        prefetch(&self.live, targets.iter().copied());
+        let mut departures = std::mem::take(&mut self.departures);
+        let mut unreached = targets.to_vec();
+        engine.send(
+            &self.live.table,
+            &self.classes,
+            &mut unreached,
+            &mut departures,
+        )?;
+        let now = clock.monotonic();
+        for departure in departures.drain(..) {
+            self.record_departure(departure, reason, now);
+        }
+        self.departures = departures;
+        for target in unreached {
+            self.unsent(target, now);
+        }
+        Ok(())
+    }
+
+    /// Records a ping in flight, or cancels one that did not leave.
+    fn record_departure(&mut self, departure: Departure, reason: PingReason, now: Moment) {
+        let Departure {
+            target,
+            seq,
+            at,
+            left,
+        } = departure;
+        let row = &self.live.table.rows()[target];
+        if !left {
+            row.cancel(seq);
+            self.unsent(target, now);
+            return;
+        }
+        self.live.target_states.count_ping(target);
+        let class = &self.classes[row.class()];
+        let flight = PingInFlight { target, seq, at };
+        self.flights.push(class.timeout_ns.into(), flight);
+        if reason == PingReason::Schedule {
+            self.confirmations.watch(row.class(), flight);
+        }
+    }
+
+    fn unsent(&mut self, target: TargetIndex, now: Moment) {
+        self.metrics.pings.unsent.inc();
+        let class = self.live.table.rows()[target].class();
+        self.judge(target, class, Outcome::Unsent, now);
+    }
+}

@@ -1,0 +1,272 @@
+use std::collections::HashMap;
+
+use heartprobe_core::{
+    fleet::{Detail, Fleet},
+    time::Moment,
+    verdict::State,
+};
+use probe_common::{index::TargetIndex, maps::Fate};
+
+use super::{testing::*, *};
+use crate::table::Table;
+
+#[test]
+fn sample_scrape() {
+    let text = text(&sample());
+    // The rest comes from the registry, with the times of this run.
+    let (ours, _) = text.split_once("# HELP heartprobe_build_info").unwrap();
+    insta::assert_snapshot!(without_ages(ours));
+}
+
+#[test]
+fn rtt_histogram_is_served_for_each_target() {
+    let sample = sample();
+    let mut fleet = Fleet::clone(&sample.live.fleet.load());
+    fleet.detail = Detail::Groups;
+    fleet.classes[0].own_histogram = true;
+    sample.live.fleet.store(Arc::new(fleet));
+    for pong in [(1, 120_000), (2, 95_123)] {
+        sample.live.rtt_histograms.observe(TargetIndex(0), pong);
+    }
+    let text = text(&sample);
+    let name = "heartprobe_target_rtt_histogram_seconds";
+    let of_target = |line: &&str| line.starts_with(name) && line.contains("web-1.example.org");
+    let lines: Vec<_> = text.lines().filter(of_target).collect();
+    assert_eq!(lines.len(), exposition::SERIES_PER_HISTOGRAM);
+    for (le, count) in [("0.00008", 0), ("0.0001", 1), ("0.000125", 2), ("+Inf", 2)] {
+        let end = format!(",le=\"{le}\"}} {count}");
+        assert!(
+            lines.iter().any(|line| line.ends_with(&end)),
+            "{end}\n{lines:#?}"
+        );
+    }
+    let histograms = &parse(&text)[name];
+    assert_eq!(
+        histograms.series.len(),
+        3 * lines.len(),
+        "of the three targets of that class"
+    );
+}
+
+#[test]
+fn detail_decides_which_targets_have_series() {
+    let targets = |detail| {
+        let sample = sample();
+        let mut fleet = Fleet::clone(&sample.live.fleet.load());
+        fleet.detail = detail;
+        sample.live.fleet.store(Arc::new(fleet));
+        let text = text(&sample);
+        assert!(text.contains("heartprobe_targets{group=\"web\",state=\"up\"} "));
+        let of_state = text.lines().filter_map(|line| {
+            let (_, rest) = line
+                .strip_prefix("heartprobe_target_state{")?
+                .split_once("target=\"")?;
+            rest.split_once('"').map(|(target, _)| target.to_owned())
+        });
+        of_state.collect::<Vec<_>>()
+    };
+    assert_eq!(targets(Detail::All).len(), 4);
+    // One is late, one has a broken path, one is dead, and the other is up.
+    assert_eq!(targets(Detail::Exceptions).len(), 3);
+    assert!(!targets(Detail::Exceptions).contains(&"web-1.example.org".to_owned()));
+    assert!(targets(Detail::Groups).is_empty());
+}
+
+#[test]
+fn only_lasting_disagreement_has_a_series() {
+    let sample = sample();
+    sample.live.disputes.set(TargetIndex(0), true, Moment(0));
+    // This one has just started.
+    sample
+        .live
+        .disputes
+        .set(TargetIndex(4), true, Moment(u64::MAX));
+    let text = text(&sample);
+    let series = text
+        .lines()
+        .filter(|line| line.starts_with("heartprobe_target_disputed{"));
+    let series: Vec<_> = series.collect();
+    assert_eq!(series.len(), 1, "{series:?}");
+    assert!(series[0].contains("target=\"web-1.example.org\""));
+}
+
+/// A family in the text: its type, its series and their values.
+struct Family {
+    kind: String,
+    series: Vec<(String, String, f64)>,
+}
+
+/// Parses the text format strictly.
+fn parse(text: &str) -> HashMap<String, Family> {
+    assert!(text.ends_with('\n'));
+    let mut families: HashMap<String, Family> = HashMap::new();
+    let mut current = String::new();
+    let mut lines = text.lines().peekable();
+    while let Some(line) = lines.next() {
+        if let Some(help) = line.strip_prefix("# HELP ") {
+            let (name, help) = help.split_once(' ').expect(line);
+            assert!(!help.is_empty(), "{line}");
+            let kind = lines.next().unwrap().strip_prefix("# TYPE ").expect(line);
+            let (typed, kind) = kind.split_once(' ').unwrap();
+            assert_eq!(name, typed);
+            let family = Family {
+                kind: kind.to_owned(),
+                series: Vec::new(),
+            };
+            assert!(
+                families.insert(name.to_owned(), family).is_none(),
+                "{name} comes twice"
+            );
+            name.clone_into(&mut current);
+            continue;
+        }
+        let family = families
+            .get_mut(&current)
+            .expect("a type before the first sample");
+        let name_len = line.find(['{', ' ']).expect(line);
+        let (name, rest) = line.split_at(name_len);
+        let part = name.strip_prefix(&current).expect(line);
+        match family.kind.as_str() {
+            "histogram" => assert!(["_bucket", "_sum", "_count"].contains(&part), "{line}"),
+            "counter" => assert!(part.is_empty() && name.ends_with("_total"), "{line}"),
+            "gauge" => assert!(part.is_empty() && !name.ends_with("_total"), "{line}"),
+            kind => panic!("{kind}"),
+        }
+        let (labels, value) = labels(rest);
+        let value = value.strip_prefix(' ').expect(line).parse().expect(line);
+        let series = (part.to_owned(), labels, value);
+        let twice = family
+            .series
+            .iter()
+            .any(|(p, l, _)| (p, l) == (&series.0, &series.1));
+        assert!(!twice, "{line}");
+        family.series.push(series);
+    }
+    families
+}
+
+/// Splits labels from the rest; quotes and line feeds in a value must be escaped.
+fn labels(rest: &str) -> (String, &str) {
+    let Some(mut rest) = rest.strip_prefix('{') else {
+        return (String::new(), rest);
+    };
+    let mut labels = Vec::new();
+    loop {
+        let (name, value) = rest.split_once("=\"").expect(rest);
+        let valid = |c: char| c == '_' || c.is_ascii_alphanumeric();
+        assert!(name.chars().all(valid), "{name:?} in {rest}");
+        let mut escaped = false;
+        let end = value.find(|c| match c {
+            _ if escaped => {
+                escaped = false;
+                assert!(['\\', '"', 'n'].contains(&c), "{value}");
+                false
+            }
+            '\\' => {
+                escaped = true;
+                false
+            }
+            c => c == '"',
+        });
+        let (value, after) = value.split_at(end.expect(rest));
+        labels.push(format!("{name}={value}"));
+        match after.split_at(2) {
+            ("\",", more) => rest = more,
+            ("\"}", more) => {
+                let count = labels.len();
+                labels.sort();
+                labels.dedup_by_key(|label| label.split('=').next().map(str::to_owned));
+                assert_eq!(labels.len(), count, "a label twice: {labels:?}");
+                return (labels.join(","), more);
+            }
+            _ => panic!("{after}"),
+        }
+    }
+}
+
+#[test]
+fn text_follows_the_exposition_format() {
+    let families = parse(&text(&sample()));
+    assert_eq!(families["heartprobe_target_up"].series.len(), 4);
+    assert_eq!(families["heartprobe_target_rtt_seconds"].series.len(), 3);
+    assert_eq!(
+        families["heartprobe_targets"].series.len(),
+        2 * State::ALL.len()
+    );
+}
+
+#[test]
+fn histograms_add_up() {
+    for (name, family) in parse(&text(&sample())) {
+        if family.kind != "histogram" {
+            continue;
+        }
+        let mut last = 0.0;
+        for (part, labels, value) in &family.series {
+            if part == "_bucket" {
+                assert!(*value >= last, "{name} {labels}");
+                last = *value;
+            } else if part == "_count" {
+                assert!((value - last).abs() < 0.5, "{name} {labels}");
+                last = 0.0;
+            }
+        }
+    }
+}
+
+#[test]
+fn empty_fleet_has_metrics() {
+    let exporter = Exporter {
+        live: Arc::new(Live::new(Arc::new(Table::in_memory(0).unwrap()), 0, 1)),
+        metrics: Arc::default(),
+        sources: Vec::new(),
+    };
+    let families = parse(&text(&exporter));
+    assert!(families["heartprobe_target_up"].series.is_empty());
+    assert_eq!(
+        families["heartprobe_pongs_total"].series.len(),
+        Fate::ALL.len()
+    );
+}
+
+/// `docs/metrics.md` describes each metric under its own heading, with its type, and no others.
+#[test]
+fn documentation_describes_every_metric() {
+    let document = include_str!("../../../../docs/metrics.md");
+    let sample = sample();
+    let file = std::path::Path::new("targets/web.yml");
+    sample.metrics.files.read("web", file, None);
+    let cluster = ClusterMetrics::new(&sample.metrics, &["a".into(), "b".into()], 0);
+    cluster.set_members([1, 1, 0], false);
+    cluster.show_age(1, false);
+    sample.metrics.show_leadership(|| true);
+    let actions = ActionMetrics::new(&sample.metrics);
+    actions.add("drain");
+    actions.suspend(|_| false);
+    sample.metrics.events_recorded();
+    let families = parse(&text(&sample));
+    let mut described: Vec<_> = document
+        .lines()
+        .filter_map(|line| line.strip_prefix("### `")?.split_once("` · "))
+        .map(|(name, kind)| (name.to_owned(), kind.to_owned()))
+        .collect();
+    let mut written: Vec<_> = families
+        .iter()
+        .map(|(name, family)| (name.clone(), family.kind.clone()))
+        .collect();
+    described.sort();
+    written.sort();
+    assert_eq!(described, written);
+
+    let words = document.split(|c: char| c != '_' && !c.is_ascii_alphanumeric());
+    for name in words.filter(|word| word.starts_with("heartprobe_")) {
+        let family = ["_bucket", "_sum", "_count"]
+            .iter()
+            .find_map(|part| families.get(name.strip_suffix(part)?))
+            .filter(|family| family.kind == "histogram");
+        assert!(
+            families.contains_key(name) || family.is_some(),
+            "{name} is no metric"
+        );
+    }
+}

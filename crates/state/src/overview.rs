@@ -1,0 +1,244 @@
+//! The whole fleet at one moment, for actions and those who ask: also where monitors share it, and this one observes only a part.
+
+use std::{collections::HashSet, sync::Arc, time::SystemTime};
+
+use heartprobe_core::{
+    cause::Cause,
+    fleet::{Fleet, Service, Target},
+    time::Moment,
+    verdict::State,
+};
+use probe_common::index::{ServiceIndex, TargetIndex};
+
+use super::{
+    events::{Events, Subject},
+    maintenance::{MaintenanceWindow, TargetsInMaintenance},
+    readings::{ServiceReading, TargetReading, cause_with_service},
+    shared_fleet::JudgedFleet,
+    snapshot::{Live, Snapshot},
+    verdicts::Verdict,
+};
+
+/// How many targets or services each group has in each state: `[group][state as usize]`.
+pub type CountsByState = Vec<[u64; State::ALL.len()]>;
+
+/// The whole fleet at one moment. Verdicts are read when a target is looked at.
+#[derive(Debug)]
+pub struct Overview<'a> {
+    /// All targets and services.
+    pub fleet: Arc<Fleet>,
+    /// The targets in maintenance.
+    pub maintenance: Arc<TargetsInMaintenance>,
+    /// What this monitor observes itself.
+    pub own: Snapshot<'a>,
+    /// Where that is only a part: the verdicts on all, and the keys of those that flap.
+    shared: Option<(Arc<JudgedFleet>, HashSet<u64>)>,
+}
+
+/// What is known of a target or a service.
+#[derive(Debug)]
+pub struct SubjectReading<'a> {
+    /// The target, or the one that the service is on.
+    pub target: &'a Target,
+    /// Its number in the fleet.
+    pub index: TargetIndex,
+    /// The verdict.
+    pub verdict: Verdict,
+    /// Why it is so.
+    pub cause: Cause,
+    /// Whether it goes down again and again.
+    pub is_flapping: bool,
+    /// Why the target is in maintenance, if it is.
+    pub maintenance: Option<&'a MaintenanceWindow>,
+}
+
+impl Live {
+    /// Takes an overview.
+    pub fn overview(&self) -> Overview<'_> {
+        let shared = self.shared.get();
+        let shared = shared.map(|shared| (shared.judged.load_full(), shared.flapping.all()));
+        let own = self.snapshot();
+        let (fleet, maintenance) = match &shared {
+            None => (own.fleet.clone(), own.maintenance.clone()),
+            Some((judged, _)) => (
+                judged.fleet.clone(),
+                self.maintenance.targets(&judged.fleet),
+            ),
+        };
+        Overview {
+            fleet,
+            maintenance,
+            own,
+            shared,
+        }
+    }
+
+    /// Returns the whole fleet.
+    pub fn whole_fleet(&self) -> Arc<Fleet> {
+        match self.shared.get() {
+            None => self.fleet.load_full(),
+            Some(shared) => shared.judged.load().fleet.clone(),
+        }
+    }
+
+    /// Says which part of the fleet this monitor observes, and has the history of; `None`: all.
+    pub fn describe_share(&self) -> Option<String> {
+        let (own, all) = (self.fleet.load().len(), self.whole_fleet().len());
+        self.shared.get().filter(|_| own < all)?;
+        Some(format!(
+            "this monitor has the history of {own} of {all} hosts; ask the other monitors for the rest, with --url"
+        ))
+    }
+
+    /// Returns every change of a verdict in the whole fleet.
+    pub fn whole_events(&self) -> &Events {
+        self.shared
+            .get()
+            .map_or(&self.events, |shared| &shared.events)
+    }
+}
+
+impl Overview<'_> {
+    /// Returns the verdict on a target.
+    pub fn verdict(&self, target: TargetIndex) -> Verdict {
+        match &self.shared {
+            None => self.own.verdict(target),
+            Some((judged, _)) => judged.verdicts.get(target),
+        }
+    }
+
+    /// Returns the verdict on a service.
+    pub fn service_verdict(&self, service: ServiceIndex) -> Verdict {
+        match &self.shared {
+            None => self.own.service_verdict(service),
+            Some((judged, _)) => judged.service_verdicts.get(service),
+        }
+    }
+
+    /// Returns whether monitors share the fleet, so that this one observes only a part of it.
+    pub const fn is_shared(&self) -> bool {
+        self.shared.is_some()
+    }
+
+    /// Returns all that this monitor knows of a target, if it observes it.
+    pub fn reading(&self, target: TargetIndex) -> Option<TargetReading<'_>> {
+        if self.shared.is_none() {
+            return self.own.reading(target);
+        }
+        let target = self.fleet.target(target)?;
+        self.own.target(&self.fleet.id_of(target))
+    }
+
+    /// Returns all that this monitor knows of a service, if it observes it.
+    pub fn service_reading(&self, service: &Service) -> Option<ServiceReading<'_>> {
+        let host = self.reading(service.target)?;
+        let mut services = host.services();
+        services.find(|reading| reading.service.name == service.name)
+    }
+
+    /// Counts targets by state.
+    pub fn targets_by_state(&self) -> CountsByState {
+        let targets = self.fleet.iter();
+        self.count(targets.map(|(index, _)| (index, self.verdict(index))))
+    }
+
+    /// Counts those of them that are in maintenance.
+    pub fn maintenance_by_state(&self) -> CountsByState {
+        let targets = self.maintenance.keys();
+        self.count(targets.map(|&index| (index, self.verdict(index))))
+    }
+
+    /// Counts services by state.
+    pub fn services_by_state(&self) -> CountsByState {
+        let services = self.fleet.services();
+        self.count(services.map(|(number, service)| (service.target, self.service_verdict(number))))
+    }
+
+    /// Counts verdicts by the groups of these targets.
+    pub fn count(&self, verdicts: impl Iterator<Item = (TargetIndex, Verdict)>) -> CountsByState {
+        let mut counts = vec![[0; State::ALL.len()]; self.fleet.groups.len()];
+        for (target, verdict) in verdicts {
+            if let Some(target) = self.fleet.target(target) {
+                let group = self.fleet.class_of(target).group as usize;
+                counts[group][verdict.state() as usize] += 1;
+            }
+        }
+        counts
+    }
+
+    /// Returns the real time of a moment.
+    pub fn time(&self, at: Moment) -> SystemTime {
+        self.own.time(at)
+    }
+
+    /// Returns what is known of a target or a service; `None` if it is not configured.
+    pub fn find(&self, subject: &Subject) -> Option<SubjectReading<'_>> {
+        let index = self.fleet.find(subject.target())?;
+        let Subject::Service(id) = subject else {
+            return self.target(index);
+        };
+        let mut services = self.fleet.services_of(index);
+        let (number, _) = services.find(|(_, service)| service.name == id.service)?;
+        self.service(number)
+    }
+
+    /// Returns what is known of a service, if there is one with this number.
+    pub fn service(&self, number: ServiceIndex) -> Option<SubjectReading<'_>> {
+        let service = self.fleet.service(number)?;
+        let index = service.target;
+        let verdict = self.service_verdict(number);
+        let is_flapping = match &self.shared {
+            None => ServiceReading::new(&self.own, number, service)?.is_flapping,
+            Some((_, flapping)) => {
+                let key = self.fleet.service_key(service);
+                key.is_some_and(|key| flapping.contains(&key))
+            }
+        };
+        Some(SubjectReading {
+            target: self.fleet.target(index)?,
+            index,
+            verdict,
+            cause: verdict.cause(|_| service.name.clone()),
+            is_flapping,
+            maintenance: self.maintenance_of(index),
+        })
+    }
+
+    /// Returns what is known of a target, if there is one with this number.
+    pub fn target(&self, index: TargetIndex) -> Option<SubjectReading<'_>> {
+        let target = self.fleet.target(index)?;
+        let verdict = self.verdict(index);
+        let (cause, is_flapping) = match &self.shared {
+            None => {
+                let own = TargetReading::new(&self.own, index)?;
+                (own.cause(), own.is_flapping())
+            }
+            Some((_, flapping)) => {
+                // Only who observes it knows more than a word.
+                let own = self.own.target(&self.fleet.id_of(target));
+                let own = own.filter(|own| own.verdict.state() == verdict.state());
+                let cause = own.map_or_else(|| self.cause(index, verdict), |own| own.cause());
+                (cause, flapping.contains(&self.fleet.key_of(target)))
+            }
+        };
+        Some(SubjectReading {
+            target,
+            index,
+            verdict,
+            cause,
+            is_flapping,
+            maintenance: self.maintenance_of(index),
+        })
+    }
+
+    fn cause(&self, index: TargetIndex, verdict: Verdict) -> Cause {
+        let service = |(number, service): (ServiceIndex, &Service)| {
+            (self.service_verdict(number), service.name.clone())
+        };
+        cause_with_service(verdict, self.fleet.services_of(index).map(service))
+    }
+
+    fn maintenance_of(&self, index: TargetIndex) -> Option<&MaintenanceWindow> {
+        self.maintenance.get(&index).map(|window| &**window)
+    }
+}

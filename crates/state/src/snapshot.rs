@@ -1,0 +1,249 @@
+//! A consistent view of the fleet and its state, for metrics, page and terminal.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::{Arc, OnceLock},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use arc_swap::ArcSwap;
+use heartprobe_core::{
+    fleet::{Detail, Fleet, TargetId},
+    time::Moment,
+    verdict::State,
+};
+use heartprobe_sys::clock;
+use probe_common::{
+    index::{RowIndex, ServiceIndex, TargetIndex},
+    ports::Ports,
+};
+
+use crate::{
+    causes::Causes,
+    disputes::Disputes,
+    events::Events,
+    flapping::Flapping,
+    histograms::RttHistograms,
+    maintenance::{Maintenance, TargetsInMaintenance},
+    mass_failures::MassFailure,
+    orders::SharedOrders,
+    paths::Paths,
+    probers::ProberHealth,
+    readings::{ServiceReading, TargetReading},
+    recent_pings::RecentPings,
+    sessions::Sessions,
+    shared_fleet::SharedFleet,
+    table::Table,
+    targets::TargetStates,
+    verdicts::{Verdict, Verdicts},
+};
+
+/// The live state. Prober and publisher write it, and everyone can read it.
+#[derive(Debug)]
+pub struct Live {
+    /// The current fleet for readers. After a reload the publisher replaces it as soon as the state of all reused numbers is
+    /// reset.
+    pub fleet: ArcSwap<Fleet>,
+    /// One row for each target and each service.
+    pub table: Arc<Table>,
+    /// The prober's state of each target.
+    pub target_states: TargetStates,
+    /// The prober's state of each service.
+    pub sessions: Sessions,
+    /// The verdict of each target.
+    pub verdicts: Verdicts<TargetIndex>,
+    /// The verdict of each service.
+    pub service_verdicts: Verdicts<ServiceIndex>,
+    /// The causes that do not fit into a verdict.
+    pub causes: Causes,
+    /// Targets about which the monitors of a cluster disagree.
+    pub disputes: Disputes,
+    /// Who goes down again and again.
+    pub flapping: Flapping<RowIndex>,
+    /// The mass failures that last. The publisher writes them.
+    pub mass_failures: ArcSwap<Vec<MassFailure>>,
+    /// Who is in maintenance. Operators and other monitors change it.
+    pub maintenance: Arc<Maintenance>,
+    /// What the leader's actions have done. Other monitors tell it.
+    pub orders: Arc<SharedOrders>,
+    /// The outcomes of pings by path.
+    pub paths: Paths,
+    /// The round-trip times of targets that have a histogram.
+    pub rtt_histograms: RttHistograms,
+    /// How the last pings of each target went.
+    pub recent_pings: RecentPings,
+    /// The monitor's ports, set when its sockets are open.
+    pub ports: OnceLock<Ports>,
+    /// The health of the probers.
+    pub probers: ProberHealth,
+    /// Every change of a verdict.
+    pub events: Events,
+    /// Targets of the first fleet that the last run did not have, if it left what it had.
+    pub new_targets: OnceLock<Vec<TargetId>>,
+    /// When this run continued the sessions of the last one, if no monitor had run for long.
+    pub long_stop: OnceLock<Moment>,
+    /// The whole fleet, where monitors share it: set when this one joins them, before there is a fleet.
+    pub shared: OnceLock<SharedFleet>,
+}
+
+/// The fleet at one moment. Counters and verdicts are read when a target is looked at: reading takes no lock, and delays no ping.
+#[derive(Debug)]
+pub struct Snapshot<'a> {
+    /// The fleet.
+    pub fleet: Arc<Fleet>,
+    /// When it was taken.
+    at: Moment,
+    /// Since when monitors disagree about targets.
+    pub(super) disputes: HashMap<TargetIndex, Moment>,
+    /// Who flaps.
+    pub(super) flapping: HashSet<RowIndex>,
+    /// The targets in maintenance.
+    pub maintenance: Arc<TargetsInMaintenance>,
+    pub(super) live: &'a Live,
+    pub(super) wall: RealtimeClock,
+}
+
+/// The real-time clock of this machine.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RealtimeClock {
+    /// Its difference to the monotonic clock, see [`clock::offset`].
+    pub(super) offset: u64,
+    /// Whether it is synchronised.
+    pub(super) right: bool,
+}
+
+impl Live {
+    /// Creates the state of a monitor without a fleet, for `targets` targets; the other rows of the table are for services.
+    pub fn new(table: Arc<Table>, targets: usize, paths: u8) -> Self {
+        let services = table.rows().len() - targets;
+        let target_states = TargetStates::new(targets as u32);
+        let sessions = Sessions::new(services, targets);
+        let paths = Paths::new(targets, paths);
+        Self {
+            fleet: ArcSwap::default(),
+            table,
+            target_states,
+            sessions,
+            verdicts: Verdicts::new(targets),
+            service_verdicts: Verdicts::new(services),
+            causes: Causes::default(),
+            disputes: Disputes::default(),
+            flapping: Flapping::default(),
+            mass_failures: ArcSwap::default(),
+            maintenance: Arc::default(),
+            orders: Arc::default(),
+            paths,
+            rtt_histograms: RttHistograms::new(targets),
+            recent_pings: RecentPings::new(targets),
+            ports: OnceLock::new(),
+            probers: ProberHealth::default(),
+            events: Events::default(),
+            new_targets: OnceLock::new(),
+            long_stop: OnceLock::new(),
+            shared: OnceLock::new(),
+        }
+    }
+
+    /// Takes a snapshot.
+    pub fn snapshot(&self) -> Snapshot<'_> {
+        let fleet = self.fleet.load_full();
+        Snapshot {
+            maintenance: self.maintenance.targets(&fleet),
+            fleet,
+            at: clock::monotonic(),
+            disputes: self.disputes.all(),
+            flapping: self.flapping.all(),
+            live: self,
+            wall: RealtimeClock {
+                offset: clock::offset(),
+                right: clock::is_synchronised(),
+            },
+        }
+    }
+}
+
+impl Snapshot<'_> {
+    /// Returns these targets, or all in the order of their numbers.
+    pub fn readings<'b>(
+        &'b self,
+        of: Option<&'b [TargetIndex]>,
+    ) -> impl Iterator<Item = TargetReading<'b>> {
+        let count = of.map_or(self.fleet.targets.len(), <[_]>::len);
+        let index = move |at: usize| of.map_or(TargetIndex(at as u32), |of| of[at]);
+        (0..count).filter_map(move |at| TargetReading::new(self, index(at)))
+    }
+
+    /// Returns the mass failures that last.
+    pub fn mass_failures(&self) -> Arc<Vec<MassFailure>> {
+        self.live.mass_failures.load_full()
+    }
+
+    /// Returns the health of the probers.
+    pub const fn probers(&self) -> &ProberHealth {
+        &self.live.probers
+    }
+
+    /// Returns the target with this id.
+    pub fn target(&self, id: &TargetId) -> Option<TargetReading<'_>> {
+        self.reading(self.fleet.find(id)?)
+    }
+
+    /// Returns the target with this number.
+    pub fn reading(&self, index: TargetIndex) -> Option<TargetReading<'_>> {
+        TargetReading::new(self, index)
+    }
+
+    /// Returns the verdict on a target.
+    pub fn verdict(&self, target: TargetIndex) -> Verdict {
+        self.live.verdicts.get(target)
+    }
+
+    /// Returns the verdict on a service.
+    pub fn service_verdict(&self, service: ServiceIndex) -> Verdict {
+        self.live.service_verdicts.get(service)
+    }
+
+    /// Returns the real time of a moment.
+    pub fn time(&self, at: Moment) -> SystemTime {
+        UNIX_EPOCH + Duration::from_nanos(at.0.wrapping_add(self.wall.offset))
+    }
+
+    /// Returns how long before the snapshot a moment was.
+    pub fn age(&self, at: Moment) -> Duration {
+        Duration::from_nanos(self.at.since(at))
+    }
+
+    /// Returns the targets that have their own series; `None`: all of them.
+    pub fn detailed(&self) -> Option<Vec<TargetIndex>> {
+        let is_exception = |reading: &TargetReading<'_>| {
+            let usual = matches!(reading.verdict.state(), State::Up | State::Pending);
+            !usual || reading.is_flapping() || reading.worst_path().is_some()
+        };
+        match self.fleet.detail {
+            Detail::All => None,
+            Detail::Groups => Some(Vec::new()),
+            Detail::Exceptions => {
+                let exceptions = self.readings(None).filter(is_exception);
+                Some(exceptions.map(|reading| reading.index).collect())
+            }
+        }
+    }
+
+    /// Counts the targets of each group that are not in maintenance: `[group][state as usize]`.
+    pub fn by_state(&self) -> Vec<[u64; State::ALL.len()]> {
+        let mut counts = vec![[0; State::ALL.len()]; self.fleet.groups.len()];
+        for (index, target) in self.fleet.iter() {
+            if !self.maintenance.contains_key(&index) {
+                let group = self.fleet.class_of(target).group as usize;
+                counts[group][self.verdict(index).state() as usize] += 1;
+            }
+        }
+        counts
+    }
+
+    /// Returns all services in the order of their numbers.
+    pub fn services(&self) -> impl Iterator<Item = ServiceReading<'_>> {
+        let services = self.fleet.services();
+        services.filter_map(|(index, service)| ServiceReading::new(self, index, service))
+    }
+}

@@ -1,0 +1,199 @@
+//! The log, on standard error: a bounded queue, and a thread that writes. Logging never waits, even if standard error is a full
+//! disk, a closed pipe, or a pipe whose reader hangs.
+
+mod record;
+mod writer;
+
+use std::{
+    backtrace::{Backtrace, BacktraceStatus},
+    env,
+    io::{self, Write as _},
+    os::fd::AsFd,
+    panic,
+    sync::{LazyLock, OnceLock},
+    thread,
+    time::Duration,
+};
+
+use prometheus::IntCounter;
+use tracing::Level;
+use tracing_subscriber::{
+    EnvFilter, Layer, layer::SubscriberExt as _, registry, util::SubscriberInitExt as _,
+};
+
+use self::{
+    record::{Format, LogLine, journal_prefix},
+    writer::Queue,
+};
+use crate::{privileges, stdout::printable};
+
+/// Lines that were lost because the queue was full or standard error could not be written.
+pub static LOST: LazyLock<IntCounter> = LazyLock::new(|| {
+    IntCounter::new(
+        "heartprobe_log_lines_lost_total",
+        "Lines of the log that could not be written.",
+    )
+    .expect("a valid name")
+});
+
+/// The maximum number of lines that wait to be written.
+const LINES: usize = 1024;
+
+/// How long a daemon waits at its end until its log is written.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+
+static LOG: OnceLock<Log> = OnceLock::new();
+
+struct Log {
+    format: Format,
+    queue: Queue,
+    close_timeout: Option<Duration>,
+}
+
+/// Options for the log of a daemon.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
+pub struct LogOptions {
+    /// Format of the log
+    #[arg(
+        long = "log.format",
+        value_name = "FORMAT",
+        value_enum,
+        default_value_t
+    )]
+    format: Format,
+
+    /// Log only what is at least this severe [default: info, or what RUST_LOG says]
+    #[arg(long = "log.level", value_name = "LEVEL", value_enum)]
+    level: Option<Severity>,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Severity {
+    Debug,
+    Info,
+    Warn,
+    Error,
+}
+
+impl LogOptions {
+    /// Returns the format: `logfmt` has a form of its own for the journal.
+    fn format(self) -> Format {
+        let stream = env::var("JOURNAL_STREAM").unwrap_or_default();
+        match self.format {
+            Format::Logfmt if is_journal(&stream, io::stderr()) => Format::Journal,
+            format => format,
+        }
+    }
+
+    /// Returns which events are logged. `debug` is for our own code, not for libraries.
+    fn filter(self) -> EnvFilter {
+        let words = match self.level {
+            None => env::var(EnvFilter::DEFAULT_ENV).unwrap_or_default(),
+            Some(Severity::Debug) => "info,heartprobe=debug".into(),
+            Some(Severity::Info) => "info".into(),
+            Some(Severity::Warn) => "warn".into(),
+            Some(Severity::Error) => "error".into(),
+        };
+        let words = if words.is_empty() { "info" } else { &words };
+        // The DNS library logs each forged answer, so any stranger could fill the log.
+        EnvFilter::builder().parse_lossy(format!("hickory=off,{words}"))
+    }
+}
+
+/// Returns whether systemd's journal reads `out`: `stream`, the variable `JOURNAL_STREAM`, has the journal's device and inode
+/// (systemd.exec(5)).
+fn is_journal(stream: &str, out: impl AsFd) -> bool {
+    rustix::fs::fstat(out).is_ok_and(|stat| format!("{}:{}", stat.st_dev, stat.st_ino) == stream)
+}
+
+/// Starts the log of a daemon with these options, or without options that of a command in a terminal.
+///
+/// # Errors
+/// If no thread can be started.
+pub fn start(daemon: Option<LogOptions>) -> io::Result<()> {
+    let options = daemon.unwrap_or_default();
+    let format = options.format();
+    let (queue, writer) = writer::new(LINES, format);
+    thread::Builder::new().name("log".into()).spawn(move || {
+        privileges::drop_capabilities();
+        writer.run(io::stderr());
+    })?;
+    let log = Log {
+        format,
+        queue,
+        close_timeout: daemon.map(|_| CLOSE_TIMEOUT),
+    };
+    if LOG.set(log).is_ok() {
+        let registry = registry().with(options.filter());
+        registry.with(LogLayer).init();
+    }
+    if daemon.is_some() {
+        panic::set_hook(Box::new(|panic| {
+            let trace = Backtrace::capture();
+            if trace.status() == BacktraceStatus::Captured {
+                tracing::error!("{panic}\n{trace}");
+            } else {
+                tracing::error!("{panic}");
+            }
+            // The process may end at once.
+            finish();
+        }));
+    }
+    Ok(())
+}
+
+/// Prints why the program ends: as plain text for people and editors, or as an event where programs read the log.
+pub fn fatal(text: &str) {
+    let Some(log) = LOG.get() else {
+        let _ = writeln!(io::stderr(), "{}", printable(text));
+        return;
+    };
+    log.queue.push(match log.format {
+        Format::Logfmt => printable(text) + "\n",
+        Format::Journal => {
+            let lines = printable(text);
+            let lines = lines
+                .lines()
+                .map(|line| [journal_prefix(Level::ERROR), line, "\n"]);
+            lines.flatten().collect()
+        }
+        Format::Json => LogLine::new(log.format, Level::ERROR)
+            .message(text)
+            .finish(),
+    });
+}
+
+/// Waits until all lines are written, in a daemon for half a second at most.
+pub fn finish() {
+    if let Some(log) = LOG.get() {
+        log.queue.wait(log.close_timeout);
+    }
+}
+
+/// Writes a line for each event.
+struct LogLayer;
+
+impl<S: tracing::Subscriber> Layer<S> for LogLayer {
+    fn on_event(&self, event: &tracing::Event<'_>, _: tracing_subscriber::layer::Context<'_, S>) {
+        if let Some(log) = LOG.get() {
+            let mut record = LogLine::new(log.format, *event.metadata().level());
+            event.record(&mut record);
+            log.queue.push(record.finish());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn journal_is_recognised_by_device_and_inode() {
+        let (_reader, pipe) = io::pipe().unwrap();
+        let stat = rustix::fs::fstat(&pipe).unwrap();
+        let stream = format!("{}:{}", stat.st_dev, stat.st_ino);
+        assert!(is_journal(&stream, &pipe));
+        assert!(!is_journal(&stream, io::stderr()));
+        assert!(!is_journal("", &pipe));
+    }
+}

@@ -1,0 +1,147 @@
+//! `/api/v1`: answers in JSON, for programs. Errors are problem details (RFC 9457), and times are written as in RFC 3339.
+
+pub mod cluster;
+mod common;
+pub(super) mod description;
+mod event_stream;
+pub mod events;
+pub mod groups;
+pub mod maintenance;
+mod matchers;
+mod monitor;
+mod parameters;
+pub mod report;
+mod selection;
+pub mod services;
+pub mod states;
+pub mod summary;
+pub mod target;
+pub mod targets;
+
+use std::{fmt::Display, io, path::Path, sync::Arc, time::Duration};
+
+use axum::{
+    extract::Request,
+    http::{StatusCode, header},
+    middleware::{Next, from_fn, map_response},
+    response::{IntoResponse, Response},
+};
+use heartprobe_sys::threads;
+use serde::Serialize;
+use tokio::{runtime::Handle, sync::Semaphore, time::timeout};
+use utoipa_axum::router::OpenApiRouter;
+
+use super::{WebState, representation::represent};
+pub use heartprobe_http::problem::{Problem, as_problem};
+
+/// How long an answer waits for the disk: clients usually wait for 10 s.
+const DISK_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The places for answers from the history.
+static HISTORY_READERS: Semaphore = Semaphore::const_new(2);
+
+pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
+    let unknown = || async { Problem(StatusCode::NOT_FOUND, "there is no such path".to_owned()) };
+    // Large answers are also compressed on the thread that searches.
+    let searches = common::router()
+        .merge(groups::router())
+        .merge(services::router())
+        .merge(states::router())
+        .merge(summary::router())
+        .merge(targets::router())
+        .route_layer(from_fn(represent))
+        .route_layer(from_fn(search));
+    cluster::router()
+        .merge(events::router())
+        .merge(event_stream::router())
+        .merge(maintenance::router())
+        .merge(monitor::router())
+        .merge(report::router())
+        .merge(target::router())
+        .route_layer(from_fn(represent))
+        .merge(searches)
+        .fallback(unknown)
+        .layer(map_response(as_problem))
+}
+
+/// Answers a question on another thread: it may look at every target of a large fleet, and the event loop has more urgent things
+/// to do.
+pub(super) async fn search(question: Request, next: Next) -> Response {
+    let runtime = Handle::current();
+    let answered = threads::run_in_turn(&threads::SEARCHES, move || {
+        runtime.block_on(next.run(question))
+    });
+    answered.await.unwrap_or_else(|error| {
+        Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response()
+    })
+}
+
+fn answer(document: &impl Serialize) -> Response {
+    json(serde_json::to_string(document))
+}
+
+fn json(text: Result<String, impl Display>) -> Response {
+    match text {
+        Ok(text) => {
+            let content_type = [(header::CONTENT_TYPE, "application/json")];
+            (content_type, text + "\n").into_response()
+        }
+        Err(error) => Problem(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+/// Reads the history on another thread.
+async fn read_history<T: Send + 'static>(
+    shared: &WebState,
+    read: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+) -> Result<T, Problem> {
+    let unavailable = |detail: String| Problem(StatusCode::SERVICE_UNAVAILABLE, detail);
+    let Some(folder) = shared.web.history.clone() else {
+        return Err(unavailable("this monitor records no events".to_owned()));
+    };
+    let read = threads::run_in_turn(&HISTORY_READERS, move || {
+        threads::lower_priority();
+        read(&folder)
+    });
+    match timeout(DISK_TIMEOUT, read).await {
+        Ok(read) => read
+            .flatten()
+            .map_err(|error| unavailable(format!("cannot read the history: {error}"))),
+        Err(_) => Err(unavailable(
+            "the disk with the history does not answer".to_owned(),
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        sync::{Mutex, mpsc},
+        time::Duration,
+    };
+
+    use axum::{Router, body::Body, routing::get};
+    use hyper::service::Service as _;
+    use hyper_util::service::TowerToHyperService;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn search_does_not_block_other_requests() {
+        let (go_on, waits) = mpsc::channel();
+        let waits = Mutex::new(waits);
+        let slow = move || {
+            let told = waits.lock().unwrap().recv_timeout(Duration::from_secs(20));
+            async move { told.unwrap() }
+        };
+        let slow = Arc::new(slow);
+        let router = Router::new()
+            .route("/", get(move || slow()))
+            .route_layer(from_fn(search));
+        let answered = TowerToHyperService::new(router).call(Request::new(Body::empty()));
+        // Both are on the only thread of this event loop.
+        let (answer, told) = tokio::join!(answered, async { go_on.send("found") });
+        told.unwrap();
+        assert_eq!(answer.unwrap().status(), StatusCode::OK);
+    }
+}

@@ -1,0 +1,147 @@
+//! The events of the past, in pages.
+
+use std::{fmt, path::Path, sync::Arc};
+
+use axum::{
+    extract::{Query, State as Shared},
+    response::Response,
+};
+use heartprobe_state::history::{self, PastEvent};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use super::{
+    answer,
+    event_stream::EventFilter,
+    parameters::{PageSize, StateList, TimeParameter},
+    read_history,
+};
+use crate::WebState;
+
+/// Some of the events, newest first.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct EventPage {
+    /// The events.
+    pub events: Vec<PastEvent>,
+    /// Where the next page begins, for `after`; `null`: this is the last one.
+    pub next: Option<String>,
+    /// Why events of other targets are missing; `null`: none are.
+    #[serde(default)]
+    pub missing: Option<String>,
+}
+
+/// Which events of the past are asked for.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct PastQuery {
+    /// From this time on
+    #[param(inline)]
+    since: Option<TimeParameter>,
+    /// Until this time
+    #[param(inline)]
+    until: Option<TimeParameter>,
+    /// About targets of this group
+    group: Option<String>,
+    /// About this target, or `GROUP/TARGET`, and its services
+    target: Option<String>,
+    /// With one of these new states
+    #[param(inline, style = Form, explode = false)]
+    state: Option<StateList>,
+    /// At most this many
+    #[serde(default)]
+    #[param(inline)]
+    limit: PageSize,
+    /// The next page: `next` of the answer before
+    #[param(value_type = Option<String>, pattern = "^[0-9]{1,18}(-[0-9]{1,18})?$")]
+    after: Option<EventCursor>,
+}
+
+/// Where a page begins.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+struct EventCursor {
+    /// After the event with this number.
+    id: u64,
+    /// In this file of the history, see [`history::find`], or in memory.
+    file: Option<u64>,
+}
+
+impl TryFrom<String> for EventCursor {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let (id, file) = match text.split_once('-') {
+            Some((id, file)) => (id.parse(), file.parse().map(Some)),
+            None => (text.parse(), Ok(None)),
+        };
+        match (id, file) {
+            (Ok(id), Ok(file)) => Ok(Self { id, file }),
+            _ => Err("expected next of the answer before"),
+        }
+    }
+}
+
+impl fmt::Display for EventCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.id)?;
+        self.file.map_or(Ok(()), |file| write!(f, "-{file}"))
+    }
+}
+
+pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
+    OpenApiRouter::new().routes(routes!(list_events))
+}
+
+/// Lists changes of verdicts, newest first
+#[utoipa::path(get, path = "/events", params(PastQuery), responses((status = 200, body = EventPage)))]
+async fn list_events(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(query): Query<PastQuery>,
+) -> Response {
+    let PageSize(limit) = query.limit;
+    let since = query.since.map_or(0, |since| since.0);
+    let until = query.until.map_or(u64::MAX, |until| until.0);
+    let filter = EventFilter {
+        group: query.group,
+        target: query.target,
+        state: query.state,
+    };
+    let is_wanted = move |event: &PastEvent| {
+        (since..until).contains(&event.time)
+            && query.after.is_none_or(|after| event.id < after.id)
+            && event.is_news()
+            && filter.has(event)
+    };
+    let recent = shared.web.exporter.live.events.recent();
+    let oldest = recent.first().map_or(u64::MAX, |event| event.sequence);
+    let is_in_memory = recent
+        .first()
+        .is_some_and(|event| event.time / 1_000_000 < since);
+    let recent = recent.iter().rev().map(|event| PastEvent::from(&**event));
+    let mut events: Vec<_> = recent.filter(&is_wanted).take(limit + 1).collect();
+    let mut file = None;
+    if let missing @ 1.. = limit + 1 - events.len()
+        && !is_in_memory
+    {
+        let newest_file = query.after.and_then(|after| after.file);
+        let newest_file = newest_file.unwrap_or(u64::MAX);
+        let is_older = move |event: &PastEvent| event.id < oldest && is_wanted(event);
+        let find = move |folder: &Path| {
+            history::find(folder, newest_file, since..until, missing, is_older)
+        };
+        // While the disk fails, those in memory are better than none.
+        let found = read_history(&shared, find).await.unwrap_or_default();
+        file = found.file;
+        events.extend(found.events);
+    }
+    let has_more = events.len() > limit;
+    events.truncate(limit);
+    let next = events.last().filter(|_| has_more);
+    answer(&EventPage {
+        next: next.map(|&PastEvent { id, .. }| EventCursor { id, file }.to_string()),
+        missing: shared.web.exporter.live.describe_share(),
+        events,
+    })
+}

@@ -1,0 +1,61 @@
+//! The groups, one by one.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
+
+use axum::{extract::State as Shared, response::Response};
+use heartprobe_core::fleet::label_texts;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use super::{
+    answer,
+    summary::{GroupSummary, summarize},
+};
+use crate::WebState;
+
+/// All groups.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct GroupList {
+    /// In the order of the configuration.
+    pub groups: Vec<GroupReport>,
+}
+
+/// A group.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct GroupReport {
+    /// Its targets and services in numbers.
+    #[serde(flatten)]
+    pub summary: GroupSummary,
+    /// The labels of its targets.
+    pub labels: BTreeMap<String, String>,
+    /// How many pings of this monitor were missed by targets that were not dead.
+    pub pings_missed: u64,
+}
+
+pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
+    OpenApiRouter::new().routes(routes!(list_groups))
+}
+
+/// Lists the groups with their labels and numbers
+#[utoipa::path(get, path = "/groups", responses((status = 200, body = GroupList)))]
+async fn list_groups(Shared(shared): Shared<Arc<WebState>>) -> Response {
+    let exporter = &shared.web.exporter;
+    let overview = exporter.live.overview();
+    let counters = exporter.metrics.group_counters();
+    let groups = summarize(&overview, None).into_iter();
+    // Where monitors share the fleet, this one has numbers of its own for the groups.
+    let missed = counters.iter().filter(|group| !group.gone);
+    let missed: HashMap<_, _> = missed.map(|group| (&*group.name, group.missed())).collect();
+    let groups = groups.map(|(number, summary)| GroupReport {
+        pings_missed: missed.get(&*summary.group).copied().unwrap_or(0),
+        summary,
+        labels: label_texts(overview.fleet.groups[number].labels.iter()),
+    });
+    answer(&GroupList {
+        groups: groups.collect(),
+    })
+}

@@ -1,0 +1,128 @@
+//! Parameters that several paths have. Each type checks its text, and has a schema for the [description](super::description).
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use heartprobe_core::{
+    parse::{did_you_mean, moment},
+    verdict::State,
+};
+use serde::Deserialize;
+use utoipa::{
+    PartialSchema, ToSchema,
+    openapi::{
+        KnownFormat, ObjectBuilder, RefOr, Schema, SchemaFormat, Type, schema::AnyOfBuilder,
+    },
+};
+
+/// How many entries an answer has.
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[serde(try_from = "String")]
+#[schema(value_type = u16, minimum = 1, maximum = 1000, default = 100)]
+pub struct PageSize(pub usize);
+
+impl PageSize {
+    const MOST: usize = 1_000;
+}
+
+impl Default for PageSize {
+    fn default() -> Self {
+        Self(100)
+    }
+}
+
+impl TryFrom<String> for PageSize {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let size = text.parse().ok();
+        let size = size.filter(|size| (1..=Self::MOST).contains(size));
+        size.map(Self)
+            .ok_or_else(|| format!("expected 1 to {}", Self::MOST))
+    }
+}
+
+/// A position in a list.
+#[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
+#[serde(try_from = "String")]
+#[schema(value_type = i32, minimum = 0)]
+pub struct Position(pub u32);
+
+impl TryFrom<String> for Position {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let position = text.parse::<i32>().ok();
+        let position = position.and_then(|position| position.try_into().ok());
+        position
+            .map(Self)
+            .ok_or_else(|| format!("expected 0 to {}", i32::MAX))
+    }
+}
+
+/// States with commas between them.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(try_from = "String")]
+#[schema(value_type = Vec<State>, min_items = 1)]
+pub struct StateList(Vec<State>);
+
+impl StateList {
+    /// Returns whether it has this state.
+    pub fn contains(&self, state: State) -> bool {
+        self.0.contains(&state)
+    }
+}
+
+impl TryFrom<String> for StateList {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let state = |word: &str| {
+            State::from_name(word).ok_or_else(|| {
+                let names = State::ALL.map(State::name);
+                let advice = match did_you_mean(word, names) {
+                    Some(close) => format!("did you mean {close}?"),
+                    None => format!("the states are {}", names.join(", ")),
+                };
+                format!("unknown state {word:?}; {advice}")
+            })
+        };
+        text.split(',')
+            .map(str::trim)
+            .map(state)
+            .collect::<Result<_, _>>()
+            .map(Self)
+    }
+}
+
+/// A time, ms since the Unix epoch.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub struct TimeParameter(pub u64);
+
+impl From<SystemTime> for TimeParameter {
+    fn from(time: SystemTime) -> Self {
+        let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+        Self(since.as_millis() as u64)
+    }
+}
+
+impl TryFrom<String> for TimeParameter {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        moment::parse(&text, SystemTime::now()).map(Self::from)
+    }
+}
+
+impl PartialSchema for TimeParameter {
+    fn schema() -> RefOr<Schema> {
+        let text = || ObjectBuilder::new().schema_type(Type::String);
+        let time = text().format(Some(SchemaFormat::KnownFormat(KnownFormat::DateTime)));
+        let age = text().pattern(Some("^(0|([0-9]{1,5}(ms|s|m|h|d))+)$"));
+        let either = AnyOfBuilder::new().item(time).item(age);
+        let description = "A time, or an age such as `2h` or `1h30m`.";
+        either.description(Some(description)).into()
+    }
+}
+
+impl ToSchema for TimeParameter {}

@@ -1,0 +1,194 @@
+//! The fleet in numbers by group.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{
+    extract::{Query, State as Shared},
+    response::Response,
+};
+use heartprobe_core::{fleet::Group, verdict::State};
+use heartprobe_http::problem::Problem;
+use heartprobe_state::overview::{CountsByState, Overview};
+use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use super::{
+    answer,
+    matchers::LabelMatchers,
+    monitor::mass_failures,
+    selection::{TargetMatcher, find_group},
+};
+use crate::WebState;
+
+/// The whole fleet in numbers.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct FleetSummary {
+    /// Whether the monitor can judge.
+    pub fit: bool,
+    /// Whether it hears most monitors of its cluster; `null` without a cluster.
+    pub quorum: Option<bool>,
+    /// The mass failures that last, in the words of the log.
+    #[serde(default)]
+    pub mass_failures: Vec<String>,
+    /// Whether an operator holds all actions.
+    #[serde(default)]
+    pub actions_held: bool,
+    /// Why lists of targets could not be read, a sentence for each.
+    #[serde(default)]
+    pub failed_lists: Vec<String>,
+    /// All groups, in the order of the configuration.
+    pub groups: Vec<GroupSummary>,
+}
+
+impl FleetSummary {
+    /// Returns how many targets of all groups are in a state. The monitor may be another program, so its numbers can be any.
+    pub fn targets(&self, state: State) -> u64 {
+        let groups = self.groups.iter();
+        let counts = groups.filter_map(|group| group.targets.get(state.name()));
+        counts.copied().fold(0, u64::saturating_add)
+    }
+}
+
+/// A group in numbers.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct GroupSummary {
+    /// Its name.
+    pub group: String,
+    /// How many of its targets are in each state.
+    pub targets: BTreeMap<String, u64>,
+    /// How many of their services are.
+    pub services: BTreeMap<String, u64>,
+    /// How many of its targets in each state are in maintenance.
+    #[serde(default)]
+    pub maintenance: BTreeMap<String, u64>,
+    /// How many services of targets in maintenance are in each state.
+    #[serde(default)]
+    pub service_maintenance: BTreeMap<String, u64>,
+}
+
+impl GroupSummary {
+    /// Returns how many of its targets, and how many of their services, are in a state, without those in maintenance.
+    pub fn without_maintenance(&self, state: State) -> [u64; 2] {
+        let of = |counts: &BTreeMap<String, u64>| counts.get(state.name()).copied().unwrap_or(0);
+        let targets = of(&self.targets).saturating_sub(of(&self.maintenance));
+        let services = of(&self.services).saturating_sub(of(&self.service_maintenance));
+        [targets, services]
+    }
+}
+
+/// Which targets are counted.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct SummaryFilter {
+    /// Of this group
+    group: Option<String>,
+    /// With these labels, as for `/api/v1/targets`
+    #[param(inline)]
+    label: Option<LabelMatchers>,
+}
+
+pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
+    OpenApiRouter::new().routes(routes!(get_summary))
+}
+
+impl SummaryFilter {
+    /// Returns the wanted targets in the order of their numbers; `None`: all of them.
+    fn find(&self, overview: &Overview<'_>) -> Result<Option<Vec<TargetIndex>>, Problem> {
+        if self.group.is_none() && self.label.is_none() {
+            return Ok(None);
+        }
+        let fleet = &overview.fleet;
+        let group = self.group.as_deref().map(|name| find_group(fleet, name));
+        let matcher = TargetMatcher {
+            group: group.transpose()?,
+            labels: self.label.as_ref(),
+            ..TargetMatcher::default()
+        };
+        let wanted = fleet
+            .iter()
+            .filter(|&(index, target)| matcher.matches(overview, index, target));
+        Ok(Some(wanted.map(|(index, _)| index).collect()))
+    }
+}
+
+/// Counts these targets, and their services.
+fn count(overview: &Overview<'_>, wanted: &[TargetIndex]) -> [CountsByState; 2] {
+    let targets = wanted.iter();
+    let targets = targets.map(|&index| (index, overview.verdict(index)));
+    let services = wanted.iter().flat_map(|&index| {
+        let services = overview.fleet.services_of(index);
+        services.map(move |(number, _)| (index, overview.service_verdict(number)))
+    });
+    [overview.count(targets), overview.count(services)]
+}
+
+/// Returns the number of each group, and the group in numbers. Of the `wanted` targets only groups are left that have some.
+pub fn summarize(
+    overview: &Overview<'_>,
+    wanted: Option<&[TargetIndex]>,
+) -> Vec<(usize, GroupSummary)> {
+    let [targets, services] = match wanted {
+        Some(wanted) => count(overview, wanted),
+        None => [overview.targets_by_state(), overview.services_by_state()],
+    };
+    let in_maintenance = overview.maintenance.keys().copied();
+    let in_maintenance = in_maintenance
+        .filter(|index| wanted.is_none_or(|wanted| wanted.binary_search(index).is_ok()));
+    let in_maintenance: Vec<_> = in_maintenance.collect();
+    let [maintenance, service_maintenance] = count(overview, &in_maintenance);
+    let groups = overview.fleet.groups.iter().enumerate();
+    let groups = groups.filter(|(number, group)| {
+        !group.gone && (wanted.is_none() || targets[*number].iter().any(|&count| count > 0))
+    });
+    let summary = |(number, group): (usize, &Group)| {
+        let summary = GroupSummary {
+            group: group.name.to_string(),
+            targets: by_state(&targets[number]),
+            services: by_state(&services[number]),
+            maintenance: by_state(&maintenance[number]),
+            service_maintenance: by_state(&service_maintenance[number]),
+        };
+        (number, summary)
+    };
+    groups.map(summary).collect()
+}
+
+/// Counts the targets and services of each group by state
+#[utoipa::path(get, path = "/summary", params(SummaryFilter), responses((status = 200, body = FleetSummary)))]
+async fn get_summary(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(filter): Query<SummaryFilter>,
+) -> Result<Response, Problem> {
+    let exporter = &shared.web.exporter;
+    let overview = exporter.live.overview();
+    let wanted = filter.find(&overview)?;
+    let groups = summarize(&overview, wanted.as_deref()).into_iter();
+    let lists = exporter.metrics.files.all().into_iter();
+    let failed_lists = lists.filter_map(|((group, _), result)| {
+        let error = result.error?;
+        let is_wanted = filter.group.as_ref().is_none_or(|name| *name == group);
+        // The first error is enough to find the others.
+        let error = error.lines().next().unwrap_or_default();
+        is_wanted.then(|| format!("targets of group {group}: {error}"))
+    });
+    let cluster = shared.web.cluster.as_deref();
+    Ok(answer(&FleetSummary {
+        fit: exporter.metrics.fitness.is_fit(),
+        quorum: cluster.map(|cluster| cluster.report().quorum),
+        mass_failures: mass_failures(&exporter.live),
+        actions_held: exporter.live.maintenance.hold().is_held,
+        failed_lists: failed_lists.collect(),
+        groups: groups.map(|(_, group)| group).collect(),
+    }))
+}
+
+/// Returns how many there are by the names of their states, without those that are 0.
+fn by_state(counts: &[u64; State::ALL.len()]) -> BTreeMap<String, u64> {
+    let counts = State::ALL.into_iter().zip(counts);
+    let some = counts.filter(|(_, count)| **count > 0);
+    some.map(|(state, &count)| (state.name().to_owned(), count))
+        .collect()
+}
