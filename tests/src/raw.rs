@@ -48,16 +48,20 @@ pub struct Responder {
 impl Responder {
     /// Sees pings, answers none.
     pub fn watch(namespace: &Namespace) -> Self {
-        Self::start(namespace, None)
+        Self::start(Frames::open(namespace), None)
+    }
+
+    /// Sees pings as they leave the monitor's namespace.
+    pub fn watch_departures(monitor: &Namespace) -> Self {
+        Self::start(Frames::open_both_ways(monitor), None)
     }
 
     /// Answers every ping with a pong wrapped like this.
     pub fn answer(namespace: &Namespace, wrapping: Wrapping) -> Self {
-        Self::start(namespace, Some(wrapping))
+        Self::start(Frames::open(namespace), Some(wrapping))
     }
 
-    fn start(namespace: &Namespace, wrapping: Option<Wrapping>) -> Self {
-        let frames = Frames::open(namespace);
+    fn start(frames: Frames, wrapping: Option<Wrapping>) -> Self {
         let captured = Arc::new(Mutex::new(Vec::new()));
         let stop = Arc::new(AtomicBool::new(false));
         let (to, stopped) = (captured.clone(), stop.clone());

@@ -15,17 +15,17 @@ use crate::{
     setup,
 };
 
-/// The parts of the bench that need the daemon's insides, and so stand among its tests: each with what it measures and its test.
-const INNER: [(&str, &str, &str); 2] = [
+/// The parts of the bench that need the daemon's insides, and so stand among its tests: each with what it measures, its package and its test.
+const INNER: [(&str, &str, (&str, &str)); 2] = [
     (
         "kernel",
         "the kernel's part",
-        "kernel::transmit::bench::cost_of_each_part",
+        ("heartprobe-kernel", "transmit::bench::cost_of_each_part"),
     ),
     (
         "votes",
         "what votes cost",
-        "cluster::tests::bench::cost_of_votes",
+        ("heartprobe-cluster", "tests::bench::cost_of_votes"),
     ),
 ];
 
@@ -135,11 +135,11 @@ fn fleet(root: &Path, arguments: &[String]) -> Result<()> {
 }
 
 /// Runs a test that measures something.
-fn inner(root: &Path, what: &str, test: &str) -> Result<()> {
+fn inner(root: &Path, what: &str, (package, test): (&str, &str)) -> Result<()> {
     eprintln!("measuring {what}");
     let output = cargo()
         .current_dir(root)
-        .args(["test", "--quiet", "--release", "-p", "heartprobe", "--lib"])
+        .args(["test", "--quiet", "--release", "-p", package, "--lib"])
         .args([test, "--", "--ignored", "--nocapture"])
         .output()?;
     // To its standard output the test writes what every test does.

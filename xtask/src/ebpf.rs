@@ -17,6 +17,9 @@ use crate::{
 
 const TARGET: &str = "bpfel-unknown-none";
 
+/// The file that names the compiler of the committed object.
+const COMPILER: &str = "probe-ebpf/heartprobe.bpf.compiler";
+
 /// Returns whether all is there that the build needs.
 pub fn can_build() -> bool {
     Toolchain::find().is_some() && toolchain::bpf_linker().is_ok()
@@ -27,7 +30,14 @@ pub fn refresh(root: &Path) -> Result<()> {
     // Taken first: sources that change during the build must leave a digest that does not match.
     let sources = digest::of_sources(root).context("digest of the eBPF sources")?;
     build(root, &root.join(digest::OBJECT))?;
+    fs::write(root.join(COMPILER), find_toolchain()?.version()? + "\n")?;
     fs::write(root.join(digest::DIGEST), sources + "\n").context("write the digest")
+}
+
+/// Returns whether a build on this machine must give the committed object, byte for byte.
+pub fn has_compiler_of_committed_object(root: &Path) -> Result<bool> {
+    let committed = fs::read_to_string(root.join(COMPILER)).context(COMPILER)?;
+    Ok(committed.trim() == find_toolchain()?.version()?)
 }
 
 /// Builds the object to `output`.

@@ -64,7 +64,7 @@ fn fuzz_programs(root: &Path, longest: Duration) -> Result<()> {
             process::cargo()
                 .current_dir(root)
                 .args(["test", "--quiet", "--workspace", "--locked", "--lib"])
-                .arg("kernel::tests::random_frames")
+                .arg("tests::random_frames")
                 .env("HEARTPROBE_FRAMES", FRAMES.to_string()),
         )?;
     }

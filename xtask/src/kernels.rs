@@ -42,12 +42,12 @@ pub const MODULES: [&str; 8] = [
 /// real one, so these are few, and none of them asks for an answer within milliseconds.
 const STEPS: [(&str, &str); 5] = [
     ("check-kernel", "heartprobe check-kernel"),
-    ("programs, frame by frame", "/tests/heartprobe kernel::"),
+    ("programs, frame by frame", "/tests/heartprobe_kernel"),
     (
         "VLANs, a bond and a bad line",
-        "/tests/kernels --include-ignored --test-threads 1",
+        "/tests/e2e --include-ignored --test-threads 1 kernels::",
     ),
-    ("stamps", "/tests/engines --test-threads 1 stamped_pings"),
+    ("stamps", "/tests/e2e --test-threads 1 stamped_pings"),
     // Its exit code also tells of pings that were lost, for which such a machine is slow enough.
     (
         "simulate",
@@ -59,16 +59,16 @@ const STEPS: [(&str, &str); 5] = [
 const ENGINE_STEPS: [(&str, &str); 2] = [
     (
         "choice of the engine",
-        "/tests/choice --test-threads 1 --skip dead_prober",
+        "/tests/e2e --test-threads 1 choice::",
     ),
     (
         "next hops",
-        "env HEARTPROBE_TEST_ENGINE=kernel /tests/hops --test-threads 1",
+        "env HEARTPROBE_TEST_ENGINE=kernel /tests/e2e --test-threads 1 hops::",
     ),
 ];
 
-/// The files of tests in these steps.
-const TESTS: [&str; 5] = ["heartprobe", "kernels", "engines", "choice", "hops"];
+/// The test binaries of these steps.
+const TESTS: [&str; 2] = ["heartprobe_kernel", "e2e"];
 
 /// The kernels of Debian 12 and of Debian 13; Debian 12 has both.
 const SERIES: [&str; 2] = ["6.1", "6.12"];
@@ -90,10 +90,12 @@ pub struct KernelOptions {
     write: bool,
 }
 
-impl Default for KernelOptions {
-    fn default() -> Self {
+impl KernelOptions {
+    /// Returns the options that run the tests on all kernels, or only on the oldest.
+    pub fn for_tests(all: bool) -> Self {
+        let series = if all { &SERIES[..] } else { &SERIES[..1] };
         Self {
-            series: SERIES.map(str::to_owned).into(),
+            series: series.iter().map(|&series| series.to_owned()).collect(),
             drivers: false,
             write: false,
         }

@@ -77,11 +77,14 @@ enum XtaskCommand {
     Soak(soak::SoakOptions),
     /// Looks for bytes that a parser cannot cope with, by cargo-fuzz
     Fuzz(fuzz::FuzzOptions),
-    /// Runs every check and test, from formatting to end to end (those need root)
+    /// Runs the linters, the unit tests, the end-to-end tests (they need root) and the eBPF programs on the oldest kernel
     Test {
         /// Run one part, without setup
         #[arg(long, value_enum)]
         only: Option<test::TestPart>,
+        /// Add the soak, all kernels, the package and the check of dependencies
+        #[arg(long)]
+        full: bool,
     },
 }
 
@@ -99,7 +102,7 @@ fn main() -> ExitCode {
 fn run() -> Result<()> {
     let root = root()?;
     match XtaskCommand::parse() {
-        XtaskCommand::Setup => setup::run(&root),
+        XtaskCommand::Setup => setup::run(&root, true),
         XtaskCommand::BuildEbpf { output: None } => ebpf::refresh(&root),
         XtaskCommand::BuildEbpf { output: Some(path) } => ebpf::build(&root, &path),
         XtaskCommand::Bench { options } => bench::run(&root, &options),
@@ -116,7 +119,7 @@ fn run() -> Result<()> {
         XtaskCommand::Simulate(options) => simulate::run(&root, &options),
         XtaskCommand::Soak(options) => soak::run(&root, &options),
         XtaskCommand::Fuzz(options) => fuzz::run(&root, &options),
-        XtaskCommand::Test { only } => test::run(&root, only),
+        XtaskCommand::Test { only, full } => test::run(&root, only, full),
     }
 }
 

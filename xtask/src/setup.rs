@@ -152,15 +152,16 @@ pub fn missing(root: &Path, programs: &[&str]) -> Option<String> {
     Some(format!("there is no {name}: run cargo xtask setup"))
 }
 
-/// Installs what is missing.
-pub fn run(root: &Path) -> Result<()> {
+/// Installs what is missing. Only the `full` tests need cargo-deny, which takes minutes to build.
+pub fn run(root: &Path, full: bool) -> Result<()> {
     let mut missing = Vec::new();
     note(&mut missing, "system packages", packages());
     if Toolchain::find().is_some() {
         note(&mut missing, BPF_LINKER.name, BPF_LINKER.ensure());
     }
-    for tool in [CARGO_DENY, CARGO_NEXTEST] {
-        note(&mut missing, tool.name, tool.ensure());
+    note(&mut missing, CARGO_NEXTEST.name, CARGO_NEXTEST.ensure());
+    if full {
+        note(&mut missing, CARGO_DENY.name, CARGO_DENY.ensure());
     }
     note(&mut missing, SCHEMATHESIS.name, SCHEMATHESIS.ensure(root));
     for service in SERVICES {

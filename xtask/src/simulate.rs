@@ -9,15 +9,15 @@ use crate::process::{self, cargo};
 
 /// The tests that simulate.
 const TESTS: [&str; 8] = [
-    "prober::tests::every_opinion_is_correct_in_long_runs",
-    "cluster::tests::simulation::cluster_finds_every_death_and_reports_no_false_one",
-    "actions::tests::cluster_acts_on_dead_hosts_within_the_limits",
-    "cluster::tests::gossip::gossip_finds_all_members_after_any_history",
+    "tests::every_opinion_is_correct_in_long_runs",
+    "simulation::tests::cluster_finds_every_death_and_reports_no_false_one",
+    "tests::cluster_acts_on_dead_hosts_within_the_limits",
+    "tests::gossip::gossip_finds_all_members_after_any_history",
     // Of these, each history is a case of proptest.
-    "core::verdict::tests::verdict_follows_from_the_whole_history",
-    "core::session::tests::session_follows_from_the_whole_history",
-    "cluster::tests::verdict_of_any_cluster_follows_the_documented_rules",
-    "actions::selection::tests::no_history_exceeds_the_limits",
+    "verdict::tests::verdict_follows_from_the_whole_history",
+    "session::tests::session_follows_from_the_whole_history",
+    "tests::verdict_of_any_cluster_follows_the_documented_rules",
+    "selection::tests::no_history_exceeds_the_limits",
 ];
 
 /// How much is simulated.
@@ -40,8 +40,15 @@ pub struct SimulateOptions {
 /// Builds the simulation and runs it.
 pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
     // Optimised, but with checks for overflow, and with the dependencies of every other test.
-    let optimised = ["heartprobe", "probe-common"]
-        .map(|package| format!("profile.dev.package.{package}.opt-level=3"));
+    let optimised = [
+        "heartprobe-actions",
+        "heartprobe-cluster",
+        "heartprobe-core",
+        "heartprobe-prober",
+        "heartprobe-state",
+        "probe-common",
+    ]
+    .map(|package| format!("profile.dev.package.{package}.opt-level=3"));
     let mut command = cargo();
     command
         .current_dir(root)

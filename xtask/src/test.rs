@@ -1,4 +1,4 @@
-//! `cargo xtask test`: every check and test there is, in the order in which they fail fastest.
+//! `cargo xtask test`: the checks and tests, in the order in which they fail fastest. No step is retried.
 
 use std::{
     env, fs,
@@ -17,7 +17,7 @@ use crate::{
 /// A part that a developer can run by itself.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum TestPart {
-    /// Formatting, clippy, licences
+    /// Formatting and linters
     Lint,
     /// Unit and property tests, doctests
     Unit,
@@ -25,10 +25,12 @@ pub enum TestPart {
     E2e,
     /// Two minutes of faults; needs root
     Soak,
-    /// Debian's kernels in an emulator
+    /// The oldest supported kernel in an emulator; with --full, all of them
     Kernels,
     /// The package on a Debian in an emulator; needs root
     Package,
+    /// Licences and known vulnerabilities of the dependencies
+    Dependencies,
 }
 
 /// The package of the end-to-end tests.
@@ -52,14 +54,20 @@ const RAW_ENGINES: [(&str, &str); 2] = [("af-xdp", "AF_XDP: "), ("kernel", "live
 /// How long fetching the list of known vulnerabilities may take.
 const FETCH_LIMIT: Duration = Duration::from_secs(20);
 
-/// Runs `only`, or everything.
-pub fn run(root: &Path, only: Option<TestPart>) -> Result<()> {
+/// Runs `only`, or the usual parts, or with `full` all of them.
+pub fn run(root: &Path, only: Option<TestPart>, full: bool) -> Result<()> {
     let mut run = TestRun::new(root)?;
-    let wants = |part| only.is_none_or(|only| only == part);
+    let is_extra = |part| {
+        matches!(
+            part,
+            TestPart::Soak | TestPart::Package | TestPart::Dependencies
+        )
+    };
+    let wants = |part| only.map_or(full || !is_extra(part), |only| only == part);
 
     if only.is_none() {
         run.step("setup", |run| {
-            setup::run(run.root).map(|()| StepResult::Done)
+            setup::run(run.root, full).map(|()| StepResult::Done)
         })?;
     }
     if wants(TestPart::Lint) {
@@ -69,12 +77,12 @@ pub fn run(root: &Path, only: Option<TestPart>) -> Result<()> {
     if only.is_none() {
         run.step("committed eBPF object", TestRun::committed_object)?;
     }
-    if wants(TestPart::E2e) || wants(TestPart::Kernels) {
-        run.step("fresh eBPF object", TestRun::fresh_object)?;
-    }
     if wants(TestPart::Lint) {
+        run.step("fresh eBPF object", TestRun::fresh_object)?;
         run.step("clippy", TestRun::clippy)?;
         run.step("clippy for eBPF", TestRun::clippy_ebpf)?;
+    }
+    if wants(TestPart::Dependencies) {
         run.step("dependencies", TestRun::dependencies)?;
         run.step("known vulnerabilities", TestRun::vulnerabilities)?;
     }
@@ -93,7 +101,7 @@ pub fn run(root: &Path, only: Option<TestPart>) -> Result<()> {
         run.step("soak", TestRun::soak)?;
     }
     if wants(TestPart::Kernels) {
-        run.step("other kernels", TestRun::kernels)?;
+        run.step("other kernels", |run| run.kernels(full))?;
     }
     if wants(TestPart::Package) {
         run.step("package", TestRun::package)?;
@@ -116,8 +124,6 @@ struct TestRun<'a> {
     ci: bool,
     /// The daemon, as the build will leave it.
     daemon: PathBuf,
-    /// The object that the daemon embeds in place of the committed one.
-    fresh: Option<PathBuf>,
     started: Instant,
     done: usize,
     left_out: Vec<String>,
@@ -130,7 +136,6 @@ impl<'a> TestRun<'a> {
             ci: env::var_os("CI").is_some_and(|ci| ci == "true"),
             // Beside this program. Asked now: once the workspace is built again, this program's path is that of a deleted file.
             daemon: env::current_exe()?.with_file_name("heartprobe"),
-            fresh: None,
             started: Instant::now(),
             done: 0,
             left_out: Vec::new(),
@@ -182,9 +187,6 @@ impl<'a> TestRun<'a> {
     fn cargo(&self) -> Result<Command> {
         let mut command = process::cargo();
         command.current_dir(self.root);
-        if let Some(fresh) = &self.fresh {
-            command.env("HEARTPROBE_EBPF_FRESH", fresh);
-        }
         let path = env::var_os("PATH").unwrap_or_default();
         let folders = env::split_paths(&path).chain([setup::programs(self.root)]);
         command.env("PATH", env::join_paths(folders)?);
@@ -209,7 +211,7 @@ impl<'a> TestRun<'a> {
         })
     }
 
-    /// The object is what users get, so it must be that of these sources though the tests run on a fresh one.
+    /// The object is what users get, so it must be that of these sources.
     fn committed_object(&mut self) -> Result<StepResult> {
         let sources = digest::of_sources(self.root)?;
         ensure!(
@@ -221,15 +223,21 @@ impl<'a> TestRun<'a> {
 
     fn fresh_object(&mut self) -> Result<StepResult> {
         if !ebpf::can_build() {
-            return self.cannot("no toolchain for BPF, so the committed object is tested");
+            return self.cannot("no toolchain for BPF");
         }
         let fresh = self.root.join("target/ebpf/fresh.bpf.o");
         ebpf::build(self.root, &fresh)?;
-        if fs::read(&fresh)? != fs::read(self.root.join(digest::OBJECT))? {
-            println!("it differs from the committed one: another compiler, or other crates");
+        if fs::read(&fresh)? == fs::read(self.root.join(digest::OBJECT))? {
+            return Ok(StepResult::Done);
         }
-        self.fresh = Some(fresh);
-        Ok(StepResult::Done)
+        ensure!(
+            !ebpf::has_compiler_of_committed_object(self.root)?,
+            "the same compiler built another object than the committed one: run cargo xtask build-ebpf"
+        );
+        // Users get the committed object, so it is the one to test.
+        let reason =
+            "this is not the compiler of the committed object, so the two cannot be compared";
+        Ok(StepResult::LeftOut(reason.to_owned()))
     }
 
     fn clippy(&mut self) -> Result<StepResult> {
@@ -345,14 +353,8 @@ impl<'a> TestRun<'a> {
             return self.cannot("network namespaces and eBPF need root");
         }
         self.build()?;
-        let soak = || soak::run_built(&self.daemon, &soak::SoakOptions::SHORT);
-        let mut result = soak();
-        if let (true, Err(error)) = (self.ci, &result) {
-            // As with the end-to-end tests: see .config/nextest.toml.
-            println!("FLAKY: {error:#}; running it again");
-            result = soak();
-        }
-        result.map(|()| StepResult::Done)
+        soak::run_built(&self.daemon, &soak::SoakOptions::SHORT)?;
+        Ok(StepResult::Done)
     }
 
     /// Builds the daemon and the tests.
@@ -379,24 +381,25 @@ impl<'a> TestRun<'a> {
         Ok(StepResult::Done)
     }
 
-    fn kernels(&mut self) -> Result<StepResult> {
+    fn kernels(&mut self, all: bool) -> Result<StepResult> {
         if let Some(reason) = kernels::missing(self.root) {
             return self.cannot(&reason);
         }
-        let options = kernels::KernelOptions::default();
-        let mut result = kernels::run(self.root, self.cargo()?, &options);
-        if let (true, Err(error)) = (self.ci, &result) {
-            // As with the end-to-end tests: see .config/nextest.toml.
-            println!("FLAKY: {error:#}; running them again");
-            result = kernels::run(self.root, self.cargo()?, &options);
-        }
-        result.map(|()| StepResult::Done)
+        kernels::run(
+            self.root,
+            self.cargo()?,
+            &kernels::KernelOptions::for_tests(all),
+        )?;
+        Ok(StepResult::Done)
     }
 
     /// Returns the end-to-end tests of these files, or all.
     fn e2e_tests(&self, files: &[&str]) -> Result<Command> {
         let mut tests = if let Some(mut nextest) = self.nextest()? {
-            let files: Vec<String> = files.iter().map(|file| format!("binary({file})")).collect();
+            let files: Vec<String> = files
+                .iter()
+                .map(|file| format!("test(/^{file}::/)"))
+                .collect();
             let of_files = match files.as_slice() {
                 [] => "all()".to_owned(),
                 files => files.join(" | "),
@@ -408,12 +411,9 @@ impl<'a> TestRun<'a> {
             nextest
         } else {
             let mut test = self.cargo()?;
-            test.args(["test", "--locked", "--package", E2E]);
-            match files {
-                [] => test.arg("--tests"),
-                files => test.args(files.iter().flat_map(|file| ["--test", file])),
-            };
-            test.args(["--", "--test-threads", "2"]);
+            test.args(["test", "--locked", "--package", E2E, "--tests"])
+                .args(["--", "--test-threads", "2"])
+                .args(files.iter().map(|file| format!("{file}::")));
             test
         };
         tests.env("HEARTPROBE_BIN", &self.daemon);

@@ -22,6 +22,16 @@ pub struct Toolchain {
 }
 
 impl Toolchain {
+    /// Returns the versions of its compiler and of its LLVM, on one line.
+    pub fn version(&self) -> Result<String> {
+        let printed = crate::process::answer(Command::new(self.program("rustc")).arg("-vV"));
+        let printed = printed.context("rustc does not print its version")?;
+        let lines = printed
+            .lines()
+            .filter(|line| line.starts_with("rustc ") || line.starts_with("LLVM"));
+        Ok(lines.collect::<Vec<_>>().join(", "))
+    }
+
     /// Returns a rustup nightly with `rust-src`, else Debian's `rustc-web` with `rust-web-src`; `None` where neither is complete.
     pub fn find() -> Option<Self> {
         Self::nightly().or_else(Self::debian)

@@ -10,6 +10,7 @@ mount -t devtmpfs devtmpfs /dev
 mount -t tmpfs tmpfs /tmp
 mount -t tmpfs tmpfs /run
 mount -t bpf bpf /sys/fs/bpf
+mount -t cgroup2 cgroup2 /sys/fs/cgroup
 # Nobody answers there, but the daemon wants to know of a name server.
 mkdir -p /etc
 echo nameserver 127.0.0.1 >/etc/resolv.conf

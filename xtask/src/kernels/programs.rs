@@ -17,7 +17,7 @@ use crate::process;
 pub struct GuestPrograms {
     /// `heartprobe`.
     pub daemon: PathBuf,
-    /// By the name of their file.
+    /// By the name of their binary.
     tests: HashMap<String, PathBuf>,
     folder: PathBuf,
 }
@@ -57,7 +57,7 @@ impl GuestPrograms {
         })
     }
 
-    /// Adds the tests of this file, as `/tests/FILE`.
+    /// Adds a test binary, as `/tests/NAME`.
     pub fn add_tests(&self, initramfs: &mut Initramfs, file: &str) -> Result<()> {
         let tests = self.tests.get(file);
         let tests = tests.with_context(|| format!("there are no tests {file}"))?;

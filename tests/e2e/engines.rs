@@ -221,11 +221,11 @@ fn ping_has_the_time_of_its_departure() {
         "engine: socket\ndefaults: {interval: 500ms, timeout: 400ms}\ngroups: [{name: test, targets: [198.18.64.0/19]}]\n",
     );
     // Only now: the first pings leave before the programs are loaded.
-    let wire = Responder::watch(&net.fleet);
+    let wire = Responder::watch_departures(&net.monitor);
     let mut pings = wire.pings(2000, after(12));
     // Two CPUs may deliver them out of order.
     pings.sort_by_key(|ping| ping.time);
-    // Of two pings of one batch the second is stamped after the first has arrived; user space would have filled in both
+    // Of two pings of one batch the second is stamped after the first has left; user space would have filled in both
     // before the first left.
     let batch = |pair: &&[Captured]| pair[1].time - pair[0].time < 200_000;
     let pairs: Vec<_> = pings.windows(2).filter(batch).collect();

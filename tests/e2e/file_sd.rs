@@ -1,7 +1,5 @@
 //! Targets in files of their own: whatever becomes of the files, the daemon follows them, and nobody waits for them.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{fs, path::PathBuf, time::Duration};
 
 use heartprobe_tests::{

@@ -1,7 +1,5 @@
 //! Real load balancers in front of real web servers: requests go only where they are served.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     fs,
     io::{self, Write as _},

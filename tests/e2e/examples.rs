@@ -1,7 +1,5 @@
 //! The clients in `examples/`: what they send is what heartprobe reads.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{fs, path::PathBuf, process::Command, time::Duration};
 
 use heartprobe_tests::{beats::Hearing, config::SLACK, process::Process};

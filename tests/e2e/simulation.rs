@@ -1,7 +1,5 @@
 //! The simulation itself: what the other tests stand on does what they take it to do.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     net::{SocketAddr, UdpSocket},
     time::Duration,

@@ -1,7 +1,5 @@
 //! Webhooks, whatever becomes of their receiver and of the daemon.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     fs,
     io::{BufRead as _, BufReader, Read as _, Write as _},

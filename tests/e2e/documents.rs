@@ -1,7 +1,5 @@
 //! The documentation, where it can be held against the code.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     collections::{HashMap, HashSet},
     fs,
@@ -38,68 +36,6 @@ fn tests_in(folder: &Path, names: &mut HashSet<String>) {
             Some(function.split_once('(')?.0.to_owned())
         };
         names.extend(text.split("test]\n").skip(1).filter_map(name));
-    }
-}
-
-/// Returns the modules at the top of the crate that a source file names, by `crate::a` or `crate::{a::…, b::…}`.
-fn imports(source: &str) -> HashSet<String> {
-    let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    let first = |path: &str| path.split(|c| !is_name(c)).next().unwrap_or("").to_owned();
-    let mut modules = HashSet::new();
-    for path in source.split("crate::").skip(1) {
-        let Some(list) = path.strip_prefix('{') else {
-            modules.insert(first(path));
-            continue;
-        };
-        let (mut depth, mut item) = (1, String::new());
-        for c in list.chars() {
-            match c {
-                '{' => depth += 1,
-                '}' => depth -= 1,
-                ',' if depth == 1 => modules.extend([first(std::mem::take(&mut item).trim())]),
-                _ if depth == 1 => item.push(c),
-                _ => {}
-            }
-            if depth == 0 {
-                break;
-            }
-        }
-        modules.insert(first(item.trim()));
-    }
-    modules.remove("");
-    modules
-}
-
-#[test]
-fn imports_follow_the_table_in_the_architecture() {
-    let document = fs::read_to_string(root().join("docs/internals/architecture.md")).unwrap();
-    let (_, table) = document
-        .split_once("imports point down this table")
-        .unwrap();
-    let rows = table.lines().skip_while(|line| !line.starts_with("| `"));
-    let rows = rows.map_while(|row| row.strip_prefix("| `"));
-    let order: Vec<_> = rows.map(|row| row.split_once('`').unwrap().0).collect();
-
-    let sources = root().join("probe-user/src");
-    for path in files_in(&sources, "rs") {
-        let within = path.strip_prefix(&sources).unwrap().with_extension("");
-        let module = within.iter().next().unwrap().to_str().unwrap();
-        if ["lib", "main"].contains(&module) || within.iter().any(|part| part == "tests") {
-            continue;
-        }
-        let place = order.iter().position(|known| *known == module);
-        let place = place.unwrap_or_else(|| panic!("no row for {module}"));
-        let source = fs::read_to_string(&path).unwrap();
-        let (code, _) = source
-            .split_once("#[cfg(test)]\nmod")
-            .unwrap_or((&source, ""));
-        for import in imports(code) {
-            assert!(
-                order[place..].contains(&&*import),
-                "{} imports {import}, which is not below {module}",
-                path.display()
-            );
-        }
     }
 }
 
@@ -221,9 +157,10 @@ fn configurations_in_pages_are_valid() {
 fn source_files_named_in_pages_exist() {
     let folders = [
         "",
+        "crates",
         "probe-user/src",
         "probe-common/src",
-        "tests/tests",
+        "tests/e2e",
         "tests/soak",
         "xtask/src",
     ];
@@ -244,7 +181,7 @@ fn source_files_named_in_pages_exist() {
 
 #[test]
 fn functions_named_in_pages_exist() {
-    let folders = ["probe-user/src", "probe-common/src"];
+    let folders = ["crates", "probe-user/src", "probe-common/src"];
     let files = folders.map(|folder| files_in(&root().join(folder), "rs"));
     let files = files.iter().flatten();
     let code: String = files
@@ -281,7 +218,7 @@ fn functions_named_in_pages_exist() {
 fn every_reliability_claim_has_a_test() {
     let root = root();
     let mut tests = HashSet::new();
-    for folder in ["tests/tests", "probe-user/src", "probe-common/src"] {
+    for folder in ["tests/e2e", "crates", "probe-user/src", "probe-common/src"] {
         tests_in(&root.join(folder), &mut tests);
     }
     let document = fs::read_to_string(root.join("docs/reliability.md")).unwrap();

@@ -1,7 +1,5 @@
 //! What happened, and how available the hosts were: `heartprobe events` and `heartprobe report`, also after a restart.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{fs, time::Duration};
 
 use heartprobe_tests::{

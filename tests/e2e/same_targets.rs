@@ -1,7 +1,5 @@
 //! Lists of targets, and `relabel_configs`, make the same targets as in a real Prometheus.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{collections::BTreeMap, fmt::Write as _, fs, process::Command, time::Duration};
 
 use heartprobe_tests::{

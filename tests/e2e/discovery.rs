@@ -1,7 +1,5 @@
 //! Targets that web servers and DNS list: whatever becomes of these, the last good list counts.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::time::Duration;
 
 use heartprobe_tests::{

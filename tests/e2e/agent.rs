@@ -1,7 +1,5 @@
 //! `heartprobe agent`, with a socket in the monitor's place.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     env, fs, net::SocketAddr, os::unix::fs::PermissionsExt, path::PathBuf, process::Command,
     thread, time::Duration,

@@ -1,7 +1,5 @@
 //! What processes give up: their keys are not in core dumps, and neither strangers nor programs that they start get their rights.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 
 use heartprobe_tests::{

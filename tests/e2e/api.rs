@@ -1,7 +1,5 @@
 //! What people and programs ask the monitor: `heartprobe status`, `heartprobe targets`, and `/api/v1`.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::process::Command;
 
 use heartprobe_tests::{

@@ -3,8 +3,6 @@
 //!
 //! strace(1) makes the calls fail, in the program under test alone.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     collections::BTreeMap,
     fs,

@@ -4,8 +4,6 @@
 //! A block of `sh` begins with the machine that it is for. Its last command is repeated until it prints what the block of `text`
 //! behind it shows, where `...` stands for anything. What machines have and namespaces do not is in `tests/machine/`.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     fs::{self, File},
     os::unix::fs::symlink,

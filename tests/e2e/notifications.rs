@@ -1,8 +1,6 @@
 //! From a host that dies to what reaches people: a fleet, the daemon, Prometheus with the rules, Alertmanager with the example
 //! configuration. All durations of both are divided by 30, so that a minute takes two seconds.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     fs,
     io::{BufRead, BufReader, Read, Write},

@@ -1,7 +1,5 @@
 //! People work on hosts, and tell the monitors.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{fs, path::Path, time::Duration};
 
 use heartprobe_tests::{

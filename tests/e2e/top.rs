@@ -1,7 +1,5 @@
 //! `heartprobe top` in a real terminal, which `script` of util-linux provides.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     fs::{self, File},
     io::Write as _,

@@ -1,7 +1,5 @@
 //! The commands beside `run`, `agent` and `beat`: reflect, ping, keygen, check-config, demo, version.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{fs, net::UdpSocket, path::Path, process::Output, time::Duration};
 
 use heartprobe_tests::{

@@ -1,8 +1,6 @@
 //! What users of a released version rely on works in every later build. The files in `compatibility/` come from the build of commit
 //! a0978bf: add to them, but change nothing that they have.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     fs,
     io::{BufRead as _, BufReader},
@@ -27,7 +25,7 @@ const WITHIN: Duration = Duration::from_secs(20);
 
 fn released(name: &str) -> PathBuf {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-    tests.join("tests/compatibility").join(name)
+    tests.join("e2e/compatibility").join(name)
 }
 
 /// Returns what a command prints; it must succeed.

@@ -1,7 +1,5 @@
 //! What is shipped to alert by: the rules for Prometheus, and the example for Alertmanager.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
 
 use heartprobe_tests::require_root;

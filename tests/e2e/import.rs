@@ -1,14 +1,12 @@
 //! `heartprobe import` writes configurations that are as expected, and valid.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{fs, path::Path, process::Output};
 
 use heartprobe_tests::daemon::{folder, heartprobe};
 
 /// Runs a command to its end in the folder with the samples.
 fn run(arguments: &[&str]) -> Output {
-    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/import");
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("e2e/import");
     let mut command = heartprobe();
     command
         .args(arguments)
@@ -23,7 +21,7 @@ fn check(program: &str, files: &[&str]) {
     let output = run(&[&["import", program], files].concat());
     assert!(output.status.success(), "{output:?}");
     let written = String::from_utf8(output.stdout).unwrap();
-    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/import");
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("e2e/import");
     let expected = fs::read_to_string(samples.join(format!("{program}.expected.yml"))).unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     let omissions = expected.matches("not imported: ").count();
@@ -90,7 +88,7 @@ fn saved_forms(text: &str) -> [Vec<u8>; 4] {
 
 #[test]
 fn encodings_and_line_ends_change_nothing() {
-    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/import");
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("e2e/import");
     // SmokePing's second file is included by the first.
     for (program, files, named) in [
         ("fping", &["hosts.txt"][..], 1),

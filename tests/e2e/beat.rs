@@ -1,7 +1,5 @@
 //! `heartprobe beat`, with a socket in the monitor's place.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{fs, net::UdpSocket, path::Path, process::Command, time::Duration};
 
 use heartprobe_tests::{

@@ -1,7 +1,5 @@
 //! What commands print, where it cannot be written: a full disk, a closed pipe, a pipe whose reader hangs.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     fs::{self, File},
     io::{PipeReader, pipe},

@@ -1,7 +1,5 @@
 //! The worked examples of CONTRIBUTING.md: added to a copy of the sources, where the page says, and compiled.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     env, fs,
     os::unix::fs::symlink,
@@ -20,7 +18,7 @@ impl Copy {
         fs::create_dir_all(&copy).unwrap();
         for entry in fs::read_dir(root).unwrap() {
             let (name, path) = (entry.as_ref().unwrap().file_name(), entry.unwrap().path());
-            if name == "probe-user" {
+            if name == "crates" {
                 let copied = Command::new("cp").arg("-r").args([&path, &copy]).status();
                 assert!(copied.unwrap().success());
             } else if name != "target" && name != ".git" {
@@ -31,7 +29,7 @@ impl Copy {
     }
 
     fn change(&self, file: &str, change: impl FnOnce(&str) -> String) {
-        let path = self.0.join("probe-user/src").join(file);
+        let path = self.0.join("crates").join(file);
         let text = fs::read_to_string(&path).unwrap();
         fs::write(path, change(&text)).unwrap();
     }
@@ -58,7 +56,7 @@ impl Copy {
     }
 
     fn create(&self, file: &str, text: &str) {
-        fs::write(self.0.join("probe-user/src").join(file), text).unwrap();
+        fs::write(self.0.join("crates").join(file), text).unwrap();
     }
 }
 
@@ -86,62 +84,62 @@ fn worked_examples_compile() {
     };
     let copy = Copy::new(&root);
 
-    copy.add_element("metrics/exposition.rs", "PER_TARGET", metric);
+    copy.add_element("state/src/metrics/exposition.rs", "PER_TARGET", metric);
 
-    copy.add_element("config.rs", "TOP_KEYS", "\"max_targets\",");
+    copy.add_element("config/src/lib.rs", "TOP_KEYS", "\"max_targets\",");
     copy.add(
-        "config.rs",
+        "config/src/lib.rs",
         "duplicates::find_services(&groups.targets, &groups.classes, problems);",
         key,
     );
 
-    copy.create("sources/leases.rs", source);
-    copy.add("sources.rs", "mod files;", "pub mod leases;");
-    let leases = "leases: tokio::sync::watch::Receiver<Vec<crate::fleet::Target>>,";
-    copy.add("daemon.rs", "pub struct Daemon {", leases);
+    copy.create("daemon/src/sources/leases.rs", source);
+    copy.add("daemon/src/sources.rs", "mod files;", "pub mod leases;");
+    let leases = "leases: tokio::sync::watch::Receiver<Vec<heartprobe_core::fleet::Target>>,";
+    copy.add("daemon/src/lib.rs", "pub struct Daemon {", leases);
     let start = "leases: crate::sources::leases::follow(),";
-    copy.add("daemon.rs", "let mut daemon = Self {", start);
-    copy.add("daemon/follow.rs", "tokio::select! {", changed);
+    copy.add("daemon/src/lib.rs", "let mut daemon = Self {", start);
+    copy.add("daemon/src/follow.rs", "tokio::select! {", changed);
     let leases = "leases: self.leases.borrow().clone(),";
-    copy.add("daemon/changes.rs", "let job = Job {", leases);
-    let leases = "pub leases: Vec<crate::fleet::Target>,";
-    copy.add("daemon/planner/job.rs", "pub struct Job {", leases);
+    copy.add("daemon/src/changes.rs", "let job = Job {", leases);
+    let leases = "pub leases: Vec<heartprobe_core::fleet::Target>,";
+    copy.add("daemon/src/planner/job.rs", "pub struct Job {", leases);
     copy.add(
-        "daemon/planner/job.rs",
+        "daemon/src/planner/job.rs",
         "let share = self.share.as_deref();",
         extend,
     );
 
-    copy.create("host/checks/unix.rs", check);
+    copy.create("agent/src/checks/unix.rs", check);
     copy.add(
-        "host/checks.rs",
+        "agent/src/checks.rs",
         "mod tcp;",
         "mod unix; pub use unix::UnixCheck;",
     );
     copy.add(
-        "host/checks.rs",
+        "agent/src/checks.rs",
         "pub enum Check {",
         "/// A socket.\nUnix(UnixCheck),",
     );
     let run = "Self::Unix(check) => Ok(check.run().await?),";
-    copy.add("host/checks.rs", "match self {", run);
+    copy.add("agent/src/checks.rs", "match self {", run);
     let show = "Self::Unix(check) => write!(f, \"unix {}\", check.path.display()),";
-    copy.add("host/checks.rs", "write!(f, \"tcp {check}\"),", show);
-    copy.add_element("host/config/check.rs", "KINDS", "\"unix\",");
+    copy.add("agent/src/checks.rs", "write!(f, \"tcp {check}\"),", show);
+    copy.add_element("agent/src/config/check.rs", "KINDS", "\"unix\",");
     copy.add(
-        "host/config/check.rs",
+        "agent/src/config/check.rs",
         "let read = match key.as_str() {",
         read,
     );
     copy.add(
-        "host/config/check.rs",
+        "agent/src/config/check.rs",
         "use super::{filled, time};",
-        "use crate::host::checks::UnixCheck;",
+        "use crate::checks::UnixCheck;",
     );
 
-    copy.create("engine/tcp.rs", probe);
-    copy.create("engine/echo.rs", engine);
-    copy.add("engine.rs", "mod set;", "pub mod tcp;\npub mod echo;");
+    copy.create("engine/src/tcp.rs", probe);
+    copy.create("engine/src/echo.rs", engine);
+    copy.add("engine/src/lib.rs", "mod set;", "pub mod tcp;\npub mod echo;");
 
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)

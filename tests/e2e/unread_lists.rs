@@ -1,7 +1,5 @@
 //! A list of targets that has not been read is unknown, not empty; and a fleet grows without a restart.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{fmt::Write as _, fs, path::Path, time::Duration};
 
 use heartprobe_tests::{

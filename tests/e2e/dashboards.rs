@@ -1,7 +1,5 @@
 //! Every query of Grafana's dashboards and alert rules, asked of a real Prometheus that scrapes a fleet with hosts in all states.
 
-#![expect(clippy::unwrap_used, reason = "tests and their helpers")]
-
 use std::{
     fs,
     time::{Duration, SystemTime},
