@@ -139,7 +139,11 @@ fn worked_examples_compile() {
 
     copy.create("engine/src/tcp.rs", probe);
     copy.create("engine/src/echo.rs", engine);
-    copy.add("engine/src/lib.rs", "mod set;", "pub mod tcp;\npub mod echo;");
+    copy.add(
+        "engine/src/lib.rs",
+        "mod set;",
+        "pub mod tcp;\npub mod echo;",
+    );
 
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)

@@ -17,7 +17,12 @@ use tokio::{
     time::sleep,
 };
 
-use super::{ActionRule, listen::listen, runner::LatestRuleTargets};
+use super::{
+    ActionEvent, ActionPhase, ActionRule,
+    kind::{ActionKind, OrderPolicy, ServerContext, Task},
+    listen::listen,
+    runner::LatestRuleTargets,
+};
 
 /// In which a question has to come and its answer to leave.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,9 +45,36 @@ pub struct AgentCheck {
     pub overloaded_weight: u8,
 }
 
+impl ActionKind for AgentCheck {
+    fn policy(&self) -> OrderPolicy {
+        OrderPolicy::server("agent_check")
+    }
+
+    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+        let word = self.word(
+            event.to.state().unwrap_or_default(),
+            event.action == ActionPhase::Start,
+        );
+        Ok(format!(
+            "HAProxy gets the answer {word:?} at {}",
+            self.listen
+        ))
+    }
+
+    fn server(&self, context: ServerContext) -> Option<Task<'static, ()>> {
+        let ServerContext {
+            rule,
+            live,
+            targets,
+            ..
+        } = context;
+        Some(Box::pin(self.clone().serve(rule, live, targets)))
+    }
+}
+
 impl AgentCheck {
     /// Answers agent checks until it is dropped.
-    pub(super) async fn serve(
+    async fn serve(
         self,
         rule: Arc<ActionRule>,
         live: Arc<Live>,

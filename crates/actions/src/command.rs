@@ -3,10 +3,14 @@
 use std::{process::Stdio, time::Duration};
 
 use heartprobe_core::parse::duration::show;
+use heartprobe_state::orders::AdminState;
 use heartprobe_sys::command::{RunningCommand, log_output};
 use tokio::{io::AsyncWriteExt as _, process::Command, time::timeout};
 
-use super::{ActionEvent, ActionPhase};
+use super::{
+    ActionEvent, ActionPhase, DeliveryContext, DeliveryError, ReportedState,
+    kind::{ActionKind, OrderPolicy, Task},
+};
 
 /// How long the output is read after the end of the program: somebody else may have it open.
 const LAST_WORDS: Duration = Duration::from_millis(500);
@@ -22,6 +26,36 @@ pub struct ActionCommand {
     pub timeout: Duration,
 }
 
+impl ActionKind for ActionCommand {
+    fn policy(&self) -> OrderPolicy {
+        OrderPolicy {
+            name: "command",
+            queue_depth: 1,
+            delivers_all: false,
+            follows_states: false,
+            steers: false,
+            repeat: None,
+        }
+    }
+
+    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+        Ok(format!("runs: {}", self.argv(event).join(" ")))
+    }
+
+    fn deliver<'a>(
+        &'a self,
+        event: &'a ActionEvent,
+        _: &'a DeliveryContext,
+    ) -> Task<'a, Result<AdminState, DeliveryError>> {
+        Box::pin(async move {
+            let result = self.carry_out(event).await;
+            result
+                .map(|()| AdminState::Ready)
+                .map_err(DeliveryError::transient)
+        })
+    }
+}
+
 impl ActionCommand {
     /// Returns the program and its arguments for an order.
     pub fn argv(&self, event: &ActionEvent) -> &[String] {
@@ -35,7 +69,7 @@ impl ActionCommand {
     ///
     /// # Errors
     /// If the program cannot be run, fails, or takes too long.
-    pub(super) async fn carry_out(&self, event: &ActionEvent) -> Result<(), String> {
+    async fn carry_out(&self, event: &ActionEvent) -> Result<(), String> {
         // Texts and numbers alone always have a JSON form.
         let json = serde_json::to_vec(event).unwrap_or_default();
         let name = format!("{} {}", event.rule, event.target);
@@ -108,20 +142,25 @@ pub(super) async fn run(
 
 /// Returns the environment variables that tell a program of an order.
 fn environment(event: &ActionEvent) -> Vec<(&'static str, String)> {
-    let text = |text: &Option<String>| text.clone().unwrap_or_default();
     vec![
         ("HEARTPROBE_ID", event.id.clone()),
         ("HEARTPROBE_RULE", event.rule.clone()),
         ("HEARTPROBE_ACTION", event.action.name().to_owned()),
         ("HEARTPROBE_GROUP", event.group.clone()),
         ("HEARTPROBE_TARGET", event.target.clone()),
-        ("HEARTPROBE_SERVICE", text(&event.service)),
+        (
+            "HEARTPROBE_SERVICE",
+            event.service.clone().unwrap_or_default(),
+        ),
         (
             "HEARTPROBE_ADDRESS",
             event.address.map(|ip| ip.to_string()).unwrap_or_default(),
         ),
-        ("HEARTPROBE_FROM", text(&event.from)),
-        ("HEARTPROBE_TO", event.to.clone()),
+        (
+            "HEARTPROBE_FROM",
+            event.from.map_or("", ReportedState::name).to_owned(),
+        ),
+        ("HEARTPROBE_TO", event.to.name().to_owned()),
         ("HEARTPROBE_CAUSE", event.cause.clone()),
         (
             "HEARTPROBE_TOKEN",

@@ -30,6 +30,7 @@ use tokio::{
 use super::{
     Action, ActionOptions, ActionRule, ActionRules, ActionStorage, DeliveryContext, DeliveryError,
     haproxy::ServerStates,
+    kind::ServerContext,
     observation::Observation,
     orders::OrderFate,
     pace::Pace,
@@ -225,25 +226,14 @@ impl Director {
         self.metrics.add(&rule.name);
         self.numbers += 1;
         let mut runner = RuleRunner::new(self.numbers, rule.clone(), known.clone());
-        let (live, rule_targets) = (self.options.live.clone(), runner.rule_targets.clone());
-        runner.server = match &rule.action {
-            _ if rule.dry_run => None,
-            Action::AgentCheck(check) => {
-                let server = check.clone().serve(rule.clone(), live, rule_targets);
-                Some(self.runtime.spawn(server).into())
-            }
-            Action::Dns(zone) => {
-                let server = zone.clone().serve(rule.clone(), live, rule_targets);
-                Some(self.runtime.spawn(server).into())
-            }
-            Action::File(file) => {
-                let writer =
-                    file.clone()
-                        .follow(rule.clone(), live, rule_targets, self.metrics.clone());
-                Some(self.runtime.spawn(writer).into())
-            }
-            Action::Haproxy(_) | Action::Command(_) | Action::Webhook(_) => None,
+        let context = ServerContext {
+            rule: rule.clone(),
+            live: self.options.live.clone(),
+            targets: runner.rule_targets.clone(),
+            metrics: self.metrics.clone(),
         };
+        let server = rule.action.kind().server(context).filter(|_| !rule.dry_run);
+        runner.server = server.map(|server| self.runtime.spawn(server).into());
         self.runners.push(runner);
     }
 

@@ -24,7 +24,8 @@ use tokio::{
 };
 
 use super::{
-    ActionRule, Coverage,
+    ActionEvent, ActionPhase, ActionRule, Coverage,
+    kind::{ActionKind, OrderPolicy, ServerContext, Task},
     listen::listen,
     runner::{LatestRuleTargets, RuleTargets},
 };
@@ -63,9 +64,37 @@ type GroupAddresses = HashMap<String, Option<Vec<IpAddr>>>;
 /// The same for those who ask; `None` until the monitor knows the targets.
 type LatestGroupAddresses = ArcSwapOption<GroupAddresses>;
 
+impl ActionKind for DnsZone {
+    fn policy(&self) -> OrderPolicy {
+        OrderPolicy::server("dns")
+    }
+
+    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+        let with = if event.action == ActionPhase::Start {
+            "without"
+        } else {
+            "with"
+        };
+        Ok(format!(
+            "{}.{} is answered {with} it",
+            event.group, self.zone
+        ))
+    }
+
+    fn server(&self, context: ServerContext) -> Option<Task<'static, ()>> {
+        let ServerContext {
+            rule,
+            live,
+            targets,
+            ..
+        } = context;
+        Some(Box::pin(self.clone().serve(rule, live, targets)))
+    }
+}
+
 impl DnsZone {
     /// Answers questions until it is dropped.
-    pub(super) async fn serve(
+    async fn serve(
         self,
         rule: Arc<ActionRule>,
         live: Arc<Live>,

@@ -20,7 +20,8 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::{
-    ActionRule, Coverage, Template, command,
+    ActionEvent, ActionPhase, ActionRule, Coverage, Template, command,
+    kind::{ActionKind, OrderPolicy, ServerContext, Task},
     runner::{LatestRuleTargets, RuleTargets},
 };
 
@@ -106,6 +107,31 @@ impl FileInputs {
         self.sequence == other.sequence
             && Arc::ptr_eq(&self.fleet, &other.fleet)
             && Arc::ptr_eq(&self.rule_targets, &other.rule_targets)
+    }
+}
+
+impl ActionKind for RenderedFile {
+    fn policy(&self) -> OrderPolicy {
+        OrderPolicy::server("file")
+    }
+
+    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+        let with = if event.action == ActionPhase::Start {
+            "without"
+        } else {
+            "with"
+        };
+        Ok(format!("{} is written {with} it", self.path.display()))
+    }
+
+    fn server(&self, context: ServerContext) -> Option<Task<'static, ()>> {
+        let ServerContext {
+            rule,
+            live,
+            targets,
+            metrics,
+        } = context;
+        Some(Box::pin(self.clone().follow(rule, live, targets, metrics)))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, io, time::Duration};
 
+use heartprobe_core::verdict::State;
 use heartprobe_state::orders::AdminState;
 use minijinja::value::Serde;
 use tokio::{
@@ -11,7 +12,10 @@ use tokio::{
     time::timeout,
 };
 
-use super::{ActionEvent, ActionPhase, DeliveryContext, DeliveryError, Template};
+use super::{
+    ActionEvent, ActionPhase, DeliveryContext, DeliveryError, Template,
+    kind::{ActionKind, OrderPolicy, Task},
+};
 
 /// HAProxy answers at once, or not at all.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,6 +55,37 @@ impl ServerState {
     }
 }
 
+impl ActionKind for Haproxy {
+    fn policy(&self) -> OrderPolicy {
+        OrderPolicy {
+            name: "haproxy",
+            // A changed label can name another server: one order enables the old server, one disables the new.
+            queue_depth: 2,
+            delivers_all: false,
+            follows_states: true,
+            steers: true,
+            repeat: Some(Duration::from_secs(10)),
+        }
+    }
+
+    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+        let command = self.command(event)?;
+        Ok(format!("HAProxy at {} gets: {command}", self.socket))
+    }
+
+    fn deliver<'a>(
+        &'a self,
+        event: &'a ActionEvent,
+        context: &'a DeliveryContext,
+    ) -> Task<'a, Result<AdminState, DeliveryError>> {
+        Box::pin(self.carry_out(event, context))
+    }
+
+    fn identity(&self) -> Option<&Template> {
+        Some(&self.server)
+    }
+}
+
 impl Haproxy {
     /// Returns the command of the runtime API for an order, if no operator has set a state.
     ///
@@ -75,7 +110,7 @@ impl Haproxy {
     ///
     /// # Errors
     /// With what went wrong.
-    pub(super) async fn carry_out(
+    async fn carry_out(
         &self,
         event: &ActionEvent,
         context: &DeliveryContext,
@@ -161,9 +196,9 @@ async fn exchange(
 
 /// A dead server gets nothing any more; a drained one finishes its sessions.
 fn state_for(event: &ActionEvent) -> AdminState {
-    match (event.action, &*event.to) {
+    match (event.action, event.to.state()) {
         (ActionPhase::End, _) => AdminState::Ready,
-        (ActionPhase::Start, "dead" | "critical") => AdminState::Maint,
+        (ActionPhase::Start, Some(State::Dead | State::Critical)) => AdminState::Maint,
         (ActionPhase::Start, _) => AdminState::Drain,
     }
 }

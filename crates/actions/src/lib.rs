@@ -17,6 +17,7 @@ mod dns;
 mod file;
 mod haproxy;
 mod health;
+mod kind;
 mod listen;
 mod observation;
 mod orders;
@@ -38,11 +39,8 @@ use std::{
 };
 
 use heartprobe_core::verdict::State;
-use heartprobe_state::{
-    leadership::Leadership, metrics::MonitorMetrics, orders::AdminState, snapshot::Live,
-};
+use heartprobe_state::{leadership::Leadership, metrics::MonitorMetrics, snapshot::Live};
 use heartprobe_sys::threads;
-use minijinja::value::Serde;
 use tokio::{runtime::Handle, sync::watch};
 
 use self::director::{Director, DirectorMessage};
@@ -56,13 +54,14 @@ pub use self::{
     file::RenderedFile,
     haproxy::Haproxy,
     health::router as health,
+    kind::Action,
     orders::Orders,
     selection::{ActionLimits, Selection},
     storage::{ActionStorage, DEFAULT_FOLDER, hold},
     template::Template,
     webhook::{Webhook, WebhookSecret},
 };
-pub use heartprobe_state::action_event::{ActionEvent, ActionPhase};
+pub use heartprobe_state::action_event::{ActionEvent, ActionPhase, ReportedState};
 
 /// How long the end of the monitor waits for their thread: a disk that hangs does not keep it from its end.
 const END_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -91,165 +90,6 @@ pub struct ActionRule {
     pub repeat: Option<Duration>,
     /// What it does.
     pub action: Action,
-}
-
-/// What a rule does.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Action {
-    /// Answers HAProxy's agent checks.
-    AgentCheck(AgentCheck),
-    /// Answers DNS questions for targets in service.
-    Dns(DnsZone),
-    /// Sets the state of a server in HAProxy.
-    Haproxy(Haproxy),
-    /// Writes a file that lists the targets in service.
-    File(RenderedFile),
-    /// Runs a program.
-    Command(ActionCommand),
-    /// Tells a web server.
-    Webhook(Webhook),
-}
-
-/// How orders for an action are treated.
-struct ActionTraits {
-    /// The key that configures it.
-    name: &'static str,
-    /// How many changes of a target wait to be told one by one; of more, the newest. 0: nobody is told.
-    depth: usize,
-    /// Whether it tells of every change, also late. Otherwise nothing begins any more once something newer is to be done.
-    tells_all: bool,
-    /// Whether a target is told again that goes from one of the rule's states to another.
-    follows_states: bool,
-    /// Whether it only tells where requests go. Dead hosts get none, also while people work on them; other actions wait.
-    steers: bool,
-    /// After which time an order is repeated unless the configuration tells: only where a repetition changes nothing.
-    repeat: Option<Duration>,
-}
-
-impl Action {
-    const fn traits(&self) -> ActionTraits {
-        let (name, depth, tells_all, follows_states, steers, repeat) = match self {
-            Self::AgentCheck(_) => ("agent_check", 0, false, false, true, None),
-            Self::Dns(_) => ("dns", 0, false, false, true, None),
-            // Two, since another label can stand for another server: one gets requests again, the other none any more.
-            Self::Haproxy(_) => (
-                "haproxy",
-                2,
-                false,
-                true,
-                true,
-                Some(Duration::from_secs(10)),
-            ),
-            Self::File(_) => ("file", 0, false, false, true, None),
-            Self::Command(_) => ("command", 1, false, false, false, None),
-            Self::Webhook(_) => ("webhook", 8, true, true, false, None),
-        };
-        ActionTraits {
-            name,
-            depth,
-            tells_all,
-            follows_states,
-            steers,
-            repeat,
-        }
-    }
-
-    /// Returns the key that configures it.
-    pub const fn name(&self) -> &'static str {
-        self.traits().name
-    }
-
-    /// Returns after which time an order is repeated unless the configuration tells.
-    pub const fn default_repeat(&self) -> Option<Duration> {
-        self.traits().repeat
-    }
-
-    /// Returns whether it is carried out for one target at a time. The others answer questions or write a file about all of them,
-    /// which only a running monitor can.
-    pub const fn takes_orders(&self) -> bool {
-        self.traits().depth > 0
-    }
-
-    /// Returns whether another one begins in the same way with the same receiver, however that is delivered and ended.
-    fn begins_as(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Self::Command(own), Self::Command(other)) => own.start == other.start,
-            (Self::Webhook(own), Self::Webhook(other)) => {
-                own.url == other.url && own.body == other.body
-            }
-            _ => self == other,
-        }
-    }
-
-    /// Returns whether its template makes different texts of two orders: their receiver takes them for two servers or alerts.
-    fn tells_apart(&self, one: &ActionEvent, other: &ActionEvent) -> bool {
-        let template = match self {
-            Self::Haproxy(haproxy) => &haproxy.server,
-            Self::Webhook(Webhook {
-                body: Some(body), ..
-            }) => body,
-            _ => return false,
-        };
-        template.render(Serde(one), 1) != template.render(Serde(other), 1)
-    }
-
-    /// Returns what carrying out an order means, for people.
-    ///
-    /// # Errors
-    /// If a template cannot be filled in.
-    pub fn describe(&self, event: &ActionEvent) -> Result<String, String> {
-        let without = match event.action {
-            ActionPhase::Start => "without",
-            ActionPhase::End => "with",
-        };
-        let text = match self {
-            Self::AgentCheck(check) => {
-                let word = check.word(
-                    State::from_name(&event.to).unwrap_or_default(),
-                    event.action == ActionPhase::Start,
-                );
-                format!("HAProxy gets the answer {word:?} at {}", check.listen)
-            }
-            Self::Dns(dns) => format!("{}.{} is answered {without} it", event.group, dns.zone),
-            Self::Haproxy(haproxy) => {
-                format!(
-                    "HAProxy at {} gets: {}",
-                    haproxy.socket,
-                    haproxy.command(event)?
-                )
-            }
-            Self::File(file) => format!("{} is written {without} it", file.path.display()),
-            Self::Command(command) => format!("runs: {}", command.argv(event).join(" ")),
-            Self::Webhook(webhook) => {
-                let server = webhook.url.host().unwrap_or_default();
-                format!("{server} gets: {}", webhook.message(event)?)
-            }
-        };
-        Ok(text)
-    }
-
-    /// Carries out an order. Trying again after an error is for the caller. Returns the state that an operator has set in HAProxy;
-    /// `Ready` for other actions.
-    ///
-    /// # Errors
-    /// With what went wrong.
-    pub async fn carry_out(
-        &self,
-        event: &ActionEvent,
-        context: &DeliveryContext,
-    ) -> Result<AdminState, DeliveryError> {
-        match self {
-            // Others ask, or follow the rule.
-            Self::AgentCheck(_) | Self::Dns(_) | Self::File(_) => {}
-            Self::Haproxy(haproxy) => return haproxy.carry_out(event, context).await,
-            Self::Command(command) => command
-                .carry_out(event)
-                .await
-                .map_err(DeliveryError::transient)?,
-            Self::Webhook(webhook) => webhook.carry_out(event).await?,
-        }
-        Ok(AdminState::Ready)
-    }
 }
 
 /// What actions need.

@@ -22,15 +22,12 @@ use heartprobe_state::{
 use tokio::task::{AbortHandle, JoinHandle};
 
 use super::{
-    ActionEvent, ActionPhase, ActionRule, Coverage, Orders, Selection,
+    ActionEvent, ActionPhase, ActionRule, Coverage, Orders, ReportedState, Selection,
     delivery::FailureKind,
     observation::Observation,
     orders::OrderFate,
     selection::{Candidate, Decision},
 };
-
-/// The reason to act on a target that is well, as receivers get it.
-const MAINTENANCE: &str = "maintenance";
 
 /// Orders of one rule that are carried out side by side.
 const SIDE_BY_SIDE: usize = 8;
@@ -105,19 +102,19 @@ impl Drop for AbortOnDrop {
 }
 
 impl ActionRule {
-    /// Returns why it acts on somebody, in a word: the state, or maintenance. `None`: it does not.
-    fn reason(&self, verdict: Verdict, in_maintenance: bool) -> Option<&'static str> {
+    /// Returns why it acts on somebody: the state, or maintenance. `None`: it does not.
+    fn reason(&self, verdict: Verdict, in_maintenance: bool) -> Option<ReportedState> {
         let state = verdict.state();
         let is_wrong = self.states.contains(&state);
         let in_maintenance = in_maintenance && self.in_maintenance;
         is_wrong
-            .then(|| state.name())
-            .or(in_maintenance.then_some(MAINTENANCE))
+            .then_some(state.into())
+            .or(in_maintenance.then_some(ReportedState::Maintenance))
     }
 
     /// Returns whether it leaves somebody in this case to the people who work on the host.
     fn waits(&self, in_maintenance: bool) -> bool {
-        in_maintenance && !self.in_maintenance && !self.action.traits().steers
+        in_maintenance && !self.in_maintenance && !self.action.policy().steers
     }
 
     /// Returns whether what is to begin may be done to somebody, for the first time or again: not to who answers, or is left to
@@ -132,13 +129,13 @@ impl ActionRule {
 impl RuleRunner {
     /// Continues a rule where it is `known` to be.
     pub fn new(number: u64, rule: Arc<ActionRule>, known: Arc<SharedOrders>) -> Self {
-        let traits = rule.action.traits();
+        let policy = rule.action.policy();
         Self {
             number,
             is_retired: false,
             server: None,
             selection: Selection::default(),
-            orders: Orders::new(traits.depth, traits.tells_all),
+            orders: Orders::new(policy.queue_depth, policy.delivers_all),
             running: 0,
             rule,
             known,
@@ -253,7 +250,7 @@ impl RuleRunner {
                 dropped += self.renew(overview, &subject, now);
             }
         }
-        if self.rule.action.traits().follows_states {
+        if self.rule.action.policy().follows_states {
             for subject in self.selection.active().clone() {
                 dropped += self.follow(overview, &subject, now);
             }
@@ -358,7 +355,7 @@ impl RuleRunner {
                 return false;
             }
             // A program may restart the host, which may live if the monitor cannot tell.
-            if !self.rule.action.traits().follows_states
+            if !self.rule.action.policy().follows_states
                 && !self.selection.has_matched(&subject, wait, now)
             {
                 return false;
@@ -369,7 +366,7 @@ impl RuleRunner {
             let mut services = self.fleet.services_of(index);
             let service =
                 services.find(|(_, service)| event.service.as_deref() == Some(&service.name));
-            let state = State::from_name(&event.to).unwrap_or_default();
+            let state = event.to.state().unwrap_or_default();
             observation.is_enough(index, service.map(|(_, service)| service), state, now)
         };
         let room = most.min(SIDE_BY_SIDE - self.running);
@@ -529,13 +526,11 @@ impl RuleRunner {
             let reason = self.rule.reason(known.verdict, in_maintenance);
             reason.filter(|_| !self.rule.waits(in_maintenance))
         });
-        let told = self.orders.newest(subject).map(|order| &*order.to);
+        let told = self.orders.newest(subject).map(|order| order.to);
         if reason.is_none() || told == reason {
             return 0;
         }
-        let from = State::ALL
-            .into_iter()
-            .find(|state| Some(state.name()) == told);
+        let from = told.and_then(ReportedState::state);
         self.order(overview, subject, ActionPhase::Start, from, now)
     }
 
@@ -551,13 +546,13 @@ impl RuleRunner {
         let mut event = ActionEvent::new(&self.rule.name, action, subject, SystemTime::now());
         if let Some(known) = overview.find(subject) {
             event = event.about(&overview.fleet, known.target);
-            known.verdict.state().name().clone_into(&mut event.to);
+            event.to = known.verdict.state().into();
             event.cause = known.cause.to_string();
             if let Some(maintenance) = known.maintenance
                 && action == ActionPhase::Start
-                && self.rule.reason(known.verdict, true) == Some(MAINTENANCE)
+                && self.rule.reason(known.verdict, true) == Some(ReportedState::Maintenance)
             {
-                MAINTENANCE.clone_into(&mut event.to);
+                event.to = ReportedState::Maintenance;
                 event.cause.clone_from(&maintenance.reason);
             }
             let since = overview.time(known.verdict.since());
@@ -570,8 +565,8 @@ impl RuleRunner {
             event.address = start.address;
             event.labels.clone_from(&start.labels);
         }
-        let told = || Some(self.orders.newest(subject)?.to.clone());
-        event.from = from.map(|state| state.name().to_owned()).or_else(told);
+        let told = || Some(self.orders.newest(subject)?.to);
+        event.from = from.map(ReportedState::from).or_else(told);
         self.add(event, now)
     }
 
@@ -583,7 +578,7 @@ impl RuleRunner {
             if self.rule.dry_run { " (dry run)" } else { "" },
             event.action.name(),
             event.subject(),
-            event.to,
+            event.to.name(),
             event.cause
         );
         self.orders.add(event, now)

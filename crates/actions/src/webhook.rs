@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use heartprobe_http::HttpClient;
+use heartprobe_state::orders::AdminState;
 use hyper::{
     Request, Uri,
     body::Bytes,
@@ -14,7 +15,11 @@ use ring::hmac;
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::{ActionEvent, DeliveryError, Template, delivery::FailureKind};
+use super::{
+    ActionEvent, DeliveryContext, DeliveryError, Template,
+    delivery::FailureKind,
+    kind::{ActionKind, OrderPolicy, Task},
+};
 
 /// So much of an answer is shown if it is an error.
 const SHOWN: usize = 200;
@@ -85,6 +90,36 @@ struct WebhookMessage<'a> {
     data: &'a ActionEvent,
 }
 
+impl ActionKind for Webhook {
+    fn policy(&self) -> OrderPolicy {
+        OrderPolicy {
+            name: "webhook",
+            queue_depth: 8,
+            delivers_all: true,
+            follows_states: true,
+            steers: false,
+            repeat: None,
+        }
+    }
+
+    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+        let server = self.url.host().unwrap_or_default();
+        Ok(format!("{server} gets: {}", self.message(event)?))
+    }
+
+    fn deliver<'a>(
+        &'a self,
+        event: &'a ActionEvent,
+        _: &'a DeliveryContext,
+    ) -> Task<'a, Result<AdminState, DeliveryError>> {
+        Box::pin(async move { self.carry_out(event).await.map(|()| AdminState::Ready) })
+    }
+
+    fn identity(&self) -> Option<&Template> {
+        self.body.as_ref()
+    }
+}
+
 impl Webhook {
     /// Returns the text that tells of an order.
     ///
@@ -130,7 +165,7 @@ impl Webhook {
     ///
     /// # Errors
     /// If the server does not answer in time, or with something else than success.
-    pub(super) async fn carry_out(&self, event: &ActionEvent) -> Result<(), DeliveryError> {
+    async fn carry_out(&self, event: &ActionEvent) -> Result<(), DeliveryError> {
         let request = self.request(event, SystemTime::now());
         let request = request.map_err(DeliveryError::refused)?;
         let answer = timeout(self.timeout, self.client.send(request, SHOWN)).await;

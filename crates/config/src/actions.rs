@@ -34,7 +34,7 @@ pub(super) const KEYS: [&str; 11] = [
     "dry_run",
     "repeat",
 ];
-pub(super) use kinds::KINDS;
+pub(super) use kinds::kind_keys;
 
 /// How long a state can have to last.
 const WAITS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(7 * 24);
@@ -53,7 +53,7 @@ pub(super) fn read(
     let items = list(node, &path, problems).iter().enumerate();
     let rules = items.filter_map(|(index, item)| {
         let path = path.item(index);
-        let known = [&KEYS[..], &KINDS[..]].concat();
+        let known = [&KEYS[..], &kind_keys()[..]].concat();
         let entries = mapping(item, &path, &known, problems)?;
         let name = read_name(item, entries, &path, &mut names, problems);
         let rule = read_rule(item, entries, &path, folder, groups, problems);

@@ -565,7 +565,7 @@ fn documentation_describes_every_key() {
         &relabel::KEYS,
         &[overrides::KEY],
         &actions::KEYS,
-        &actions::KINDS,
+        &actions::kind_keys(),
         &actions::kinds::ALL_KEYS.concat(),
     ]
     .concat()

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::SystemTime};
 use heartprobe_core::{
     cause::Cause,
     fleet::{Fleet, ServiceId, Target, TargetId, label_texts},
+    verdict::State,
 };
 use probe_common::siphash::identity;
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,44 @@ impl ActionPhase {
     }
 }
 
+/// What receivers are told of a target. In JSON it is one word.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ReportedState {
+    /// The rule acts only because the target is in maintenance.
+    Maintenance,
+    /// The target is no longer configured.
+    Removed,
+    /// Its verdict.
+    #[serde(untagged)]
+    Verdict(State),
+}
+
+impl ReportedState {
+    /// Returns the word that receivers get.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Maintenance => "maintenance",
+            Self::Removed => "removed",
+            Self::Verdict(state) => state.name(),
+        }
+    }
+
+    /// Returns the verdict, if it is one.
+    pub const fn state(self) -> Option<State> {
+        match self {
+            Self::Verdict(state) => Some(state),
+            Self::Maintenance | Self::Removed => None,
+        }
+    }
+}
+
+impl From<State> for ReportedState {
+    fn from(state: State) -> Self {
+        Self::Verdict(state)
+    }
+}
+
 /// An order, with all that receivers may need. Its JSON is documented in `docs/actions.md`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActionEvent {
@@ -52,9 +91,9 @@ pub struct ActionEvent {
     /// The labels of its group and its own.
     pub labels: BTreeMap<String, String>,
     /// The state before; `None` if that is not known.
-    pub from: Option<String>,
+    pub from: Option<ReportedState>,
     /// The state now.
-    pub to: String,
+    pub to: ReportedState,
     /// Why, for people.
     pub cause: String,
     /// Since when it has been in this state, RFC 3339.
@@ -84,7 +123,7 @@ impl ActionEvent {
             address: None,
             labels: BTreeMap::new(),
             from: None,
-            to: "removed".to_owned(),
+            to: ReportedState::Removed,
             cause: Cause::Removed.to_string(),
             since: time.clone(),
             time,
@@ -112,6 +151,28 @@ impl ActionEvent {
                 target,
                 service: Arc::from(&**service),
             }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reported_states_are_stored_as_their_names() {
+        let others = [ReportedState::Maintenance, ReportedState::Removed];
+        for state in State::ALL
+            .into_iter()
+            .map(ReportedState::from)
+            .chain(others)
+        {
+            let stored = format!("\"{}\"", state.name());
+            assert_eq!(serde_json::to_string(&state).unwrap(), stored);
+            assert_eq!(
+                serde_json::from_str::<ReportedState>(&stored).unwrap(),
+                state
+            );
         }
     }
 }

@@ -178,11 +178,11 @@ impl TestArgs {
     }
 
     fn event(&self, rule: &ActionRule, fleet: &Fleet, target: &Target) -> ActionEvent {
-        let wrong = rule.states.first().copied().unwrap_or(State::Dead).name();
+        let wrong = rule.states.first().copied().unwrap_or(State::Dead);
         let (action, from, to) = if self.end {
-            (ActionPhase::End, wrong, State::Up.name())
+            (ActionPhase::End, wrong, State::Up)
         } else {
-            (ActionPhase::Start, State::Up.name(), wrong)
+            (ActionPhase::Start, State::Up, wrong)
         };
         let id = fleet.id_of(target);
         let subject = match rule.scope.services.first() {
@@ -193,7 +193,7 @@ impl TestArgs {
             }),
         };
         let mut event = ActionEvent::new(&rule.name, action, &subject, SystemTime::now());
-        (event.from, event.to) = (Some(from.to_owned()), to.to_owned());
+        (event.from, event.to) = (Some(from.into()), to.into());
         "a test".clone_into(&mut event.cause);
         event = event.about(fleet, target);
         // The monitor knows it already.

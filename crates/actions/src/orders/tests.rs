@@ -1,3 +1,5 @@
+use heartprobe_core::verdict::State;
+
 use super::*;
 use crate::ActionPhase;
 
@@ -15,8 +17,8 @@ fn order(target: &str, action: ActionPhase, time: u64) -> ActionEvent {
         service: None,
         address: None,
         labels: BTreeMap::new(),
-        from: Some("up".into()),
-        to: "dead".into(),
+        from: Some(State::Up.into()),
+        to: State::Dead.into(),
         cause: String::new(),
         since: String::new(),
         time: time.to_string(),

@@ -19,15 +19,44 @@ use super::{
     webhook,
 };
 
-/// The keys that say what an action does. A rule has one of them.
-pub(crate) const KINDS: [&str; 6] = [
-    "agent_check",
-    "dns",
-    "haproxy",
-    "file",
-    "command",
-    "webhook",
+/// Reads the value of an action's key. Relative paths begin in the folder.
+type Reader = fn(&Node, &Path<'_>, &path::Path, &mut Problems) -> Option<Action>;
+
+/// A kind of action: its key, whether it can act on services, and its reader.
+const KINDS: [(&str, Subjects, Reader); 6] = [
+    (
+        "agent_check",
+        Subjects::Targets,
+        |node, path, _, problems| read_agent_check(node, path, problems).map(Action::AgentCheck),
+    ),
+    ("dns", Subjects::Targets, |node, path, _, problems| {
+        read_dns(node, path, problems).map(Action::Dns)
+    }),
+    ("haproxy", Subjects::Any, |node, path, _, problems| {
+        read_haproxy(node, path, problems).map(Action::Haproxy)
+    }),
+    ("file", Subjects::Targets, |node, path, folder, problems| {
+        read_file(node, path, folder, problems).map(Action::File)
+    }),
+    ("command", Subjects::Any, |node, path, _, problems| {
+        read_command(node, path, problems).map(Action::Command)
+    }),
+    ("webhook", Subjects::Any, |node, path, folder, problems| {
+        webhook::read(node, path, folder, problems).map(Action::Webhook)
+    }),
 ];
+
+/// What a kind of action can act on.
+#[derive(Clone, Copy, PartialEq)]
+enum Subjects {
+    Targets,
+    Any,
+}
+
+/// Returns the keys that say what an action does. A rule has one of them.
+pub(crate) fn kind_keys() -> [&'static str; KINDS.len()] {
+    KINDS.map(|(key, ..)| key)
+}
 
 /// The largest file with a template.
 const MOST_TEMPLATE_BYTES: u64 = 16 << 20;
@@ -90,30 +119,23 @@ pub(super) fn read(
 ) -> Option<Action> {
     let mut kinds = KINDS
         .iter()
-        .filter_map(|kind| Some((*kind, get(entries, kind)?)));
-    let Some((kind, value)) = kinds.next() else {
-        let what = format!("missing; an action needs one of {}", KINDS.join(", "));
+        .filter_map(|kind| Some((*kind, get(entries, kind.0)?)));
+    let Some(((kind, subjects, read), value)) = kinds.next() else {
+        let what = format!("missing; an action needs one of {}", kind_keys().join(", "));
         problems.add(node.place, path, what);
         return None;
     };
-    if let Some((other, node)) = kinds.next() {
+    if let Some(((other, ..), node)) = kinds.next() {
         let what = format!("there is {kind} already; write an action of its own for {other}");
         problems.add(node.place, path.key(other), what);
     }
     let path = path.key(kind);
-    if !scope.services.is_empty() && ["agent_check", "dns", "file"].contains(&kind) {
+    if !scope.services.is_empty() && subjects == Subjects::Targets {
         let what =
             "is about targets; a target whose service is dead is a zombie, so remove services";
         problems.add(value.place, path, what);
     }
-    match kind {
-        "agent_check" => read_agent_check(value, &path, problems).map(Action::AgentCheck),
-        "dns" => read_dns(value, &path, problems).map(Action::Dns),
-        "haproxy" => read_haproxy(value, &path, problems).map(Action::Haproxy),
-        "file" => read_file(value, &path, folder, problems).map(Action::File),
-        "command" => read_command(value, &path, problems).map(Action::Command),
-        _ => webhook::read(value, &path, folder, problems).map(Action::Webhook),
-    }
+    read(value, &path, folder, problems)
 }
 
 fn read_agent_check(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<AgentCheck> {
