@@ -1,15 +1,9 @@
 //! Collects changes, has them planned, and applies the plan when the probers have completed the fleet before and the next hops
 //! are found.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    mem,
-    sync::Arc,
-};
+use std::mem;
 
-use heartprobe_config::{Config, TargetSource};
-use heartprobe_core::fleet::{Fleet, TargetId, UnreadList};
-use heartprobe_state::metrics::ListProblems;
+use heartprobe_config::Config;
 use heartprobe_web::ReloadRequest;
 
 use super::{
@@ -18,7 +12,6 @@ use super::{
     planner::{DesiredFleet, Job, Plan, PlanResult},
     reload::NewSettings,
 };
-use crate::sources::Listed;
 
 /// The next changes to plan. They wait here while a plan is made.
 #[derive(Default)]
@@ -79,13 +72,16 @@ impl Daemon {
         }
         let due = mem::take(&mut self.due);
         let mut detail = self.detail;
-        let mut listed = self.listed.clone();
+        let mut listed = self.discovery.listed.clone();
         let (cause, desired) = if let Some((config, answer)) = due.config {
             let adopted = self
                 .adoption
                 .after(config.beats, &self.fleet, &self.monitor.live);
             let settings = NewSettings::of(&config, adopted.clone(), answer);
-            (detail, listed) = (config.detail, self.listed_by(&config.sources));
+            (detail, listed) = (
+                config.detail,
+                self.discovery.newest(&self.fleet, Some(&config.sources)),
+            );
             (
                 ChangeReason::Config(Box::new(settings)),
                 DesiredFleet::Configured(config, adopted),
@@ -99,7 +95,7 @@ impl Daemon {
             let desired = DesiredFleet::PartOf(part.whole.clone(), adopted);
             (ChangeReason::Share, desired)
         } else if due.sources || due.share {
-            listed = self.listed_by(&self.sources);
+            listed = self.discovery.newest(&self.fleet, None);
             (
                 if due.share {
                     ChangeReason::Share
@@ -117,7 +113,7 @@ impl Daemon {
         let job = Job {
             current: self.fleet.clone(),
             listed,
-            listed_before: self.listed.clone(),
+            listed_before: self.discovery.listed.clone(),
             detail,
             names: self.names.addresses(),
             capacity: self.capacity,
@@ -125,10 +121,6 @@ impl Daemon {
             share: self.share.borrow().clone(),
         };
         self.planner.begin(job, desired);
-    }
-
-    fn listed_by(&self, sources: &[Arc<TargetSource>]) -> Arc<Listed> {
-        Arc::new(self.files.listed(sources, &self.fleet, &self.listed))
     }
 
     /// Takes a finished plan. A refused one changes nothing.
@@ -141,9 +133,11 @@ impl Daemon {
             (Ok(plan), ChangeReason::Names) if !plan.stages[0].differs_from(&self.fleet) => {}
             (Ok(mut plan), cause) => {
                 if plan.listed.is_some() {
-                    self.report_lists(mem::take(&mut plan.list_problems));
+                    self.discovery
+                        .report_lists(mem::take(&mut plan.list_problems));
                 }
-                self.log_parent_problems(mem::take(&mut plan.parent_problems));
+                self.discovery
+                    .log_parent_problems(mem::take(&mut plan.parent_problems));
                 self.progress = Progress::Ready(Box::new(plan), cause);
             }
             (Err(refusal), ChangeReason::Config(settings)) => {
@@ -161,50 +155,6 @@ impl Daemon {
         }
     }
 
-    /// Tells which lists have targets that are not probed. The log says it once.
-    fn report_lists(&mut self, problems: ListProblems) {
-        let said: BTreeSet<String> = problems.values().cloned().collect();
-        for problem in said.difference(&self.list_problems) {
-            tracing::error!("{problem}");
-        }
-        if said.is_empty() && !self.list_problems.is_empty() {
-            tracing::info!("targets of files are up to date again");
-        }
-        self.list_problems = said;
-        self.monitor.metrics.files.set_problems(problems);
-    }
-
-    /// Reports the lists that the current fleet lacks, and logs what has changed since the `old` one.
-    pub(super) fn report_unread(&self, old: &Fleet) {
-        let unread = &self.fleet.unread;
-        for list in unread.iter() {
-            let is_same =
-                |old: &UnreadList| (&old.group, &old.source) == (&list.group, &list.source);
-            if !old.unread.iter().any(is_same) {
-                tracing::warn!(
-                    "{list}: its targets are not probed until then, and keep their verdicts and actions"
-                );
-            }
-        }
-        if unread.is_empty() && !old.unread.is_empty() {
-            tracing::info!(
-                "all lists of targets are read: {} targets",
-                self.fleet.len()
-            );
-        }
-        self.monitor.metrics.files.set_unread(unread.clone());
-    }
-
-    /// Logs once what is wrong with parents. Files may list them later, so that refuses no fleet.
-    pub(super) fn log_parent_problems(&mut self, problems: BTreeMap<TargetId, String>) {
-        for (parent, problem) in &problems {
-            if !self.parent_problems.contains_key(parent) {
-                tracing::warn!("{problem}");
-            }
-        }
-        self.parent_problems = problems;
-    }
-
     /// Continues after the probers and the readers have taken over the current fleet.
     pub(super) fn settled(&mut self) {
         match mem::take(&mut self.progress) {
@@ -217,9 +167,10 @@ impl Daemon {
     /// Starts to find the next hops of the next stage.
     fn route(&mut self, plan: Box<Plan>, cause: ChangeReason) {
         if let ChangeReason::Config(new) = &cause {
-            self.traffic_class = new.traffic_class;
+            self.router.traffic_class = new.traffic_class;
         }
-        self.find_hops(plan.stages[0].fleet.clone());
+        self.router
+            .find_hops(&self.monitor, plan.stages[0].fleet.clone());
         self.progress = Progress::Routing(plan, cause);
     }
 
@@ -229,7 +180,9 @@ impl Daemon {
             Progress::Routing(plan, cause) => self.advance(*plan, cause, routes).await,
             progress => {
                 self.progress = progress;
-                self.set_routes(routes).await;
+                self.router
+                    .set_routes(&mut self.monitor, &self.fleet, routes)
+                    .await;
                 Ok(())
             }
         }
@@ -248,7 +201,7 @@ impl Daemon {
             return self.apply_stage(stage, routes).await;
         }
         if let Some(listed) = plan.listed {
-            self.listed = listed;
+            self.discovery.listed = listed;
         }
         match cause {
             ChangeReason::Config(settings) => self.apply(*settings, stage, routes).await,

@@ -31,13 +31,13 @@ impl Daemon {
         let mut adopt = interval(ADOPT);
         loop {
             self.plan();
-            if self.hops_due && !self.hops.is_busy() {
-                self.find_hops(self.fleet.clone());
+            if self.router.hops_due && !self.router.hops.is_busy() {
+                self.router.find_hops(&self.monitor, self.fleet.clone());
             }
             let version = self.fleet.version;
             let is_idle = matches!(self.progress, Progress::Idle);
             let awaits_fleet = match self.progress {
-                Progress::Ready(..) => !self.hops.is_busy(),
+                Progress::Ready(..) => !self.router.hops.is_busy(),
                 Progress::Settling(_) => true,
                 Progress::Idle | Progress::Planning(_) | Progress::Routing(..) => false,
             };
@@ -47,19 +47,19 @@ impl Daemon {
             tokio::select! {
                 _ = look.tick() => {
                     anyhow::ensure!(!self.monitor.has_ended(), "a prober or the publisher has ended");
-                    self.poll_frame_losses();
+                    self.router.poll_frame_losses(&mut self.monitor, );
                 }
-                Ok(()) = self.network.changed() => self.update_network(),
-                Some(check) = link_checks.recv() => self.use_link_check(&check),
-                routes = self.hops.ready() => self.use_routes(routes?).await?,
+                Ok(()) = self.router.network.changed() => self.router.update_network(&mut self.monitor, ),
+                Some(check) = link_checks.recv() => self.router.use_link_check(&mut self.monitor, &check),
+                routes = self.router.hops.ready() => self.use_routes(routes?).await?,
                 Ok(()) = self.names.changed() => self.due.names = true,
-                Ok(()) = self.files.changed() => self.due.sources = true,
+                Ok(()) = self.discovery.files.changed() => self.due.sources = true,
                 Ok(()) = self.share.changed() => self.due.share = true,
                 plan = self.planner.ready() => self.finish_plan(plan?),
                 () = self.monitor.live.probers.until_settled(version), if awaits_fleet => self.settled(),
-                loaded = loading::loaded(&mut self.loading) => self.use_programs(loaded).await?,
+                loaded = loading::loaded(&mut self.loading) => self.router.use_programs(&mut self.monitor, loaded).await?,
                 _ = again.tick() => {
-                    self.update_engines().await;
+                    self.router.update_engines(&mut self.monitor, ).await;
                     self.scale().await?;
                     // The state is saved from the fleet that readers see.
                     if self.monitor.live.probers.is_ready() && self.monitor.live.fleet.load().unread.is_empty() {

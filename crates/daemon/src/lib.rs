@@ -5,6 +5,7 @@
 
 mod changes;
 mod choice;
+mod discovery;
 mod follow;
 mod hop_finder;
 mod hops;
@@ -21,17 +22,15 @@ mod scale;
 mod sources;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
     sync::{Arc, Weak},
-    time::{Duration, Instant},
 };
 
 use anyhow::Context;
 use heartprobe_actions::{ActionOptions, ActionRules, Actions};
 use heartprobe_cluster::Membership;
-use heartprobe_config::{Config, EngineChoice, TargetSource, add_listed};
-use heartprobe_core::fleet::{Capacity, Class, Detail, Fleet, Stage, TargetId, plan};
+use heartprobe_config::{Config, EngineChoice, add_listed};
+use heartprobe_core::fleet::{Capacity, Detail, Fleet, Stage, plan};
 use heartprobe_kernel::{Kernel, Pages};
 use heartprobe_monitor::{BeatOptions, Monitor, OwnShare, PingOptions, SavedState};
 use heartprobe_state::{
@@ -40,7 +39,7 @@ use heartprobe_state::{
 };
 use heartprobe_sys::{
     memory,
-    network::{self, Network, NetworkFollower},
+    network::{self, NetworkFollower},
     resolve,
 };
 use heartprobe_web::api::cluster::ClusterReader;
@@ -49,13 +48,14 @@ use tokio::sync::watch;
 
 use self::{
     changes::{Due, Progress},
+    discovery::Discovery,
     hop_finder::{FleetRoutes, HopFinder},
     hops::Hops,
     interfaces::Interfaces,
     loading::Loading,
     planner::Planner,
     restart_settings::RestartSettings,
-    route::Usage,
+    route::Router,
     scale::Scale,
 };
 pub use self::{
@@ -63,19 +63,15 @@ pub use self::{
     hops::Routing,
     load::FleetLoad,
 };
-use crate::sources::{Adoption, Files, Listed};
-
-/// How long the first ping waits for lists of targets. The targets of a slower list join when it is read.
-const FILES_TIMEOUT: Duration = Duration::from_secs(2);
+use crate::sources::{Adoption, Listed};
 
 /// A running monitor with everything that updates it.
 pub struct Daemon {
     path: PathBuf,
     monitor: Monitor,
-    interfaces: Interfaces,
+    router: Router,
     /// The kernel's programs, while they are loading.
     loading: Option<Loading>,
-    usage: Usage,
     fleet: Arc<Fleet>,
     planner: Planner,
     /// Which targets this monitor is to observe.
@@ -83,23 +79,9 @@ pub struct Daemon {
     /// The keys of the cluster, if this monitor belongs to one.
     cluster_keys: Option<watch::Sender<[Key; 2]>>,
     due: Due,
-    files: Files,
-    /// The configured files, and their targets in the current fleet.
-    sources: Vec<Arc<TargetSource>>,
-    listed: Arc<Listed>,
-    /// What the log has said about lists whose targets are not in the fleet.
-    list_problems: BTreeSet<String>,
-    /// What the log has said about parents that are missing.
-    parent_problems: BTreeMap<TargetId, String>,
+    discovery: Discovery,
     detail: Option<Detail>,
     progress: Progress,
-    /// This machine's links and routes.
-    network: watch::Receiver<Arc<Network>>,
-    hops: HopFinder,
-    /// Whether next hops have to be found again.
-    hops_due: bool,
-    /// The type of service or traffic class of pings.
-    traffic_class: u8,
     names: resolve::NameFollower,
     restart_settings: RestartSettings,
     /// The kernel's counters, if it receives pongs.
@@ -161,10 +143,13 @@ impl Daemon {
         scale::check_cpus(&config.transmit.pumps)?;
         warn_of_missing_key(&config);
         let metrics = Arc::new(MonitorMetrics::new());
-        let mut files = Files::start(metrics.clone(), &storage.join("lists"), &config.sources);
-        files.first(Instant::now() + FILES_TIMEOUT).await;
-        let listed = files.listed(&config.sources, &Fleet::default(), &Listed::default());
-        let (fleet, has_faults) = first_fleet(&mut config, &listed, membership.as_ref())?;
+        let discovery = Discovery::start(
+            config.sources.clone(),
+            &storage.join("lists"),
+            metrics.clone(),
+        )
+        .await;
+        let (fleet, has_faults) = first_fleet(&mut config, &discovery.listed, membership.as_ref())?;
         let services = fleet.expected_services();
         let needed =
             [fleet.targets.len(), services].map(|count| count + config.beats.adopt as usize);
@@ -208,9 +193,13 @@ impl Daemon {
             path,
             monitor,
             restart_settings: RestartSettings::of(&config),
-            interfaces: Interfaces::new(kernel, &config),
+            router: Router::new(
+                network,
+                Interfaces::new(kernel, &config),
+                hops,
+                config.transmit.traffic_class(),
+            ),
             loading,
-            usage: Usage::default(),
             fleet: Arc::default(),
             planner: Planner::start().context("starting the thread that plans the fleet")?,
             share,
@@ -220,17 +209,9 @@ impl Daemon {
                 sources: has_faults,
                 ..Due::default()
             },
-            files,
-            sources: config.sources,
-            listed: Arc::new(listed),
-            list_problems: BTreeSet::new(),
-            parent_problems: BTreeMap::new(),
+            discovery,
             detail: config.detail,
             progress: Progress::default(),
-            network,
-            hops,
-            hops_due: false,
-            traffic_class: config.transmit.traffic_class(),
             names: resolve::NameFollower::start(),
             kernel: counters.map(|counters| counters as Arc<dyn Source>),
             pages,
@@ -271,18 +252,19 @@ impl Daemon {
     async fn begin(&mut self, fleet: Fleet, mut saved: SavedState) -> anyhow::Result<()> {
         let stages = plan(&self.fleet, fleet, &[], self.capacity)?;
         loading::grow(self.pages.as_deref(), &stages);
-        self.monitor.set_traffic_class(self.traffic_class);
-        self.update_network();
+        self.monitor.set_traffic_class(self.router.traffic_class);
+        self.router.update_network(&mut self.monitor);
         if let Some(first) = stages.first() {
             saved.restore(&self.monitor, &first.fleet);
             self.earlier = (!first.fleet.unread.is_empty()).then(|| Arc::new(saved));
         }
         for stage in stages {
-            self.find_hops(stage.fleet.clone());
-            let routes = self.hops.ready().await?;
+            self.router.find_hops(&self.monitor, stage.fleet.clone());
+            let routes = self.router.hops.ready().await?;
             self.apply_stage(stage, routes).await?;
         }
-        self.log_parent_problems(self.fleet.parent_problems());
+        self.discovery
+            .log_parent_problems(self.fleet.parent_problems());
         self.names.follow(self.fleet.whole().host_names());
         self.monitor.metrics.set_reload_result(None);
         tracing::info!(
@@ -337,8 +319,9 @@ impl Daemon {
         if let Some(earlier) = &self.earlier {
             earlier.restore_late(&self.monitor, &old, &stage);
         }
-        self.report_unread(&old);
-        self.update_receivers()?;
+        self.discovery.report_unread(&old, &self.fleet);
+        self.router
+            .update_receivers(&mut self.monitor, &self.fleet)?;
         if self.fleet.detail != old.detail {
             tracing::info!(
                 "metrics.detail: {}",
@@ -351,18 +334,12 @@ impl Daemon {
             );
         }
         // The receivers must know the fleet before the first ping.
-        self.set_routes(routes).await;
+        self.router
+            .set_routes(&mut self.monitor, &self.fleet, routes)
+            .await;
         self.monitor.set_fleet(stage);
         self.planner.free(old);
         Ok(())
-    }
-
-    /// Sets ports, keys and classes of the kernel's programs.
-    fn update_receivers(&mut self) -> anyhow::Result<()> {
-        let classes: Vec<_> = self.fleet.classes.iter().map(Class::probe_policy).collect();
-        self.interfaces
-            .set(&self.monitor.settings, &classes)
-            .context("telling the kernel's programs what to receive")
     }
 }
 

@@ -6,11 +6,12 @@ use anyhow::Context;
 use heartprobe_config::{Config, EngineChoice};
 use heartprobe_core::fleet::{Capacity, MOST_CLASSES, Stage};
 use heartprobe_kernel::{FleetSize, Kernel, LoadError, MapSizes, Pages, Programs};
+use heartprobe_monitor::Monitor;
 use heartprobe_state::snapshot::Live;
 use heartprobe_sys::memory;
 use tokio::{sync::oneshot, time::timeout};
 
-use super::Daemon;
+use super::route::Router;
 
 /// How long `/-/ready` waits for the programs: meanwhile sockets probe the fleet.
 const READY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -128,20 +129,21 @@ pub fn limit_wait(live: Arc<Live>) {
     });
 }
 
-impl Daemon {
+impl Router {
     /// Uses the programs that the kernel accepted.
     ///
     /// # Errors
     /// If the configuration requires an engine or a CPU that is not available.
     pub(super) async fn use_programs(
         &mut self,
+        monitor: &mut Monitor,
         programs: Result<Programs, LoadError>,
     ) -> anyhow::Result<()> {
         let engine = self.interfaces.engine();
         match programs {
             Ok(programs) => {
                 self.interfaces.load(programs);
-                self.interfaces.equip(&self.monitor).await?;
+                self.interfaces.equip(monitor).await?;
             }
             Err(error) => {
                 refuse(error, engine)?;
@@ -150,11 +152,11 @@ impl Daemon {
                 self.hops_due = true;
             }
         }
-        self.update_engines().await;
+        self.update_engines(monitor).await;
         if engine.requires_raw_frames() {
             self.interfaces.check_engine()?;
         }
-        self.monitor.live.probers.set_loading(false);
+        monitor.live.probers.set_loading(false);
         Ok(())
     }
 }

@@ -142,8 +142,8 @@ impl Daemon {
         self.apply_stage(stage, routes).await?;
         self.names.follow(self.fleet.whole().host_names());
         self.names.retry_failed();
-        (self.detail, self.sources) = (new.detail, new.sources);
-        self.files.follow(&self.sources);
+        self.detail = new.detail;
+        self.discovery.follow(new.sources);
         if let Some(actions) = &self.actions {
             actions.set_rules(new.actions);
         }

@@ -98,9 +98,10 @@ impl Daemon {
             return Ok(());
         }
         // The receivers must know its ports before the first ping.
-        self.update_receivers()?;
-        self.interfaces.equip(&self.monitor).await?;
-        self.update_engines().await;
+        self.router
+            .update_receivers(&mut self.monitor, &self.fleet)?;
+        self.router.interfaces.equip(&self.monitor).await?;
+        self.router.update_engines(&mut self.monitor).await;
         self.monitor.share(self.fleet.clone());
         tracing::info!(
             "{} probers share the fleet now: one was busy for {:.0} % of its time",
