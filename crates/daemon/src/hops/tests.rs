@@ -322,6 +322,7 @@ fn million_targets_behind_a_gateway_share_one_next_hop() {
     let hosts = (0..1_000_000_u32).map(|i| IpAddr::from((0xac10_0000 + i).to_be_bytes()));
     let mut this = Box::new(65_536);
     assert_eq!(this.route(&network, &fleet(hosts), &[]), 1);
+    this.update_neighbours(neighbour(2, GATEWAY, Some(MACS[0])));
     assert_eq!((this.map.len(), this.rows.len()), (1, 1_000_000));
     assert!(this.rows.iter().all(|hop| this.map.contains_key(hop)));
 }
