@@ -99,46 +99,15 @@ impl Sample {
 }
 
 fn sample(line: &str) -> Option<Sample> {
-    let (name, mut rest) = line.split_at(line.find(['{', ' '])?);
-    let mut labels = Vec::new();
-    if let Some(inside) = rest.strip_prefix('{') {
-        rest = inside;
-        loop {
-            rest = rest.trim_start_matches(',');
-            if let Some(after) = rest.strip_prefix('}') {
-                rest = after;
-                break;
-            }
-            let (label, quoted) = rest.split_once("=\"")?;
-            let (value, after) = unquote(quoted)?;
-            labels.push((label.to_owned(), value));
-            rest = after;
-        }
-    }
-    // A time stamp may follow the value.
-    let value = rest.split_whitespace().next()?.parse().ok()?;
+    let sample = heartprobe_core::parse::sample::Sample::parse(line)?;
+    let labels = sample.labels.into_iter();
     Some(Sample {
-        name: name.into(),
-        labels,
-        value,
+        name: sample.name.into(),
+        labels: labels
+            .map(|(name, value)| (name.into(), value.into()))
+            .collect(),
+        value: sample.value,
     })
-}
-
-/// Returns the label's value up to its closing quote, and what follows.
-fn unquote(quoted: &str) -> Option<(String, &str)> {
-    let mut value = String::new();
-    let mut chars = quoted.char_indices();
-    while let Some((at, char)) = chars.next() {
-        match char {
-            '"' => return Some((value, &quoted[at + 1..])),
-            '\\' => value.push(match chars.next()?.1 {
-                'n' => '\n',
-                other => other,
-            }),
-            other => value.push(other),
-        }
-    }
-    None
 }
 
 #[cfg(test)]

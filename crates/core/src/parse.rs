@@ -1,9 +1,10 @@
 //! What people write, in files and on command lines: addresses, names and networks, durations, times, sizes, label selectors,
-//! and words that are nearly right.
+//! samples of metrics, and words that are nearly right.
 
 pub mod address;
 pub mod duration;
 pub mod moment;
+pub mod sample;
 pub mod selector;
 pub mod size;
 

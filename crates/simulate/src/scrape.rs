@@ -5,7 +5,7 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-use heartprobe_core::verdict::State;
+use heartprobe_core::{parse::sample::Sample, verdict::State};
 use heartprobe_sys::clock;
 use probe_common::{address::Address, simulation::Simulation};
 
@@ -61,11 +61,10 @@ impl Scrape {
         Ok(())
     }
 
-    fn take(&mut self, fleet: &Simulation, sample: &str) -> Option<()> {
-        let (series, value) = sample.rsplit_once(' ')?;
-        let (name, labels) = series.split_once('{').unwrap_or((series, ""));
+    fn take(&mut self, fleet: &Simulation, line: &str) -> Option<()> {
+        let sample = Sample::parse(line)?;
         let host = || {
-            let target = label(labels, "target")?;
+            let target = sample.label("target")?;
             // STAMP has another port than the usual one, so it is a part of the name.
             let with_port = target.parse().map(|at: SocketAddr| at.ip());
             let ip: IpAddr = with_port.or_else(|_| target.parse()).ok()?;
@@ -73,44 +72,31 @@ impl Scrape {
                 .number(Address::from(ip))
                 .map(|number| number as usize)
         };
-        let count = || value.parse::<f64>().ok().map(|value| value as u64);
-        match name {
+        let count = sample.value as u64;
+        match sample.name {
             "heartprobe_target_state" => {
-                let (host, state) = (host()?, *State::ALL.get(count()? as usize)?);
+                let (host, state) = (host()?, *State::ALL.get(count as usize)?);
                 if state != State::Up {
                     self.states[host] = state;
                 }
             }
-            "heartprobe_target_pings_total" => self.pings[host()?] = count()? as u32,
-            "heartprobe_pongs_total" if ["ok", "late"].contains(&label(labels, "fate")?) => {
-                self.pongs += count()?;
+            "heartprobe_target_pings_total" => self.pings[host()?] = count as u32,
+            "heartprobe_pongs_total" if ["ok", "late"].contains(&sample.label("fate")?) => {
+                self.pongs += count;
             }
-            "heartprobe_pings_missed_total" => self.missed += count()?,
-            "heartprobe_pings_unsent_total" => self.unsent += count()?,
+            "heartprobe_pings_missed_total" => self.missed += count,
+            "heartprobe_pings_unsent_total" => self.unsent += count,
             "heartprobe_engine_info" => {
-                let [transmit, receive] = ["transmit", "receive"].map(|name| label(labels, name));
+                let [transmit, receive] = ["transmit", "receive"].map(|name| sample.label(name));
                 self.engine = format!("transmit {}, receive {}", transmit?, receive?);
             }
             "heartprobe_ping_lag_seconds_bucket" => {
-                let bound = label(labels, "le")?.parse().ok()?;
-                self.lag.add(bound, count()?);
+                let bound = sample.label("le")?.parse().ok()?;
+                self.lag.add(bound, count);
             }
             _ => {}
         }
         Some(())
-    }
-}
-
-/// Returns the value of a label. Values with escaped characters are not supported.
-fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
-    let mut rest = labels;
-    loop {
-        let (found, after) = rest.split_once("=\"")?;
-        let (value, after) = after.split_once('"')?;
-        if found.trim_start_matches(',') == name {
-            return Some(value);
-        }
-        rest = after;
     }
 }
 

@@ -2,6 +2,7 @@ use std::collections::HashMap;
 
 use heartprobe_core::{
     fleet::{Detail, Fleet},
+    parse,
     time::Moment,
     verdict::State,
 };
@@ -123,8 +124,11 @@ fn parse(text: &str) -> HashMap<String, Family> {
         let family = families
             .get_mut(&current)
             .expect("a type before the first sample");
-        let name_len = line.find(['{', ' ']).expect(line);
-        let (name, rest) = line.split_at(name_len);
+        let parse::sample::Sample {
+            name,
+            labels,
+            value,
+        } = parse::sample::Sample::parse(line).expect(line);
         let part = name.strip_prefix(&current).expect(line);
         match family.kind.as_str() {
             "histogram" => assert!(["_bucket", "_sum", "_count"].contains(&part), "{line}"),
@@ -132,9 +136,12 @@ fn parse(text: &str) -> HashMap<String, Family> {
             "gauge" => assert!(part.is_empty() && !name.ends_with("_total"), "{line}"),
             kind => panic!("{kind}"),
         }
-        let (labels, value) = labels(rest);
-        let value = value.strip_prefix(' ').expect(line).parse().expect(line);
-        let series = (part.to_owned(), labels, value);
+        let mut labels: Vec<_> = labels
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        labels.sort();
+        let series = (part.to_owned(), labels.join(","), value);
         let twice = family
             .series
             .iter()
@@ -143,45 +150,6 @@ fn parse(text: &str) -> HashMap<String, Family> {
         family.series.push(series);
     }
     families
-}
-
-/// Splits labels from the rest; quotes and line feeds in a value must be escaped.
-fn labels(rest: &str) -> (String, &str) {
-    let Some(mut rest) = rest.strip_prefix('{') else {
-        return (String::new(), rest);
-    };
-    let mut labels = Vec::new();
-    loop {
-        let (name, value) = rest.split_once("=\"").expect(rest);
-        let valid = |c: char| c == '_' || c.is_ascii_alphanumeric();
-        assert!(name.chars().all(valid), "{name:?} in {rest}");
-        let mut escaped = false;
-        let end = value.find(|c| match c {
-            _ if escaped => {
-                escaped = false;
-                assert!(['\\', '"', 'n'].contains(&c), "{value}");
-                false
-            }
-            '\\' => {
-                escaped = true;
-                false
-            }
-            c => c == '"',
-        });
-        let (value, after) = value.split_at(end.expect(rest));
-        labels.push(format!("{name}={value}"));
-        match after.split_at(2) {
-            ("\",", more) => rest = more,
-            ("\"}", more) => {
-                let count = labels.len();
-                labels.sort();
-                labels.dedup_by_key(|label| label.split('=').next().map(str::to_owned));
-                assert_eq!(labels.len(), count, "a label twice: {labels:?}");
-                return (labels.join(","), more);
-            }
-            _ => panic!("{after}"),
-        }
-    }
 }
 
 #[test]
