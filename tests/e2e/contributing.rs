@@ -18,7 +18,7 @@ impl Copy {
         fs::create_dir_all(&copy).unwrap();
         for entry in fs::read_dir(root).unwrap() {
             let (name, path) = (entry.as_ref().unwrap().file_name(), entry.unwrap().path());
-            if name == "crates" {
+            if name == "crates" || name == "Cargo.lock" {
                 let copied = Command::new("cp").arg("-r").args([&path, &copy]).status();
                 assert!(copied.unwrap().success());
             } else if name != "target" && name != ".git" {
@@ -68,18 +68,7 @@ fn worked_examples_compile() {
     let blocks: Vec<_> = blocks
         .map(|block| block.split("```").next().unwrap())
         .collect();
-    let [
-        metric,
-        key,
-        source,
-        changed,
-        extend,
-        check,
-        read,
-        probe,
-        engine,
-    ] = blocks[..]
-    else {
+    let [metric, key, source, changed, extend, check, read, probe] = blocks[..] else {
         panic!("another example? Add it below: {blocks:#?}");
     };
     let copy = Copy::new(&root);
@@ -138,18 +127,23 @@ fn worked_examples_compile() {
     );
 
     copy.create("engine/src/tcp.rs", probe);
-    copy.create("engine/src/echo.rs", engine);
-    copy.add(
-        "engine/src/lib.rs",
-        "mod set;",
-        "pub mod tcp;\npub mod echo;",
-    );
+    copy.add("engine/src/lib.rs", "mod set;", "mod tcp;");
+    let socket2 = "socket2 = { workspace = true }";
+    copy.add("engine/Cargo.toml", "[dependencies]", socket2);
+    let entry = "Probe::Tcp => Some(Box::<crate::tcp::TcpEngine>::default()),";
+    copy.add("engine/src/probes.rs", "match probe {", entry);
+    let probes = "core/src/fleet/probe.rs";
+    copy.add(probes, "    Stamp,", "/// A connection.\nTcp,");
+    copy.add(probes, "] = &[", "(\"tcp\", Self::Tcp),");
+    copy.add(probes, "match self {", "Self::Tcp => None,");
+    let port = "Probe::Tcp => value(self.port.as_ref(), 22),";
+    copy.add("config/src/settings.rs", "match probe {", port);
 
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .current_dir(&copy.0)
         .args(["check", "--quiet", "--workspace", "--lib"])
-        .args(["--locked", "--offline"])
+        .arg("--offline")
         .arg("--target-dir")
         .arg(root.join("target"))
         .output()

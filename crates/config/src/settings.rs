@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use heartprobe_core::{
     confirm::MOST_IN_FLIGHT,
-    fleet::{Class, ExpectedService, TargetId},
+    fleet::{Class, ExpectedService, Probe, TargetId},
     mass_failure::MassFailureMode,
     parse::duration::show,
     verdict::{Overload, Policy},
@@ -16,7 +16,7 @@ use heartprobe_yaml::{
     problem::{Path, Place, Problems},
     section::{get, port, switch},
 };
-use probe_common::{icmp, maps::ProbeKind, stamp::STAMP_PORT, wire::REFLECTOR_PORT};
+use probe_common::{icmp, stamp::STAMP_PORT, wire::REFLECTOR_PORT};
 
 use self::values::{INTERVALS, LATES, TIMEOUTS, count, or_off, time, words};
 use super::services::{self, Named};
@@ -72,7 +72,7 @@ macro_rules! settings {
 }
 
 settings! {
-    probe: ProbeKind = words(&ProbeKind::WORDS),
+    probe: Probe = words(Probe::WORDS),
     interval: Duration = time(INTERVALS),
     timeout: Duration = time(TIMEOUTS),
     late_after: Duration = time(LATES),
@@ -109,13 +109,11 @@ impl ProbeSettings {
         };
         let policy = self.policy(usual.policy);
         let probe = value(self.probe.as_ref(), usual.probe);
-        let witnesses = match probe {
-            ProbeKind::Heartprobe => {
-                value(self.witnesses.as_ref(), Some(usual.witnesses.into())).unwrap_or(0) as u8
-            }
-            // Another host could only ask the target's reflector.
-            ProbeKind::Icmp | ProbeKind::Stamp => 0,
-        };
+        // Another host could only ask the target's reflector.
+        let witnesses = value(self.witnesses.as_ref(), Some(usual.witnesses.into()));
+        let witnesses = witnesses
+            .filter(|_| probe == Probe::Heartprobe)
+            .unwrap_or(0) as u8;
         let class = Class {
             probe,
             interval: value(self.interval.as_ref(), usual.interval),
@@ -161,12 +159,12 @@ impl ProbeSettings {
     }
 
     /// Returns the port for targets without their own.
-    fn port_for(&self, probe: ProbeKind) -> u16 {
+    fn port_for(&self, probe: Probe) -> u16 {
         match probe {
-            ProbeKind::Heartprobe => value(self.port.as_ref(), REFLECTOR_PORT),
-            ProbeKind::Icmp => icmp::PORT,
+            Probe::Heartprobe => value(self.port.as_ref(), REFLECTOR_PORT),
+            Probe::Icmp => icmp::PORT,
             // That of more general sections is for reflectors of heartprobe.
-            ProbeKind::Stamp => {
+            Probe::Stamp => {
                 let probe = self.probe.as_ref().map_or(0, |set| set.rank);
                 let port = self.port.as_ref().filter(|set| set.rank >= probe);
                 value(port, STAMP_PORT)
@@ -179,7 +177,7 @@ impl ProbeSettings {
         let Some(probe) = self.probe.as_ref() else {
             return;
         };
-        if class.probe == ProbeKind::Heartprobe {
+        if class.probe == Probe::Heartprobe {
             return;
         }
         let mut refuse = |place, path: &str, rank: usize| {
@@ -189,7 +187,7 @@ impl ProbeSettings {
             }
         };
         if let Some(set) = &self.port
-            && class.probe == ProbeKind::Icmp
+            && class.probe == Probe::Icmp
         {
             refuse(set.place, &set.path, set.rank);
         }

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, path::PathBuf, sync::Arc};
 
 use heartprobe_core::{
-    fleet::{Class, LabelSet, LabelSets, MOST_CLASSES, relabel::RelabelRule},
+    fleet::{Class, LabelSet, LabelSets, MOST_CLASSES, Probe, relabel::RelabelRule},
     parse::{
         address::{self, AddressKind},
         is_invisible,
@@ -14,7 +14,7 @@ use heartprobe_yaml::{
     problem::{INVISIBLE, Path, Place, Problems},
     section::{self, get, list, mapping, text},
 };
-use probe_common::{index::ClassIndex, maps::ProbeKind, wire::REFLECTOR_PORT};
+use probe_common::{index::ClassIndex, wire::REFLECTOR_PORT};
 
 use super::{
     ConfiguredTarget, TargetHost,
@@ -224,7 +224,7 @@ impl Targets<'_> {
                 .add_services(text, services)
                 .map_err(ItemError::TooMany)?;
             let mut own_port = item.port.or(written.port);
-            if self.classes[class.get()].probe == ProbeKind::Icmp
+            if self.classes[class.get()].probe == Probe::Icmp
                 && let Some(own) = own_port.take()
                 && !item.is_listed
             {

@@ -14,8 +14,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_core::verdict::Policy;
-use probe_common::{index::ClassIndex, maps::ProbeKind};
+use heartprobe_core::{fleet::Probe, verdict::Policy};
+use probe_common::index::ClassIndex;
 use proptest::prelude::*;
 
 use super::*;
@@ -144,10 +144,7 @@ groups:
         .iter()
         .map(|class| (class.probe, class.witnesses))
         .collect();
-    assert_eq!(
-        of_classes,
-        [(ProbeKind::Icmp, 0), (ProbeKind::Heartprobe, 2)]
-    );
+    assert_eq!(of_classes, [(Probe::Icmp, 0), (Probe::Heartprobe, 2)]);
     assert_eq!(labels(config), ["192.0.2.1", "a.example", "192.0.2.1:7"]);
     assert_eq!(
         says(

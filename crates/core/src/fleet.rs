@@ -11,6 +11,7 @@ mod labels;
 mod parents;
 mod part;
 mod plan;
+mod probe;
 pub mod relabel;
 mod renumber;
 mod services;
@@ -23,7 +24,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use probe_common::{
     index::{ServiceIndex, TargetIndex},
-    maps::{self, ProbeKind},
+    maps,
 };
 
 pub use self::{
@@ -38,6 +39,7 @@ pub use self::{
     parents::is_own_parent,
     part::{GroupDigest, Part},
     plan::{Stage, plan},
+    probe::Probe,
     services::{AUTO_GROUP, Adopted, ExpectedService, Service},
     target::{Alias, Label, Name, Origin, Target},
     unknown_services::UnknownServices,
@@ -92,7 +94,7 @@ pub struct Class {
     /// Index into [`Fleet::groups`].
     pub group: u32,
     /// How its targets are probed.
-    pub probe: ProbeKind,
+    pub probe: Probe,
     /// Time between two pings of a target.
     pub interval: Duration,
     /// Later pongs do not count.
@@ -126,7 +128,7 @@ impl Default for Class {
     fn default() -> Self {
         Self {
             group: 0,
-            probe: ProbeKind::default(),
+            probe: Probe::default(),
             interval: Duration::from_secs(5),
             timeout: Duration::from_secs(1),
             late_after: Duration::from_millis(250),
@@ -161,7 +163,7 @@ impl Class {
             timeout_ns: nanos(self.timeout),
             late_after_ns: nanos(self.late_after),
             group: self.group,
-            probe: self.probe,
+            probe: self.probe.datagram().unwrap_or_default(),
         }
     }
 

@@ -12,6 +12,7 @@ mod kernel;
 mod outgoing;
 mod patience;
 mod ports;
+mod probes;
 mod reading;
 mod set;
 mod socket;
@@ -23,6 +24,7 @@ pub use self::{
     af_xdp::{AfXdpEngine, QueueError, TransmitQueue, open_queues},
     beats::BeatSockets,
     kernel::KernelEngine,
+    outgoing::push as push_ping,
     set::Engines,
     socket::SocketEngine,
     trace::TraceSocket,

@@ -12,7 +12,7 @@ use probe_common::{
 };
 
 /// Adds a ping to an outbox, of the kind that the host at `to` answers. `identifier` is for ICMP, which has no ports.
-pub(super) fn push(
+pub fn push(
     outbox: &mut Outbox,
     probe: ProbeKind,
     to: SocketAddr,

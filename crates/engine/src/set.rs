@@ -12,7 +12,7 @@ use probe_common::{index::TargetIndex, maps::ProbePolicy, siphash::Key, witness:
 
 use super::{
     AfXdpEngine, BeatSockets, KernelEngine, SocketEngine, WitnessSockets, af_xdp::FrameSources,
-    socket_checks::SocketChecks,
+    probes::ProbeEngines, socket_checks::SocketChecks,
 };
 
 /// The engines of a running monitor.
@@ -25,6 +25,8 @@ pub struct Engines {
     pub checks: SocketChecks,
     /// The sockets for pings.
     pub sockets: SocketEngine,
+    /// The engines of probes that are not datagrams.
+    pub probes: ProbeEngines,
     /// The sockets for beats.
     pub beats: Option<BeatSockets>,
     /// The sockets by which other hosts are asked.
@@ -39,6 +41,7 @@ impl Engines {
             af_xdp: None,
             checks: SocketChecks::default(),
             sockets,
+            probes: ProbeEngines::default(),
             beats,
             witnesses: WitnessSockets::new(),
         }
@@ -64,6 +67,7 @@ impl Engine for Engines {
         targets: &mut Vec<TargetIndex>,
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError> {
+        let mut unreached = self.probes.send(table, classes, targets, departures)?;
         let rows = table.rows();
         let kernel = self.kernel.as_mut().filter(|kernel| kernel.is_open());
         let mut checked = Vec::new();
@@ -86,6 +90,7 @@ impl Engine for Engines {
         }
         targets.append(&mut checked);
         self.sockets.send(rows, classes, targets, departures);
+        targets.append(&mut unreached);
         Ok(())
     }
 
@@ -102,6 +107,8 @@ impl Engine for Engines {
             overflows: pongs.overflows,
             rejected: std::mem::take(&mut self.sockets.rejected),
         };
+        self.probes
+            .receive(table, classes, on_beat, &mut progress)?;
         if let Some(sockets) = &mut self.beats {
             let beats = sockets.receive(&self.sockets.settings.keys, on_beat)?;
             progress.beats_until = beats.until;

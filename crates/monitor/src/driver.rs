@@ -7,7 +7,7 @@ use std::{
 };
 
 use heartprobe_core::{
-    fleet::{Fleet, FleetChange},
+    fleet::{Fleet, FleetChange, Probe},
     heard_beat::HeardBeat,
     outages::{FrameLoss, Interface},
     time::Moment,
@@ -24,7 +24,6 @@ use heartprobe_sys::{
 };
 use probe_common::{
     index::{InterfaceIndex, ServiceIndex},
-    maps::ProbeKind,
     siphash::Key,
 };
 use tokio::sync::oneshot;
@@ -205,9 +204,12 @@ impl Driver {
         match command {
             ProberCommand::Fleet(fleet, steps) => {
                 let mut classes = fleet.classes.iter();
-                if classes.any(|class| class.probe == ProbeKind::Icmp) {
+                if classes.any(|class| class.probe == Probe::Icmp) {
                     engines.sockets.open_icmp_sockets();
                 }
+                engines
+                    .probes
+                    .set_classes(fleet.classes.iter().map(|class| class.probe));
                 let dead_after = fleet.classes.iter().map(|class| class.policy.dead_after);
                 engines.checks.set_dead_after(dead_after.min().unwrap_or(0));
                 self.prober.set_fleet(fleet, steps);

@@ -8,7 +8,7 @@ use axum::{
 };
 use heartprobe_core::{
     cause::Cause,
-    fleet::{Fleet, Target, TargetId, label_texts},
+    fleet::{Fleet, Probe, Target, TargetId, label_texts},
     verdict::State,
 };
 use heartprobe_http::problem::Problem;
@@ -18,10 +18,7 @@ use heartprobe_state::{
     snapshot::Snapshot,
     verdicts::Verdict,
 };
-use probe_common::{
-    index::{ServiceIndex, TargetIndex},
-    maps::ProbeKind,
-};
+use probe_common::index::{ServiceIndex, TargetIndex};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -295,7 +292,7 @@ impl TargetSummary {
 fn address(fleet: &Fleet, target: &Target) -> Option<String> {
     let address = target.address?;
     Some(match fleet.class_of(target).probe {
-        ProbeKind::Icmp => address.ip().to_string(),
+        Probe::Icmp => address.ip().to_string(),
         _ => address.to_string(),
     })
 }

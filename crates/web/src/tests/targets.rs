@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
-use heartprobe_core::verdict::State;
+use heartprobe_core::{fleet::Probe, verdict::State};
 use heartprobe_state::targets::Opinion;
-use probe_common::maps::ProbeKind;
 use serde_json::{Value, json};
 
 use super::*;
@@ -168,8 +167,8 @@ fn summary_tells_of_maintenance_and_of_lists_that_failed() {
 #[test]
 fn icmp_targets_have_no_port() {
     for (probe, shown) in [
-        (ProbeKind::Icmp, "192.0.2.1"),
-        (ProbeKind::Heartprobe, "192.0.2.1:4862"),
+        (Probe::Icmp, "192.0.2.1"),
+        (Probe::Heartprobe, "192.0.2.1:4862"),
     ] {
         let target = Target {
             address: Some(SocketAddr::from(([192, 0, 2, 1], 4862)).into()),

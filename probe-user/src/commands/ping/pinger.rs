@@ -15,19 +15,20 @@ use heartprobe_core::{
     in_flight::{PingInFlight, PingsInFlight},
     time::Moment,
 };
+use heartprobe_engine::push_ping;
 use heartprobe_state::table::Table;
 use heartprobe_sys::{
     clock, random,
     udp::{ICMP_NEEDS, Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions, Waker, wait},
 };
 use probe_common::{
-    icmp::{self, Echo},
+    icmp::Echo,
     index::{ClassIndex, TargetIndex},
     maps::{Fate, ProbeKind, ProbePolicy, Settings},
     pong::Pong,
     row::{PingAnswer, WINDOW},
     siphash::Key,
-    stamp::{STAMP, StampPacket},
+    stamp::STAMP,
     wire::{LEN, Message},
 };
 
@@ -210,21 +211,15 @@ impl<W: Write> Pinger<W> {
             let seq = self.table.rows()[number].open();
             let at = clock::monotonic();
             let target = TargetIndex(number as u32);
-            let ping = Message::ping(target.0, seq, self.settings.epoch, at.0);
-            let ping = ping.encode(&self.settings.keys[0]);
             self.outbox.clear();
-            match self.class.probe {
-                ProbeKind::Heartprobe => self.outbox.push(host.address, None, ping.to_bytes()),
-                ProbeKind::Stamp => {
-                    let ping = StampPacket::ping(&ping);
-                    self.outbox.push(host.address, None, ping.to_bytes());
-                }
-                ProbeKind::Icmp => {
-                    let request = icmp::request(v6, self.identifier, seq as u16, &ping);
-                    let to = SocketAddr::new(host.address.ip(), 0);
-                    self.outbox.push(to, None, request);
-                }
-            }
+            push_ping(
+                &mut self.outbox,
+                self.class.probe,
+                host.address,
+                self.identifier,
+                (target, seq),
+                &self.settings,
+            );
             if let Err(error) = socket.send(&mut self.outbox, 0) {
                 host.unsent += 1;
                 let line = format!("cannot send to {}: seq={seq} {error}", host.shown());

@@ -3,11 +3,11 @@
 use std::{fmt, net::Ipv4Addr, sync::Arc, time::Duration};
 
 use heartprobe_core::{
-    fleet::{Class, ExpectedService, Fleet, Group, Name, Target, TargetId},
+    fleet::{Class, ExpectedService, Fleet, Group, Name, Probe, Target, TargetId},
     session::SessionPolicy,
     verdict::{Overload, Policy},
 };
-use probe_common::{index::ClassIndex, maps::ProbeKind};
+use probe_common::index::ClassIndex;
 
 pub const MILLISECOND: u64 = 1_000_000;
 pub const SECOND: u64 = 1_000 * MILLISECOND;
@@ -255,7 +255,7 @@ impl Scenario {
     /// The same with hosts that have no reflector.
     pub fn by_icmp(mut self) -> Self {
         for class in self.groups.as_flattened_mut() {
-            class.probe = ProbeKind::Icmp;
+            class.probe = Probe::Icmp;
             class.witnesses = 0;
         }
         self

@@ -2,8 +2,11 @@
 
 use std::{fmt, time::Duration};
 
-use heartprobe_core::{fleet::Class, session::SilenceLimits, verdict::State};
-use probe_common::maps::ProbeKind;
+use heartprobe_core::{
+    fleet::{Class, Probe},
+    session::SilenceLimits,
+    verdict::State,
+};
 
 use super::{RECHECK, SLACK, ServiceTruth};
 use crate::tests::simulation::{hosts::SimulatedHost, scenario::MILLISECOND, senders::REPORTS};
@@ -209,7 +212,7 @@ impl Expectation {
             (States::of([Zombie]), in_a_row(answers))
         } else if is_late {
             (States::of([Overloaded]), in_a_row(slow_after))
-        } else if host.load > 0 && class.probe == ProbeKind::Heartprobe {
+        } else if host.load > 0 && class.probe == Probe::Heartprobe {
             (
                 States::of([Overloaded]),
                 in_a_row(up_after + critical_after),

@@ -1,0 +1,34 @@
+//! The ways in which a target can be probed.
+
+use probe_common::maps::ProbeKind;
+
+/// How a target is probed: the key `probe`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Probe {
+    /// A signed UDP message, which heartprobe's reflector answers.
+    #[default]
+    Heartprobe,
+    /// An ICMP echo request.
+    Icmp,
+    /// A message of STAMP (RFC 8762).
+    Stamp,
+}
+
+impl Probe {
+    /// Every probe, by its name in the configuration.
+    pub const WORDS: &[(&str, Self)] = &[
+        ("heartprobe", Self::Heartprobe),
+        ("icmp", Self::Icmp),
+        ("stamp", Self::Stamp),
+    ];
+
+    /// Returns the datagram that sockets and eBPF programs exchange for it. `None`: it has an engine of its own, and the eBPF programs
+    /// know nothing of it.
+    pub const fn datagram(self) -> Option<ProbeKind> {
+        match self {
+            Self::Heartprobe => Some(ProbeKind::Heartprobe),
+            Self::Icmp => Some(ProbeKind::Icmp),
+            Self::Stamp => Some(ProbeKind::Stamp),
+        }
+    }
+}
