@@ -254,7 +254,7 @@ impl RenderedFile {
                 continue;
             }
             let learning = last_unread.map_or_else(|| live.probers.age(), |since| since.elapsed());
-            let is_new = live.new_targets.get().is_none() && learning < LEARNING_TIME;
+            let is_new = live.last_run.new_targets.get().is_none() && learning < LEARNING_TIME;
             let may_wait = is_new && seen.is_none() && !is_last;
             let (file, own, verdicts) = (this.clone(), rule.clone(), live.clone());
             let (fleet, rule_targets) = (now.fleet.clone(), now.rule_targets.clone());

@@ -91,9 +91,9 @@ impl Actor {
         }
         for (host, state) in (0..).map(TargetIndex).zip(verdicts) {
             let state = state.unwrap_or_default();
-            if self.live.verdicts.get(host).state() != state {
+            if self.live.published.verdicts.get(host).state() != state {
                 let verdict = Verdict::new(state, &Cause::Missed(3), Moment(now * MS));
-                self.live.verdicts.set(host, verdict);
+                self.live.published.verdicts.set(host, verdict);
                 has_changed = true;
             }
         }
@@ -417,7 +417,7 @@ fn flapping_host_returns_to_service_when_settled() {
         let mut verdicts = [Some(State::Up); HOSTS];
         verdicts[0] = Some(state);
         actor.observe(verdicts, now);
-        actor.live.flapping.set(RowIndex(0), is_flapping);
+        actor.live.published.flapping.set(RowIndex(0), is_flapping);
         let now = Moment(now * MS);
         actor.look(now);
         let rule_targets = actor.runner.rule_targets.load_full();
@@ -441,7 +441,7 @@ fn flapping_hosts_keep_their_places_when_an_outage_ends() {
         actor.look(Moment(now * MS));
         let rule_targets = actor.runner.rule_targets.load_full();
         for host in (0..HOSTS as u32).map(RowIndex) {
-            actor.live.flapping.set(host, true);
+            actor.live.published.flapping.set(host, true);
         }
         rule_targets.unwrap().active.clone()
     };
@@ -555,7 +555,7 @@ fn nothing_is_done_again_to_a_host_that_answers_or_is_in_maintenance() {
             };
             let mut actor = Actor::new(&rule.into(), Vec::new(), 1, 0);
             actor.runner.leads = true;
-            actor.live.flapping.set(RowIndex(0), true);
+            actor.live.published.flapping.set(RowIndex(0), true);
             actor
         });
         // The command is run, HAProxy is told, the webhook is sent.

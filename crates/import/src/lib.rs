@@ -31,7 +31,7 @@ use self::{
     refused::comment_refused,
 };
 
-/// Write a configuration from that of another prober
+/// Convert the configuration of another prober
 ///
 /// All hosts are pinged by ICMP, so nothing needs to be installed on them. The configuration is printed, with a comment where
 /// something is not imported; their number goes to standard error.

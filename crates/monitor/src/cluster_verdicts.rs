@@ -98,7 +98,7 @@ impl ClusterVerdicts {
             names,
             agreement,
             // Services have the numbers after those of targets.
-            first_service: live.target_states.capacity() as usize,
+            first_service: live.observed.target_states.capacity() as usize,
             causes: HashMap::new(),
             share_size,
             command: Box::new(command),

@@ -163,7 +163,7 @@ impl Monitor {
             keys,
             epoch: random::epoch().context("drawing an epoch")?,
             ports,
-            rows: live.target_states.capacity(),
+            rows: live.observed.target_states.capacity(),
         };
         sockets.settings = settings;
         let _ = live.ports.set(ports);

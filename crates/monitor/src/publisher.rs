@@ -5,6 +5,7 @@ mod cluster;
 mod deferred;
 mod flapping;
 mod fleet;
+mod last_run;
 mod number;
 mod shared;
 
@@ -36,12 +37,8 @@ use heartprobe_sys::{clock, network::Network};
 use probe_common::index::TargetIndex;
 use tokio::sync::oneshot;
 
-use self::{deferred::DeferredDeaths, number::Number, shared::SharedVerdicts};
-use super::{
-    cluster_verdicts::ClusterVerdicts,
-    restored::{RestoredVerdicts, outweighs},
-    suspects::Suspects,
-};
+use self::{deferred::DeferredDeaths, last_run::LastRun, number::Number, shared::SharedVerdicts};
+use super::{cluster_verdicts::ClusterVerdicts, restored::outweighs, suspects::Suspects};
 
 /// Messages for the publisher.
 pub enum PublisherMessage {
@@ -71,10 +68,6 @@ const SETTLE_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest wait for a message: the loop shows that it runs.
 const TURN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a start or a new target leaves others time to answer, ns: mass failures of the last run stay, and so do its verdicts
-/// while too few other monitors are heard.
-const RESTORED_FOR: u64 = 5_000_000_000;
-
 /// How many disputed or flapping targets are logged in one look; of more it is logged how many they are.
 const LINES: usize = 10;
 
@@ -85,13 +78,7 @@ pub struct Publisher {
     fleet: Arc<Fleet>,
     cluster: Option<Box<ClusterVerdicts>>,
     shared: SharedVerdicts,
-    restored: RestoredVerdicts,
-    /// Who was not well when the history of the last run ended, and has not been judged since.
-    unwell_before: HashMap<Subject, State>,
-    /// See [`PublisherMessage::Continued`].
-    continued: Vec<bool>,
-    /// Until when these need no other monitors, and mass failures of the last run no silent hosts.
-    restored_until: Moment,
+    last_run: LastRun,
     suspects: Suspects,
     deferred: DeferredDeaths,
     damping: FlapDamping<Number>,
@@ -114,10 +101,7 @@ impl Publisher {
             fleet: Arc::default(),
             cluster: None,
             shared: SharedVerdicts::default(),
-            restored: RestoredVerdicts::default(),
-            unwell_before: HashMap::new(),
-            continued: Vec::new(),
-            restored_until: Moment(0),
+            last_run: LastRun::default(),
             suspects: Suspects::default(),
             deferred: DeferredDeaths::default(),
             damping: FlapDamping::default(),
@@ -150,8 +134,8 @@ impl Publisher {
                 TURN_INTERVAL
             };
             match messages.recv_timeout(patience) {
-                Ok(PublisherMessage::UnwellBefore(unwell)) => self.unwell_before = unwell,
-                Ok(PublisherMessage::Continued(targets)) => self.continued = targets,
+                Ok(PublisherMessage::UnwellBefore(unwell)) => self.last_run.unwell = unwell,
+                Ok(PublisherMessage::Continued(targets)) => self.last_run.continued = targets,
                 Ok(PublisherMessage::Reports(reports)) => self.publish(reports),
                 Ok(PublisherMessage::Peer(message)) => self.receive(message),
                 Ok(PublisherMessage::Cluster(cluster)) => self.cluster = Some(cluster),
@@ -204,7 +188,7 @@ impl Publisher {
                         self.set_opinion(number, state, cause);
                         self.update_from_cluster(number, at);
                         if service.is_some() && self.is_no_longer_zombie(target) {
-                            let state = self.live.target_states.opinion(target).state;
+                            let state = self.live.observed.target_states.opinion(target).state;
                             self.set_opinion(Number::Target(target), state, Cause::Answers);
                             self.update_from_cluster(Number::Target(target), at);
                         }
@@ -233,7 +217,7 @@ impl Publisher {
     /// a zombie while one of its services has not been heard since.
     fn keeps_restored(&mut self, number: Number, opinion: State, cause: &Cause) -> bool {
         let row = number.row(&self.live);
-        if !self.restored.has(row) {
+        if !self.last_run.verdicts.has(row) {
             return false;
         }
         let restored = self.state(number);
@@ -244,7 +228,7 @@ impl Publisher {
             _ => outweighs(restored, opinion, cause),
         };
         if !stays {
-            self.restored.remove(row);
+            self.last_run.verdicts.remove(row);
         } else if opinion == State::Dead {
             self.wait_for_end(number, cause.clone());
         }
@@ -253,14 +237,18 @@ impl Publisher {
 
     fn has_restored_service(&self, target: TargetIndex) -> bool {
         let mut services = self.fleet.services_of(target);
-        services.any(|(service, _)| self.restored.has(Number::Service(service).row(&self.live)))
+        services.any(|(service, _)| {
+            self.last_run
+                .verdicts
+                .has(Number::Service(service).row(&self.live))
+        })
     }
 
     /// Judges a host at `at` that was only a zombie because of a service that has just been judged again.
     fn judge_restored_host(&mut self, target: TargetIndex, at: Moment) {
         let number = Number::Target(target);
-        let opinion = self.live.target_states.opinion(target).state;
-        if self.restored.has(target.0)
+        let opinion = self.live.observed.target_states.opinion(target).state;
+        if self.last_run.verdicts.has(target.0)
             && opinion.is_up()
             && !self.keeps_restored(number, opinion, &Cause::Answers)
         {
@@ -297,7 +285,13 @@ impl Publisher {
     fn is_no_longer_zombie(&self, target: TargetIndex) -> bool {
         let own = |cluster: &ClusterVerdicts| cluster.own_opinion(target.0);
         self.cluster.as_deref().map(own) == Some(State::Zombie)
-            && self.live.target_states.opinion(target).state.is_up()
+            && self
+                .live
+                .observed
+                .target_states
+                .opinion(target)
+                .state
+                .is_up()
             && self.lost_service(target).is_none()
     }
 
@@ -337,26 +331,16 @@ impl Publisher {
                 !maintenance.contains_key(&target)
             });
         let states = [
-            Some(self.state_before(number, [before, state])),
+            Some(
+                self.last_run
+                    .state_before(|| number.subject(&self.fleet), [before, state]),
+            ),
             Some(state),
         ];
         self.publish_event(&self.fleet, number, states, cause, at);
         if is_outage {
             self.note_outage(number, at);
         }
-    }
-
-    /// Returns the state before this change. For a target that was down when the last run ended, that is its state in the history:
-    /// its first answer ends the outage.
-    fn state_before(&mut self, number: Number, change: [State; 2]) -> State {
-        let [before, _] = change;
-        if self.unwell_before.is_empty() {
-            return before;
-        }
-        let subject = number.subject(&self.fleet);
-        let known = subject.and_then(|subject| self.unwell_before.remove(&subject));
-        let is_first_answer = change == [State::Pending, State::Up];
-        known.filter(|_| is_first_answer).unwrap_or(before)
     }
 
     /// Publishes where the path to a target ends, as a further cause of its death.
@@ -370,7 +354,7 @@ impl Publisher {
             return;
         }
         let cause = Cause::Traced(Arc::new((reading.cause(), end)));
-        self.live.causes.set(reading.index, &cause);
+        self.live.published.causes.set(reading.index, &cause);
         self.offset = clock::offset();
         let number = Number::Target(reading.index);
         let states = [Some(State::Dead); 2];
@@ -420,8 +404,8 @@ impl Publisher {
 
     fn verdict(&self, number: Number) -> Verdict {
         match number {
-            Number::Target(index) => self.live.verdicts.get(index),
-            Number::Service(index) => self.live.service_verdicts.get(index),
+            Number::Target(index) => self.live.published.verdicts.get(index),
+            Number::Service(index) => self.live.published.service_verdicts.get(index),
         }
     }
 
@@ -433,10 +417,10 @@ impl Publisher {
         let verdict = Verdict::new(state, cause, since);
         match number {
             Number::Target(index) => {
-                self.live.causes.set(index, cause);
-                self.live.verdicts.set(index, verdict);
+                self.live.published.causes.set(index, cause);
+                self.live.published.verdicts.set(index, verdict);
             }
-            Number::Service(index) => self.live.service_verdicts.set(index, verdict),
+            Number::Service(index) => self.live.published.service_verdicts.set(index, verdict),
         }
     }
 }

@@ -76,7 +76,10 @@ impl SavedState {
             verdicts.restore_mass_failures(live);
         }
         if let Some(counters) = &self.counters {
-            counters.restore_totals(live, fleet, &monitor.metrics, &monitor.counters);
+            if counters.follows_long_stop() {
+                live.last_run.long_stop.get_or_init(clock::monotonic);
+            }
+            counters.restore_totals(fleet, &monitor.metrics, &monitor.counters);
         }
         self.restore_first_targets(live, fleet);
     }
@@ -86,6 +89,7 @@ impl SavedState {
             let new = fleet.iter().filter(|(index, _)| !is_known[index.get()]);
             // It is set only here.
             let _ = live
+                .last_run
                 .new_targets
                 .set(new.map(|(_, target)| fleet.id_of(target)).collect());
         }

@@ -60,7 +60,7 @@ impl Suspects {
 
     /// Goes on showing the failures of the last run, if there are any, until [`Self::end_restored`].
     pub(super) fn restore(&mut self, live: &Live) {
-        self.is_restored = !live.mass_failures.load().is_empty();
+        self.is_restored = !live.published.mass_failures.load().is_empty();
     }
 
     /// Looks for these failures in the verdicts, now that there was time to find the addresses of hosts and to judge them.
@@ -70,11 +70,11 @@ impl Suspects {
         }
         let silent = fleet.iter().map(|(index, _)| index);
         let silent = silent.filter(|&index| reach(live, index) == Reach::Silent);
-        let since = silent.map(|index| (index, live.verdicts.get(index).since()));
+        let since = silent.map(|index| (index, live.published.verdicts.get(index).since()));
         self.failures.remember(since);
         self.is_counted = false;
         self.count(live, fleet);
-        let before = live.mass_failures.load();
+        let before = live.published.mass_failures.load();
         self.failures.resume(|part| {
             let (scope, name) = name(part, &self.surroundings.network, fleet);
             let mut before = before.iter();
@@ -155,7 +155,10 @@ impl Suspects {
             .collect();
         let sentences = failures.iter().map(|failure| failure.to_string().into());
         self.sentences = sentences.collect();
-        let before = live.mass_failures.swap(Arc::new(failures.clone()));
+        let before = live
+            .published
+            .mass_failures
+            .swap(Arc::new(failures.clone()));
         let is_in = |list: &[MassFailure], failure: &MassFailure| {
             let same =
                 |known: &MassFailure| (known.scope, &known.name) == (failure.scope, &failure.name);
@@ -245,6 +248,6 @@ fn group(number: u32, fleet: &Fleet) -> String {
 }
 
 fn reach(live: &Live, target: TargetIndex) -> Reach {
-    let verdict = live.verdicts.get(target);
+    let verdict = live.published.verdicts.get(target);
     Reach::of(verdict.state(), &verdict.cause(|_| Arc::default()))
 }

@@ -138,7 +138,7 @@ impl Tracing {
         let Some(target) = fleet.find(&id) else {
             return;
         };
-        if self.live.verdicts.get(target).state() != State::Dead {
+        if self.live.published.verdicts.get(target).state() != State::Dead {
             return;
         }
         let Some((routers, end)) = self.sweep(fleet, target) else {
@@ -163,7 +163,7 @@ impl Tracing {
             self.searched = (self.searched + 1) % count;
             let index = TargetIndex(self.searched as u32);
             let address = fleet.target(index).and_then(|target| target.address);
-            if self.live.verdicts.get(index).state() == State::Up
+            if self.live.published.verdicts.get(index).state() == State::Up
                 && address.is_some_and(|address| self.known.is_due(address.ip(), now))
             {
                 return Some(index);

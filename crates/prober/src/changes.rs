@@ -137,10 +137,10 @@ impl Prober {
             FleetChange::Remove(target) => {
                 self.schedule.remove(target);
                 if self.was_own(target) {
-                    self.live.target_states.clear(target);
-                    self.live.paths.clear(target);
-                    self.live.rtt_histograms.clear(target);
-                    self.live.recent_pings.clear(target);
+                    self.live.observed.target_states.clear(target);
+                    self.live.observed.paths.clear(target);
+                    self.live.observed.rtt_histograms.clear(target);
+                    self.live.observed.recent_pings.clear(target);
                     self.live.table.clocks()[target].clear();
                     self.live.table.rows()[target].clear();
                 }
@@ -166,7 +166,7 @@ impl Prober {
                 self.rejections.forget(target);
             }
             if is_own {
-                self.conclude(target, self.live.target_states.get(target), now);
+                self.conclude(target, self.live.observed.target_states.get(target), now);
             }
         }
         taken
@@ -183,9 +183,12 @@ impl Prober {
         });
         if !before && self.is_pinged(target) {
             // The state by beats holds until pings show another one.
-            let opinion = self.live.target_states.opinion(target);
+            let opinion = self.live.observed.target_states.opinion(target);
             let ping_state = PingState::in_state(opinion.state);
-            self.live.target_states.set(target, ping_state, opinion);
+            self.live
+                .observed
+                .target_states
+                .set(target, ping_state, opinion);
         }
     }
 
@@ -228,10 +231,15 @@ impl Prober {
             Some((service, host.address.map(|at| at.ip()), host.class))
         });
         let live = &self.live;
-        let before = live.sessions.state(index);
-        self.services
-            .set(index, service, now, live.table.rows(), &live.sessions);
-        let state = live.sessions.state(index);
+        let before = live.observed.sessions.state(index);
+        self.services.set(
+            index,
+            service,
+            now,
+            live.table.rows(),
+            &live.observed.sessions,
+        );
+        let state = live.observed.sessions.state(index);
         // A service that is found by another identity starts again.
         if let Some((service, ..)) = service
             && state != before

@@ -114,7 +114,7 @@ impl Prober {
         if self.may_have_lost(row, flight) {
             return;
         }
-        let ping_state = self.live.target_states.get(flight.target);
+        let ping_state = self.live.observed.target_states.get(flight.target);
         let known = self.confirmations.suspected.get(&flight.target).copied();
         if let Some(new) = plan.suspect(reason, ping_state, known, flight.seq, newest) {
             self.confirmations.suspected.insert(flight.target, new);
@@ -136,7 +136,7 @@ impl Prober {
         let Some(known) = known.filter(|known| known.seq == flight.seq) else {
             return ConfirmAction::End;
         };
-        let ping_state = self.live.target_states.get(flight.target);
+        let ping_state = self.live.observed.target_states.get(flight.target);
         let step = plan.map_or(ConfirmAction::End, |_| known.step(ping_state, row.pong().0));
         match plan.filter(|_| step != ConfirmAction::End) {
             Some(plan) => {

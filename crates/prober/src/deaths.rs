@@ -75,7 +75,7 @@ impl Prober {
         let row = &live.table.rows()[target];
         let class = &self.fleet.classes[row.class().get()];
         let (dead_after, timeout) = (class.policy.dead_after, class.timeout.as_nanos() as u64);
-        let mut ping_state = live.target_states.get(target);
+        let mut ping_state = live.observed.target_states.get(target);
         // It may have answered since, or have been removed.
         if ping_state.state == State::Dead
             || ping_state.missed < dead_after

@@ -69,7 +69,9 @@ impl Prober {
         };
         if let Some(host) = self.services.hosts.get_mut(flight.target) {
             match outcome {
-                Outcome::Missed if self.live.target_states.get(flight.target).missed == 0 => {
+                Outcome::Missed
+                    if self.live.observed.target_states.get(flight.target).missed == 0 =>
+                {
                     host.missed = flight.at;
                 }
                 Outcome::Missed | Outcome::Unsent => {}
@@ -79,8 +81,8 @@ impl Prober {
         let path = self.ports.path(flight.seq);
         match outcome {
             Outcome::Missed => {
-                self.live.recent_pings.add(flight.target, None);
-                self.live.paths.record_miss(flight.target, path);
+                self.live.observed.recent_pings.add(flight.target, None);
+                self.live.observed.paths.record_miss(flight.target, path);
                 self.rejections.miss(flight, address(row));
                 if self.fleet.classes[row.class().get()].witnesses > 0 {
                     self.witnesses.miss(flight.target, flight.seq);
@@ -89,12 +91,21 @@ impl Prober {
             Outcome::Good | Outcome::Loaded | Outcome::Late => {
                 self.witnesses.answer(flight.target, flight.seq, now);
                 self.rejections.forget(flight.target);
-                self.live.paths.record_answer(flight.target, path);
-                self.live.target_states.see_boot(flight.target, row.boot());
+                self.live.observed.paths.record_answer(flight.target, path);
+                self.live
+                    .observed
+                    .target_states
+                    .see_boot(flight.target, row.boot());
                 let (_, rtt_ns) = row.pong();
-                self.live.recent_pings.add(flight.target, Some(rtt_ns));
+                self.live
+                    .observed
+                    .recent_pings
+                    .add(flight.target, Some(rtt_ns));
                 if self.fleet.classes[row.class().get()].own_histogram {
-                    self.live.rtt_histograms.observe(flight.target, row.pong());
+                    self.live
+                        .observed
+                        .rtt_histograms
+                        .observe(flight.target, row.pong());
                 }
             }
             Outcome::Unsent => {}
@@ -129,7 +140,7 @@ impl Prober {
     /// Returns whether a frame that this machine dropped explains a missing pong. That counts only for the first ping in a row
     /// without a pong: otherwise a NIC that always drops a few frames would hide a dead host.
     fn claim_lost_frame(&mut self, row: &Row, flight: PingInFlight) -> bool {
-        let state = self.live.target_states.get(flight.target);
+        let state = self.live.observed.target_states.get(flight.target);
         let end = flight.at + u64::from(self.classes[row.class()].timeout_ns);
         let interface = self.interface(row);
         state.missed == 0
@@ -158,7 +169,7 @@ impl Prober {
         now: Moment,
     ) {
         let class = &self.fleet.classes[class.get()];
-        let target_states = &self.live.target_states;
+        let target_states = &self.live.observed.target_states;
         let before = target_states.get(target);
         match outcome {
             Outcome::Late => target_states.count_late(target),

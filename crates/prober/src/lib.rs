@@ -218,7 +218,8 @@ impl Prober {
         let live = self.live.clone();
         let (rows, classes) = (live.table.rows(), self.classes.clone());
         let progress = engine.receive(&live.table, &classes, &mut |beat, arrival| {
-            self.services.receive(beat, arrival, rows, &live.sessions)
+            self.services
+                .receive(beat, arrival, rows, &live.observed.sessions)
         })?;
         let now = clock.monotonic();
         self.overflow(&progress.overflows, now);
@@ -278,7 +279,7 @@ fn prefetch(live: &Live, targets: impl Iterator<Item = TargetIndex>) {
     let rows = live.table.rows();
     for target in targets {
         black_box(rows[target].sent());
-        black_box(live.target_states.get(target));
+        black_box(live.observed.target_states.get(target));
     }
 }
 

@@ -31,7 +31,7 @@ impl Prober {
     pub(super) fn conclude(&mut self, target: TargetIndex, ping_state: PingState, now: Moment) {
         let row = &self.live.table.rows()[target];
         let class = &self.fleet.classes[row.class().get()];
-        let before = self.live.target_states.opinion(target);
+        let before = self.live.observed.target_states.opinion(target);
         let pings = class.pinged.then_some(ping_state.state);
         let summary = self.summary(target, ping_state);
         let state = match &summary {
@@ -45,7 +45,10 @@ impl Prober {
         };
         let beats = summary.as_ref().map(|summary| summary.services.arrive);
         let opinion = Opinion { state, beats };
-        self.live.target_states.set(target, ping_state, opinion);
+        self.live
+            .observed
+            .target_states
+            .set(target, ping_state, opinion);
         let is_new = state != before.state;
         let begins_to_beat = opinion.beats == Some(true) && before.beats != opinion.beats;
         if !is_new && (state != State::Critical || !begins_to_beat) {
@@ -152,7 +155,7 @@ impl Prober {
     /// Returns the state of a target's services; `None` if it has none.
     fn summary(&self, target: TargetIndex, ping_state: PingState) -> Option<Summary> {
         let host = self.services.hosts.get(target)?;
-        let sessions = &self.live.sessions;
+        let sessions = &self.live.observed.sessions;
         let rows = self.live.table.rows();
         let mut summary = Summary::default();
         summary.services.loaded = ping_state.state == State::Overloaded;

@@ -34,14 +34,15 @@ impl Prober {
         class: ClassIndex,
         now: Moment,
     ) -> Option<Outcome> {
-        let before = self.live.target_states.get(target);
+        let before = self.live.observed.target_states.get(target);
         let dead_after = self.fleet.classes[class.get()].policy.dead_after;
         match self.silence_of_parents(class, MOST_LEVELS) {
             ParentSilence::Missed if before.missed + 1 >= dead_after => None,
             ParentSilence::None | ParentSilence::Missed => Some(Outcome::Missed),
             ParentSilence::Dead => {
                 // It may be held alive for its beats, or because others reach it. That ends, too.
-                let is_held_dead = self.live.target_states.opinion(target).state == State::Dead;
+                let is_held_dead =
+                    self.live.observed.target_states.opinion(target).state == State::Dead;
                 if before.state == State::Dead
                     && (!is_held_dead || self.may_have_died_with_parents(before, class))
                 {
@@ -74,7 +75,7 @@ impl Prober {
             }
             let parent = self.fleet.parents(class).first().copied().flatten()?;
             dead = Some(parent);
-            if self.live.target_states.opinion(parent).state == State::Dead {
+            if self.live.observed.target_states.opinion(parent).state == State::Dead {
                 break;
             }
             class = self.live.table.rows()[parent].class();
@@ -145,7 +146,7 @@ impl Prober {
         let class_index = self.live.table.rows()[parent].class();
         let class = &self.fleet.classes[class_index.get()];
         let dead_after = class.policy.dead_after;
-        let states = &self.live.target_states;
+        let states = &self.live.observed.target_states;
         let (pings, opinion) = (states.get(parent), states.opinion(parent));
         if opinion.state == State::Dead {
             return ParentSilence::Dead;

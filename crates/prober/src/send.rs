@@ -90,7 +90,7 @@ impl Prober {
             self.unsent(target, now);
             return;
         }
-        self.live.target_states.count_ping(target);
+        self.live.observed.target_states.count_ping(target);
         let class = &self.classes[row.class()];
         let flight = PingInFlight { target, seq, at };
         self.flights.push(class.timeout_ns.into(), flight);

@@ -30,7 +30,7 @@ impl Prober {
 
     /// Tells another monitor of the cluster the newest beat of a service at `now`: the two disagree on whether it has failed.
     pub fn tell_beat(&mut self, to: usize, service: ServiceIndex, now: Moment) {
-        let (rows, sessions) = (self.live.table.rows(), &self.live.sessions);
+        let (rows, sessions) = (self.live.table.rows(), &self.live.observed.sessions);
         let beat = self.services.newest_beat(service, rows, sessions, now);
         self.reports
             .extend(beat.map(|beat| Report::Beat { to, beat }));
@@ -38,7 +38,7 @@ impl Prober {
 
     /// Hears at `now` the newest beat that another monitor knows of a service, for the same reason.
     pub fn hear_beat(&mut self, from: usize, beat: &HeardBeat, now: Moment) {
-        let (rows, sessions) = (self.live.table.rows(), &self.live.sessions);
+        let (rows, sessions) = (self.live.table.rows(), &self.live.observed.sessions);
         let newer = self.services.compare_beat(beat, rows, sessions, now);
         self.reports
             .extend(newer.map(|beat| Report::Beat { to: from, beat }));
@@ -47,8 +47,8 @@ impl Prober {
     /// Judges one service, and its host with it. `is_checked`: the links were read after its session had run out.
     pub(super) fn judge_service(&mut self, service: ServiceIndex, now: Moment, is_checked: bool) {
         let live = self.live.clone();
-        let row = live.sessions.row(live.table.rows(), service);
-        let (before, newest) = (live.sessions.state(service), row.newest_beat());
+        let row = live.observed.sessions.row(live.table.rows(), service);
+        let (before, newest) = (live.observed.sessions.state(service), row.newest_beat());
         let Some(known) = self.services.get(service) else {
             return;
         };
@@ -82,7 +82,7 @@ impl Prober {
             after = before;
         }
         self.services
-            .watch(service, row, before, limits, &live.sessions, now);
+            .watch(service, row, before, limits, &live.observed.sessions, now);
         if is_new {
             self.set_health(target, row.health(), row.boot());
         }
@@ -97,13 +97,13 @@ impl Prober {
         if let Some(known) = self.services.get_mut(service) {
             is_told = std::mem::take(&mut known.is_told);
             known.forget_restart(is_back, now);
-            live.sessions.remember(service, &known.memory);
+            live.observed.sessions.remember(service, &known.memory);
             if is_hidden {
                 known.hidden = now;
             }
         }
         if after != before || is_told {
-            live.sessions.set_state(service, after);
+            live.observed.sessions.set_state(service, after);
             let cause = match after {
                 State::Critical if is_planned => Cause::RestartAnnounced,
                 State::Dead if has_failed => Cause::FailureReported(self.service_name(service)),
@@ -117,7 +117,7 @@ impl Prober {
                 at: now,
             });
         }
-        self.conclude(target, live.target_states.get(target), now);
+        self.conclude(target, live.observed.target_states.get(target), now);
     }
 
     /// Returns why a service of this target is in a state, if its beats alone decided.
@@ -159,7 +159,13 @@ impl Prober {
         let receives_since = self.outages.receives_since(interface, port);
         let last = last_beat.max(known.begun);
         let outage = receives_since.unwrap_or_default().max(known.hidden);
-        let stopped = self.live.long_stop.get().copied().unwrap_or_default();
+        let stopped = self
+            .live
+            .last_run
+            .long_stop
+            .get()
+            .copied()
+            .unwrap_or_default();
         let hidden = if last_beat == Moment(0) {
             outage
         } else {
@@ -201,7 +207,7 @@ impl Prober {
             return;
         }
         row.set_health(health, boot);
-        let target_states = &self.live.target_states;
+        let target_states = &self.live.observed.target_states;
         target_states.see_boot(target, boot);
         let outcome = if class.policy.overload.shows(health) {
             Outcome::Loaded

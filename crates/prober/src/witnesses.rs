@@ -150,7 +150,7 @@ impl Prober {
         if testimony.is_some_and(|testimony| !testimony.may_ask(now)) {
             return;
         }
-        let ping_state = live.target_states.get(target);
+        let ping_state = live.observed.target_states.get(target);
         let most = match ping_state.state {
             State::Dead if !ping_state.missed.is_multiple_of(DEAD) => return,
             State::Dead => 1,
@@ -278,7 +278,7 @@ impl Prober {
                 .is_some_and(|&until| now < until)
         };
         is_pinged
-            && live.target_states.get(index).is_well()
+            && live.observed.target_states.get(index).is_well()
             && row.boot() != 0
             && row.address().is_some_and(is_other)
             && has_clock()
@@ -306,7 +306,7 @@ impl Prober {
             let witness = fleet.target(witness);
             witness.map_or_else(Arc::default, |witness| witness.label().to_string().into())
         });
-        let state = self.live.target_states.opinion(target).state;
+        let state = self.live.observed.target_states.opinion(target).state;
         if state == State::Critical && !was_reached && !testimony.names().is_empty() {
             let cause = Cause::ReachedFrom(testimony.names().into());
             let at = now;
@@ -314,7 +314,7 @@ impl Prober {
         }
         let class = self.live.table.rows()[target].class();
         let dead_after = self.fleet.classes[class.get()].policy.dead_after;
-        let mut ping_state = self.live.target_states.get(target);
+        let mut ping_state = self.live.observed.target_states.get(target);
         if ping_state.state == State::Dead && self.witnesses.prove_life(target, dead_after) {
             ping_state.state = State::Critical;
             self.conclude(target, ping_state, now);
@@ -330,7 +330,13 @@ impl Prober {
             witnesses.first = witnesses.first.wrapping_add(1);
             if request.is_open {
                 self.metrics.count_witness("unanswered");
-                if self.live.target_states.get(request.witness).is_well() {
+                if self
+                    .live
+                    .observed
+                    .target_states
+                    .get(request.witness)
+                    .is_well()
+                {
                     witnesses
                         .resting
                         .insert(request.witness, now + PAUSE_AFTER_SILENCE);

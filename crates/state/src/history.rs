@@ -245,6 +245,7 @@ impl Recorder {
     fn new_targets(&self, at: u64) -> impl Iterator<Item = PastEvent> {
         let new = self
             .live
+            .last_run
             .new_targets
             .get()
             .filter(|_| !self.are_new_recorded);

@@ -18,7 +18,7 @@ use super::{
     histograms::RttHistogram,
     maintenance::MaintenanceWindow,
     paths::WorstPath,
-    snapshot::{Live, Snapshot},
+    snapshot::{Live, Observed, Published, Snapshot},
     verdicts::Verdict,
 };
 
@@ -120,8 +120,10 @@ impl<'a> ServiceReading<'a> {
     ) -> Option<Self> {
         let Live {
             table,
-            sessions,
-            service_verdicts,
+            observed: Observed { sessions, .. },
+            published: Published {
+                service_verdicts, ..
+            },
             ..
         } = snapshot.live;
         let target = snapshot.fleet.host_of(service)?;
@@ -156,7 +158,9 @@ impl<'a> TargetReading<'a> {
     /// Reads a target; `None` if there is none with this number.
     pub(super) fn new(snapshot: &'a Snapshot<'a>, index: TargetIndex) -> Option<Self> {
         let Live {
-            table, verdicts, ..
+            table,
+            published: Published { verdicts, .. },
+            ..
         } = snapshot.live;
         let target = snapshot.fleet.target(index)?;
         Some(Self {
@@ -174,12 +178,21 @@ impl<'a> TargetReading<'a> {
         let services = self.services();
         let services = services.map(|service| (service.verdict, service.service.name.clone()));
         let cause = cause_with_service(self.verdict, services);
-        self.snapshot.live.causes.complete(self.index, cause)
+        self.snapshot
+            .live
+            .published
+            .causes
+            .complete(self.index, cause)
     }
 
     /// Returns what this monitor alone thinks of it.
     pub fn opinion(&self) -> State {
-        self.snapshot.live.target_states.opinion(self.index).state
+        self.snapshot
+            .live
+            .observed
+            .target_states
+            .opinion(self.index)
+            .state
     }
 
     /// Returns whether it answers, so that what its last answer told is still news.
@@ -197,22 +210,32 @@ impl<'a> TargetReading<'a> {
 
     /// Returns whether its beats arrive; `None` if it has no services.
     pub fn beats(&self) -> Option<bool> {
-        self.snapshot.live.target_states.opinion(self.index).beats
+        self.snapshot
+            .live
+            .observed
+            .target_states
+            .opinion(self.index)
+            .beats
     }
 
     /// Returns how many pings it missed in a row.
     pub fn missed(&self) -> u32 {
-        self.snapshot.live.target_states.get(self.index).missed
+        self.snapshot
+            .live
+            .observed
+            .target_states
+            .get(self.index)
+            .missed
     }
 
     /// Returns how many pings were sent.
     pub fn pings(&self) -> u32 {
-        self.snapshot.live.target_states.pings(self.index)
+        self.snapshot.live.observed.target_states.pings(self.index)
     }
 
     /// Returns how many answers were late.
     pub fn late(&self) -> u32 {
-        self.snapshot.live.target_states.late(self.index)
+        self.snapshot.live.observed.target_states.late(self.index)
     }
 
     /// Returns how many pings were answered, including late answers.
@@ -222,7 +245,7 @@ impl<'a> TargetReading<'a> {
 
     /// Returns how often its host has restarted; `None` if the host does not report its boots.
     pub fn boots(&self) -> Option<u32> {
-        let boots = self.snapshot.live.target_states.boots(self.index);
+        let boots = self.snapshot.live.observed.target_states.boots(self.index);
         (self.row.boot() != 0).then_some(boots)
     }
 
@@ -276,13 +299,19 @@ impl<'a> TargetReading<'a> {
 
     /// Returns the path that loses significantly more pings than the others, if there is one.
     pub fn worst_path(&self) -> Option<WorstPath> {
-        self.snapshot.live.paths.worst(self.index)
+        self.snapshot.live.observed.paths.worst(self.index)
     }
 
     /// Returns the source port of each of its paths, and the share of pings by it that are lost, of 1. There are none if it has
     /// only one path.
     pub fn paths(&self) -> impl Iterator<Item = (u16, f64)> {
-        let losses = self.snapshot.live.paths.losses(self.index).zip(0..);
+        let losses = self
+            .snapshot
+            .live
+            .observed
+            .paths
+            .losses(self.index)
+            .zip(0..);
         losses.filter_map(|(loss, path)| Some((self.source_port(path)?, loss?)))
     }
 
@@ -295,14 +324,14 @@ impl<'a> TargetReading<'a> {
 
     /// Returns its round-trip times since the start; `None` if its class has no histogram for each target.
     pub fn rtt_histogram(&self) -> Option<RttHistogram> {
-        let histograms = &self.snapshot.live.rtt_histograms;
+        let histograms = &self.snapshot.live.observed.rtt_histograms;
         let has_one = self.class.own_histogram && self.class.pinged;
         has_one.then(|| histograms.get(self.index))
     }
 
     /// Returns the round-trip times of its last pings, oldest first; `None`: missed. Large fleets keep none.
     pub fn recent_rtts(&self) -> Vec<Option<Duration>> {
-        self.snapshot.live.recent_pings.get(self.index)
+        self.snapshot.live.observed.recent_pings.get(self.index)
     }
 
     /// Returns the last round-trip time; `None` before the first pong.

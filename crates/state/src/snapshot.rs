@@ -46,10 +46,44 @@ pub struct Live {
     pub fleet: ArcSwap<Fleet>,
     /// One row for each target and each service.
     pub table: Arc<Table>,
+    /// What the probers have seen.
+    pub observed: Observed,
+    /// What the publisher has concluded.
+    pub published: Published,
+    /// How this run relates to the one before.
+    pub last_run: LastRun,
+    /// Who is in maintenance. Operators and other monitors change it.
+    pub maintenance: Arc<Maintenance>,
+    /// What the leader's actions have done. Other monitors tell it.
+    pub orders: Arc<SharedOrders>,
+    /// The monitor's ports, set when its sockets are open.
+    pub ports: OnceLock<Ports>,
+    /// The health of the probers.
+    pub probers: ProberHealth,
+    /// Every change of a verdict.
+    pub events: Events,
+    /// The whole fleet, where monitors share it: set when this one joins them, before there is a fleet.
+    pub shared: OnceLock<SharedFleet>,
+}
+
+/// What the probers have seen. Each entry is written by the prober of its target.
+#[derive(Debug)]
+pub struct Observed {
     /// The prober's state of each target.
     pub target_states: TargetStates,
     /// The prober's state of each service.
     pub sessions: Sessions,
+    /// The outcomes of pings by path.
+    pub paths: Paths,
+    /// The round-trip times of targets that have a histogram.
+    pub rtt_histograms: RttHistograms,
+    /// How the last pings of each target went.
+    pub recent_pings: RecentPings,
+}
+
+/// What the publisher has concluded. Only it writes here, once the state of the last run is restored.
+#[derive(Debug)]
+pub struct Published {
     /// The verdict of each target.
     pub verdicts: Verdicts<TargetIndex>,
     /// The verdict of each service.
@@ -62,28 +96,15 @@ pub struct Live {
     pub flapping: Flapping<RowIndex>,
     /// The mass failures that last. The publisher writes them.
     pub mass_failures: ArcSwap<Vec<MassFailure>>,
-    /// Who is in maintenance. Operators and other monitors change it.
-    pub maintenance: Arc<Maintenance>,
-    /// What the leader's actions have done. Other monitors tell it.
-    pub orders: Arc<SharedOrders>,
-    /// The outcomes of pings by path.
-    pub paths: Paths,
-    /// The round-trip times of targets that have a histogram.
-    pub rtt_histograms: RttHistograms,
-    /// How the last pings of each target went.
-    pub recent_pings: RecentPings,
-    /// The monitor's ports, set when its sockets are open.
-    pub ports: OnceLock<Ports>,
-    /// The health of the probers.
-    pub probers: ProberHealth,
-    /// Every change of a verdict.
-    pub events: Events,
+}
+
+/// How this run relates to the one before. Set at most once, before the first ping.
+#[derive(Debug, Default)]
+pub struct LastRun {
     /// Targets of the first fleet that the last run did not have, if it left what it had.
     pub new_targets: OnceLock<Vec<TargetId>>,
     /// When this run continued the sessions of the last one, if no monitor had run for long.
     pub long_stop: OnceLock<Moment>,
-    /// The whole fleet, where monitors share it: set when this one joins them, before there is a fleet.
-    pub shared: OnceLock<SharedFleet>,
 }
 
 /// The fleet at one moment. Counters and verdicts are read when a target is looked at: reading takes no lock, and delays no ping.
@@ -116,30 +137,30 @@ impl Live {
     /// Creates the state of a monitor without a fleet, for `targets` targets; the other rows of the table are for services.
     pub fn new(table: Arc<Table>, targets: usize, paths: u8) -> Self {
         let services = table.rows().len() - targets;
-        let target_states = TargetStates::new(targets as u32);
-        let sessions = Sessions::new(services, targets);
-        let paths = Paths::new(targets, paths);
         Self {
             fleet: ArcSwap::default(),
             table,
-            target_states,
-            sessions,
-            verdicts: Verdicts::new(targets),
-            service_verdicts: Verdicts::new(services),
-            causes: Causes::default(),
-            disputes: Disputes::default(),
-            flapping: Flapping::default(),
-            mass_failures: ArcSwap::default(),
+            observed: Observed {
+                target_states: TargetStates::new(targets as u32),
+                sessions: Sessions::new(services, targets),
+                paths: Paths::new(targets, paths),
+                rtt_histograms: RttHistograms::new(targets),
+                recent_pings: RecentPings::new(targets),
+            },
+            published: Published {
+                verdicts: Verdicts::new(targets),
+                service_verdicts: Verdicts::new(services),
+                causes: Causes::default(),
+                disputes: Disputes::default(),
+                flapping: Flapping::default(),
+                mass_failures: ArcSwap::default(),
+            },
+            last_run: LastRun::default(),
             maintenance: Arc::default(),
             orders: Arc::default(),
-            paths,
-            rtt_histograms: RttHistograms::new(targets),
-            recent_pings: RecentPings::new(targets),
             ports: OnceLock::new(),
             probers: ProberHealth::default(),
             events: Events::default(),
-            new_targets: OnceLock::new(),
-            long_stop: OnceLock::new(),
             shared: OnceLock::new(),
         }
     }
@@ -151,8 +172,8 @@ impl Live {
             maintenance: self.maintenance.targets(&fleet),
             fleet,
             at: clock::monotonic(),
-            disputes: self.disputes.all(),
-            flapping: self.flapping.all(),
+            disputes: self.published.disputes.all(),
+            flapping: self.published.flapping.all(),
             live: self,
             wall: RealtimeClock {
                 offset: clock::offset(),
@@ -175,7 +196,7 @@ impl Snapshot<'_> {
 
     /// Returns the mass failures that last.
     pub fn mass_failures(&self) -> Arc<Vec<MassFailure>> {
-        self.live.mass_failures.load_full()
+        self.live.published.mass_failures.load_full()
     }
 
     /// Returns the health of the probers.
@@ -195,12 +216,12 @@ impl Snapshot<'_> {
 
     /// Returns the verdict on a target.
     pub fn verdict(&self, target: TargetIndex) -> Verdict {
-        self.live.verdicts.get(target)
+        self.live.published.verdicts.get(target)
     }
 
     /// Returns the verdict on a service.
     pub fn service_verdict(&self, service: ServiceIndex) -> Verdict {
-        self.live.service_verdicts.get(service)
+        self.live.published.service_verdicts.get(service)
     }
 
     /// Returns the real time of a moment.

@@ -62,7 +62,7 @@ pub struct LogOptions {
     )]
     format: Format,
 
-    /// Log only what is at least this severe [default: info, or what RUST_LOG says]
+    /// Minimum severity to log [default: info, or what RUST_LOG says]
     #[arg(long = "log.level", value_name = "LEVEL", value_enum)]
     level: Option<Severity>,
 }

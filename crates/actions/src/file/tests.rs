@@ -118,7 +118,7 @@ async fn new_monitor_does_not_put_back_who_may_be_down() {
 
     let judge = |index, state| {
         let verdict = Verdict::new(state, &Cause::Answers, Moment(1));
-        live.verdicts.set(TargetIndex(index), verdict);
+        live.published.verdicts.set(TargetIndex(index), verdict);
     };
     judge(0, State::Up);
     judge(1, State::Dead);

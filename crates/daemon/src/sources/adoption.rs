@@ -80,7 +80,7 @@ impl Adoption {
     pub fn after(&self, beats: Beats, fleet: &Fleet, live: &Live) -> Vec<Adopted> {
         let services = fleet.services();
         let dead: HashSet<_> = services
-            .filter(|&(number, _)| live.sessions.state(number) == State::Dead)
+            .filter(|&(number, _)| live.observed.sessions.state(number) == State::Dead)
             .map(|(_, service)| service.identity)
             .collect();
         let mut services = self.services.clone();

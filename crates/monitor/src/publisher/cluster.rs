@@ -30,7 +30,7 @@ impl Publisher {
         let Some(cluster) = self.cluster.as_mut().filter(|_| is_down) else {
             return false;
         };
-        let cause = number.cause(verdict, &self.fleet, &self.live.service_verdicts);
+        let cause = number.cause(verdict, &self.fleet, &self.live.published.service_verdicts);
         cluster.restore_opinion(number.row(&self.live), state, cause);
         true
     }
@@ -38,14 +38,14 @@ impl Publisher {
     /// Judges what still has its verdict of the last run, if there was time to hear the other monitors by `now`, and its mass
     /// failures.
     pub(super) fn end_restored(&mut self, now: Moment) {
-        if now < self.restored_until {
+        if now < self.last_run.until {
             return;
         }
         self.suspects.end_restored(&self.live, &self.fleet);
         if self.cluster.is_none() {
             return;
         }
-        let rows = self.restored.take();
+        let rows = self.last_run.verdicts.take();
         for &row in &rows {
             self.update_from_cluster(Number::of_row(row, &self.live), now);
         }
@@ -82,7 +82,7 @@ impl Publisher {
             let found = class.map(|class| class.time_to_miss(class.policy.dead_after));
             found.is_some_and(|found| u128::from(now.since(since)) > found.as_nanos())
         };
-        let disputed = self.live.disputes.report(lasts);
+        let disputed = self.live.published.disputes.report(lasts);
         for &index in disputed.iter().take(LINES) {
             if let (Some(cluster), Some(target)) = (&self.cluster, self.fleet.target(index)) {
                 let sides = cluster.describe_sides(index.0, now);
@@ -101,7 +101,7 @@ impl Publisher {
             return;
         };
         let row = number.row(&self.live);
-        if self.restored.has(row) {
+        if self.last_run.verdicts.has(row) {
             let own = |cluster: &ClusterVerdicts| cluster.own_opinion(row);
             let is_open = match state {
                 // After a start the others are not heard yet.
@@ -110,15 +110,15 @@ impl Publisher {
                 State::Up => self.cluster.as_deref().map(own) == Some(State::Pending),
                 _ => false,
             };
-            if is_open && now < self.restored_until {
+            if is_open && now < self.last_run.until {
                 return;
             }
-            self.restored.remove(row);
+            self.last_run.verdicts.remove(row);
         }
         let before = self.state(number);
         self.judge(number, state, cause, now);
         match number {
-            Number::Target(target) => self.live.disputes.set(target, is_disputed, now),
+            Number::Target(target) => self.live.published.disputes.set(target, is_disputed, now),
             Number::Service(_) if (before == State::Dead) != (state == State::Dead) => {
                 if let Some(target) = number.target_index(&self.fleet) {
                     self.update_from_cluster(Number::Target(target), now);

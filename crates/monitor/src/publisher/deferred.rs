@@ -82,7 +82,7 @@ impl Publisher {
         let host = number.target_index(&self.fleet)?;
         let is_silent = matches!(number, Number::Target(_))
             || !matches!(
-                self.live.target_states.opinion(host).state,
+                self.live.observed.target_states.opinion(host).state,
                 State::Up | State::Overloaded | State::Zombie
             );
         (is_silent && self.class_of(number).is_some_and(holds)).then_some(host)

@@ -60,6 +60,6 @@ impl Publisher {
 
     fn show_flapping(&self, number: Number, is_flapping: bool) {
         let row = RowIndex(number.row(&self.live));
-        self.live.flapping.set(row, is_flapping);
+        self.live.published.flapping.set(row, is_flapping);
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use heartprobe_core::{cause::Cause, fleet::Fleet, time::Moment, verdict::State};
 
-use super::{Number, Publisher, RESTORED_FOR};
+use super::{Number, Publisher};
 
 impl Publisher {
     /// Shows this fleet from `now` on. Whoever is new in it is pending before anybody sees it: under its name nobody reads or
@@ -13,7 +13,7 @@ impl Publisher {
         let old = std::mem::replace(&mut self.fleet, fleet);
         self.suspects.forget_fleet();
         let fleet = &self.fleet.clone();
-        self.live.recent_pings.set_fleet_size(fleet.len());
+        self.live.observed.recent_pings.set_fleet_size(fleet.len());
         let cluster = self.cluster.as_mut();
         let new = cluster.map_or_else(Vec::new, |cluster| cluster.set_fleet(fleet, now));
         let changed: Vec<Number> = Number::all_of([&old, fleet])
@@ -22,7 +22,7 @@ impl Publisher {
         // At the start there may be verdicts of the last run.
         let is_first = old.groups.is_empty();
         if is_first {
-            self.restored_until = now + RESTORED_FOR;
+            self.last_run.begin_grace(now);
             self.suspects.restore(&self.live);
         }
         for &number in &changed {
@@ -33,11 +33,10 @@ impl Publisher {
                 && self.state(number) != State::Pending
                 && (self.cluster.is_none() || self.restore_opinion(number))
             {
-                self.restored.insert(number.row(&self.live));
-                self.restored_until = now + RESTORED_FOR;
+                self.last_run.keep(number.row(&self.live), now);
                 continue;
             }
-            self.restored.remove(number.row(&self.live));
+            self.last_run.verdicts.remove(number.row(&self.live));
             self.forget_outages(number);
             // Who is only called otherwise from now on stays in its state. If its death waits, it goes on waiting.
             let is_renamed = [&old, fleet].map(|fleet| number.target(fleet).is_some()) == [true; 2];
@@ -51,7 +50,7 @@ impl Publisher {
             let (state, cause) = known.unwrap_or_else(|| self.first_verdict(number, now));
             self.set(number, state, &cause, now);
             if let Number::Target(target) = number {
-                self.live.disputes.set(target, false, now);
+                self.live.published.disputes.set(target, false, now);
             }
         }
         self.metrics.set_groups(&fleet.groups);
@@ -61,7 +60,7 @@ impl Publisher {
             let states = [Some(self.state(number)), None];
             self.publish_event(&old, number, states, Cause::Removed, now);
         }
-        let continued = std::mem::take(&mut self.continued);
+        let continued = std::mem::take(&mut self.last_run.continued);
         for &number in &changed {
             let Some(target) = number
                 .target_index(fleet)
@@ -74,15 +73,14 @@ impl Publisher {
                 continue;
             }
             let verdict = self.verdict(number);
-            let cause = number.cause(verdict, fleet, &self.live.service_verdicts);
+            let cause = number.cause(verdict, fleet, &self.live.published.service_verdicts);
             self.publish_event(fleet, number, [None, Some(verdict.state())], cause, now);
         }
         for row in new {
             let number = Number::of_row(row, &self.live);
             // The others may not have it yet. Until they have said so, it is not up.
             if !is_first && self.state(number) == State::Pending {
-                self.restored.insert(row);
-                self.restored_until = now + RESTORED_FOR;
+                self.last_run.keep(row, now);
             }
             self.update_from_cluster(number, now);
         }

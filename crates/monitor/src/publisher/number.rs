@@ -33,13 +33,13 @@ impl Number {
     pub fn row(self, live: &Live) -> u32 {
         match self {
             Self::Target(index) => index.0,
-            Self::Service(index) => live.sessions.row_index(index).0,
+            Self::Service(index) => live.observed.sessions.row_index(index).0,
         }
     }
 
     /// Returns what has this row.
     pub fn of_row(row: u32, live: &Live) -> Self {
-        match row.checked_sub(live.target_states.capacity()) {
+        match row.checked_sub(live.observed.target_states.capacity()) {
             None => Self::Target(TargetIndex(row)),
             Some(service) => Self::Service(ServiceIndex(service)),
         }

@@ -196,7 +196,11 @@ fn events_name_the_right_target_after_a_reload() {
             "web a: none -> pending, no result yet",
         ]
     );
-    publisher.live.disputes.set(TargetIndex(0), true, Moment(0));
+    publisher
+        .live
+        .published
+        .disputes
+        .set(TargetIndex(0), true, Moment(0));
     let third = Report::Fleet(names([Some("c"), Some("b."), Some("a")]));
     assert_eq!(
         told(&mut publisher, vec![third]),
@@ -206,7 +210,7 @@ fn events_name_the_right_target_after_a_reload() {
             "web b.: none -> up, it has a new name",
         ]
     );
-    assert!(publisher.live.disputes.all().is_empty());
+    assert!(publisher.live.published.disputes.all().is_empty());
     let snapshot = publisher.live.snapshot();
     let states = snapshot
         .readings(None)
@@ -223,7 +227,7 @@ fn restored_verdict_stays_until_there_is_evidence() {
     let [dead, back] = [0, 1].map(TargetIndex);
     for target in [dead, back] {
         let verdict = Verdict::new(State::Dead, &Cause::Missed(9), Moment(1_000_000));
-        publisher.live.verdicts.set(target, verdict);
+        publisher.live.published.verdicts.set(target, verdict);
     }
     publisher.publish(vec![Report::Fleet(fleet(
         ["a", "b"].map(|name| Some(name.into())).into_iter(),
@@ -232,15 +236,27 @@ fn restored_verdict_stays_until_there_is_evidence() {
         opinion(0, State::Critical, 2_000_000),
         opinion(1, State::Critical, 2_000_000),
     ]);
-    assert_eq!(publisher.live.verdicts.get(dead).since(), Moment(1_000_000));
+    assert_eq!(
+        publisher.live.published.verdicts.get(dead).since(),
+        Moment(1_000_000)
+    );
     publisher.publish(vec![
         opinion(0, State::Dead, 3_000_000),
         opinion(1, State::Up, 3_000_000),
     ]);
-    assert_eq!(publisher.live.verdicts.get(dead).since(), Moment(1_000_000));
-    assert_eq!(publisher.live.verdicts.get(back).state(), State::Up);
+    assert_eq!(
+        publisher.live.published.verdicts.get(dead).since(),
+        Moment(1_000_000)
+    );
+    assert_eq!(
+        publisher.live.published.verdicts.get(back).state(),
+        State::Up
+    );
     publisher.publish(vec![opinion(1, State::Critical, 4_000_000)]);
-    assert_eq!(publisher.live.verdicts.get(back).state(), State::Critical);
+    assert_eq!(
+        publisher.live.published.verdicts.get(back).state(),
+        State::Critical
+    );
 }
 
 #[test]
@@ -255,7 +271,7 @@ fn first_answer_ends_an_outage_of_the_last_run() {
             target: name.into(),
         })
     };
-    publisher.unwell_before = ["a", "b"].map(|name| (id(name), State::Dead)).into();
+    publisher.last_run.unwell = ["a", "b"].map(|name| (id(name), State::Dead)).into();
     publisher.publish(vec![
         opinion(0, State::Up, 1),
         opinion(1, State::Critical, 1),
@@ -272,14 +288,14 @@ fn first_answer_ends_an_outage_of_the_last_run() {
         ]
         .map(|(from, to)| (Some(from), Some(to)))
     );
-    assert!(publisher.unwell_before.is_empty());
+    assert!(publisher.last_run.unwell.is_empty());
 }
 
 #[test]
 fn mass_failure_is_shown_once_its_first_host_is_dead() {
     let all = |state, at| (0..20).map(move |host| opinion(host, state, at)).collect();
     let failures = |publisher: &Publisher| {
-        let failures = publisher.live.mass_failures.load();
+        let failures = publisher.live.published.mass_failures.load();
         failures.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
     let mut publisher = publisher(20);
@@ -304,23 +320,23 @@ fn mass_failure_outlives_a_restart() {
     for (state, hosts) in [(State::Up, 0..20), (State::Dead, 0..14)] {
         before.publish(opinions(hosts, state, 1_000_000));
     }
-    let failures = before.live.mass_failures.load_full();
+    let failures = before.live.published.mass_failures.load_full();
     assert_eq!(failures.len(), 1);
 
     let mut after = publisher(20);
     after.judge_deferred(Moment(1));
     for host in (0..14).map(TargetIndex) {
-        let verdict = before.live.verdicts.get(host);
-        after.live.verdicts.set(host, verdict);
+        let verdict = before.live.published.verdicts.get(host);
+        after.live.published.verdicts.set(host, verdict);
     }
-    after.live.mass_failures.store(failures.clone());
+    after.live.published.mass_failures.store(failures.clone());
     after.publish(vec![hosts(20, MassFailureMode::Tell)]);
     after.publish(opinions(14..20, State::Up, 2_000_000));
-    assert_eq!(after.live.mass_failures.load_full(), failures);
-    after.end_restored(after.restored_until);
-    assert_eq!(after.live.mass_failures.load_full(), failures);
+    assert_eq!(after.live.published.mass_failures.load_full(), failures);
+    after.end_restored(after.last_run.until);
+    assert_eq!(after.live.published.mass_failures.load_full(), failures);
     after.publish(opinions(0..14, State::Up, 3_000_000));
-    assert!(after.live.mass_failures.load().is_empty());
+    assert!(after.live.published.mass_failures.load().is_empty());
 }
 
 #[test]
@@ -341,9 +357,12 @@ fn changes_while_flapping_are_recorded_but_not_logged() {
     let flapping: Vec<_> = deaths.map(|event| event.is_flapping).collect();
     assert_eq!(flapping, [false, false, false, true, true]);
     let told = live.events.count(|_, to| to == Some(State::Dead));
-    assert_eq!((told, live.flapping.all()), (3, [RowIndex(0)].into()));
+    assert_eq!(
+        (told, live.published.flapping.all()),
+        (3, [RowIndex(0)].into())
+    );
     publisher.settle(Moment(30 * MINUTE));
-    assert!(live.flapping.all().is_empty());
+    assert!(live.published.flapping.all().is_empty());
 }
 
 /// The first so many of 20 hosts, with this `mass_failure`.
@@ -359,7 +378,12 @@ fn opinions(hosts: std::ops::Range<u32>, state: State, at: u64) -> Vec<Report> {
 }
 
 fn state(publisher: &Publisher, host: u32) -> State {
-    publisher.live.verdicts.get(TargetIndex(host)).state()
+    publisher
+        .live
+        .published
+        .verdicts
+        .get(TargetIndex(host))
+        .state()
 }
 
 /// Returns a publisher of 20 hosts that have fallen silent together and are `unknown` for it.
@@ -402,16 +426,16 @@ fn hold_outlives_a_restart() {
     let before = publisher_in_a_mass_failure();
     let mut after = publisher(20);
     for host in (0..20).map(TargetIndex) {
-        let verdict = before.live.verdicts.get(host);
-        after.live.verdicts.set(host, verdict);
+        let verdict = before.live.published.verdicts.get(host);
+        after.live.published.verdicts.set(host, verdict);
     }
-    let failures = before.live.mass_failures.load_full();
-    after.live.mass_failures.store(failures);
+    let failures = before.live.published.mass_failures.load_full();
+    after.live.published.mass_failures.store(failures);
     after.publish(vec![hosts(20, MassFailureMode::Hold)]);
     for (state, at) in [(State::Critical, 20), (State::Dead, 21)] {
         after.publish(opinions(0..20, state, at * 1_000_000_000));
     }
-    after.end_restored(after.restored_until);
+    after.end_restored(after.last_run.until);
     for second in [22, 60] {
         after.judge_deferred(Moment(second * 1_000_000_000));
     }
@@ -480,7 +504,7 @@ fn mass_failure_after_a_maintenance_is_noticed() {
     publisher.live.maintenance.add(maintenance(true));
     publisher.publish(opinions(1..20, State::Critical, 3));
     publisher.publish(opinions(1..2, State::Dead, 4));
-    assert_eq!(publisher.live.mass_failures.load().len(), 1);
+    assert_eq!(publisher.live.published.mass_failures.load().len(), 1);
 }
 
 #[test]
@@ -512,7 +536,9 @@ fn service_on_a_live_host_is_dead_during_a_mass_failure() {
         beats: None,
     };
     let ping_state = PingState::in_state(State::Up);
-    live.target_states.set(TargetIndex(0), ping_state, up);
+    live.observed
+        .target_states
+        .set(TargetIndex(0), ping_state, up);
     let dead = |host| Report::Opinion {
         target: TargetIndex(host),
         service: Some(ServiceIndex(host)),
@@ -521,6 +547,11 @@ fn service_on_a_live_host_is_dead_during_a_mass_failure() {
         at: Moment(4),
     };
     publisher.publish(vec![dead(0), dead(1)]);
-    let states = [0, 1].map(|service| live.service_verdicts.get(ServiceIndex(service)).state());
+    let states = [0, 1].map(|service| {
+        live.published
+            .service_verdicts
+            .get(ServiceIndex(service))
+            .state()
+    });
     assert_eq!(states, [State::Dead, State::Unknown]);
 }

@@ -164,10 +164,17 @@ impl SavedCounters {
         FILE.replace(folder, |file| write(exporter, earlier, true, file))
     }
 
+    /// Returns whether they were saved so long ago that beats may have been lost meanwhile.
+    pub fn follows_long_stop(&self) -> bool {
+        let Some(Record::Start { time, .. }) = self.records().flatten().next() else {
+            return false;
+        };
+        clock::realtime().saturating_sub(time) > outages::SHORT
+    }
+
     /// Has the monitor and its groups continue with their counters. To be called before the first fleet is probed.
     pub fn restore_totals(
         &self,
-        live: &Live,
         fleet: &Fleet,
         metrics: &MonitorMetrics,
         received: &ReceiveCounters,
@@ -180,13 +187,7 @@ impl SavedCounters {
         let (mut series, mut groups) = (HashMap::new(), Vec::<(Arc<str>, _)>::new());
         for record in self.records().flatten() {
             match record {
-                Record::Start {
-                    time, is_complete, ..
-                } => {
-                    if clock::realtime().saturating_sub(time) > outages::SHORT {
-                        // It is set only here.
-                        let _ = live.long_stop.set(clock::monotonic());
-                    }
+                Record::Start { is_complete, .. } => {
                     if !is_complete {
                         tracing::info!(
                             "counters start at 0: the last run was killed, or could not save them"
@@ -234,13 +235,16 @@ impl SavedCounters {
                 Record::Target(.., counts) => {
                     is_known[target.get()] = true;
                     if counts != TargetCounts::default() {
-                        live.target_states
+                        live.observed
+                            .target_states
                             .set_counts(live.table.rows(), target, counts);
                         count += 1;
                     }
                 }
                 Record::TargetRtt(buckets, sum_ns) => {
-                    live.rtt_histograms.set(target, &unfold(&buckets, sum_ns));
+                    live.observed
+                        .rtt_histograms
+                        .set(target, &unfold(&buckets, sum_ns));
                 }
                 Record::Service(name, session) => {
                     let mut services = fleet.services_of(target);
@@ -371,11 +375,16 @@ impl TargetFinder<'_> {
 /// Has a service continue.
 fn restore_session(live: &Live, index: ServiceIndex, service: &Service, mut session: SavedSession) {
     // The verdict is newer than this: what it tells of a failure counts.
-    let cause = live.service_verdicts.get(index).cause(|_| Arc::default());
+    let cause = live
+        .published
+        .service_verdicts
+        .get(index)
+        .cause(|_| Arc::default());
     let has_failed = matches!(cause, Cause::FailureReported(_));
     session.memory.failed = if has_failed { session.seq } else { 0 };
     let rows = live.table.rows();
-    live.sessions
+    live.observed
+        .sessions
         .restore(rows, index, service.identity, &session);
 }
 
@@ -418,14 +427,14 @@ fn write(
         name.clear();
         // Writing to a string cannot fail.
         let _ = write!(name, "{}", target.label());
-        let counts = live.target_states.counts(rows, index);
+        let counts = live.observed.target_states.counts(rows, index);
         records.write(&Record::Target(class.group, &name, counts))?;
         if class.own_histogram {
-            let rtt = live.rtt_histograms.get(index);
+            let rtt = live.observed.rtt_histograms.get(index);
             records.write(&Record::TargetRtt(fold(&rtt), rtt.sum_ns))?;
         }
         for (service, known) in fleet.services_of(index) {
-            if let Some(session) = live.sessions.save(rows, service) {
+            if let Some(session) = live.observed.sessions.save(rows, service) {
                 records.write(&Record::Service(&known.name, session))?;
             }
         }

@@ -107,7 +107,7 @@ impl Run {
             verdicts.restore_mass_failures(live);
         }
         if let Some(counters) = &saved.counters {
-            counters.restore_totals(live, fleet, metrics, &run.received);
+            counters.restore_totals(fleet, metrics, &run.received);
         }
         saved.restore_first_targets(live, fleet);
         metrics.set_groups(&fleet.groups);
@@ -130,19 +130,22 @@ impl Run {
             boot: 5,
             ..Message::beat(service.into(), 7, seq, 9, at.0)
         };
-        live.sessions
+        live.observed
+            .sessions
             .row(live.table.rows(), index)
             .open_session(&beat, at.0);
         let memory = SessionMemory {
             epoch: 9,
             ..SessionMemory::default()
         };
-        live.sessions.remember(index, &Arc::new(memory));
+        live.observed.sessions.remember(index, &Arc::new(memory));
     }
 
     fn counts(&self, target: u32) -> TargetCounts {
         let (target, live) = (TargetIndex(target), self.live());
-        live.target_states.counts(live.table.rows(), target)
+        live.observed
+            .target_states
+            .counts(live.table.rows(), target)
     }
 }
 
@@ -154,13 +157,17 @@ async fn verdicts_survive_a_restart() {
     let since = clock::monotonic().saturating_sub(5 * SECOND);
     let [a, b, c] = [0, 1, 2].map(TargetIndex);
     let dead = Verdict::new(State::Dead, &Cause::Missed(3), since);
-    before.live().verdicts.set(b, dead);
+    before.live().published.verdicts.set(b, dead);
     let up = Verdict::new(State::Up, &Cause::Answers, since);
-    before.live().verdicts.set(c, up);
+    before.live().published.verdicts.set(c, up);
     let mass_failure = Cause::MassFailure(Arc::default());
     for (target, cause) in [(3, mass_failure), (4, Cause::PingsUnsent)] {
         let unknown = Verdict::new(State::Unknown, &cause, since);
-        before.live().verdicts.set(TargetIndex(target), unknown);
+        before
+            .live()
+            .published
+            .verdicts
+            .set(TargetIndex(target), unknown);
     }
     let failure = MassFailure {
         scope: FailureScope::Group,
@@ -169,11 +176,15 @@ async fn verdicts_survive_a_restart() {
         silent: vec![("a".into(), 1)],
         since,
     };
-    before.live().mass_failures.store(vec![failure].into());
+    before
+        .live()
+        .published
+        .mass_failures
+        .store(vec![failure].into());
     before.save(folder.path());
 
     let after = Run::after(folder.path(), &fleet(&["x", "b", "c", "new", "d", "e"])).await;
-    let verdicts = &after.live().verdicts;
+    let verdicts = &after.live().published.verdicts;
     let verdict = verdicts.get(b);
     assert_eq!(verdict.state(), State::Dead);
     assert_eq!(verdict.cause(|_| "".into()), Cause::Missed(3));
@@ -188,13 +199,13 @@ async fn verdicts_survive_a_restart() {
         [State::Unknown, State::Pending],
         "d was dead in a mass failure"
     );
-    let failures = after.live().mass_failures.load();
+    let failures = after.live().published.mass_failures.load();
     assert_eq!(
         failures[0].to_string(),
         "1 of 3 hosts of group a do not answer: suspect what they have in common"
     );
     assert!(failures[0].since.0.abs_diff(since.0) < 100_000_000);
-    let new = after.live().new_targets.get().unwrap();
+    let new = after.live().last_run.new_targets.get().unwrap();
     assert_eq!(
         new.iter().map(|id| &*id.target).collect::<Vec<_>>(),
         ["x", "new"]
@@ -208,9 +219,13 @@ async fn changes_are_known_even_if_the_monitor_was_killed_before_it_saved() {
     let before = Run::new(&fleet);
     let dead = Verdict::new(State::Dead, &Cause::Missed(3), clock::monotonic());
     for target in 0..3 {
-        before.live().verdicts.set(TargetIndex(target), dead);
+        before
+            .live()
+            .published
+            .verdicts
+            .set(TargetIndex(target), dead);
         let service = ServiceIndex(target);
-        before.live().service_verdicts.set(service, dead);
+        before.live().published.service_verdicts.set(service, dead);
     }
     before.save(folder.path());
     let event = |id: u64, target: &str, service: Option<&str>, to| {
@@ -237,10 +252,14 @@ async fn changes_are_known_even_if_the_monitor_was_killed_before_it_saved() {
 
     let after = Run::after(folder.path(), &fleet).await;
     let live = after.live();
-    let hosts = [0, 1, 2].map(|target| live.verdicts.get(TargetIndex(target)).state());
+    let hosts = [0, 1, 2].map(|target| live.published.verdicts.get(TargetIndex(target)).state());
     assert_eq!(hosts, [State::Pending, State::Pending, State::Dead]);
-    let services =
-        [0, 1, 2].map(|service| live.service_verdicts.get(ServiceIndex(service)).state());
+    let services = [0, 1, 2].map(|service| {
+        live.published
+            .service_verdicts
+            .get(ServiceIndex(service))
+            .state()
+    });
     assert_eq!(services, [State::Dead, State::Dead, State::Pending]);
 }
 
@@ -256,7 +275,7 @@ async fn sessions_survive_a_restart() {
         (2, Cause::SessionEnded),
     ] {
         let verdict = Verdict::new(State::Dead, &cause, now);
-        let verdicts = &before.live().service_verdicts;
+        let verdicts = &before.live().published.service_verdicts;
         verdicts.set(ServiceIndex(service), verdict);
     }
     for service in 0..3 {
@@ -267,19 +286,19 @@ async fn sessions_survive_a_restart() {
 
     let after = Run::after(folder.path(), &fleet).await;
     let live = after.live();
-    let states = services.map(|service| live.sessions.state(service));
+    let states = services.map(|service| live.observed.sessions.state(service));
     assert_eq!(states, [State::Pending, State::Dead, State::Dead]);
-    let failed = services.map(|service| live.sessions.memory(service).unwrap().failed);
+    let failed = services.map(|service| live.observed.sessions.memory(service).unwrap().failed);
     assert_eq!(failed, [0, 41, 0], "as the verdict tells");
-    assert_eq!(live.long_stop.get(), None);
+    assert_eq!(live.last_run.long_stop.get(), None);
     let rows = live.table.rows();
     for service in services {
-        let row = live.sessions.row(rows, service);
+        let row = live.observed.sessions.row(rows, service);
         let newest = row.newest_beat();
         assert_eq!(newest.seq, 41);
         assert!(newest.at.abs_diff(now.0) < 100_000_000);
         assert_eq!(row.received(), 2);
-        let memory = live.sessions.memory(service).unwrap();
+        let memory = live.observed.sessions.memory(service).unwrap();
         assert!(!memory.senders.admit(5, newest.time), "a replay");
     }
 
@@ -288,11 +307,12 @@ async fn sessions_survive_a_restart() {
     let after = Run::after(folder.path(), &fleet).await;
     let live = after.live();
     let newest = live
+        .observed
         .sessions
         .row(live.table.rows(), services[1])
         .newest_beat();
     assert_eq!((newest.at, newest.seq), (0, 41));
-    let memory = live.sessions.memory(services[1]).unwrap();
+    let memory = live.observed.sessions.memory(services[1]).unwrap();
     assert!(!memory.senders.admit(5, newest.time));
 }
 
@@ -343,11 +363,12 @@ fn files_are_as_small_as_documented() {
         };
         let target = TargetIndex(host);
         let live = run.live();
-        live.target_states
+        live.observed
+            .target_states
             .set_counts(live.table.rows(), target, counts);
         let since = Moment(u64::from(missed) * SECOND);
         let dead = Verdict::new(State::Dead, &Cause::Missed(3), since);
-        run.live().verdicts.set(target, dead);
+        run.live().published.verdicts.set(target, dead);
     }
     run.save(folder.path());
     let hosts = ["verdicts.json.gz", "counters.gz"].map(|name| size(name) / u64::from(HOSTS));
@@ -366,7 +387,7 @@ static FILES: LazyLock<[Vec<u8>; 2]> = LazyLock::new(|| {
     let folder = tempfile::tempdir().unwrap();
     let run = Run::new(&fleet(&["a", "b"]));
     let dead = Verdict::new(State::Dead, &Cause::Missed(3), Moment(SECOND));
-    run.live().verdicts.set(TargetIndex(0), dead);
+    run.live().published.verdicts.set(TargetIndex(0), dead);
     run.beat(0, 1, Moment(SECOND));
     run.save(folder.path());
     ["verdicts.json.gz", "counters.gz"].map(|name| fs::read(folder.path().join(name)).unwrap())
@@ -428,9 +449,9 @@ proptest! {
                 let row = &live.table.rows()[target];
                 let seq = row.open();
                 row.record(seq, rtt, late, u32::MAX, 0);
-                live.target_states.count_ping(target);
-                live.rtt_histograms.observe(target, row.pong());
-                live.target_states.see_boot(target, rtt);
+                live.observed.target_states.count_ping(target);
+                live.observed.rtt_histograms.observe(target, row.pong());
+                live.observed.target_states.see_boot(target, rtt);
                 now.beat(target.0, counts.pings + 1, Moment(SECOND));
                 now.received.count(Fate::Stale);
                 now.received.count_beat(BeatFate::Ok);
@@ -439,7 +460,7 @@ proptest! {
                 counts.pings += 1;
                 counts.pongs += 1;
                 if late {
-                    live.target_states.count_late(target);
+                    live.observed.target_states.count_late(target);
                     counts.late += 1;
                 }
                 counts.boots += u32::from(counts.boot != 0 && counts.boot != rtt);
@@ -453,9 +474,9 @@ proptest! {
             let live = last.live();
             for (name, &(counts, sum, beats)) in (0..).zip(&expected) {
                 prop_assert_eq!(last.counts(name), counts);
-                let rtt = live.rtt_histograms.get(TargetIndex(name));
+                let rtt = live.observed.rtt_histograms.get(TargetIndex(name));
                 prop_assert_eq!((rtt.sum_ns, rtt.buckets.iter().sum()), (sum, counts.pongs));
-                let beaten = live.sessions.counts(live.table.rows(), ServiceIndex(name));
+                let beaten = live.observed.sessions.counts(live.table.rows(), ServiceIndex(name));
                 prop_assert_eq!(beaten, ServiceCounts { beats, ..ServiceCounts::default() });
             }
             let received = last.received.received();

@@ -198,7 +198,9 @@ impl SavedVerdicts {
             since: convert(failure.since),
             ..failure.clone()
         });
-        live.mass_failures.store(Arc::new(failures.collect()));
+        live.published
+            .mass_failures
+            .store(Arc::new(failures.collect()));
     }
 
     /// Gives the wanted targets and their services their verdicts. To be called before they are probed.
@@ -220,15 +222,15 @@ impl SavedVerdicts {
             }
             count += 1;
             if is_down(*verdict) {
-                live.verdicts.set(index, moved(*verdict));
+                live.published.verdicts.set(index, moved(*verdict));
             }
             for (service, known) in fleet.services_of(index) {
                 let verdict = services.iter().find(|(name, _)| **name == *known.name);
                 if let Some(&(_, verdict)) = verdict {
-                    live.service_verdicts.set(service, moved(verdict));
+                    live.published.service_verdicts.set(service, moved(verdict));
                     if verdict.state() == State::Dead {
                         // Only a beat changes that, however long ago the last one was.
-                        live.sessions.set_state(service, State::Dead);
+                        live.observed.sessions.set_state(service, State::Dead);
                     }
                 }
             }

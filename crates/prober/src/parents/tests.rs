@@ -103,7 +103,12 @@ impl Chain {
     fn states(&self) -> Vec<State> {
         let state = |level| {
             let target = self.prober.fleet.find(&id(level)).unwrap();
-            self.prober.live.target_states.opinion(target).state
+            self.prober
+                .live
+                .observed
+                .target_states
+                .opinion(target)
+                .state
         };
         (0..self.off.len()).map(state).collect()
     }

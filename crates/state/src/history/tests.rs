@@ -39,9 +39,9 @@ fn live(names: &[&str]) -> Arc<Live> {
 /// Changes the state of a target as the publisher does.
 fn change(live: &Live, target: u32, to: State) {
     let index = TargetIndex(target);
-    let from = live.verdicts.get(index).state();
+    let from = live.published.verdicts.get(index).state();
     let verdict = Verdict::new(to, &Cause::Missed(3), clock::monotonic());
-    live.verdicts.set(index, verdict);
+    live.published.verdicts.set(index, verdict);
     publish(live, target, [Some(from), Some(to)]);
 }
 
@@ -281,14 +281,14 @@ fn target_counts_since_it_is_configured_and_only_while_the_monitor_runs() {
         group: "web".into(),
         target: name.into(),
     });
-    next.new_targets.set(new.into()).unwrap();
+    next.last_run.new_targets.set(new.into()).unwrap();
     for target in [0, 2] {
         change(&next, target, State::Up);
     }
     // It is so since the last run.
     let since = clock::monotonic().saturating_sub(31 * minute * 1_000_000);
     let verdict = Verdict::new(State::Dead, &Cause::Missed(3), since);
-    next.verdicts.set(TargetIndex(1), verdict);
+    next.published.verdicts.set(TargetIndex(1), verdict);
     change(&next, 3, State::Dead);
     let history = record(&next, path);
     until(path, 2);

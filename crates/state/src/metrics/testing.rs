@@ -84,15 +84,15 @@ fn pong(row: &Row, rtt: Duration) {
 /// Three of four beats of the first service arrive, from its second sender; the other service is dead.
 fn beat(live: &Live) {
     let [first, _, third] = [0, 1, 2].map(ServiceIndex);
-    let row = live.sessions.row(live.table.rows(), first);
+    let row = live.observed.sessions.row(live.table.rows(), first);
     row.assign_service([11, 1]);
     row.open_session(&Message::beat(11, 1, 1, 9, 0), 1);
     for seq in [2, 4] {
         row.record_beat(&Message::beat(11, 1, seq, 9, 0), 1);
     }
-    live.sessions.set_lost(first, 1);
-    live.sessions.count_restart(first);
-    let verdicts = &live.service_verdicts;
+    live.observed.sessions.set_lost(first, 1);
+    live.observed.sessions.count_restart(first);
+    let verdicts = &live.published.service_verdicts;
     verdicts.set(first, Verdict::new(State::Up, &Cause::Beats, Moment(0)));
     verdicts.set(
         third,
@@ -104,20 +104,20 @@ fn beat(live: &Live) {
 fn judge(live: &Live, metrics: &MonitorMetrics) {
     let judge = |number, outcome| {
         let target = TargetIndex(number);
-        let before = live.target_states.get(target);
+        let before = live.observed.target_states.get(target);
         let after = before.after(outcome, Policy::default());
         let opinion = Opinion {
             state: after.state,
             beats: (number == 0).then_some(true),
         };
-        live.target_states.set(target, after, opinion);
+        live.observed.target_states.set(target, after, opinion);
         if after.state != before.state {
             let verdict = Verdict::new(after.state, &Cause::Missed(after.missed), Moment(0));
-            live.verdicts.set(target, verdict);
+            live.published.verdicts.set(target, verdict);
             metrics.count_change(if number == 4 { 2 } else { 0 }, after.state);
         }
         match outcome {
-            Outcome::Late => live.target_states.count_late(target),
+            Outcome::Late => live.observed.target_states.count_late(target),
             Outcome::Missed => metrics.count_missed(2, before.state),
             _ => {}
         }
@@ -182,9 +182,9 @@ pub fn sample() -> Exporter {
     live.ports.set(ports).unwrap();
     for ping in 0..80 {
         if ping % 4 == 2 && ping >= 20 {
-            live.paths.record_miss(TargetIndex(3), ping % 4);
+            live.observed.paths.record_miss(TargetIndex(3), ping % 4);
         } else {
-            live.paths.record_answer(TargetIndex(3), ping % 4);
+            live.observed.paths.record_answer(TargetIndex(3), ping % 4);
         }
     }
     let metrics = MonitorMetrics::new();
@@ -199,12 +199,14 @@ pub fn sample() -> Exporter {
     ] {
         for &rtt in rtts {
             rows[number].open();
-            live.target_states.count_ping(TargetIndex(number as u32));
+            live.observed
+                .target_states
+                .count_ping(TargetIndex(number as u32));
             pong(&rows[number], Duration::from_nanos(rtt));
         }
     }
     rows[4].open();
-    live.target_states.count_ping(TargetIndex(4));
+    live.observed.target_states.count_ping(TargetIndex(4));
     judge(&live, &metrics);
     beat(&live);
 

@@ -27,7 +27,11 @@ fn rtt_histogram_is_served_for_each_target() {
     fleet.classes[0].own_histogram = true;
     sample.live.fleet.store(Arc::new(fleet));
     for pong in [(1, 120_000), (2, 95_123)] {
-        sample.live.rtt_histograms.observe(TargetIndex(0), pong);
+        sample
+            .live
+            .observed
+            .rtt_histograms
+            .observe(TargetIndex(0), pong);
     }
     let text = text(&sample);
     let name = "heartprobe_target_rtt_histogram_seconds";
@@ -76,10 +80,15 @@ fn detail_decides_which_targets_have_series() {
 #[test]
 fn only_lasting_disagreement_has_a_series() {
     let sample = sample();
-    sample.live.disputes.set(TargetIndex(0), true, Moment(0));
+    sample
+        .live
+        .published
+        .disputes
+        .set(TargetIndex(0), true, Moment(0));
     // This one has just started.
     sample
         .live
+        .published
         .disputes
         .set(TargetIndex(4), true, Moment(u64::MAX));
     let text = text(&sample);

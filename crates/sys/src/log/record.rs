@@ -17,7 +17,7 @@ pub enum Format {
     /// `time=2026-01-31T12:00:00.000Z level=INFO msg="..."`
     #[default]
     Logfmt,
-    /// The same as an object of JSON
+    /// One JSON object per line
     Json,
     /// Logfmt for systemd's journal: it has the time itself, and reads the level from a prefix (sd-daemon(3)).
     #[value(skip)]

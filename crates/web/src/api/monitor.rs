@@ -107,7 +107,7 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
 
 /// Returns the mass failures that last, a sentence each.
 pub(super) fn mass_failures(live: &Live) -> Vec<String> {
-    let failures = live.mass_failures.load();
+    let failures = live.published.mass_failures.load();
     failures.iter().map(ToString::to_string).collect()
 }
 

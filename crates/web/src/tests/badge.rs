@@ -19,8 +19,8 @@ fn badges_show_states_also_of_odd_names() {
         vec![named("x&y é"), named("z"), named("repaired")],
     )));
     let dead = Verdict::new(State::Dead, &Cause::Missed(3), Moment(0));
-    live.verdicts.set(TargetIndex(0), dead);
-    live.verdicts.set(TargetIndex(2), dead);
+    live.published.verdicts.set(TargetIndex(0), dead);
+    live.published.verdicts.set(TargetIndex(2), dead);
     live.maintenance.add(maintenance_of("repaired"));
     let mut server = Server::start(Exporter {
         live: Arc::new(live),

@@ -20,7 +20,7 @@ fn racks() -> Exporter {
     }));
     for number in (2..40).step_by(4) {
         let dead = Verdict::new(State::Dead, &Cause::Missed(3), Moment(0));
-        live.verdicts.set(TargetIndex(number), dead);
+        live.published.verdicts.set(TargetIndex(number), dead);
     }
     Exporter {
         live: Arc::new(live),
@@ -61,7 +61,11 @@ fn common_label_is_found_also_if_most_hosts_are_dead() {
     let sample = racks();
     for number in (0..40).filter(|number| number % 4 < 2) {
         let dead = Verdict::new(State::Dead, &Cause::Missed(3), Moment(0));
-        sample.live.verdicts.set(TargetIndex(number), dead);
+        sample
+            .live
+            .published
+            .verdicts
+            .set(TargetIndex(number), dead);
     }
     let mut server = Server::start(sample);
     let common = server.get("/api/v1/common?state=dead").text().to_owned();

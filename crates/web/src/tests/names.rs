@@ -31,7 +31,7 @@ fn groups() -> Exporter {
         ..Fleet::default()
     }));
     let dead = Verdict::new(State::Dead, &Cause::Missed(3), Moment(0));
-    live.verdicts.set(TargetIndex(2), dead);
+    live.published.verdicts.set(TargetIndex(2), dead);
     Exporter {
         live: Arc::new(live),
         metrics: Arc::default(),

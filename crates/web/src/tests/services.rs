@@ -37,7 +37,7 @@ fn services_are_found_by_group_state_and_text() {
 #[test]
 fn target_has_its_last_pings() {
     let sample = metrics::testing::sample();
-    let pings = &sample.live.recent_pings;
+    let pings = &sample.live.observed.recent_pings;
     pings.add(TargetIndex(0), Some(1_000_000));
     pings.add(TargetIndex(0), None);
     let mut server = Server::start(sample);

@@ -42,9 +42,11 @@ fn targets_are_listed_in_each_order_in_pages() {
     let mut server = Server::start(metrics::testing::sample());
     let live = server.exporter.live.clone();
     for (number, second) in [(0, 7), (1, 9), (3, 5), (4, 8)] {
-        let verdict = live.verdicts.get(TargetIndex(number));
+        let verdict = live.published.verdicts.get(TargetIndex(number));
         let since = Moment(second * 1_000_000_000);
-        live.verdicts.set(TargetIndex(number), verdict.at(since));
+        live.published
+            .verdicts
+            .set(TargetIndex(number), verdict.at(since));
     }
     for (order, states) in [
         ("newest", ["overloaded", "dead", "up", "pending"]),
@@ -94,7 +96,7 @@ fn silent_target_tells_nothing_of_the_present() {
         [&target["rtt_seconds"], &target["cpu_load"]].map(Value::as_f64)
     };
     assert_eq!(told(), [Some(0.000_095_123), Some(0.4)]);
-    let states = &server.exporter.live.target_states;
+    let states = &server.exporter.live.observed.target_states;
     let dead = Opinion {
         state: State::Dead,
         beats: None,

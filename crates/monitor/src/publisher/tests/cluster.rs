@@ -30,8 +30,10 @@ impl Clustered {
         let live = Arc::new(Live::new(Arc::new(table), 1, 1));
         let cause = Cause::FailureReported("backup".into());
         let restored = |state| Verdict::new(state, &cause, Moment(1_000_000));
-        live.verdicts.set(HOST, restored(host));
-        live.service_verdicts.set(SERVICE, restored(service));
+        live.published.verdicts.set(HOST, restored(host));
+        live.published
+            .service_verdicts
+            .set(SERVICE, restored(service));
         let member = |number: u8| Member {
             name: format!("mon-{number}").into(),
             host: Ipv4Addr::LOCALHOST.to_string().into(),
@@ -109,8 +111,8 @@ impl Clustered {
     fn verdicts(&self) -> [State; 2] {
         let live = &self.publisher.live;
         [
-            live.verdicts.get(HOST).state(),
-            live.service_verdicts.get(SERVICE).state(),
+            live.published.verdicts.get(HOST).state(),
+            live.published.service_verdicts.get(SERVICE).state(),
         ]
     }
 }
@@ -139,7 +141,7 @@ fn monitor_keeps_its_opinions_over_a_restart() {
 fn restored_verdict_waits_for_the_others_but_not_for_long() {
     let mut alone = Clustered::after(State::Dead, State::Pending);
     assert_eq!(alone.verdicts()[0], State::Dead);
-    let later = clock::monotonic() + RESTORED_FOR;
+    let later = clock::monotonic() + super::super::last_run::GRACE;
     alone.publisher.end_restored(later);
     assert_eq!(alone.verdicts()[0], State::Unknown);
 
@@ -163,7 +165,7 @@ fn silence_of_others_does_not_make_a_new_target_up() {
     assert_eq!(first.verdicts()[0], State::Pending);
     // They have had time to say that they do not have it.
     let now = clock::monotonic();
-    first.publisher.restored_until = now;
+    first.publisher.last_run.until = now;
     first.publisher.end_restored(now);
     let events = std::iter::from_fn(|| events.try_recv().ok());
     let events = events.filter(|event| event.subject.target().target == "web-2".into());

@@ -58,10 +58,10 @@ impl SwitchWorld {
         let live = self.world.prober.live.clone();
         let ping_state = PingState::in_state(state).after(outcome, Policy::default());
         let opinion = Opinion { state, beats: None };
-        live.target_states.set(switch, ping_state, opinion);
+        live.observed.target_states.set(switch, ping_state, opinion);
         let now = self.begin + seconds * SECOND;
         self.world.prober.judge_sessions(now);
-        live.sessions.state(FIRST)
+        live.observed.sessions.state(FIRST)
     }
 
     /// The host has answered a ping that was sent so many seconds after the beat.

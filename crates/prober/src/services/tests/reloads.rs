@@ -157,7 +157,7 @@ impl ReloadWorld {
             interface: InterfaceIndex::default(),
             at: now,
         };
-        let (fate, _) = services.receive(&beat, arrival, rows, &live.sessions);
+        let (fate, _) = services.receive(&beat, arrival, rows, &live.observed.sessions);
         self.tell_kernel();
         match fate {
             BeatFate::Ok => Some(service_of(self.directory[&beat.identity()])),
@@ -203,7 +203,10 @@ impl ReloadWorld {
             let row = &rows[index];
             let Some(target) = fleet.target(index) else {
                 assert_eq!(row.address(), None, "{index:?} is free");
-                assert_eq!(live.target_states.opinion(index).state, State::Pending);
+                assert_eq!(
+                    live.observed.target_states.opinion(index).state,
+                    State::Pending
+                );
                 assert!(self.prober.services.hosts.get(index).is_none());
                 continue;
             };
@@ -340,6 +343,7 @@ fn watched(settings: &str, state: State) -> (ReloadWorld, ReloadStage, Moment) {
     world
         .prober
         .live
+        .observed
         .target_states
         .set(TargetIndex(0), ping_state, opinion);
     world.opinions();
@@ -350,13 +354,13 @@ fn watched(settings: &str, state: State) -> (ReloadWorld, ReloadStage, Moment) {
 fn target_and_its_services_change_together() {
     let (mut world, mut stage, now) = watched("services: [web]", State::Zombie);
     let live = world.prober.live.clone();
-    live.sessions.set_state(FIRST, State::Dead);
+    live.observed.sessions.set_state(FIRST, State::Dead);
     stage.config = stage
         .config
         .replace("services: [web]", "pings: off, services: []");
     world.reload(&stage, now);
     assert_eq!(
-        live.target_states.opinion(TargetIndex(0)),
+        live.observed.target_states.opinion(TargetIndex(0)),
         Opinion::default()
     );
     let opinions = world.opinions();
@@ -371,11 +375,11 @@ fn target_and_its_services_change_together() {
 fn evidence_from_beats_holds_until_pings_prove_more() {
     let (mut world, mut stage, now) = watched("pings: off, services: [web]", State::Dead);
     let live = world.prober.live.clone();
-    live.sessions.set_state(FIRST, State::Dead);
+    live.observed.sessions.set_state(FIRST, State::Dead);
     stage.config = stage.config.replace("pings: off", "pings: on");
     world.reload(&stage, now);
     assert_eq!(
-        live.target_states.opinion(TargetIndex(0)).state,
+        live.observed.target_states.opinion(TargetIndex(0)).state,
         State::Dead
     );
     assert_eq!(world.opinions(), []);
@@ -390,7 +394,7 @@ fn longer_timeout_is_not_counted_against_a_service_later() {
     world.reload(&stage, now);
     let states = [0, 1, 2, 3].map(|seconds| {
         world.prober.judge_sessions(now + seconds * second);
-        world.prober.live.sessions.state(FIRST)
+        world.prober.live.observed.sessions.state(FIRST)
     });
     assert_eq!(states, [State::Up, State::Up, State::Critical, State::Dead]);
 }
