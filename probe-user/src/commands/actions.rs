@@ -22,7 +22,7 @@ use heartprobe_sys::{
     stdout,
 };
 
-/// Try the actions of a configuration, or hold them all
+/// Test an action, or hold and resume all actions
 ///
 /// Actions are what the monitor does when a verdict changes, see docs/actions.md.
 #[derive(Debug, clap::Args)]

@@ -14,7 +14,7 @@ use heartprobe_sys::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Send beats for the services of this host that work, and answer pings
+/// Check local services, send their heartbeats, and answer pings
 ///
 /// Each service has a check. While it passes, every monitor gets beats of the service. The agent itself sends beats as the
 /// service named agent. It answers pings like heartprobe reflect. SIGHUP reloads the configuration, and an error in it changes

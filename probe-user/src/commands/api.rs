@@ -47,7 +47,7 @@ pub struct ApiArgs {
     #[command(flatten)]
     monitor: MonitorArgs,
 
-    /// How the answer is printed
+    /// Output format
     #[arg(long, value_enum, default_value_t)]
     output: Output,
 }

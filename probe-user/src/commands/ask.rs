@@ -16,7 +16,7 @@ use super::api::{ClientArgs, DEFAULT_URL, unanswered};
 /// More than any answer has.
 const MAX_ANSWER: usize = 1 << 16;
 
-/// Ask a monitor whether a target works
+/// Query the state of one target, for scripts
 ///
 /// The exit status is 0 if it does or if the monitor cannot tell, 1 if it is critical, dead or a zombie, and 2 if there is no
 /// answer or no such target.

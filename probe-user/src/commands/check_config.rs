@@ -56,7 +56,7 @@ pub struct CheckConfigArgs {
     )]
     config_file: PathBuf,
 
-    /// Also check the file that run has as its --web.config.file
+    /// Also check this web configuration
     #[arg(long = "web.config.file", value_name = "FILE")]
     web_config: Option<PathBuf>,
 

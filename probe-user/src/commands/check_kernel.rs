@@ -15,7 +15,7 @@ use heartprobe_sys::{
 
 use super::table::{Alignment, write_table};
 
-/// Check what the kernel of this machine can do for heartprobe
+/// Check which eBPF and AF_XDP features this kernel supports
 ///
 /// Has the kernel verify each eBPF program, and prints the number of instructions. Needs no configuration, but the same
 /// privileges as `run`. Whatever a kernel lacks, `run` does through sockets. The exit code is 0 if the kernel accepts every

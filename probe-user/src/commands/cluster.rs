@@ -12,7 +12,7 @@ use super::{
     table::{Alignment, write_table},
 };
 
-/// Show what a monitor knows of its cluster
+/// Show the members and votes of a cluster
 #[derive(Debug, Args)]
 pub struct ClusterArgs {
     #[command(subcommand)]

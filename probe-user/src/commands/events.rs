@@ -17,7 +17,7 @@ use super::{
 /// How often new events are asked for.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Show which targets and services changed their state, when and why
+/// Show the state changes of targets and services
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe events --since 2h --group web
@@ -40,7 +40,7 @@ pub struct EventsArgs {
     #[arg(long)]
     target: Option<String>,
 
-    /// Only changes to these states, with commas between them
+    /// Only changes to these states, comma-separated
     #[arg(long, value_name = "STATES")]
     state: Option<String>,
 

@@ -18,7 +18,7 @@ const NOT_NOW: u8 = 75;
 /// How often to ask while a job runs, at least and at most.
 const ASK_AGAIN: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(1)];
 
-/// Run a job only while a service of this host lives
+/// Run a job only while a local service is healthy
 ///
 /// Asks the agent of this host: the service lives if its check passes, and most monitors have acknowledged its heartbeats within
 /// the session timeout. If not, or if there is no agent, nothing is run: the exit code is 75, and standard error has the reason.

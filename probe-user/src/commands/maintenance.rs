@@ -12,7 +12,7 @@ use super::{
     table::{Alignment, write_table},
 };
 
-/// Tell the monitors that people work on hosts, so that nobody is alerted
+/// Silence alerts for hosts under maintenance
 ///
 /// Hosts in maintenance are pinged and shown as always. Actions wait for its end, except for those that tell load balancers which
 /// hosts are dead.

@@ -10,7 +10,7 @@ use super::{
     table::{self, Alignment, write_table},
 };
 
-/// Report how available groups and targets were
+/// Report the availability of groups and targets
 ///
 /// An outage is the time in which a target was dead or a zombie. It begins when the target became critical before that, and ends
 /// when it is up or overloaded. Time that the monitor did not observe, or could not judge, does not count.

@@ -65,7 +65,7 @@ pub struct RunArgs {
     #[arg(long = "web.config.file", value_name = "FILE")]
     web_config: Option<PathBuf>,
 
-    /// Let everybody who can read also change something, such as maintenance [default: only clients on this machine, and
+    /// Allow every client with read access to make changes, such as maintenance [default: only clients on this machine, and
     /// operators]
     #[arg(long = "web.enable-lifecycle")]
     allows_changes: bool,
@@ -74,16 +74,16 @@ pub struct RunArgs {
     #[arg(long = "web.external-links", value_name = "NAME=URL")]
     links: Vec<ExternalLink>,
 
-    /// Which monitor of cluster.monitors this one is [default: the one with this host's name]
+    /// The name of this monitor in cluster.monitors [default: the one with this host's name]
     #[arg(long = "cluster.name", value_name = "NAME")]
     cluster_name: Option<String>,
 
-    /// Folder for what has to outlive a restart, such as the state of actions [default: /var/lib/heartprobe, or none if another
+    /// Folder for persistent state: verdicts, history, maintenance and actions [default: /var/lib/heartprobe, or none if another
     /// monitor uses that]
     #[arg(long = "storage.path", value_name = "FOLDER")]
     storage: Option<PathBuf>,
 
-    /// How large the history of events can become there, before the oldest are removed
+    /// Maximum size of the event history; the oldest events are removed first
     #[arg(long = "storage.retention.size", value_name = "SIZE", default_value = "100MB", value_parser = size::parse)]
     retention: u64,
 

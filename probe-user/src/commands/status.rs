@@ -24,7 +24,7 @@ const NOBODY: &str = "no such targets";
 /// How many there are by the names of their states.
 type StateCounts = BTreeMap<String, u64>;
 
-/// Tell whether all is well, and how many targets and services of each group are in which state
+/// Summarise the state of each group
 ///
 /// The exit status is that of a Nagios plugin: 0 if all are well, 1 if some are critical, 2 if some are dead or zombies, and 3 if
 /// some are unknown, if the monitor cannot judge or read a list of targets, or if there is no answer. Those in maintenance do not

@@ -16,7 +16,7 @@ use super::{
 /// The most targets that one answer has.
 const PAGE: u16 = 1_000;
 
-/// List targets with their state, since when, and why
+/// List targets with their state, its age and its cause
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe targets --state dead,zombie
@@ -33,7 +33,7 @@ pub struct TargetsArgs {
     #[arg(long, value_name = "NAME=VALUE")]
     label: Option<String>,
 
-    /// Only targets in these states, with commas between them
+    /// Only targets in these states, comma-separated
     #[arg(long, value_name = "STATES")]
     state: Option<String>,
 

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use heartprobe_state::metrics::EBPF_DIGEST;
 use heartprobe_sys::stdout;
 
-/// Print the version of the program and of what is built into it
+/// Print the versions of the program, its eBPF object and the wire format
 #[derive(Debug, clap::Args)]
 pub struct VersionArgs {}
 
