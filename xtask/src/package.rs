@@ -131,6 +131,9 @@ impl Tree {
             let copy = &mut Command::new("cp");
             process::run(copy.arg("-r").arg(root.join(file)).arg(tree.place(place)?))?;
         }
+        // Rule files of earlier releases link to the runbooks there.
+        let old_runbooks = tree.place("usr/share/doc/heartprobe/runbooks.md")?;
+        std::os::unix::fs::symlink("docs/runbooks.md", old_runbooks)?;
         let program = tree.place("usr/bin/heartprobe")?;
         process::run(Command::new("strip").arg("-o").args([&program, daemon]))?;
         tree.generate(&program)?;
