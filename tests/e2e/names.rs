@@ -126,7 +126,7 @@ fn refused_reload_changes_no_address() {
     daemon.until_state("web", State::Up);
     // It is still there, but no more the first.
     dns.write("hosts", &format!("198.19.0.2 web\n{HOST} web\n"));
-    daemon.reload(&fleet(&["198.19.64.0/18"]));
+    daemon.reload(&fleet(&["web", "10.0.0.0/8"]));
     daemon.until_logged("configuration unchanged");
     daemon.holds("web", State::Up, 4);
 }

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use clap::ValueEnum;
 
 use crate::{
-    dashboards, digest, ebpf, kernels, package, process, setup, soak, toolchain::cargo_program,
+    dashboards, digest, ebpf, kernels, npm, package, process, setup, soak, toolchain::cargo_program,
 };
 
 /// A part that a developer can run by itself.
@@ -36,6 +36,9 @@ pub enum TestPart {
 /// The package of the end-to-end tests.
 const E2E: &str = "heartprobe-tests";
 
+/// How many end-to-end tests nextest runs at once, whatever the number of cores: they mostly wait.
+const SIDE_BY_SIDE: &str = "4";
+
 /// The files of tests that hold for every engine. Their small fleets get sockets, and they run again with each engine for raw frames.
 const OF_ALL_ENGINES: [&str; 8] = [
     "verdicts",
@@ -50,6 +53,9 @@ const OF_ALL_ENGINES: [&str; 8] = [
 
 /// The engines for raw frames, each with the line of `check-kernel` that says whether this kernel has it.
 const RAW_ENGINES: [(&str, &str); 2] = [("af-xdp", "AF_XDP: "), ("kernel", "live frames: ")];
+
+/// The linter of JavaScript, and what `eslint.config.mjs` loads.
+const ESLINT: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.15.1"];
 
 /// How long fetching the list of known vulnerabilities may take.
 const FETCH_LIMIT: Duration = Duration::from_secs(20);
@@ -73,6 +79,7 @@ pub fn run(root: &Path, only: Option<TestPart>, full: bool) -> Result<()> {
     if wants(TestPart::Lint) {
         run.step("formatting", TestRun::formatting)?;
         run.step("dashboards", TestRun::dashboards)?;
+        run.step("ESLint", TestRun::eslint)?;
     }
     if only.is_none() {
         run.step("committed eBPF object", TestRun::committed_object)?;
@@ -209,6 +216,16 @@ impl<'a> TestRun<'a> {
             // Not a failure even in CI: the tests of this program check the dashboards, too.
             Some(reason) => StepResult::LeftOut(reason.to_owned()),
         })
+    }
+
+    fn eslint(&mut self) -> Result<StepResult> {
+        if process::which("npm").is_none() {
+            return self.cannot("no Node");
+        }
+        let folder = npm::install(self.root, "eslint", &ESLINT)?;
+        let mut eslint = Command::new(folder.join("node_modules/.bin/eslint"));
+        process::run(eslint.current_dir(self.root).args(["--max-warnings", "0"]))?;
+        Ok(StepResult::Done)
     }
 
     /// The object is what users get, so it must be that of these sources.
@@ -407,7 +424,7 @@ impl<'a> TestRun<'a> {
             nextest
                 .arg("--filterset")
                 .arg(format!("package({E2E}) & ({of_files})"))
-                .args(["--test-threads", "2"]);
+                .args(["--test-threads", SIDE_BY_SIDE]);
             nextest
         } else {
             let mut test = self.cargo()?;
