@@ -73,7 +73,9 @@ type DirectoryMap = btf_maps::HashMap<[u64; 2], u32, 1, { BPF_F_NO_PREALLOC as u
 /// Round-trip times by group, in pages.
 #[btf_map]
 static RTT: ArrayOfMaps<HistogramMap, { GROUP_PAGES as usize }> = ArrayOfMaps::new();
-type HistogramMap = btf_maps::PerCpuArray<Histogram, { PAGE_GROUPS as usize }>;
+// Words, as in `ROWS`: Linux 6.1 refuses a page that was created without BTF if the template's value is a struct.
+type HistogramMap =
+    btf_maps::PerCpuArray<[u64; size_of::<Histogram>() / 8], { PAGE_GROUPS as usize }>;
 
 /// Limits the requests of each source that anybody can send.
 #[map]
@@ -157,8 +159,8 @@ pub fn count(counters: &PerCpuArray<u64>, index: u32) {
 #[inline(always)]
 pub fn histogram(group: u32) -> Option<&'static mut Histogram> {
     let histogram = RTT.get_value_ptr_mut(group / PAGE_GROUPS, &(group % PAGE_GROUPS))?;
-    // SAFETY: as in `count`.
-    Some(unsafe { &mut *histogram })
+    // SAFETY: as in `count`; a histogram consists of exactly these words.
+    Some(unsafe { &mut *histogram.cast::<Histogram>() })
 }
 
 /// Adds a round-trip time to a histogram.

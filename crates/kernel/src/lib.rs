@@ -193,12 +193,22 @@ pub struct Counters {
     pages: Arc<Pages>,
 }
 
-impl Source for Counters {
-    fn received(&self) -> Received {
+impl Counters {
+    /// Returns the counts without the histograms, which take hundreds of system calls.
+    fn fates(&self) -> Received {
         Received {
             fates: maps::counts(&self.fates),
             beats: maps::counts(&self.beats),
+            rtt: Vec::new(),
+        }
+    }
+}
+
+impl Source for Counters {
+    fn received(&self) -> Received {
+        Received {
             rtt: self.pages.histograms(),
+            ..self.fates()
         }
     }
 

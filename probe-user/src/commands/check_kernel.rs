@@ -5,7 +5,7 @@ use std::{fmt, process::ExitCode, time::Duration};
 use heartprobe_daemon::{FLOOD_FROM, NATIVE_FROM, RAW_FRAMES_FROM};
 use heartprobe_engine::{QueueError, open_queues};
 use heartprobe_kernel::{
-    AttachError, Hook, Kernel, LoadError, MapSizes, Mode, Transmitter, XdpMode, check,
+    AttachError, FleetSize, Hook, Kernel, LoadError, MapSizes, Mode, Transmitter, XdpMode, check,
 };
 use heartprobe_sys::{
     network::{self, Link},
@@ -70,6 +70,17 @@ impl CheckKernelArgs {
         ))?;
         let (mut kernel, loader) = Kernel::create(SIZES)?;
         kernel.set_programs(loader.load()?);
+        let smallest = FleetSize {
+            targets: SIZES.targets,
+            services: SIZES.services,
+            groups: 1,
+        };
+        if let Err(error) = kernel.pages().grow(smallest) {
+            stdout::line(format_args!(
+                "maps: they cannot grow, so sockets receive all replies: {error:#}"
+            ))?;
+            all_well = false;
+        }
         let mut transmitter = kernel
             .transmitter(None)
             .and_then(|transmitter| transmitter.check_live_frames().map(|()| transmitter))

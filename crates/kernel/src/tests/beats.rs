@@ -48,7 +48,7 @@ impl BeatReceiver {
     }
 
     fn beats(&self) -> BeatFates {
-        self.kernel.counters().received().beats
+        self.kernel.counters().fates().beats
     }
 }
 

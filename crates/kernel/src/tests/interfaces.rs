@@ -220,7 +220,7 @@ fn round_trips(want: Option<XdpMode>) {
             wait_for("a pong", || row.received() == 1);
         }
         assert_eq!(host.counts(), [2, 0, 0, 0]);
-        assert_eq!(monitor.counters().received().fates[Fate::Ok as usize], 2);
+        assert_eq!(monitor.counters().fates().fates[Fate::Ok as usize], 2);
     });
 }
 

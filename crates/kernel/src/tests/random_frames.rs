@@ -135,7 +135,7 @@ fn monitor_receives_random_frames_as_its_sockets_do() {
         services: HashMap::from([(SERVICE, TARGETS as usize)]),
     };
     let counts = || {
-        let received = kernel.counters().received();
+        let received = kernel.counters().fates();
         [&received.fates[..], &received.beats].concat()
     };
 

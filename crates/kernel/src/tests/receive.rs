@@ -48,7 +48,7 @@ impl PongReceiver {
     }
 
     fn fates(&self) -> Fates {
-        self.kernel.counters().received().fates
+        self.kernel.counters().fates().fates
     }
 
     fn run(&self, frame: &[u8]) -> u32 {
@@ -470,5 +470,5 @@ fn everything_passes_without_settings() {
     let frame = frame(&pong(0, 1, 0)).bytes();
     let (action, _) = run(kernel.receive(), &frame).unwrap();
     assert_eq!(action, XDP_PASS);
-    assert_eq!(kernel.counters().received().fates, Fates::default());
+    assert_eq!(kernel.counters().fates().fates, Fates::default());
 }

@@ -11,7 +11,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_state::metrics::received::Source as _;
 use heartprobe_sys::threads;
 use probe_common::maps::Fate;
 use rustix::time::{ClockId, clock_gettime};
@@ -108,7 +107,7 @@ fn ours(pair: &mut Pair, due: &[TargetIndex], back: impl Fn() -> u64) -> Rate {
 /// Ours, there and back.
 fn round_trips(pair: &mut Pair, due: &[TargetIndex]) -> Rate {
     let counters = pair.monitor.kernel.counters();
-    ours(pair, due, || counters.received().fates[Fate::Ok as usize])
+    ours(pair, due, || counters.fates().fates[Fate::Ok as usize])
 }
 
 #[test]

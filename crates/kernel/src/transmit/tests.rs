@@ -6,7 +6,7 @@ use std::{
     num::NonZeroU16,
 };
 
-use heartprobe_state::{metrics::received::Source as _, table::Table};
+use heartprobe_state::table::Table;
 use probe_common::{
     index::{ClassIndex, HopIndex, TargetIndex},
     maps::{Fate, Hop, ProbeKind, ProbePolicy, Reflector, Settings},
@@ -369,7 +369,7 @@ impl Pair {
     }
 
     pub(super) fn pongs(&self) -> u64 {
-        self.monitor.kernel.counters().received().fates[Fate::Ok as usize]
+        self.monitor.kernel.counters().fates().fates[Fate::Ok as usize]
     }
 }
 
