@@ -114,9 +114,11 @@ impl HttpClient {
                 .insert(AUTHORIZATION, credentials.header().await?);
         }
         for _ in 0..=MOST_REDIRECTS {
-            let failed = |error| HttpError::of(&url, error);
+            let proxy = self.options.proxy.for_url(&url)?;
+            let (proxy, proxy_name) = proxy.map(|proxy| (proxy.settings, proxy.name)).unzip();
+            let failed = |error| HttpError::of(&url, proxy_name.as_deref(), error);
             let (client, request) =
-                self.prepare(&url, head.method.clone(), head.headers.clone())?;
+                self.prepare(&url, proxy, head.method.clone(), head.headers.clone())?;
             let request = reqwest::RequestBuilder::from_parts(client, request);
             let answer = request.body(body.clone()).send().await.map_err(failed)?;
             let Some(next) = redirection(&url, &answer).filter(|_| self.options.follows_redirects)
@@ -142,10 +144,10 @@ impl HttpClient {
     fn prepare(
         &self,
         url: &Url,
+        proxy: Option<reqwest::Proxy>,
         method: Method,
         mut headers: HeaderMap,
     ) -> anyhow::Result<(reqwest::Client, reqwest::Request)> {
-        let proxy = self.options.proxy.for_url(url)?;
         let tls = match &self.tls {
             Some(tls) => ClientConfig::clone(tls),
             None if url.scheme() == "https" || proxy.is_some() => {

@@ -11,7 +11,7 @@ pub enum HttpError {
     /// There is no connection to the server or to the proxy.
     #[error("cannot connect to {server}: {cause}")]
     Connect {
-        /// Host and port.
+        /// Host and port, and the proxy if there is one.
         server: String,
         /// The root cause.
         cause: String,
@@ -19,7 +19,7 @@ pub enum HttpError {
     /// TLS has failed.
     #[error("no TLS with {server}: {cause}")]
     Tls {
-        /// Host and port.
+        /// Host and port, and the proxy if there is one.
         server: String,
         /// The reason.
         cause: rustls::Error,
@@ -27,7 +27,7 @@ pub enum HttpError {
     /// The connection ended without a valid answer.
     #[error("no answer from {server}: {cause}")]
     Exchange {
-        /// Host and port.
+        /// Host and port, and the proxy if there is one.
         server: String,
         /// The root cause.
         cause: String,
@@ -49,11 +49,15 @@ impl From<anyhow::Error> for HttpError {
 }
 
 impl HttpError {
-    pub(super) fn of(url: &Url, error: reqwest::Error) -> Self {
+    pub(super) fn of(url: &Url, proxy: Option<&str>, error: reqwest::Error) -> Self {
         let host = url.host_str().unwrap_or_default();
         let server = url
             .port()
             .map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
+        let server = match proxy {
+            Some(proxy) => format!("{server} through the proxy {proxy}"),
+            None => server,
+        };
         let error = error.without_url();
         if let Some(cause) = causes(&error).find_map(|cause| cause.downcast_ref::<rustls::Error>())
         {

@@ -23,6 +23,13 @@ pub enum Proxy {
     },
 }
 
+/// The proxy of one request.
+pub(super) struct ChosenProxy {
+    pub settings: reqwest::Proxy,
+    /// Its host and port, for errors.
+    pub name: String,
+}
+
 impl Proxy {
     /// Returns whether a text is the URL of a proxy that can be used.
     pub fn is_valid_url(url: &str) -> bool {
@@ -31,7 +38,7 @@ impl Proxy {
     }
 
     /// Returns the proxy for a request, if it has one.
-    pub(super) fn for_url(&self, url: &Url) -> anyhow::Result<Option<reqwest::Proxy>> {
+    pub(super) fn for_url(&self, url: &Url) -> anyhow::Result<Option<ChosenProxy>> {
         let matcher = match self {
             Self::Environment if !is_local(url) => Matcher::from_env(),
             Self::Environment | Self::None => return Ok(None),
@@ -45,7 +52,15 @@ impl Proxy {
         };
         let plain = reqwest::Proxy::all(proxy.uri().to_string())?;
         let login = proxy.basic_auth().cloned().into_iter();
-        Ok(Some(login.fold(plain, reqwest::Proxy::custom_http_auth)))
+        Ok(Some(ChosenProxy {
+            settings: login.fold(plain, reqwest::Proxy::custom_http_auth),
+            // The matcher has taken user and password out of it.
+            name: proxy
+                .uri()
+                .authority()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
+        }))
     }
 }
 

@@ -274,10 +274,16 @@ async fn proxy_gets_all_requests_but_the_exempt_ones() {
         .send(get("http://lists.invalid/a?b"), 0)
         .await
         .unwrap();
-    client
+    let refused = client
         .send(get("https://lists.invalid/"), 0)
         .await
-        .unwrap_err();
+        .unwrap_err()
+        .to_string();
+    let expected = format!(
+        "cannot connect to lists.invalid through the proxy {}: ",
+        proxy.trim_start_matches("http://").trim_end_matches('/')
+    );
+    assert!(refused.starts_with(&expected), "{refused}");
     assert_eq!(client.send(get(&direct), 0).await.unwrap().status(), 204);
     let proxied = proxied.await.unwrap();
     assert!(

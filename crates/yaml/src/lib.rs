@@ -222,7 +222,7 @@ impl Node {
         match self.value {
             Value::Null => "nothing",
             Value::Text(_) => "a single value",
-            Value::Unquoted => "one without quotes",
+            Value::Unquoted => "a number or a boolean; put it in quotes",
             Value::List(_) => "a list",
             Value::Map(_) => "a mapping",
         }

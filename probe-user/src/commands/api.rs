@@ -194,6 +194,8 @@ impl ApiClient {
                 // So does nginx answer a request without TLS.
                 if status == StatusCode::BAD_REQUEST && url.starts_with("http:") {
                     "is it a monitor? If its port expects TLS, begin --url with https://"
+                } else if answer.body().starts_with(b"heartprobe is starting") {
+                    "the monitor is starting"
                 } else {
                     "is it a monitor?"
                 }

@@ -223,7 +223,7 @@ fn only_files_named_yaml_can_have_yaml() {
         ),
         (
             r#"[{"targets": [], "labels": {"slot": 7}}]"#,
-            "1:37: [0].labels.slot: expected a single value, found one without quotes",
+            "1:37: [0].labels.slot: expected a single value, found a number or a boolean; put it in quotes",
         ),
         (
             "null",
