@@ -82,6 +82,9 @@ pub struct KernelOptions {
     /// The kernels, as far as apt has them
     #[arg(value_name = "SERIES", default_values = SERIES)]
     series: Vec<String>,
+    /// On the last kernel, test only the choice of the kernel engine
+    #[arg(long)]
+    quick: bool,
     /// In place of the tests, try network cards, with the drivers of Debian's full kernels
     #[arg(long)]
     drivers: bool,
@@ -91,11 +94,11 @@ pub struct KernelOptions {
 }
 
 impl KernelOptions {
-    /// Returns the options that run the tests on all kernels, or only on the oldest.
-    pub fn for_tests(all: bool) -> Self {
-        let series = if all { &SERIES[..] } else { &SERIES[..1] };
+    /// Returns the options of `cargo xtask test`.
+    pub fn for_tests(full: bool) -> Self {
         Self {
-            series: series.iter().map(|&series| series.to_owned()).collect(),
+            series: SERIES.map(str::to_owned).into(),
+            quick: !full,
             drivers: false,
             write: false,
         }
@@ -107,7 +110,7 @@ pub fn run(root: &Path, cargo: Command, options: &KernelOptions) -> Result<()> {
     if let Some(reason) = missing(root) {
         bail!(reason);
     }
-    let programs = GuestPrograms::build(cargo, root)?;
+    let programs = GuestPrograms::build(cargo, root, &TESTS)?;
     let mut table = KernelTable::default();
     if options.write || !options.drivers {
         let last = options.series.last();
@@ -116,6 +119,7 @@ pub fn run(root: &Path, cargo: Command, options: &KernelOptions) -> Result<()> {
             let steps = match (options.write, is_last) {
                 (true, _) => STEPS[..1].to_vec(),
                 (false, false) => STEPS.to_vec(),
+                (false, true) if options.quick => vec![STEPS[0], ENGINE_STEPS[0]],
                 (false, true) => [&STEPS[..], &ENGINE_STEPS].concat(),
             };
             test(root, kernel, &programs, &steps)

@@ -25,7 +25,7 @@ pub enum TestPart {
     E2e,
     /// Two minutes of faults; needs root
     Soak,
-    /// The oldest supported kernel in an emulator; with --full, all of them
+    /// In an emulator: the oldest kernel, and the kernel engine on the newest; with --full, all tests on both
     Kernels,
     /// The package on a Debian in an emulator; needs root
     Package,
@@ -398,14 +398,14 @@ impl<'a> TestRun<'a> {
         Ok(StepResult::Done)
     }
 
-    fn kernels(&mut self, all: bool) -> Result<StepResult> {
+    fn kernels(&mut self, full: bool) -> Result<StepResult> {
         if let Some(reason) = kernels::missing(self.root) {
             return self.cannot(&reason);
         }
         kernels::run(
             self.root,
             self.cargo()?,
-            &kernels::KernelOptions::for_tests(all),
+            &kernels::KernelOptions::for_tests(full),
         )?;
         Ok(StepResult::Done)
     }

@@ -19,12 +19,12 @@ pub struct GuestPrograms {
     pub daemon: PathBuf,
     /// By the name of their binary.
     tests: HashMap<String, PathBuf>,
-    folder: PathBuf,
 }
 
 impl GuestPrograms {
-    /// Builds the workspace's programs and tests with this `cargo`.
-    pub fn build(mut cargo: Command, root: &Path) -> Result<Self> {
+    /// Builds the workspace's programs and tests with this `cargo`. The `wanted` test binaries are stripped here, once for all
+    /// machines.
+    pub fn build(mut cargo: Command, root: &Path, wanted: &[&str]) -> Result<Self> {
         let output = cargo
             .args(["build", "--workspace", "--locked", "--bins", "--tests"])
             .args(["--message-format", "json-render-diagnostics"])
@@ -43,26 +43,25 @@ impl GuestPrograms {
                 continue;
             };
             if artifact["profile"]["test"] == true {
-                tests.insert(name.to_owned(), program.into());
+                if wanted.contains(&name) {
+                    let stripped =
+                        strip(Path::new(program), &folder.join(format!("{name}-tests")))?;
+                    tests.insert(name.to_owned(), stripped);
+                }
             } else if name == "heartprobe" {
                 daemon = Some(PathBuf::from(program));
             }
         }
         let daemon = daemon.context("the build left no heartprobe")?;
         let daemon = strip(&daemon, &folder.join("heartprobe"))?;
-        Ok(Self {
-            daemon,
-            tests,
-            folder,
-        })
+        Ok(Self { daemon, tests })
     }
 
     /// Adds a test binary, as `/tests/NAME`.
     pub fn add_tests(&self, initramfs: &mut Initramfs, file: &str) -> Result<()> {
         let tests = self.tests.get(file);
         let tests = tests.with_context(|| format!("there are no tests {file}"))?;
-        let stripped = strip(tests, &self.folder.join(format!("{file}-tests")))?;
-        initramfs.program(&Path::new("/tests").join(file), &stripped)
+        initramfs.program(&Path::new("/tests").join(file), tests)
     }
 }
 
