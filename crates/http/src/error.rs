@@ -34,7 +34,7 @@ pub enum HttpError {
         /// Whether the server sent something that is not HTTP.
         is_not_http: bool,
     },
-    /// The server redirects again and again.
+    /// Too many redirects.
     #[error("more than {0} redirects")]
     Redirects(usize),
     /// The request cannot be made.

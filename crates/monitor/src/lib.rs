@@ -386,7 +386,7 @@ impl Monitor {
 
     /// Sets the network by which targets are reached, so that what silent ones share can be named.
     pub fn set_network(&self, network: Arc<Network>) {
-        // Whoever ended the publisher is noticed by whoever waits for that.
+        // Fails only if the publisher has stopped, which `Monitor::has_ended` reports.
         let _ = self.reports.send(PublisherMessage::Network(network));
     }
 

@@ -66,7 +66,7 @@ impl SavedState {
     /// Has a monitor continue with it. To be called before the first fleet is probed.
     pub fn restore(&mut self, monitor: &Monitor, fleet: &Fleet) {
         let live = &monitor.live;
-        // Whoever ended the publisher is noticed by whoever waits for that.
+        // Fails only if the publisher has stopped, which `Monitor::has_ended` reports.
         let _ = monitor
             .reports
             .send(PublisherMessage::UnwellBefore(std::mem::take(
@@ -110,7 +110,7 @@ impl SavedState {
         if is_late.contains(&true) {
             let is_known = self.restore_targets(&monitor.live, fleet, |index| is_late[index.get()]);
             let continued = PublisherMessage::Continued(is_known.unwrap_or(is_late));
-            // Whoever ended the publisher is noticed by whoever waits for that.
+            // Fails only if the publisher has stopped, which `Monitor::has_ended` reports.
             let _ = monitor.reports.send(continued);
         }
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-/// One line that is no comment.
+/// A metric name, its labels and its value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample<'a> {
     /// The name of the metric; for a histogram, with its suffix.
