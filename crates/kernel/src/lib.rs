@@ -162,10 +162,9 @@ impl Kernel {
 
     /// Returns how many forged or malformed messages the programs have dropped.
     pub fn junk(&self) -> u64 {
-        let pongs: [u64; Fate::ALL.len()] = maps::counts(&self.counters.fates);
-        let beats: [u64; BeatFate::ALL.len()] = maps::counts(&self.counters.beats);
-        pongs[Fate::Forged as usize]
-            + pongs[Fate::Malformed as usize]
+        let Received { fates, beats, .. } = self.counters.fates();
+        fates[Fate::Forged as usize]
+            + fates[Fate::Malformed as usize]
             + beats[BeatFate::Forged as usize]
             + beats[BeatFate::Malformed as usize]
     }
