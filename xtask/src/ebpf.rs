@@ -85,6 +85,7 @@ fn command(root: &Path, toolchain: &Toolchain, subcommand: &str) -> Result<Comma
         .args(["--target", TARGET, "-Zbuild-std=core"])
         .arg("--target-dir")
         .arg(root.join("target/ebpf"))
+        .env("RUSTC_WRAPPER", root.join("xtask/src/ebpf-rustc.sh"))
         // Encoded, because the paths in it may hold spaces.
         .env("CARGO_ENCODED_RUSTFLAGS", flags(root, toolchain)?);
     Ok(command)
