@@ -1,0 +1,124 @@
+//! An incident as readers see it. These types are saved on disk: add fields with a default, and rename none. Times are in ms since
+//! the Unix epoch.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use heartprobe_core::fleet::TargetId;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{IncidentKind, IncidentScope, Severity};
+
+/// The part of an incident that is fixed when it opens. The monitors of a cluster share it, so that their series are equal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Headline {
+    /// Unique, and safe in a URL.
+    pub id: String,
+    /// The symptom.
+    pub kind: IncidentKind,
+    /// The dead service, for the kind `service`.
+    pub service: Option<String>,
+    /// What its hosts have in common.
+    pub scope: IncidentScope,
+    /// That of its most important host.
+    pub severity: Severity,
+    /// When its first symptom began.
+    pub since: u64,
+    /// The same as a time of day, with the zone.
+    pub since_text: String,
+    /// When it was opened.
+    pub opened: u64,
+    /// The number of hosts in its scope; 0 for `other`.
+    pub total: u32,
+    /// The dead parent, or the cause of a single host's verdict; may be empty.
+    pub cause: String,
+    /// The labels that all hosts of its scope share.
+    pub labels: BTreeMap<String, String>,
+    /// The address of its page.
+    pub url: String,
+    /// When it was closed.
+    pub ended: Option<u64>,
+}
+
+impl Headline {
+    /// Returns the value of the `scope` label.
+    pub fn scope_text(&self) -> String {
+        match (&self.scope, &self.service) {
+            (IncidentScope::Target(id), Some(service)) => {
+                format!("service={}/{}/{service}", id.group, id.target)
+            }
+            (scope, _) => scope.to_string(),
+        }
+    }
+
+    /// Returns whether both describe the same outage.
+    pub(crate) fn is_alike(&self, other: &Self) -> bool {
+        (self.kind, &self.service, &self.scope, self.severity)
+            == (other.kind, &other.service, &other.scope, other.severity)
+    }
+
+    pub(crate) fn reference(&self) -> Reference {
+        Reference {
+            id: self.id.clone(),
+            scope: self.scope_text(),
+        }
+    }
+}
+
+/// An open or ended incident.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Incident {
+    /// What does not change.
+    pub headline: Headline,
+    /// The incident in one sentence.
+    pub summary: String,
+    /// How many hosts are affected now.
+    pub affected: u32,
+    /// The most that were affected at once.
+    pub peak: u32,
+    /// When its last host recovered, or got an incident of its own.
+    pub recovered: Option<u64>,
+    /// The groups of all its members.
+    pub groups: BTreeSet<String>,
+    /// Its first members.
+    pub members: Vec<TargetId>,
+    /// How `affected` changed, the oldest first.
+    pub timeline: Vec<Milestone>,
+    /// Why this is its scope.
+    pub evidence: Evidence,
+    /// The smaller incidents that were open in its scope when it began.
+    pub follows: Vec<Reference>,
+    /// The incidents of members that did not recover with the others.
+    pub successors: Vec<Reference>,
+}
+
+/// The number of affected hosts from a time on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Milestone {
+    /// The time.
+    pub time: u64,
+    /// The number.
+    pub affected: u32,
+}
+
+/// What points to the cause of an incident.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Evidence {
+    /// How many hosts outside the scope had the same symptom and no incident when it opened, and of how many.
+    pub elsewhere: Option<[u32; 2]>,
+    /// The dead switch or router.
+    pub parent: Option<TargetId>,
+    /// How many members are behind it.
+    pub behind: u32,
+    /// Where the path to a member ends.
+    pub path: Option<String>,
+}
+
+/// Another incident.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Reference {
+    /// Its id.
+    pub id: String,
+    /// Its scope.
+    pub scope: String,
+}

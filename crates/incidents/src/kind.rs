@@ -1,0 +1,80 @@
+//! What is wrong, and how urgent it is.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The symptom that the hosts of an incident share. Each kind explains those after it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum IncidentKind {
+    /// Dead, or silent behind a dead parent or in a held mass failure.
+    Down,
+    /// Alive, but several services or the reflector are dead.
+    Zombie,
+    /// One service is dead.
+    Service,
+    /// Goes down repeatedly.
+    Flapping,
+    /// Replies late, or reports excess load.
+    Slow,
+    /// Alive, but some or all monitors do not reach it.
+    Disputed,
+}
+
+impl IncidentKind {
+    /// All kinds, the worst first.
+    pub const ALL: [Self; 6] = [
+        Self::Down,
+        Self::Zombie,
+        Self::Service,
+        Self::Flapping,
+        Self::Slow,
+        Self::Disputed,
+    ];
+
+    /// Returns the value of the `kind` label.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Down => "down",
+            Self::Zombie => "zombie",
+            Self::Service => "service",
+            Self::Flapping => "flapping",
+            Self::Slow => "slow",
+            Self::Disputed => "disputed",
+        }
+    }
+
+    /// Returns its severity unless the configuration sets another.
+    pub const fn default_severity(self) -> Severity {
+        match self {
+            Self::Down | Self::Zombie | Self::Service => Severity::Critical,
+            Self::Flapping | Self::Slow | Self::Disputed => Severity::Warning,
+        }
+    }
+}
+
+/// How urgent an incident is, the least first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// Shown, but nobody is notified.
+    Info,
+    /// Can wait for office hours.
+    Warning,
+    /// Pages.
+    Critical,
+}
+
+impl Severity {
+    /// All severities, the most urgent first.
+    pub const ALL: [Self; 3] = [Self::Critical, Self::Warning, Self::Info];
+
+    /// Returns the value of the `severity` label.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Info => "info",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+        }
+    }
+}

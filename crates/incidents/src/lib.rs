@@ -1,0 +1,29 @@
+//! Incidents: one for each cause, where verdicts are one for each host. `docs/incidents.md` describes them.
+//!
+//! [`search`] finds the scope that explains a set of hosts, among the failure [`Domains`] of a fleet. The [`Tracker`] opens and ends
+//! incidents. The crate does no I/O and has no clock.
+
+#![forbid(unsafe_code)]
+
+mod domains;
+mod incident;
+mod kind;
+mod scope;
+pub mod search;
+mod settings;
+pub mod text;
+mod tracker;
+mod view;
+
+pub use self::{
+    domains::Domains,
+    incident::{Evidence, Headline, Incident, Milestone, Reference},
+    kind::{IncidentKind, Severity},
+    scope::IncidentScope,
+    settings::{IncidentSettings, SeverityRule},
+    tracker::{Changes, Role, SavedIncident, Step, Tracker},
+    view::{Condition, FleetView, Symptom},
+};
+
+#[cfg(test)]
+mod tests;

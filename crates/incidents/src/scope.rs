@@ -1,0 +1,52 @@
+//! The set of hosts that explains an incident.
+
+use std::{fmt, net::IpAddr};
+
+use heartprobe_core::fleet::TargetId;
+use serde::{Deserialize, Serialize};
+
+/// What the hosts of an incident have in common. It is saved on disk, and sent to other monitors.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum IncidentScope {
+    /// One host.
+    Target(TargetId),
+    /// The hosts with one label, or two, sorted by name. `group` counts as a label.
+    Labels(Vec<(String, String)>),
+    /// A switch or router, and the hosts behind it.
+    Parent(TargetId),
+    /// The hosts in a prefix.
+    Network(String),
+    /// The hosts that the monitor reaches through a gateway.
+    Gateway(IpAddr),
+    /// All hosts.
+    Fleet,
+    /// Hosts that exceed the limit of open incidents.
+    Other,
+}
+
+impl IncidentScope {
+    pub(crate) fn label(name: &str, value: &str) -> Self {
+        Self::Labels(vec![(name.to_owned(), value.to_owned())])
+    }
+}
+
+impl fmt::Display for IncidentScope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Target(id) => write!(f, "target={}/{}", id.group, id.target),
+            Self::Labels(labels) => {
+                let labels: Vec<_> = labels
+                    .iter()
+                    .map(|(name, value)| format!("{name}={value}"))
+                    .collect();
+                f.write_str(&labels.join(","))
+            }
+            Self::Parent(id) => write!(f, "parent={}/{}", id.group, id.target),
+            Self::Network(prefix) => write!(f, "network={prefix}"),
+            Self::Gateway(address) => write!(f, "gateway={address}"),
+            Self::Fleet => f.write_str("fleet"),
+            Self::Other => f.write_str("other"),
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! What the configuration says about incidents.
+
+use std::time::Duration;
+
+use heartprobe_core::fleet::{Fleet, LabelSet};
+use probe_common::index::TargetIndex;
+
+use crate::{IncidentKind, Severity};
+
+/// The keys `topology` and `incidents`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IncidentSettings {
+    /// The labels that describe failure domains, from coarse to fine.
+    pub topology: Vec<String>,
+    /// How long the members of an incident must be well before it ends.
+    pub resolve_after: Duration,
+    /// The limit of open incidents, without those of the scope `other`.
+    pub max_open: usize,
+    /// The first rule that matches a host sets its severity.
+    pub severities: Vec<SeverityRule>,
+}
+
+/// The severity of some hosts. An empty list matches everything.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SeverityRule {
+    /// Names of groups.
+    pub groups: Vec<Box<str>>,
+    /// A host must have all of these labels.
+    pub labels: LabelSet,
+    /// Kinds of symptoms.
+    pub kinds: Vec<IncidentKind>,
+    /// The severity.
+    pub severity: Severity,
+}
+
+impl Default for IncidentSettings {
+    fn default() -> Self {
+        Self {
+            topology: Vec::new(),
+            resolve_after: Duration::from_mins(5),
+            max_open: 100,
+            severities: Vec::new(),
+        }
+    }
+}
+
+impl IncidentSettings {
+    pub(crate) fn severity(
+        &self,
+        fleet: &Fleet,
+        host: TargetIndex,
+        kind: IncidentKind,
+    ) -> Severity {
+        let matches = |rule: &&SeverityRule| {
+            fleet.target(host).is_some_and(|target| {
+                let group = &*fleet.group_of(target).name;
+                let has = |label| fleet.all_labels_of(target).any(|own| own == label);
+                (rule.kinds.is_empty() || rule.kinds.contains(&kind))
+                    && (rule.groups.is_empty() || rule.groups.iter().any(|name| **name == *group))
+                    && rule.labels.iter().all(has)
+            })
+        };
+        let rule = self.severities.iter().find(matches);
+        rule.map_or(kind.default_severity(), |rule| rule.severity)
+    }
+}

@@ -1,0 +1,7 @@
+//! The six rules, and the choice of scopes, in virtual time.
+
+mod fleet;
+mod rules;
+mod scenarios;
+mod scopes;
+mod world;
