@@ -25,6 +25,11 @@
 # The port for heartbeats of services, and whether services that nobody configured are adopted. See docs/agent.md.
 #services: {port: 4863, auto: false, auto_most: 1000}
 
+# The labels that describe failure domains, from coarse to fine, and the hosts that wake nobody. See docs/incidents.md.
+#topology: [dc, rack]
+#incidents:
+#  severities: [{labels: {env: lab}, severity: info}]
+
 # Settings for all groups; each can have its own. These are the defaults: a dead host is detected within 3 × 5s + 1s.
 defaults:
   interval: 5s            # between two pings of a target

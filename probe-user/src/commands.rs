@@ -12,6 +12,7 @@ mod demo;
 mod events;
 mod generate;
 mod guard;
+mod incidents;
 mod init;
 mod keygen;
 mod maintenance;
@@ -61,6 +62,7 @@ enum HeartprobeCommand {
     Actions(actions::ActionsArgs),
     Top(top::TopArgs),
     Status(status::StatusArgs),
+    Incidents(incidents::IncidentsArgs),
     Targets(targets::TargetsArgs),
     Events(events::EventsArgs),
     Report(report::ReportArgs),
@@ -103,6 +105,7 @@ impl Cli {
             HeartprobeCommand::Actions(args) => args.run(),
             HeartprobeCommand::Top(args) => args.run(),
             HeartprobeCommand::Status(args) => args.run(),
+            HeartprobeCommand::Incidents(args) => args.run(),
             HeartprobeCommand::Targets(args) => args.run(),
             HeartprobeCommand::Events(args) => args.run(),
             HeartprobeCommand::Report(args) => args.run(),

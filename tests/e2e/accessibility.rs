@@ -15,8 +15,9 @@ use serde_json::Value;
 const AXE: &str = "../target/tools/axe/node_modules/axe-core/axe.min.js";
 
 /// Each view, with a text that it has when all is there.
-const VIEWS: [(&str, &str); 5] = [
-    ("", "198.19.0.9"),
+const VIEWS: [(&str, &str); 6] = [
+    ("", "target=test/198.19.0.9"),
+    ("incidents", "target=test/198.19.0.9"),
     ("services", "postgres"),
     ("monitor", "it can judge all hosts"),
     ("cluster", "mon-1"),
@@ -58,8 +59,15 @@ fn every_view_is_accessible() {
     let browser = Browser::start(cluster.namespace(0));
     for (width, colours) in [(1280, "light"), (390, "dark")] {
         browser.emulate(width, colours);
-        for (path, text) in VIEWS {
-            browser.open(&format!("http://{}/{path}", Daemon::web()));
+        // The last view is reached by a link.
+        for (path, text) in VIEWS.into_iter().chain([("incidents/ID", "Timeline")]) {
+            if path == "incidents/ID" {
+                browser.open(&format!("http://{}/", Daemon::web()));
+                browser.until("document.querySelector('#headlines a')");
+                browser.click("#headlines a");
+            } else {
+                browser.open(&format!("http://{}/{path}", Daemon::web()));
+            }
             browser.until(&format!("document.body.innerText.includes('{text}')"));
             browser.run(&axe);
             assert_eq!(

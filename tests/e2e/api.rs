@@ -46,9 +46,22 @@ fn dead_hosts_are_listed_for_people_and_programs() {
     daemon.until_state(HOST, State::Up);
     daemon.until_state(DEAD, State::Dead);
 
+    daemon.until("the incident is open", Duration::from_secs(20), |scrape| {
+        scrape.sum("heartprobe_incident_affected", &[]) == 1
+    });
     let (code, status) = ask(&net, &["status"]);
-    let expected = "test  targets  1 up, 1 dead\nwhy: heartprobe targets --state dead\n";
-    assert_eq!((code, &*status), (Some(2), expected));
+    let (before, after) = status.split_once(" since ").unwrap();
+    assert_eq!(
+        (code, before),
+        (
+            Some(2),
+            "test  targets  1 up, 1 dead\ncritical target=test/198.19.0.2: down"
+        )
+    );
+    assert!(
+        after.ends_with(", 3 missed in a row\nwhy: heartprobe targets --state dead\n"),
+        "{status}"
+    );
     let (code, status) = ask(&net, &["status", "--group", "test", "--nagios"]);
     assert_eq!(code, Some(2), "{status}");
     assert!(

@@ -35,6 +35,7 @@ mod hops;
 mod hostile;
 mod icmp;
 mod import;
+mod incidents;
 mod kernel_tables;
 mod kernels;
 mod keys;

@@ -33,6 +33,7 @@ pub mod peer;
 pub mod privilege;
 pub mod process;
 pub mod prometheus;
+pub mod racks;
 pub mod raw;
 pub mod seccomp;
 pub mod service;

@@ -142,7 +142,7 @@ pub(super) async fn run(
 
 /// Returns the environment variables that tell a program of an order.
 fn environment(event: &ActionEvent) -> Vec<(&'static str, String)> {
-    vec![
+    let mut variables = vec![
         ("HEARTPROBE_ID", event.id.clone()),
         ("HEARTPROBE_RULE", event.rule.clone()),
         ("HEARTPROBE_ACTION", event.action.name().to_owned()),
@@ -169,7 +169,20 @@ fn environment(event: &ActionEvent) -> Vec<(&'static str, String)> {
                 .map(|token| token.to_string())
                 .unwrap_or_default(),
         ),
-    ]
+    ];
+    if let Some(notice) = &event.incident {
+        let incident = &notice.report;
+        variables.extend([
+            ("HEARTPROBE_INCIDENT", incident.id.clone()),
+            ("HEARTPROBE_KIND", incident.kind.name().to_owned()),
+            ("HEARTPROBE_SCOPE", incident.scope.clone()),
+            ("HEARTPROBE_SEVERITY", incident.severity.name().to_owned()),
+            ("HEARTPROBE_AFFECTED", incident.affected.to_string()),
+            ("HEARTPROBE_SUMMARY", incident.summary.clone()),
+            ("HEARTPROBE_URL", incident.url.clone()),
+        ]);
+    }
+    variables
 }
 
 #[cfg(test)]

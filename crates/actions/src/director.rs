@@ -29,6 +29,7 @@ use tokio::{
 
 use super::{
     Action, ActionOptions, ActionRule, ActionRules, ActionStorage, DeliveryContext, DeliveryError,
+    Trigger,
     haproxy::ServerStates,
     kind::ServerContext,
     observation::Observation,
@@ -275,7 +276,14 @@ impl Director {
                 }
                 // Whoever is asked answers, leader or not.
                 runner.leads = permission == Permission::Act || runner.server.is_some();
-                let dropped = runner.look(&overview, &self.origins, &self.observation, now);
+                let dropped = match &runner.rule.clone().trigger {
+                    Trigger::Verdicts => {
+                        runner.look(&overview, &self.origins, &self.observation, now)
+                    }
+                    Trigger::Incidents(severities) => {
+                        runner.look_at_incidents(severities, &live.incidents.current(), now)
+                    }
+                };
                 let name = &runner.rule.name;
                 self.metrics.count(name, "dropped", dropped);
                 self.metrics.show(name, runner.figures(&overview));

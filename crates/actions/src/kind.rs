@@ -1,6 +1,6 @@
 //! The kinds of actions, and what each must provide.
 
-use std::{future::ready, pin::Pin, sync::Arc, time::Duration};
+use std::{future::ready, mem::discriminant, pin::Pin, sync::Arc, time::Duration};
 
 use heartprobe_state::{metrics::ActionMetrics, orders::AdminState, snapshot::Live};
 use minijinja::value::Serde;
@@ -132,7 +132,10 @@ impl Action {
         match (self, other) {
             (Self::Command(own), Self::Command(other)) => own.start == other.start,
             (Self::Webhook(own), Self::Webhook(other)) => {
-                own.url == other.url && own.body == other.body
+                own.url == other.url
+                    && own.body == other.body
+                    && own.format.as_ref().map(discriminant)
+                        == other.format.as_ref().map(discriminant)
             }
             _ => self == other,
         }

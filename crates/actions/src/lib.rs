@@ -15,10 +15,12 @@ mod delivery;
 mod director;
 mod dns;
 mod file;
+mod format;
 mod haproxy;
 mod health;
 mod kind;
 mod listen;
+mod notices;
 mod observation;
 mod orders;
 mod pace;
@@ -39,6 +41,7 @@ use std::{
 };
 
 use heartprobe_core::verdict::State;
+use heartprobe_incidents::Severity;
 use heartprobe_state::{leadership::Leadership, metrics::MonitorMetrics, snapshot::Live};
 use heartprobe_sys::threads;
 use tokio::{runtime::Handle, sync::watch};
@@ -52,9 +55,11 @@ pub use self::{
     delivery::{DeliveryContext, DeliveryError},
     dns::DnsZone,
     file::RenderedFile,
+    format::{MessageFormat, RoutingKey},
     haproxy::Haproxy,
     health::router as health,
     kind::Action,
+    notices::incident_event,
     orders::Orders,
     selection::{ActionLimits, Selection},
     storage::{ActionStorage, DEFAULT_FOLDER, hold},
@@ -74,6 +79,8 @@ pub type ActionRules = Arc<[Arc<ActionRule>]>;
 pub struct ActionRule {
     /// What it is called: the value of the `rule` label.
     pub name: Arc<str>,
+    /// What it reacts to.
+    pub trigger: Trigger,
     /// Whom it covers.
     pub scope: Scope,
     /// The states that it acts on.
@@ -90,6 +97,15 @@ pub struct ActionRule {
     pub repeat: Option<Duration>,
     /// What it does.
     pub action: Action,
+}
+
+/// What a rule reacts to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trigger {
+    /// The verdict on each target or service.
+    Verdicts,
+    /// Each incident with one of these severities.
+    Incidents(Vec<Severity>),
 }
 
 /// What actions need.

@@ -295,6 +295,12 @@ impl Orders {
         Some(&self.all.get(subject)?.orders.newest)
     }
 
+    /// Returns the starts that no end has followed.
+    pub fn started(&self) -> impl Iterator<Item = &ActionEvent> {
+        let newest = self.all.values().map(|scheduled| &scheduled.orders.newest);
+        newest.filter(|event| event.action == ActionPhase::Start)
+    }
+
     /// Returns the orders with something left to do, or to end.
     pub fn left(&self) -> Vec<TargetOrders> {
         let all = self.all.values().map(|scheduled| &scheduled.orders);

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
+    mem::discriminant,
     sync::Arc,
     time::SystemTime,
 };
@@ -12,8 +13,10 @@ use heartprobe_core::{
     time::Moment,
     verdict::State,
 };
+use heartprobe_incidents::Severity;
 use heartprobe_state::{
     events::Subject,
+    incidents::Incidents,
     leadership::Term,
     orders::SharedOrders,
     overview::{Overview, SubjectReading},
@@ -22,12 +25,16 @@ use heartprobe_state::{
 use tokio::task::{AbortHandle, JoinHandle};
 
 use super::{
-    ActionEvent, ActionPhase, ActionRule, Coverage, Orders, ReportedState, Selection,
+    ActionEvent, ActionPhase, ActionRule, Coverage, Orders, ReportedState, Selection, Trigger,
     delivery::FailureKind,
+    notices::{Notices, incident_event},
     observation::Observation,
     orders::OrderFate,
     selection::{Candidate, Decision},
 };
+
+/// How many messages about one incident can wait.
+const QUEUED_NOTICES: usize = 8;
 
 /// Orders of one rule that are carried out side by side.
 const SIDE_BY_SIDE: usize = 8;
@@ -76,6 +83,7 @@ pub struct RuleRunner {
     /// Why it failed last, so that it is not told again and again.
     pub last_error: Option<String>,
     selection: Selection,
+    notices: Notices,
     fleet: Arc<Fleet>,
     /// The fleet with which its orders agree, see [`RuleRunner::renew`].
     renewed: Arc<Fleet>,
@@ -135,7 +143,11 @@ impl RuleRunner {
             is_retired: false,
             server: None,
             selection: Selection::default(),
-            orders: Orders::new(policy.queue_depth, policy.delivers_all),
+            notices: Notices::default(),
+            orders: match rule.trigger {
+                Trigger::Verdicts => Orders::new(policy.queue_depth, policy.delivers_all),
+                Trigger::Incidents(_) => Orders::new(QUEUED_NOTICES, true),
+            },
             running: 0,
             rule,
             known,
@@ -163,6 +175,7 @@ impl RuleRunner {
         let own = &self.rule;
         let does_same = own.name == rule.name
             && own.action.begins_as(&rule.action)
+            && discriminant(&own.trigger) == discriminant(&rule.trigger)
             && own.dry_run == rule.dry_run;
         does_same && (self.server.is_none() || **own == *rule)
     }
@@ -189,14 +202,42 @@ impl RuleRunner {
         self.is_retired = true;
         self.rule_targets.store(None);
         self.known.forget(&self.rule.name, now);
-        for subject in std::mem::take(&mut self.selection).active().clone() {
-            self.order(overview, &subject, ActionPhase::End, None, now);
+        let started: Vec<_> = self
+            .orders
+            .started()
+            .filter_map(|event| event.incident.clone())
+            .collect();
+        for mut notice in started {
+            // Or it would stay open at the receiver. The message must not read like a recovery.
+            notice
+                .report
+                .summary
+                .insert_str(0, "no longer reported by this rule: ");
+            self.add(
+                incident_event(&self.rule.name, ActionPhase::End, notice.report, false),
+                now,
+            );
+        }
+        let active = std::mem::take(&mut self.selection).active().clone();
+        for subject in active
+            .iter()
+            .filter(|subject| !subject.target().group.is_empty())
+        {
+            self.order(overview, subject, ActionPhase::End, None, now);
         }
         self.share(now);
     }
 
     /// Returns how many targets it acts on, how many of these wait for it, and how many it leaves alone because of each limit.
     pub fn figures(&self, overview: &Overview<'_>) -> [usize; 4] {
+        if self.rule.trigger != Trigger::Verdicts {
+            return [
+                self.orders.started().count(),
+                self.orders.waiting().count(),
+                0,
+                0,
+            ];
+        }
         let [share, rate] = self.left_alone;
         // Nobody has to look into what only waits for the end of a maintenance, or for a flapping host to settle.
         let waiting = self.orders.waiting().filter(|subject| {
@@ -266,6 +307,23 @@ impl RuleRunner {
             };
             self.rule_targets.store(Some(Arc::new(rule_targets)));
         }
+        self.share(now);
+        dropped
+    }
+
+    /// Decides at `now` which incidents to report. Returns how many messages were dropped because too many wait.
+    pub fn look_at_incidents(
+        &mut self,
+        severities: &[Severity],
+        incidents: &Incidents,
+        now: Moment,
+    ) -> usize {
+        self.take_over(now);
+        let due = self
+            .notices
+            .due(&self.rule, severities, incidents, &self.orders, now);
+        let due = if self.leads { due } else { Vec::new() };
+        let dropped = due.into_iter().map(|event| self.add(event, now)).sum();
         self.share(now);
         dropped
     }
@@ -350,6 +408,9 @@ impl RuleRunner {
         // An order may be older than the state of its target, a restart or an outage of the monitor.
         let still_holds = |event: &ActionEvent| {
             let subject = event.subject();
+            if event.incident.is_some() {
+                return !is_ending(&subject);
+            }
             let known = overview.find(&subject);
             if is_ending(&subject) || !known.is_some_and(|known| self.rule.may_begin(&known)) {
                 return false;
@@ -572,13 +633,15 @@ impl RuleRunner {
 
     /// Adds an order, and logs it. Returns how many were dropped for it.
     fn add(&mut self, event: ActionEvent, now: Moment) -> usize {
+        let about = match event.incident {
+            Some(_) => format!("incident {}: ", event.target),
+            None => format!("{}: {}, ", event.subject(), event.to.name()),
+        };
         tracing::info!(
-            "action {}{}: {} {}: {}, {}",
+            "action {}{}: {} {about}{}",
             event.rule,
             if self.rule.dry_run { " (dry run)" } else { "" },
             event.action.name(),
-            event.subject(),
-            event.to.name(),
             event.cause
         );
         self.orders.add(event, now)

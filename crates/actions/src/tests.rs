@@ -178,6 +178,7 @@ impl ActingCluster {
     fn new(seed: u64, monitors: u8, observers: u8) -> Self {
         let rule = Arc::new(ActionRule {
             name: "restart".into(),
+            trigger: crate::Trigger::Verdicts,
             scope: Scope::default(),
             states: vec![State::Dead],
             in_maintenance: false,
@@ -533,6 +534,7 @@ fn nothing_is_done_again_to_a_host_that_answers_or_is_in_maintenance() {
         secrets: Vec::new(),
         headers: Vec::new(),
         body: None,
+        format: None,
         timeout: Duration::ZERO,
     });
     let rule = ActingCluster::new(0, 1, 1).rule;

@@ -16,7 +16,7 @@ use serde::Serialize;
 use tokio::time::timeout;
 
 use super::{
-    ActionEvent, DeliveryContext, DeliveryError, Template,
+    ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Template,
     delivery::FailureKind,
     kind::{ActionKind, OrderPolicy, Task},
 };
@@ -43,6 +43,8 @@ pub struct Webhook {
     pub headers: Vec<(HeaderName, HeaderValue)>,
     /// The text that is sent; `None`: the order as JSON.
     pub body: Option<Template>,
+    /// The format of a service, in place of `body`.
+    pub format: Option<MessageFormat>,
     /// How long an answer may take.
     pub timeout: Duration,
 }
@@ -98,13 +100,17 @@ impl ActionKind for Webhook {
             delivers_all: true,
             follows_states: true,
             steers: false,
-            repeat: None,
+            repeat: self.format.as_ref().and_then(MessageFormat::repeat),
         }
     }
 
     fn describe(&self, event: &ActionEvent) -> Result<String, String> {
         let server = self.url.host().unwrap_or_default();
-        Ok(format!("{server} gets: {}", self.message(event)?))
+        let mut message = self.message(event)?;
+        if let Some(MessageFormat::PagerDuty(key)) = &self.format {
+            message = message.replace(&format!("{:?}", key.0), "\"<secret>\"");
+        }
+        Ok(format!("{server} gets: {message}"))
     }
 
     fn deliver<'a>(
@@ -126,6 +132,9 @@ impl Webhook {
     /// # Errors
     /// If the template cannot be filled in.
     pub fn message(&self, event: &ActionEvent) -> Result<String, String> {
+        if let Some(format) = &self.format {
+            return format.body(event);
+        }
         if let Some(body) = &self.body {
             return body.render(Serde(event), 1);
         }
@@ -155,7 +164,12 @@ impl Webhook {
         let mut request = request
             .body(body.into())
             .map_err(|error| error.to_string())?;
-        for (name, value) in &self.headers {
+        let of_format = self
+            .format
+            .as_ref()
+            .map(|format| format.headers(event))
+            .unwrap_or_default();
+        for (name, value) in of_format.iter().chain(&self.headers) {
             request.headers_mut().insert(name, value.clone());
         }
         Ok(request)

@@ -16,7 +16,10 @@ use std::{
 
 use anyhow::Context;
 use heartprobe_core::{heard_beat::HeardBeat, time::Moment};
-use heartprobe_state::{maintenance::Maintenance, metrics::ClusterMetrics, orders::SharedOrders};
+use heartprobe_state::{
+    incidents::IncidentBoard, maintenance::Maintenance, metrics::ClusterMetrics,
+    orders::SharedOrders,
+};
 use heartprobe_sys::{clock, threads};
 use tokio::{
     net::TcpStream,
@@ -32,6 +35,7 @@ use super::{
     connect::{connect, listen},
     discovery::Discovery,
     fleet_digest::FleetDigest,
+    incidents::{self, AnnouncedIncidents},
     maintenance::{self, AnnouncedMaintenance},
     members::{MemberStatus, Members},
     orders,
@@ -96,6 +100,7 @@ impl Cluster {
         metrics: ClusterMetrics,
         maintenance: Arc<Maintenance>,
         orders: Arc<SharedOrders>,
+        incidents: Arc<IncidentBoard>,
         on_message: impl Fn(PeerMessage) + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let listener = listen(&membership)?;
@@ -128,6 +133,7 @@ impl Cluster {
             metrics,
             maintenance,
             orders,
+            incidents,
         };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -179,6 +185,7 @@ struct VoteExchange {
     metrics: Arc<ClusterMetrics>,
     maintenance: Arc<Maintenance>,
     orders: Arc<SharedOrders>,
+    incidents: Arc<IncidentBoard>,
     broadcast: Mutex<Broadcast>,
     /// By monitor: there is something new to it.
     news: Vec<Notify>,
@@ -300,6 +307,8 @@ impl VoteExchange {
         let mut keys = self.membership.keys.subscribe();
         let (mut announced, mut maintenance) = (None, AnnouncedMaintenance::default());
         let (mut told_orders, mut changed_orders) = (0, self.orders.follow());
+        let (mut incidents, mut changed_incidents) =
+            (AnnouncedIncidents::default(), self.incidents.follow());
         while keys.borrow_and_update()[0] == stream.key {
             let own = self.members.borrow()[self.membership.own].clone();
             if announced.as_ref() != Some(&own) {
@@ -309,6 +318,8 @@ impl VoteExchange {
                 announced = Some(own);
             }
             let mut news = maintenance.news(&self.maintenance, SystemTime::now());
+            changed_incidents.mark_unchanged();
+            news.extend(incidents.news(&self.incidents, &self.maintenance));
             changed_orders.mark_unchanged();
             news.extend(orders::news(&self.orders, &mut told_orders));
             if self.members.borrow()[to].hears_beats {
@@ -330,6 +341,7 @@ impl VoteExchange {
                     tokio::select! {
                         () = self.news[to].notified() => {}
                         _ = changed_orders.changed() => {}
+                        _ = changed_incidents.changed() => {}
                         _ = keys.changed() => {}
                     }
                 };
@@ -439,6 +451,7 @@ impl VoteExchange {
             }
             if let Some(heard) = maintenance::hear(message, &self.maintenance, SystemTime::now()) {
                 let offset = heard.context("invalid message")?;
+                incidents::hear(message, &self.incidents, clock::monotonic());
                 if self.members.borrow()[from].clock_offset != offset {
                     self.update(from, |member| member.clock_offset = offset);
                 }

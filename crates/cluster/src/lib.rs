@@ -20,6 +20,7 @@ mod exchange;
 pub mod fleet_digest;
 pub mod gossip;
 mod handover;
+mod incidents;
 mod json_message;
 pub mod leader;
 mod maintenance;

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::json_message;
 
 /// The first byte of such a message. No ballot begins with it.
-const MAINTENANCE: u8 = 0xfe;
+pub const MAINTENANCE: u8 = 0xfe;
 
 /// How often the clock is sent while there is no other news.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(5);
@@ -26,11 +26,21 @@ const LEAST_OFFSET: u64 = 2_000;
 const LAST_SECOND: u64 = 253_402_300_799;
 
 #[derive(Serialize, Deserialize)]
-struct MaintenanceMessage {
+pub struct MaintenanceMessage {
     #[serde(flatten)]
     decision: Decision,
     /// The sender's time, ms since the Unix epoch.
     clock: Option<i64>,
+}
+
+impl MaintenanceMessage {
+    /// Returns a message that changes nothing.
+    pub fn repeating(hold: Hold, now: SystemTime) -> Self {
+        Self {
+            decision: Decision::Actions(hold),
+            clock: Some(millis(now)),
+        }
+    }
 }
 
 /// What an operator has decided.

@@ -2,6 +2,7 @@
 
 pub(super) mod kinds;
 mod texts;
+mod trigger;
 mod webhook;
 
 use std::{collections::HashMap, ops::RangeInclusive, path, sync::Arc, time::Duration};
@@ -21,7 +22,7 @@ use heartprobe_yaml::{
 use super::labels::read_labels;
 
 /// The keys of a rule besides those that say what it does.
-pub(super) const KEYS: [&str; 11] = [
+pub(super) const KEYS: [&str; 13] = [
     "name",
     "groups",
     "labels",
@@ -33,6 +34,8 @@ pub(super) const KEYS: [&str; 11] = [
     "per_minute",
     "dry_run",
     "repeat",
+    "trigger",
+    "severities",
 ];
 pub(super) use kinds::kind_keys;
 
@@ -100,6 +103,7 @@ fn read_rule(
     let action = kinds::read(node, entries, path, folder, &scope, problems)?;
     Some(ActionRule {
         name: "".into(),
+        trigger: trigger::read(entries, path, &action, problems),
         scope,
         in_maintenance: states.contains(&None),
         states: states.into_iter().flatten().collect(),
@@ -142,48 +146,66 @@ fn read_name(
     None
 }
 
+fn read_texts(
+    entries: &[Entry],
+    key: &str,
+    path: &Path<'_>,
+    problems: &mut Problems,
+) -> Vec<Box<str>> {
+    let path = path.key(key);
+    let items = get(entries, key)
+        .map_or(&[][..], |node| list(node, &path, problems))
+        .iter()
+        .enumerate();
+    items
+        .filter_map(|(index, item)| text(item, &path.item(index), problems))
+        .map(Box::from)
+        .collect()
+}
+
+/// Reads the key `groups`, whose names must be configured.
+pub(super) fn read_groups(
+    entries: &[Entry],
+    path: &Path<'_>,
+    groups: &[Group],
+    problems: &mut Problems,
+) -> Vec<Box<str>> {
+    let wanted = read_texts(entries, "groups", path, problems);
+    let names = || groups.iter().map(|group| &*group.name).chain([AUTO_GROUP]);
+    for unknown in wanted
+        .iter()
+        .filter(|name| !names().any(|known| known == &***name))
+    {
+        let advice = match did_you_mean(unknown, names()) {
+            Some(close) => format!("did you mean {close}?"),
+            None => "write the name of a group under groups".to_owned(),
+        };
+        let place = get(entries, "groups")
+            .map(|node| node.place)
+            .unwrap_or_default();
+        problems.add(
+            place,
+            path.key("groups"),
+            format!("unknown group {unknown:?}; {advice}"),
+        );
+    }
+    wanted
+}
+
 fn read_scope(
     entries: &[Entry],
     path: &Path<'_>,
     groups: &[Group],
     problems: &mut Problems,
 ) -> Scope {
-    let mut texts = |key: &str| {
-        let Some(node) = get(entries, key) else {
-            return Vec::new();
-        };
-        let path = path.key(key);
-        let items = list(node, &path, problems).iter().enumerate();
-        let texts = items.filter_map(|(index, item)| text(item, &path.item(index), problems));
-        texts.map(Box::from).collect()
-    };
-    let scope = Scope {
-        groups: texts("groups"),
-        targets: texts("targets"),
-        services: texts("services"),
+    Scope {
+        groups: read_groups(entries, path, groups, problems),
+        targets: read_texts(entries, "targets", path, problems),
+        services: read_texts(entries, "services", path, problems),
         labels: get(entries, "labels").map_or_else(LabelSet::default, |node| {
             read_labels(node, &path.key("labels"), &[], problems)
         }),
-    };
-    if let Some(node) = get(entries, "groups") {
-        let names = || groups.iter().map(|group| &*group.name).chain([AUTO_GROUP]);
-        for unknown in scope
-            .groups
-            .iter()
-            .filter(|name| !names().any(|known| known == &***name))
-        {
-            let advice = match did_you_mean(unknown, names()) {
-                Some(close) => format!("did you mean {close}?"),
-                None => "write the name of a group under groups".to_owned(),
-            };
-            problems.add(
-                node.place,
-                path.key("groups"),
-                format!("unknown group {unknown:?}; {advice}"),
-            );
-        }
     }
-    scope
 }
 
 /// Reads the states that a rule acts on; `None` stands for maintenance.

@@ -13,6 +13,7 @@ mod duplicates;
 mod file_sd;
 mod groups;
 mod http_sd;
+mod incidents;
 pub mod labels;
 mod listed;
 mod listing;
@@ -30,6 +31,7 @@ use std::{mem, net::IpAddr, path, sync::Arc};
 
 use heartprobe_actions::ActionRules;
 use heartprobe_core::fleet::{Class, Detail, Fleet, Group, LabelSet};
+use heartprobe_incidents::IncidentSettings;
 pub use heartprobe_yaml::problem::{Errors, Place};
 use heartprobe_yaml::{
     Entry, Node,
@@ -88,10 +90,12 @@ pub struct Config {
     pub sources: Vec<Arc<TargetSource>>,
     /// What happens when a verdict changes.
     pub actions: ActionRules,
+    /// How verdicts become incidents.
+    pub incidents: Arc<IncidentSettings>,
 }
 
 /// The keys at the top of the file.
-const TOP_KEYS: [&str; 16] = [
+const TOP_KEYS: [&str; 18] = [
     "groups",
     "keys",
     "engine",
@@ -108,6 +112,8 @@ const TOP_KEYS: [&str; 16] = [
     "metrics",
     "defaults",
     "actions",
+    "topology",
+    "incidents",
 ];
 /// The keys of `metrics`.
 const METRICS_KEYS: [&str; 1] = ["detail"];
@@ -156,6 +162,7 @@ pub fn parse(text: &[u8], folder: &path::Path, problems: &mut Problems) -> Optio
     let actions = get(entries, "actions").map_or_else(ActionRules::default, |node| {
         actions::read(node, folder, &groups.list, problems)
     });
+    let incidents = incidents::read(entries, &groups.list, problems).into();
     duplicates::find_services(&groups.targets, &groups.classes, problems);
     let files = !groups.sources.is_empty();
     parents::check(
@@ -181,6 +188,7 @@ pub fn parse(text: &[u8], folder: &path::Path, problems: &mut Problems) -> Optio
         targets: groups.targets,
         sources: groups.sources,
         actions,
+        incidents,
     })
 }
 

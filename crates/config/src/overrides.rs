@@ -1,17 +1,23 @@
 //! Overrides: other settings for some targets of a group.
 
-use std::collections::{HashMap, HashSet};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
-use heartprobe_core::parse::address::{self, AddressKind, ParsedAddress};
+use heartprobe_core::{
+    fleet::LabelSet,
+    parse::address::{self, AddressKind, ParsedAddress},
+};
 use heartprobe_yaml::{
-    Node,
+    Node, Value,
     problem::{Path, Place, Problems},
     section::{get, list, mapping, text},
 };
 use ipnet::IpNet;
 use prefix_trie::joint::JointPrefixMap;
 
-use super::{TargetHost, settings::ProbeSettings};
+use super::{TargetHost, labels::read_labels, settings::ProbeSettings};
 
 /// The key of an override besides the settings.
 pub(super) const KEY: &str = "match";
@@ -24,7 +30,12 @@ pub(super) struct Overrides {
     networks: JointPrefixMap<IpNet, Vec<usize>>,
     /// By the DNS name or the name of a target, see [`name_key`].
     names: HashMap<String, Vec<usize>>,
+    /// By the first label that they ask for.
+    labels: HashMap<Label, Vec<(usize, LabelSet)>>,
 }
+
+/// The name and the value of a label.
+type Label = (Arc<str>, Arc<str>);
 
 /// One entry of `overrides`.
 #[derive(Debug)]
@@ -53,24 +64,54 @@ impl Overrides {
                 problems.add(node.place, path, what);
                 continue;
             };
-            let Some(text) = text(node, &path, problems) else {
+            let Some(text) = overrides.read_match(node, &path, problems) else {
                 continue;
             };
-            if let Err(what) = overrides.note(text) {
-                problems.add(node.place, path, what);
-                continue;
-            }
             overrides.list.push(Override {
                 settings,
                 index,
                 place: node.place,
-                text: text.to_owned(),
+                text,
             });
         }
         overrides
     }
 
-    /// Notes what the next override matches.
+    /// Reads and notes what the next override matches, and returns it as text.
+    fn read_match(
+        &mut self,
+        node: &Node,
+        path: &Path<'_>,
+        problems: &mut Problems,
+    ) -> Option<String> {
+        let Value::Map(entries) = &node.value else {
+            let text = text(node, path, problems)?;
+            self.note(text)
+                .map_err(|what| problems.add(node.place, path, what))
+                .ok()?;
+            return Some(text.to_owned());
+        };
+        if entries.is_empty() {
+            problems.add(node.place, path, "empty; write labels such as {rack: r7}");
+        }
+        let labels = read_labels(node, path, &[], problems);
+        self.labels
+            .entry(labels.first()?.clone())
+            .or_default()
+            .push((self.list.len(), labels.clone()));
+        let labels: Vec<_> = labels
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        Some(labels.join(","))
+    }
+
+    /// Returns whether some override matches by labels.
+    pub(super) fn match_labels(&self) -> bool {
+        !self.labels.is_empty()
+    }
+
+    /// Notes the address, name or network that the next override matches.
     fn note(&mut self, text: &str) -> Result<(), String> {
         let kind = match address::parse(text) {
             Ok(ParsedAddress {
@@ -104,8 +145,21 @@ impl Overrides {
     }
 
     /// Puts the numbers of the overrides for a host into `chosen`, in the order of the file. `name` is the one that it was given.
-    pub(super) fn choose(&self, host: &TargetHost, name: Option<&str>, chosen: &mut Vec<usize>) {
+    pub(super) fn choose(
+        &self,
+        host: &TargetHost,
+        name: Option<&str>,
+        labels: [&LabelSet; 2],
+        chosen: &mut Vec<usize>,
+    ) {
         chosen.clear();
+        let labels = || labels.into_iter().flat_map(|set| set.iter());
+        let by_label = labels()
+            .filter_map(|label| self.labels.get(label))
+            .flatten();
+        let by_label = by_label
+            .filter(|(_, wanted)| wanted.iter().all(|label| labels().any(|own| own == label)));
+        chosen.extend(by_label.map(|(number, _)| number));
         match host {
             TargetHost::Ip(ip) => {
                 chosen.extend(self.networks.cover_values(&IpNet::from(*ip)).flatten());

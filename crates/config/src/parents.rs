@@ -5,37 +5,93 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_core::fleet::{Class, Group, TargetId, is_own_parent};
+use heartprobe_core::fleet::{Class, Group, TargetId, is_own_parent, relabel::is_label_name};
 use heartprobe_yaml::{
-    Node,
+    Node, Value,
     problem::{Path, Problems},
     section::{list, text},
 };
 
 use super::ConfiguredTarget;
 
-/// Reads a list of targets, each written as GROUP/TARGET.
-pub(super) fn read(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Arc<[TargetId]> {
-    let mut parents = Vec::new();
-    for (index, item) in list(node, path, problems).iter().enumerate() {
-        let path = path.item(index);
-        let Some(text) = text(item, &path, problems) else {
-            continue;
+/// A parent as the configuration writes it.
+#[derive(Clone, Debug)]
+pub(super) enum Parent {
+    Fixed(TargetId),
+    /// Texts, each but the last followed by the value of a label.
+    Template(Vec<(String, Option<String>)>),
+}
+
+impl Parent {
+    fn parse(text: &str) -> Result<Self, String> {
+        if !text.contains("{{") {
+            let id = text
+                .split_once('/')
+                .filter(|(group, target)| !group.is_empty() && !target.is_empty());
+            let id = id.map(|(group, target)| TargetId {
+                group: group.into(),
+                target: target.into(),
+            });
+            return id
+                .map(Self::Fixed)
+                .ok_or_else(|| format!("invalid parent {text:?}: expected GROUP/TARGET"));
+        }
+        let (mut parts, mut rest) = (Vec::new(), text);
+        while let Some((before, after)) = rest.split_once("{{") {
+            let label = after
+                .split_once("}}")
+                .and_then(|(inside, after)| Some((inside.trim().strip_prefix("labels.")?, after)));
+            let Some((label, after)) = label.filter(|(label, _)| is_label_name(label)) else {
+                return Err(format!(
+                    "invalid parent {text:?}: the only placeholder here is {{{{ labels.NAME }}}}"
+                ));
+            };
+            parts.push((before.to_owned(), Some(label.to_owned())));
+            rest = after;
+        }
+        parts.push((rest.to_owned(), None));
+        Ok(Self::Template(parts))
+    }
+
+    /// Returns the parent of a target with these labels; `None` if it lacks one of them. Without a slash its group is empty.
+    pub(super) fn resolve<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> Option<TargetId> {
+        let parts = match self {
+            Self::Fixed(id) => return Some(id.clone()),
+            Self::Template(parts) => parts,
         };
-        match text.split_once('/') {
-            Some((group, target)) if !group.is_empty() && !target.is_empty() => {
-                parents.push(TargetId {
-                    group: group.into(),
-                    target: target.into(),
-                });
-            }
-            _ => {
-                let what = format!("invalid parent {text:?}: expected GROUP/TARGET");
-                problems.add(item.place, path, what);
+        let mut name = String::new();
+        for (text, placeholder) in parts {
+            name += text;
+            if let Some(placeholder) = placeholder {
+                name += label(placeholder).filter(|value| !value.is_empty())?;
             }
         }
+        let (group, target) = name.split_once('/').unwrap_or(("", &name));
+        Some(TargetId {
+            group: group.into(),
+            target: target.into(),
+        })
     }
-    parents.into()
+}
+
+/// Reads a list of parents.
+pub(super) fn read(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Arc<[Parent]> {
+    let items = list(node, path, problems).iter().enumerate();
+    let parents = items.filter_map(|(index, item)| {
+        let path = path.item(index);
+        if matches!(item.value, Value::Map(_)) {
+            problems.add(
+                item.place,
+                path,
+                "expected a single value; put a template in quotes: \"{{ labels.switch }}\"",
+            );
+            return None;
+        }
+        Parent::parse(text(item, &path, problems)?)
+            .map_err(|what| problems.add(item.place, path, what))
+            .ok()
+    });
+    parents.collect()
 }
 
 /// Finds parents that are not configured, and targets that are their own parent, directly or through others. With `files` of
@@ -78,7 +134,7 @@ pub(super) fn check(
             target: name,
         } in parents
             .iter()
-            .filter(|&id| !files && !found.contains_key(id))
+            .filter(|&id| !files && !id.group.is_empty() && !found.contains_key(id))
         {
             let what = format!("{group}/{name} is not configured");
             problems.add(target.place, "parents", what);

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use heartprobe_core::{
     confirm::MOST_IN_FLIGHT,
-    fleet::{Class, ExpectedService, Probe, TargetId},
+    fleet::{Class, ExpectedService, Probe},
     mass_failure::MassFailureMode,
     parse::duration::show,
     verdict::{Overload, Policy},
@@ -19,7 +19,10 @@ use heartprobe_yaml::{
 use probe_common::{icmp, stamp::STAMP_PORT, wire::REFLECTOR_PORT};
 
 use self::values::{INTERVALS, LATES, TIMEOUTS, count, or_off, time, words};
-use super::services::{self, Named};
+use super::{
+    parents::Parent,
+    services::{self, Named},
+};
 
 /// A value with the place that it was set at.
 #[derive(Clone, Debug)]
@@ -89,7 +92,7 @@ settings! {
     confirm_interval: Option<Duration> = or_off(time(INTERVALS)),
     witnesses: Option<u32> = or_off(count(1..=10)),
     rtt_histogram: bool = words(&[("group", false), ("target", true)]),
-    parents: Arc<[TargetId]> = values::parents,
+    parents: Arc<[Parent]> = values::parents,
     mass_failure: MassFailureMode = values::mass_failure,
     mass_failure_threshold: u8 = values::mass_failure_threshold,
     flapping: bool = switch,
@@ -126,9 +129,10 @@ impl ProbeSettings {
             services: self.expected_services(policy.critical_after, problems),
             own_histogram: value(self.rtt_histogram.as_ref(), usual.own_histogram),
             parents: self
-                .parents
-                .as_ref()
-                .map_or_else(Arc::default, |set| set.value.clone()),
+                .parents()
+                .iter()
+                .filter_map(|parent| parent.resolve(|_| None))
+                .collect(),
             mass_failure: value(self.mass_failure.as_ref(), usual.mass_failure),
             mass_failure_threshold: value(
                 self.mass_failure_threshold.as_ref(),
@@ -143,6 +147,11 @@ impl ProbeSettings {
             self.check_confirmation(&class, problems);
         }
         (class, self.port_for(probe))
+    }
+
+    /// Returns the parents, with their templates.
+    pub(super) fn parents(&self) -> &[Parent] {
+        self.parents.as_ref().map_or(&[], |set| &set.value)
     }
 
     fn policy(&self, usual: Policy) -> Policy {

@@ -1,9 +1,13 @@
 //! The targets of a group, networks as single hosts, each with the class that its settings make.
 
-use std::{collections::HashMap, path::PathBuf, sync::Arc};
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    path::PathBuf,
+    sync::Arc,
+};
 
 use heartprobe_core::{
-    fleet::{Class, LabelSet, LabelSets, MOST_CLASSES, Probe, relabel::RelabelRule},
+    fleet::{Class, LabelSet, LabelSets, MOST_CLASSES, Probe, TargetId, relabel::RelabelRule},
     parse::{
         address::{self, AddressKind},
         is_invisible,
@@ -23,6 +27,7 @@ use super::{
     labels::read_labels,
     listing::{ListedTarget, Listing},
     overrides::Overrides,
+    parents::Parent,
     settings::ProbeSettings,
 };
 
@@ -57,8 +62,17 @@ pub(super) struct Targets<'a> {
     pub(super) all: &'a mut Vec<ConfiguredTarget>,
     /// Of all groups.
     pub(super) budget: &'a mut Budget,
-    /// The class and port that the overrides with these numbers make.
-    pub(super) known: HashMap<Vec<usize>, (ClassIndex, u16)>,
+    /// What the overrides with these numbers make.
+    pub(super) known: HashMap<Vec<usize>, Effective>,
+}
+
+/// The settings of a group under some of its overrides.
+pub(super) struct Effective {
+    class: Class,
+    port: u16,
+    parents: Vec<Parent>,
+    /// The class for each list of parents that the templates have given.
+    numbers: HashMap<Vec<TargetId>, ClassIndex>,
 }
 
 /// A target, or a network of them, as a source writes it.
@@ -217,8 +231,13 @@ impl Targets<'_> {
         let labels = self.labels.number(&item.labels);
         let mut chosen = Vec::new();
         let mut push = |host: TargetHost, as_written: Option<&str>| -> Result<(), ItemError> {
-            self.rules.overrides.choose(&host, item.name, &mut chosen);
-            let (class, port) = self.class(&chosen, problems)?;
+            self.rules.overrides.choose(
+                &host,
+                item.name,
+                [&self.rules.labels, &item.labels],
+                &mut chosen,
+            );
+            let (class, port) = self.class(&chosen, item, problems)?;
             let services = self.classes[class.get()].services.len();
             self.budget
                 .add_services(text, services)
@@ -259,46 +278,83 @@ impl Targets<'_> {
         }
     }
 
-    /// Returns the class under these overrides and the port that they give.
+    /// Returns the class of an item under these overrides, and the port that they give.
     fn class(
         &mut self,
         chosen: &[usize],
+        item: &Item<'_>,
         problems: &mut Problems,
     ) -> Result<(ClassIndex, u16), ItemError> {
-        if let Some(&known) = self.known.get(chosen) {
-            return Ok(known);
-        }
-        let Rules {
-            settings,
-            overrides,
-            ..
-        } = self.rules;
-        let (class, port) = overrides.apply(chosen, settings).effective(problems);
-        let class = Class {
-            group: self.group,
-            ..class
+        let rules = self.rules;
+        let effective = match self.known.get_mut(chosen) {
+            Some(known) => known,
+            None => self.known.entry(chosen.to_vec()).or_insert_with(|| {
+                let settings = rules.overrides.apply(chosen, &rules.settings);
+                let (class, port) = settings.effective(problems);
+                Effective {
+                    class: Class {
+                        group: self.group,
+                        ..class
+                    },
+                    port,
+                    parents: settings.parents().to_vec(),
+                    numbers: HashMap::new(),
+                }
+            }),
         };
-        // Those of a group stand together at the end.
-        let mut of_group = self
-            .classes
-            .iter()
-            .rposition(|known| known.group != class.group)
-            .map_or(0, |other| other + 1)..self.classes.len();
-        let number = of_group
-            .find(|&number| self.classes[number] == class)
-            .unwrap_or_else(|| {
-                self.classes.push(class);
-                self.classes.len() - 1
-            });
-        if number >= MOST_CLASSES {
-            return Err(ItemError::TooMany(format!(
-                "more than {MOST_CLASSES} different sets of settings; use the same settings in more groups or overrides"
-            )));
-        }
-        let answer = (ClassIndex(number as u16), port);
-        self.known.insert(chosen.to_vec(), answer);
-        Ok(answer)
+        let label = |name: &str| {
+            rules
+                .labels
+                .iter()
+                .chain(item.labels.iter())
+                .find(|label| *label.0 == *name)
+                .map(|label| &*label.1)
+        };
+        // A switch has the label of its own rack.
+        let is_itself = |id: &TargetId| {
+            *id.target == *item.name.unwrap_or(item.text)
+                && (id.group.is_empty() || id.group == rules.name)
+        };
+        let parents = effective.parents.iter().filter_map(|parent| {
+            parent
+                .resolve(label)
+                .filter(|id| matches!(parent, Parent::Fixed(_)) || !is_itself(id))
+        });
+        let number = match effective.numbers.entry(parents.collect()) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(new) => {
+                let class = Class {
+                    parents: new.key().as_slice().into(),
+                    ..effective.class.clone()
+                };
+                *new.insert(number_of(self.classes, class)?)
+            }
+        };
+        Ok((number, effective.port))
     }
+}
+
+/// Returns the number of a class, which is added if it is new.
+fn number_of(classes: &mut Vec<Class>, class: Class) -> Result<ClassIndex, ItemError> {
+    // Those of a group stand together at the end.
+    let mut of_group = classes
+        .iter()
+        .enumerate()
+        .rev()
+        .take_while(|(_, known)| known.group == class.group);
+    let known = of_group
+        .find(|(_, known)| known.parents == class.parents && **known == class)
+        .map(|(number, _)| number);
+    let number = known.unwrap_or_else(|| {
+        classes.push(class);
+        classes.len() - 1
+    });
+    if number >= MOST_CLASSES {
+        return Err(ItemError::TooMany(format!(
+            "more than {MOST_CLASSES} different sets of settings; use the same settings in more groups or overrides"
+        )));
+    }
+    Ok(ClassIndex(number as u16))
 }
 
 /// Why an item of the list adds no target.

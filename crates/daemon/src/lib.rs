@@ -31,6 +31,7 @@ use heartprobe_actions::{ActionOptions, ActionRules, Actions};
 use heartprobe_cluster::Membership;
 use heartprobe_config::{Config, EngineChoice, add_listed};
 use heartprobe_core::fleet::{Capacity, Detail, Fleet, Stage, plan};
+use heartprobe_incidents::text::Locale;
 use heartprobe_kernel::{Kernel, Pages};
 use heartprobe_monitor::{BeatOptions, Monitor, OwnShare, PingOptions, SavedState};
 use heartprobe_state::{
@@ -174,6 +175,11 @@ impl Daemon {
             None => watch::Sender::new(None).subscribe(),
         };
         monitor.set_trace(config.trace);
+        monitor
+            .live
+            .incidents
+            .settings
+            .store(config.incidents.clone());
         monitor.live.probers.set_loading(loading.is_some());
         if !config.transmit.engine.requires_raw_frames() {
             loading::limit_wait(monitor.live.clone());
@@ -225,17 +231,22 @@ impl Daemon {
         Ok(daemon)
     }
 
-    /// Acts on verdicts by these rules from now on, except for hosts in maintenance. What has to outlive a restart is kept in
-    /// `folder`.
+    /// Turns verdicts into incidents from now on, and keeps these in `folder`.
     ///
     /// # Errors
     /// When no thread can be started.
-    pub async fn start_actions(
-        &mut self,
-        folder: PathBuf,
-        rules: ActionRules,
-    ) -> anyhow::Result<()> {
-        maintenance::keep(self.monitor.live.maintenance.clone(), &folder).await;
+    pub async fn track_incidents(&mut self, folder: &Path, locale: Locale) -> anyhow::Result<()> {
+        // First, or hosts in maintenance would get incidents.
+        maintenance::keep(self.monitor.live.maintenance.clone(), folder).await;
+        self.monitor.track_incidents(Some(folder), locale).await
+    }
+
+    /// Acts on verdicts by these rules from now on, except for hosts in maintenance. What has to outlive a restart is kept in
+    /// `folder`. To be called after [`Daemon::track_incidents`].
+    ///
+    /// # Errors
+    /// When no thread can be started.
+    pub fn start_actions(&mut self, folder: PathBuf, rules: ActionRules) -> anyhow::Result<()> {
         let options = ActionOptions {
             live: self.monitor.live.clone(),
             metrics: self.monitor.metrics.clone(),

@@ -10,6 +10,7 @@ use anyhow::Context;
 use heartprobe_actions::ActionRules;
 use heartprobe_config::{self as config, Beats, ClusterConfig, Config, TargetSource};
 use heartprobe_core::fleet::{Adopted, Detail, Stage};
+use heartprobe_incidents::IncidentSettings;
 use heartprobe_sys::{
     systemd::{self, notify},
     threads,
@@ -85,6 +86,7 @@ pub(super) struct NewSettings {
     detail: Option<Detail>,
     sources: Vec<Arc<TargetSource>>,
     actions: ActionRules,
+    incidents: Arc<IncidentSettings>,
     /// Who waits for the result.
     pub(super) answer: Option<ReloadRequest>,
 }
@@ -107,6 +109,7 @@ impl NewSettings {
             detail: config.detail,
             sources: config.sources.clone(),
             actions: config.actions.clone(),
+            incidents: config.incidents.clone(),
             answer,
         }
     }
@@ -139,6 +142,7 @@ impl Daemon {
         self.restart_settings.warn_of_changes(&new.restart_settings);
         // The kernel's receiver must know a key before pings are signed with it.
         self.monitor.settings.keys = new.keys;
+        self.monitor.live.incidents.settings.store(new.incidents);
         self.apply_stage(stage, routes).await?;
         self.names.follow(self.fleet.whole().host_names());
         self.names.retry_failed();

@@ -7,6 +7,7 @@ use tokio::sync::{oneshot, watch};
 use super::publisher::PublisherMessage;
 use heartprobe_cluster::{Membership, leader::Candidacy, members::Members};
 use heartprobe_core::fleet::TargetId;
+use heartprobe_incidents::Role;
 use heartprobe_state::{leadership::Leadership, metrics::MonitorMetrics, snapshot::Live};
 use heartprobe_sys::clock;
 use heartprobe_web::api::cluster::{
@@ -47,6 +48,17 @@ impl ClusterView {
             publisher,
         };
         Ok((view, candidacy))
+    }
+
+    /// Returns this monitor's part in naming incidents.
+    pub fn role(&self) -> Role {
+        if !self.membership.rules.has_quorum(&self.members.borrow()) {
+            Role::Unable
+        } else if self.leadership.borrow().term(clock::boot_time()).is_some() {
+            Role::Leader
+        } else {
+            Role::Follower
+        }
     }
 }
 

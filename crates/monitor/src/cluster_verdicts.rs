@@ -88,6 +88,7 @@ impl ClusterVerdicts {
             cluster_metrics,
             live.maintenance.clone(),
             live.orders.clone(),
+            live.incidents.clone(),
             on_message,
         )?;
         Ok(Self {

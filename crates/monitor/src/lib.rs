@@ -1,4 +1,4 @@
-//! A running monitor: the threads that drive the probers, the publisher that turns opinions into verdicts, the tracer, and the state
+//! A running monitor: the threads that drive the probers, the publisher that turns opinions into verdicts, the trackers of incidents and paths, and the state
 //! that is saved for the next run. It reads no configuration: `run` and `demo` each give it a fleet.
 
 #![forbid(unsafe_code)]
@@ -6,6 +6,7 @@
 mod cluster;
 mod cluster_verdicts;
 mod driver;
+mod incidents;
 mod log;
 mod publisher;
 mod raw_frames;
@@ -15,6 +16,7 @@ mod suspects;
 mod tracer;
 
 use std::{
+    path::Path,
     sync::{Arc, mpsc},
     thread::JoinHandle,
 };
@@ -27,6 +29,7 @@ use heartprobe_core::{
     time::Moment,
 };
 use heartprobe_engine::{BeatSockets, Engines, SocketEngine};
+use heartprobe_incidents::text::Locale;
 use heartprobe_kernel::Pages;
 use heartprobe_prober::{Prober, ProberShare};
 use heartprobe_state::{
@@ -52,6 +55,7 @@ use self::{
     cluster::ClusterView,
     cluster_verdicts::ClusterVerdicts,
     driver::{Driver, Handle, ProberCommand},
+    incidents::IncidentThread,
     publisher::{Publisher, PublisherMessage},
     tracer::Tracer,
 };
@@ -127,6 +131,7 @@ pub struct Monitor {
     publisher: JoinHandle<()>,
     cluster: Option<(Arc<ClusterView>, Candidacy)>,
     tracer: Option<Tracer>,
+    incidents: Option<IncidentThread>,
 }
 
 impl Monitor {
@@ -182,6 +187,7 @@ impl Monitor {
             publisher,
             cluster: None,
             tracer: None,
+            incidents: None,
         };
         let engines = Engines::new(sockets, beats);
         let mut cpus = ping_options.cpus.iter().copied();
@@ -250,6 +256,27 @@ impl Monitor {
             .reports
             .send(PublisherMessage::Cluster(Box::new(cluster)));
         Ok(share)
+    }
+
+    /// Turns verdicts into incidents from now on, and keeps these in the `storage` folder. To be called after [`Monitor::join`].
+    ///
+    /// # Errors
+    /// When no thread can be started.
+    pub async fn track_incidents(
+        &mut self,
+        storage: Option<&Path>,
+        locale: Locale,
+    ) -> anyhow::Result<()> {
+        let cluster = self.cluster.as_ref().map(|(view, _)| view.clone());
+        let started = IncidentThread::start(
+            self.live.clone(),
+            self.metrics.clone(),
+            cluster,
+            storage,
+            locale,
+        );
+        self.incidents = Some(started.await.context("starting the thread of incidents")?);
+        Ok(())
     }
 
     /// Returns what is known of the cluster, if this monitor belongs to one.
@@ -386,6 +413,10 @@ impl Monitor {
 
     /// Sets the network by which targets are reached, so that what silent ones share can be named.
     pub fn set_network(&self, network: Arc<Network>) {
+        // Each monitor of a cluster has its own gateways, but all must agree on a scope.
+        if self.cluster.is_none() {
+            self.live.incidents.network.store(network.clone());
+        }
         // Fails only if the publisher has stopped, which `Monitor::has_ended` reports.
         let _ = self.reports.send(PublisherMessage::Network(network));
     }
@@ -416,9 +447,14 @@ impl Monitor {
         }
     }
 
-    /// Returns whether a prober or the publisher has ended, which they do only when told to or when they cannot go on.
+    /// Returns whether a prober, the publisher or the tracker of incidents has ended, which they do only when told to or when they cannot go on.
     pub fn has_ended(&self) -> bool {
-        self.probers.iter().any(Handle::has_ended) || self.publisher.is_finished()
+        self.probers.iter().any(Handle::has_ended)
+            || self.publisher.is_finished()
+            || self
+                .incidents
+                .as_ref()
+                .is_some_and(IncidentThread::has_ended)
     }
 
     /// Ends the probers, and the publisher when it has told all, and waits for them.
@@ -426,6 +462,7 @@ impl Monitor {
     /// # Errors
     /// With what ended one, if it had not been told to.
     pub fn stop(self) -> anyhow::Result<()> {
+        drop(self.incidents);
         let stopped: Vec<_> = self.probers.into_iter().map(Handle::stop).collect();
         let _ = self.reports.send(PublisherMessage::End);
         let published = self.publisher.join();

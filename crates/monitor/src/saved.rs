@@ -9,7 +9,7 @@
 //! order of the targets, so pings keep their rhythm.
 
 mod counters;
-mod file;
+pub(crate) mod file;
 mod lock;
 mod saver;
 mod verdicts;

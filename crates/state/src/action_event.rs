@@ -10,7 +10,7 @@ use heartprobe_core::{
 use probe_common::siphash::identity;
 use serde::{Deserialize, Serialize};
 
-use crate::events::Subject;
+use crate::{events::Subject, incidents::report::IncidentReport};
 
 /// Whether a rule begins to act, or ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,6 +102,19 @@ pub struct ActionEvent {
     pub time: String,
     /// Rises with every new leader of a cluster, so that receivers can refuse orders of an old one; `None` without a cluster.
     pub token: Option<u64>,
+    /// For rules with `trigger: incidents`. Then `group` is empty, and `target` is the incident's id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incident: Option<Box<IncidentNotice>>,
+}
+
+/// An incident at the time of a message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IncidentNotice {
+    /// The incident.
+    #[serde(flatten)]
+    pub report: IncidentReport,
+    /// Whether this `start` follows an earlier one, because the incident has changed much.
+    pub update: bool,
 }
 
 impl ActionEvent {
@@ -128,6 +141,7 @@ impl ActionEvent {
             since: time.clone(),
             time,
             token: None,
+            incident: None,
         }
     }
 

@@ -11,6 +11,7 @@ pub mod events;
 pub mod flapping;
 pub mod histograms;
 pub mod history;
+pub mod incidents;
 pub mod leadership;
 pub mod maintenance;
 pub mod mass_failures;

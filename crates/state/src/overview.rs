@@ -136,6 +136,53 @@ impl Overview<'_> {
         services.find(|reading| reading.service.name == service.name)
     }
 
+    /// Returns the targets that are neither up nor pending. It reads only the verdicts: a millisecond for a million.
+    pub fn not_up(&self) -> Vec<TargetIndex> {
+        let verdicts = match &self.shared {
+            None => &self.own.live.published.verdicts,
+            Some((judged, _)) => &judged.verdicts,
+        };
+        let targets = (0..self.fleet.targets.len() as u32).map(TargetIndex);
+        targets
+            .filter(|&index| !matches!(verdicts.get(index).state(), State::Up | State::Pending))
+            .collect()
+    }
+
+    /// Returns the targets that flap.
+    pub fn flapping_targets(&self) -> HashSet<TargetIndex> {
+        let Some((_, keys)) = &self.shared else {
+            let rows = self.own.flapping.iter().map(|row| TargetIndex(row.0));
+            return rows
+                .filter(|&index| self.fleet.target(index).is_some())
+                .collect();
+        };
+        let find = |&key: &u64| {
+            self.fleet.alike(key).find(|&index| {
+                self.fleet
+                    .target(index)
+                    .is_some_and(|target| self.fleet.key_of(target) == key)
+            })
+        };
+        keys.iter().filter_map(find).collect()
+    }
+
+    /// Returns the targets of this monitor that some monitors reach and others do not.
+    pub fn disputed_targets(&self) -> HashSet<TargetIndex> {
+        let disputed = self
+            .own
+            .disputes
+            .keys()
+            .filter_map(|&index| self.own.reading(index));
+        let in_whole = |reading: TargetReading<'_>| match self.shared {
+            None => Some(reading.index),
+            Some(_) => self.fleet.find(&self.own.fleet.id_of(reading.target)),
+        };
+        disputed
+            .filter(TargetReading::is_disputed)
+            .filter_map(in_whole)
+            .collect()
+    }
+
     /// Counts targets by state.
     pub fn targets_by_state(&self) -> CountsByState {
         let targets = self.fleet.iter();

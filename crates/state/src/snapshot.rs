@@ -24,6 +24,7 @@ use crate::{
     events::Events,
     flapping::Flapping,
     histograms::RttHistograms,
+    incidents::IncidentBoard,
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
     orders::SharedOrders,
@@ -56,6 +57,8 @@ pub struct Live {
     pub maintenance: Arc<Maintenance>,
     /// What the leader's actions have done. Other monitors tell it.
     pub orders: Arc<SharedOrders>,
+    /// The incidents. Their tracker writes them, and other monitors announce theirs.
+    pub incidents: Arc<IncidentBoard>,
     /// The monitor's ports, set when its sockets are open.
     pub ports: OnceLock<Ports>,
     /// The health of the probers.
@@ -158,6 +161,7 @@ impl Live {
             last_run: LastRun::default(),
             maintenance: Arc::default(),
             orders: Arc::default(),
+            incidents: Arc::default(),
             ports: OnceLock::new(),
             probers: ProberHealth::default(),
             events: Events::default(),

@@ -6,6 +6,7 @@ pub(super) mod description;
 mod event_stream;
 pub mod events;
 pub mod groups;
+pub mod incidents;
 pub mod maintenance;
 mod matchers;
 mod monitor;
@@ -17,6 +18,7 @@ pub mod states;
 pub mod summary;
 pub mod target;
 pub mod targets;
+mod zones;
 
 use std::{fmt::Display, io, path::Path, sync::Arc, time::Duration};
 
@@ -49,11 +51,13 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
         .merge(states::router())
         .merge(summary::router())
         .merge(targets::router())
+        .merge(zones::router())
         .route_layer(from_fn(represent))
         .route_layer(from_fn(search));
     cluster::router()
         .merge(events::router())
         .merge(event_stream::router())
+        .merge(incidents::router())
         .merge(maintenance::router())
         .merge(monitor::router())
         .merge(report::router())

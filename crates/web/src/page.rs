@@ -49,6 +49,8 @@ const FILES: &[(&str, &str)] = files![
     "fleet.js",
     "hosts.js",
     "icon.svg",
+    "incident.js",
+    "incidents.js",
     "layout.js",
     "main.js",
     "map.js",
@@ -65,6 +67,7 @@ const FILES: &[(&str, &str)] = files![
     "target.js",
     "text.js",
     "timeline.js",
+    "zones.js",
 ];
 
 /// Returns the headers of all files. A browser asks for them each time, so that those of two versions never meet.
@@ -81,6 +84,8 @@ pub(super) fn router() -> Router<Arc<WebState>> {
     Router::new()
         .route("/", get(async || index("fleet", "./")))
         .route("/services", get(async || index("services", "./")))
+        .route("/incidents", get(async || index("incidents", "./")))
+        .route("/incidents/{id}", get(async || index("incident", "../")))
         .route("/monitor", get(async || index("monitor", "./")))
         .route("/cluster", get(async || index("cluster", "./")))
         .route(

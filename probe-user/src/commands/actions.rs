@@ -9,18 +9,22 @@ use std::{
 
 use anyhow::Context as _;
 use heartprobe_actions::{
-    Action, ActionEvent, ActionPhase, ActionRule, DEFAULT_FOLDER, DeliveryContext, hold,
+    Action, ActionEvent, ActionPhase, ActionRule, DEFAULT_FOLDER, DeliveryContext, Trigger, hold,
+    incident_event,
 };
 use heartprobe_config as config;
 use heartprobe_core::{
     fleet::{Fleet, ServiceId, Target},
     verdict::State,
 };
-use heartprobe_state::{events::Subject, orders::AdminState};
+use heartprobe_incidents::{Evidence, IncidentKind, Severity};
+use heartprobe_state::{events::Subject, incidents::report::IncidentReport, orders::AdminState};
 use heartprobe_sys::{
     program::{refuse, runtime},
     stdout,
 };
+
+use super::api::DEFAULT_URL;
 
 /// Test an action, or hold and resume all actions
 ///
@@ -50,9 +54,9 @@ struct TestArgs {
     /// The name of the action
     rule: String,
 
-    /// The target that it is tried with, as its label shows it, or GROUP/TARGET
+    /// The target that it is tried with, as its label shows it, or GROUP/TARGET. Not needed with `trigger: incidents`
     #[arg(long, value_name = "TARGET")]
-    target: String,
+    target: Option<String>,
 
     /// Try what happens when the target is up again
     #[arg(long)]
@@ -118,8 +122,17 @@ impl TestArgs {
                 anyhow::anyhow!("no action {:?}; there are: {}", self.rule, names.join(", "));
             return Ok(refuse(&error));
         };
+        if rule.trigger != Trigger::Verdicts {
+            return self.carry_out(rule, &self.incident(rule));
+        }
+        let Some(name) = &self.target else {
+            return Ok(refuse(&anyhow::anyhow!(
+                "action {} acts on targets; name one with --target",
+                rule.name
+            )));
+        };
         let fleet = config.take_fleet(|_| None);
-        let named = fleet.named(&self.target).into_iter();
+        let named = fleet.named(name).into_iter();
         let named = named.filter_map(|index| fleet.target(index));
         let covered: Vec<_> = named
             .filter(|target| rule.scope.contains(&fleet, target))
@@ -130,14 +143,14 @@ impl TestArgs {
                 let error = anyhow::anyhow!(
                     "action {} covers no target {:?}; heartprobe check-config shows what it covers",
                     rule.name,
-                    self.target
+                    name
                 );
                 return Ok(refuse(&error));
             }
             [first, ..] => {
                 let error = anyhow::anyhow!(
                     "several groups have a target {}; name one of them: {}/{0}",
-                    self.target,
+                    name,
                     fleet.group_of(first).name
                 );
                 return Ok(refuse(&error));
@@ -175,6 +188,44 @@ impl TestArgs {
         runtime()?.block_on(rule.action.carry_out(event, &context))?;
         stdout::print(format!("done: {what}\n"))?;
         Ok(ExitCode::SUCCESS)
+    }
+
+    /// Returns a message about an incident that does not exist. Its id is fixed, so that `--end` resolves it.
+    fn incident(&self, rule: &ActionRule) -> ActionEvent {
+        let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+        let ended = self.end.then(|| now.clone());
+        let report = IncidentReport {
+            id: "test".to_owned(),
+            kind: IncidentKind::Down,
+            scope: "rack=test".to_owned(),
+            severity: Severity::Critical,
+            affected: (!self.end).into(),
+            peak: 1,
+            total: 1,
+            summary: format!(
+                "rack=test: a test of the action {}; nothing is down",
+                rule.name
+            ),
+            cause: "a test".to_owned(),
+            url: format!("{DEFAULT_URL}/incidents"),
+            labels: [("rack".to_owned(), "test".to_owned())].into(),
+            since: now,
+            until: ended.clone(),
+            ended,
+            evidence: Evidence::default(),
+            follows: Vec::new(),
+            successors: Vec::new(),
+        };
+        incident_event(
+            &rule.name,
+            if self.end {
+                ActionPhase::End
+            } else {
+                ActionPhase::Start
+            },
+            report,
+            false,
+        )
     }
 
     fn event(&self, rule: &ActionRule, fleet: &Fleet, target: &Target) -> ActionEvent {

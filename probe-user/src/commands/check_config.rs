@@ -9,12 +9,17 @@ mod targets;
 mod traffic;
 
 use std::{
-    collections::BTreeSet, fmt, net::IpAddr, path::PathBuf, process::ExitCode, time::Duration,
+    collections::{BTreeSet, HashMap},
+    fmt,
+    net::IpAddr,
+    path::PathBuf,
+    process::ExitCode,
+    time::Duration,
 };
 
 use heartprobe_config::{self as config, Config, ReadList, TargetHost};
 use heartprobe_core::{
-    fleet::{Class, Detail, Fleet},
+    fleet::{Class, Detail, Fleet, Target},
     mass_failure::MassFailureMode,
     parse::duration::show,
 };
@@ -98,9 +103,20 @@ impl CheckConfigArgs {
             return Ok(());
         }
         stdout::print(ConfigReport(&config))?;
+        let topology = config.incidents.topology.clone();
         stdout::print(ListTable(lists))?;
         let rules = config.actions.clone();
         let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
+        for level in topology.iter().filter(|level| *level != "group") {
+            let lacks =
+                |target: &&Target| fleet.all_labels_of(target).all(|label| *label.0 != **level);
+            if let missing @ 1.. = fleet.targets.iter().flatten().filter(lacks).count() {
+                stdout::line(format_args!(
+                    "warning: topology: {missing} of {} targets have no label {level}",
+                    fleet.len()
+                ))?;
+            }
+        }
         for problem in fleet.parent_problems().values() {
             stdout::line(format_args!("warning: {problem}"))?;
         }
@@ -126,9 +142,22 @@ impl fmt::Display for ConfigReport<'_> {
         let Self(config) = self;
         let mut hosts = vec![[0_u64; 2]; config.classes.len()];
         let mut names = 0_usize;
+        // Classes that differ only in their parents, as those of each rack do, share a line.
+        let mut firsts = HashMap::new();
+        let classes = config.classes.iter().enumerate();
+        let lines: Vec<usize> = classes
+            .map(|(number, class)| {
+                *firsts
+                    .entry(Class {
+                        parents: [].into(),
+                        ..class.clone()
+                    })
+                    .or_insert(number)
+            })
+            .collect();
         for target in &config.targets {
             let v6 = matches!(target.host, TargetHost::Ip(IpAddr::V6(_)));
-            hosts[target.class.get()][usize::from(v6)] += 1;
+            hosts[lines[target.class.get()]][usize::from(v6)] += 1;
             names += usize::from(matches!(target.host, TargetHost::Name(_)));
         }
         self.detection(f, &hosts)?;
@@ -207,7 +236,12 @@ impl ConfigReport<'_> {
             "a host's month",
         ];
         let mut rows = vec![headings.map(str::to_owned)];
-        for (class, &[v4, v6]) in config.classes.iter().zip(hosts) {
+        for (class, &[v4, v6]) in config
+            .classes
+            .iter()
+            .zip(hosts)
+            .filter(|(_, hosts)| **hosts != [0, 0])
+        {
             let (pings, beats) = (pings(class, [v4, v6]), beats(class, [v4, v6]));
             let of_pings = |text: String| {
                 if class.pinged { text } else { "-".to_owned() }
@@ -246,7 +280,12 @@ impl ConfigReport<'_> {
         ];
         let mut rows = vec![headings.map(str::to_owned)];
         let mut tight = Vec::new();
-        for (class, &[v4, v6]) in config.classes.iter().zip(hosts) {
+        for (class, &[v4, v6]) in config
+            .classes
+            .iter()
+            .zip(hosts)
+            .filter(|(_, hosts)| **hosts != [0, 0])
+        {
             for expected in class.services.iter() {
                 let limits = expected.policy.limits(0);
                 let time = |nanos| show(Duration::from_nanos(nanos));

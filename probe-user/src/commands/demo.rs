@@ -14,10 +14,12 @@ use heartprobe_http::{
     HttpClient,
     bind::{BindError, bind},
 };
+use heartprobe_incidents::{IncidentSettings, text::Locale};
 use heartprobe_monitor::{self as monitor, BeatOptions, Monitor, PingOptions};
 use heartprobe_state::{metrics::InterfaceEngine, table::Table};
 use heartprobe_sys::{network::Link, program::stop_signal, stdout};
 use heartprobe_web::{self as web, Web};
+use jiff::tz::TimeZone;
 use tokio::{
     sync::{mpsc, watch},
     task::JoinHandle,
@@ -29,9 +31,13 @@ use super::{api::ApiClient, status, top};
 /// Time between two summaries, where there is no terminal.
 const STATUS: Duration = Duration::from_secs(5);
 
+/// Incidents end sooner than usual, as everything else is faster here.
+const RESOLVE_AFTER: Duration = Duration::from_secs(5);
+
 /// Show a fleet in this terminal, without root, configuration or network
 ///
-/// Pings 320 simulated hosts on loopback addresses twice a second. Some become slow, lose pings, die and come back,
+/// Pings 328 simulated hosts in two sites and eight racks twice a second, on loopback addresses. After 15 s a rack loses its
+/// switch, which is one incident. Other hosts become slow, lose pings, die and come back,
 /// and some still answer while their service hangs. Also serves the page and the metrics. Press ? for the keys, q to quit.
 #[derive(Debug, clap::Args)]
 pub struct DemoArgs {
@@ -61,8 +67,8 @@ impl DemoArgs {
 
     async fn demo(self) -> anyhow::Result<ExitCode> {
         let mut stop = stop_signal()?;
-        let monitor = start().await?;
-        let (url, server) = serve(&monitor, &self.listen).await?;
+        let mut monitor = start().await?;
+        let (url, server) = serve(&mut monitor, &self.listen).await?;
         let api = ApiClient::new(HttpClient::default(), &url);
         let stopped = async {
             let ended = async {
@@ -120,12 +126,27 @@ async fn start() -> anyhow::Result<Monitor> {
 }
 
 /// Serves the page, the API and the metrics of the monitor, and returns where.
-async fn serve(monitor: &Monitor, address: &str) -> anyhow::Result<(String, JoinHandle<()>)> {
+async fn serve(monitor: &mut Monitor, address: &str) -> anyhow::Result<(String, JoinHandle<()>)> {
     let listener = match bind(address).await {
         Err(BindError::InUse(_)) => bind("127.0.0.1:0").await?,
         bound => bound?,
     };
     let url = format!("http://{}", listener.local_addr()?);
+    let settings = IncidentSettings {
+        topology: ["site", "rack"].map(str::to_owned).into(),
+        resolve_after: RESOLVE_AFTER,
+        ..IncidentSettings::default()
+    };
+    monitor.live.incidents.settings.store(settings.into());
+    monitor
+        .track_incidents(
+            None,
+            Locale {
+                zone: TimeZone::try_system().unwrap_or(TimeZone::UTC),
+                url: url.clone(),
+            },
+        )
+        .await?;
     let exporter = Arc::new(monitor.exporter(None));
     let routes = actions::health(exporter.live.clone()).into();
     // There is no configuration to reload.

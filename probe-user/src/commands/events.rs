@@ -151,7 +151,12 @@ fn text(events: &[PastEvent]) -> String {
             humantime::format_rfc3339_seconds(event.happened()).to_string(),
             event.group.to_string(),
             format!("{}{}", event.target, service.collect::<String>()),
-            format!("{} -> {}", name(event.from), name(event.to)),
+            // The same state again is a trace, not another death.
+            if event.from == event.to {
+                format!("still {}", name(event.to))
+            } else {
+                format!("{} -> {}", name(event.from), name(event.to))
+            },
             event.cause.to_string(),
         ]
     });

@@ -3,6 +3,7 @@
 mod storage;
 
 use std::{
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
@@ -14,6 +15,7 @@ use heartprobe_actions as actions;
 use heartprobe_config::{self as config, Config};
 use heartprobe_core::{parse::size, verdict::State};
 use heartprobe_daemon::Daemon;
+use heartprobe_incidents::text::Locale;
 use heartprobe_monitor::{self as monitor, SavedState, StateSaver};
 use heartprobe_state::{
     history::{self, History, HistoryFolder},
@@ -27,6 +29,7 @@ use heartprobe_sys::{
     threads,
 };
 use heartprobe_web::{self as web, ExternalLink, Web};
+use jiff::tz::TimeZone;
 use sd_notify::NotifyState;
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -60,6 +63,10 @@ pub struct RunArgs {
         default_value = "127.0.0.1:9862"
     )]
     listen: String,
+
+    /// The address at which people reach the web page, for the links in alerts [default: from this host's name and the port]
+    #[arg(long = "web.external-url", value_name = "URL", value_parser = parse_external_url)]
+    external_url: Option<String>,
 
     /// TLS and users of the web server, in the format of Prometheus, see docs/security.md
     #[arg(long = "web.config.file", value_name = "FILE")]
@@ -127,9 +134,22 @@ impl RunArgs {
             daemon = self.start(config, &storage.path) => daemon?,
             _ = stop.recv() => return Ok(ExitCode::SUCCESS),
         };
-        daemon.start_actions(storage.path.clone(), rules).await?;
-        drop(starting);
         let scheme = access.borrow().scheme();
+        let url = self
+            .external_url
+            .clone()
+            .unwrap_or(own_url(scheme, listener.local_addr()?));
+        daemon
+            .track_incidents(
+                &storage.path,
+                Locale {
+                    zone: TimeZone::try_system().unwrap_or(TimeZone::UTC),
+                    url,
+                },
+            )
+            .await?;
+        daemon.start_actions(storage.path.clone(), rules)?;
+        drop(starting);
         tracing::info!("metrics on {scheme}://{}/metrics", listener.local_addr()?);
         let exporter = Arc::new(daemon.exporter());
         let live = exporter.live.clone();
@@ -201,6 +221,28 @@ impl RunArgs {
         let membership = membership.transpose()?;
         let saved = SavedState::read(storage).await;
         Daemon::start(config, self.config.clone(), membership, saved, storage).await
+    }
+}
+
+/// Reads `--web.external-url`, and returns it without a trailing slash.
+fn parse_external_url(text: &str) -> Result<String, String> {
+    heartprobe_http::parse_url(text)?;
+    if text.contains(['?', '#', '@']) {
+        return Err("expected a URL without user, query or fragment, such as https://monitor.example.org/heartprobe".to_owned());
+    }
+    Ok(text.trim_end_matches('/').to_owned())
+}
+
+/// Returns the address of a web server that listens there.
+fn own_url(scheme: &str, listen: SocketAddr) -> String {
+    if listen.ip().is_unspecified() {
+        format!(
+            "{scheme}://{}:{}",
+            heartprobe_agent::status::host_name(),
+            listen.port()
+        )
+    } else {
+        format!("{scheme}://{listen}")
     }
 }
 

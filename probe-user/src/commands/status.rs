@@ -18,6 +18,9 @@ use super::{
 /// The states of targets that somebody should look at, the worst first.
 const TROUBLE: [State; 4] = [State::Dead, State::Zombie, State::Critical, State::Unknown];
 
+/// How many open incidents are named.
+const HEADLINES: usize = 3;
+
 /// What is said if no target is selected.
 const NOBODY: &str = "no such targets";
 
@@ -211,7 +214,7 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
     text
 }
 
-/// Returns what else matters at once, a sentence each: mass failures, and what is wrong with the monitor and its lists of targets.
+/// Returns what else matters at once, a sentence each: incidents, mass failures, and what is wrong with the monitor and its lists of targets.
 /// Commands in it have the options `monitor`, which lead to it.
 pub fn notes(fleet: &FleetSummary, monitor: &str) -> Vec<String> {
     let notes = [
@@ -243,7 +246,26 @@ pub fn notes(fleet: &FleetSummary, monitor: &str) -> Vec<String> {
         }
     };
     let failures = fleet.mass_failures.iter().cloned();
-    failures.chain(lists).chain(notes).collect()
+    let lasting = || {
+        fleet
+            .incidents
+            .iter()
+            .filter(|incident| incident.until.is_none())
+    };
+    let incidents = lasting()
+        .take(HEADLINES)
+        .map(|incident| format!("{} {}", incident.severity.name(), incident.summary));
+    let more = lasting()
+        .count()
+        .checked_sub(HEADLINES)
+        .filter(|&more| more > 0);
+    let more = more.map(|more| format!("and {more} more: heartprobe incidents{monitor}"));
+    incidents
+        .chain(more)
+        .chain(failures)
+        .chain(lists)
+        .chain(notes)
+        .collect()
 }
 
 #[cfg(test)]

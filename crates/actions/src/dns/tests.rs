@@ -36,6 +36,7 @@ fn addresses(hosts: u32, out: usize, is_full: bool) -> GroupAddresses {
     let fleet = fleet(hosts);
     let rule = ActionRule {
         name: "names".into(),
+        trigger: crate::Trigger::Verdicts,
         scope: Scope::default(),
         states: Vec::new(),
         in_maintenance: false,

@@ -29,6 +29,7 @@ fn rule(path: &Path, template: &str) -> (RenderedFile, Arc<ActionRule>) {
     };
     let rule = Arc::new(ActionRule {
         name: "web".into(),
+        trigger: crate::Trigger::Verdicts,
         scope: Scope::default(),
         states: vec![State::Dead],
         in_maintenance: false,

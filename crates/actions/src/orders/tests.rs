@@ -23,6 +23,7 @@ fn order(target: &str, action: ActionPhase, time: u64) -> ActionEvent {
         since: String::new(),
         time: time.to_string(),
         token: None,
+        incident: None,
     }
 }
 

@@ -68,8 +68,15 @@ impl BenchMonitor {
             }
             let _ = decided.send((targets, Instant::now()));
         };
-        let cluster =
-            Cluster::join(membership, metrics, Arc::default(), Arc::default(), hear).unwrap();
+        let cluster = Cluster::join(
+            membership,
+            metrics,
+            Arc::default(),
+            Arc::default(),
+            Arc::default(),
+            hear,
+        )
+        .unwrap();
         // Before the first votes nobody is told anything.
         cluster.announce(Announcement::default());
         Self { cluster, agreement }

@@ -2,26 +2,29 @@
 
 use std::{ops::RangeInclusive, path, time::Duration};
 
-use heartprobe_actions::{Webhook, WebhookSecret};
+use heartprobe_actions::{MessageFormat, RoutingKey, Webhook, WebhookSecret};
 use heartprobe_http::{self as http, client_config as http_client};
 use heartprobe_yaml::{
     Entry, Node, duration,
     problem::{Path, Problems},
     secret,
-    section::{get, mapping, named_values, text},
+    section::{get, mapping, named_values, text, word},
 };
 use hyper::header::{HeaderName, HeaderValue};
 
 use super::texts::{required, template};
 
 /// The keys of `webhook`.
-pub(crate) const KEYS: [&str; 15] = http_client::with_keys(&[
+pub(crate) const KEYS: [&str; 18] = http_client::with_keys(&[
     "url",
     "secret",
     "previous_secret",
     "headers",
     "body",
     "timeout",
+    "format",
+    "routing_key",
+    "routing_key_file",
 ]);
 
 /// How long an answer may take.
@@ -55,6 +58,7 @@ pub(super) fn read(
     let body = get(entries, "body").map(|node| template(node, &path.key("body"), problems));
     let timeout = get(entries, "timeout")
         .and_then(|node| duration::read_in(node, &path.key("timeout"), &TIMEOUTS, problems));
+    let format = read_format(entries, path, folder, problems);
     let client = http_client::read(
         entries,
         node.place,
@@ -82,8 +86,69 @@ pub(super) fn read(
             Some(body) => Some(body?),
             None => None,
         },
+        format,
         timeout: timeout.unwrap_or(TIMEOUT),
     })
+}
+
+/// Reads `format`, with the key that PagerDuty needs.
+fn read_format(
+    entries: &[Entry],
+    path: &Path<'_>,
+    folder: &path::Path,
+    problems: &mut Problems,
+) -> Option<MessageFormat> {
+    let formats = [
+        ("slack", Some(&MessageFormat::Slack)),
+        ("teams", Some(&MessageFormat::Teams)),
+        ("discord", Some(&MessageFormat::Discord)),
+        ("ntfy", Some(&MessageFormat::Ntfy)),
+        ("pagerduty", None),
+        ("alertmanager", Some(&MessageFormat::Alertmanager)),
+    ];
+    let node = get(entries, "format");
+    let format = match node {
+        Some(node) => Some(word(node, &path.key("format"), &formats, problems)?),
+        None => None,
+    };
+    if let Some(body) = get(entries, "body").filter(|_| format.is_some()) {
+        problems.add(
+            body.place,
+            path.key("body"),
+            "format sets the body already; remove one of them",
+        );
+    }
+    let mut keys = ["routing_key", "routing_key_file"]
+        .into_iter()
+        .filter_map(|key| Some((key, get(entries, key)?)));
+    let routing_key = if format == Some(None) {
+        keys.next()
+    } else {
+        None
+    };
+    for (key, node) in keys {
+        problems.add(
+            node.place,
+            path.key(key),
+            "only format: pagerduty takes a routing key, and only one; remove it",
+        );
+    }
+    if let Some(format) = format? {
+        return Some(format.clone());
+    }
+    let routing_key = match routing_key {
+        Some((key @ "routing_key", node)) => text(node, &path.key(key), problems)?.to_owned(),
+        Some((key, node)) => secret::read(node, &path.key(key), folder, problems)?,
+        None => {
+            problems.add(
+                node?.place,
+                path.key("routing_key_file"),
+                "missing; write the file with the integration key of a PagerDuty service",
+            );
+            return None;
+        }
+    };
+    Some(MessageFormat::PagerDuty(RoutingKey(routing_key)))
 }
 
 fn read_headers(

@@ -2,7 +2,7 @@
 
 use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
-use heartprobe_core::{fleet::TargetId, mass_failure::MassFailureMode};
+use heartprobe_core::mass_failure::MassFailureMode;
 use heartprobe_yaml::{
     Node, Value, duration,
     problem::{Path, Problems},
@@ -101,7 +101,7 @@ pub(super) fn parents(
     node: &Node,
     path: &Path<'_>,
     problems: &mut Problems,
-) -> Option<Arc<[TargetId]>> {
+) -> Option<Arc<[crate::parents::Parent]>> {
     Some(crate::parents::read(node, path, problems))
 }
 

@@ -216,7 +216,7 @@ impl<'a> ListReader<'a> {
 
     /// Adds a target if it can be probed.
     fn add(&mut self, target: ListedTarget, labels: LabelSet, path: &Path<'_>) {
-        match self.check(&target) {
+        match self.check(&target, &labels) {
             Ok(()) => self.has_valid_target = true,
             Err(ItemError::Wrong(what)) => return self.skipped.add(target.place, path, what),
             Err(ItemError::TooMany(what)) => {
@@ -233,9 +233,16 @@ impl<'a> ListReader<'a> {
         }
     }
 
-    fn check(&mut self, target: &ListedTarget) -> Result<(), ItemError> {
+    fn check(&mut self, target: &ListedTarget, labels: &LabelSet) -> Result<(), ItemError> {
         self.trial.all.clear();
-        self.trial.add_listed(target, LabelSet::default())?;
+        // Numbering the labels of a large list takes time, and only overrides can make them invalid.
+        let labels = self
+            .trial
+            .rules
+            .overrides
+            .match_labels()
+            .then(|| labels.clone());
+        self.trial.add_listed(target, labels.unwrap_or_default())?;
         let (Some(name), Some(tried)) = (&target.name, self.trial.all.pop()) else {
             return Ok(());
         };

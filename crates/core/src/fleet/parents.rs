@@ -20,7 +20,13 @@ impl Fleet {
     /// Returns the targets that those of a class are reached through; `None` for one that is not in the fleet.
     pub fn parents(&self, class: ClassIndex) -> &[Option<TargetIndex>] {
         let parents = self.index.parents.get_or_init(|| {
-            let find = |class: &Class| class.parents.iter().map(|id| self.find(id)).collect();
+            let find = |class: &Class| {
+                class
+                    .parents
+                    .iter()
+                    .map(|id| self.find_parent(id))
+                    .collect()
+            };
             let found: Vec<Parents> = self.classes.iter().map(find).collect();
             let classes = (0..found.len()).map(|class| ClassIndex(class as u16));
             let parents = classes.map(|class| {
@@ -36,6 +42,17 @@ impl Fleet {
         parents.map(|parents| &**parents).unwrap_or_default()
     }
 
+    /// Finds a parent. One without a group is the only target of that name.
+    fn find_parent(&self, id: &TargetId) -> Option<TargetIndex> {
+        if !id.group.is_empty() {
+            return self.find(id);
+        }
+        match *self.named(&id.target) {
+            [only] => Some(only),
+            _ => None,
+        }
+    }
+
     /// Returns what is wrong with parents, by parent: no file may list it, or one may list it behind itself. Nothing if this is a
     /// part of a fleet, because other monitors may have the parent.
     pub fn parent_problems(&self) -> BTreeMap<TargetId, String> {
@@ -46,14 +63,19 @@ impl Fleet {
             for (at, parent) in self.class_of(target).parents.iter().enumerate() {
                 let what = match found.get(at) {
                     Some(Some(_)) => continue,
+                    Some(None) if parent.group.is_empty() => {
+                        "is not the name of exactly one target, and counts as alive"
+                    }
                     Some(None) => "is not a target, and counts as alive",
                     None => "is ignored: no target can be its own parent, be it through others",
                 };
                 problems.entry(parent.clone()).or_insert_with(|| {
                     let (of, TargetId { group, target }) = (self.id_of(target), parent);
                     format!(
-                        "{}/{}: its parent {group}/{target} {what}",
-                        of.group, of.target
+                        "{}/{}: its parent {group}{}{target} {what}",
+                        of.group,
+                        of.target,
+                        if group.is_empty() { "" } else { "/" }
                     )
                 });
             }

@@ -3,6 +3,7 @@
 //! All samples of a family must be together, so each family iterates over the fleet. The text is sent in chunks, and needs no
 //! memory for each target.
 
+mod incidents;
 mod services;
 mod text;
 
@@ -234,6 +235,7 @@ pub fn write(
     by_state(&mut text, name, &overview.fleet, &services)?;
     beats(&mut text, received)?;
     mass_failures(&mut text, snapshot)?;
+    incidents::write(&mut text, &snapshot.live.incidents.scrape())?;
     state_changes(&mut text, metrics)?;
     group_pings_missed(&mut text, metrics)?;
     engines(&mut text, metrics)?;

@@ -252,3 +252,20 @@ pub fn without_ages(text: &str) -> String {
     let others: Vec<_> = text.lines().filter(|line| !is_age(line)).collect();
     others.join("\n")
 }
+
+/// Returns an open incident of a rack.
+pub fn incident(id: &str) -> heartprobe_incidents::Incident {
+    let incident = serde_json::json!({
+        "headline": {
+            "id": id, "kind": "down", "service": null, "scope": {"labels": [["rack", "r7"]]}, "severity": "critical",
+            "since": 1_798_000_000_000_u64, "since_text": "04:26 UTC", "opened": 1_798_000_001_000_u64, "total": 81,
+            "cause": "behind tor-r7", "labels": {"rack": "r7", "site": "fra \"1\"", "kind": "edge"},
+            "url": format!("http://mon-1:9862/incidents/{id}"), "ended": null,
+        },
+        "summary": "rack=r7: 80 of 81 hosts down since 04:26 UTC, behind tor-r7", "affected": 80, "peak": 80, "recovered": null,
+        "groups": ["web"], "members": [{"group": "web", "target": "web-1.example.org"}],
+        "timeline": [{"time": 1_798_000_001_000_u64, "affected": 80}],
+        "evidence": {"elsewhere": [0, 900], "parent": null, "behind": 0, "path": null}, "follows": [], "successors": [],
+    });
+    serde_json::from_value(incident).expect("the format of the archive")
+}

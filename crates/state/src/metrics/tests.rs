@@ -20,6 +20,31 @@ fn sample_scrape() {
 }
 
 #[test]
+fn incident_has_one_series_with_the_labels_of_its_scope() {
+    let sample = sample();
+    let [open, mut recovering, mut ended] = ["open", "recovering", "ended"].map(incident);
+    recovering.affected = 0;
+    ended.headline.ended = Some(heartprobe_sys::clock::realtime() / 1_000_000);
+    sample
+        .live
+        .incidents
+        .publish(vec![open.into(), recovering.into()], vec![ended.into()]);
+    let series = &parse(&text(&sample))["heartprobe_incident_affected"].series;
+    assert_eq!(
+        series
+            .iter()
+            .map(|series| series.2 as u32)
+            .collect::<Vec<_>>(),
+        [80, 1, 0]
+    );
+    assert_eq!(
+        series[0].1,
+        "cause=behind tor-r7,exported_kind=edge,id=open,kind=down,rack=r7,scope=rack=r7,severity=critical,since=04:26 UTC,\
+         site=fra \"1\",total=81,url=http://mon-1:9862/incidents/open"
+    );
+}
+
+#[test]
 fn rtt_histogram_is_served_for_each_target() {
     let sample = sample();
     let mut fleet = Fleet::clone(&sample.live.fleet.load());

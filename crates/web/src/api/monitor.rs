@@ -47,6 +47,8 @@ struct MonitorReport {
     config: ReadReport,
     /// The files, web servers and DNS names that list targets.
     sources: Vec<SourceReport>,
+    /// The labels that describe failure domains, from coarse to fine.
+    topology: Vec<String>,
     /// Links to other programs.
     links: Vec<ExternalLink>,
 }
@@ -155,6 +157,7 @@ async fn get_monitor(State(shared): State<Arc<WebState>>) -> Response {
         lag_quantiles: lag.collect(),
         config: metrics.config().into(),
         sources: sources.collect(),
+        topology: exporter.live.incidents.settings.load().topology.clone(),
         links: shared.web.links.clone(),
     })
 }

@@ -12,7 +12,8 @@ use axum::{
 };
 use heartprobe_core::verdict::State;
 use heartprobe_http::problem::Problem;
-use heartprobe_state::snapshot::Live;
+use heartprobe_state::{overview::Overview, snapshot::Live};
+use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -59,6 +60,16 @@ pub fn state(character: u8) -> State {
     State::from_number(character.wrapping_sub(first))
 }
 
+/// Returns the character for a target.
+pub(super) fn character(overview: &Overview<'_>, index: TargetIndex) -> char {
+    let first = if overview.maintenance.contains_key(&index) {
+        MAINTENANCE
+    } else {
+        USUAL
+    };
+    (first + overview.verdict(index).state() as u8).into()
+}
+
 pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
     OpenApiRouter::new().routes(routes!(get_states))
 }
@@ -102,10 +113,7 @@ fn read(live: &Live) -> FleetStates {
     let fleet = &overview.fleet;
     let mut states = vec![String::new(); fleet.groups.len()];
     for (index, target) in fleet.iter() {
-        let is_maintained = overview.maintenance.contains_key(&index);
-        let first = if is_maintained { MAINTENANCE } else { USUAL };
-        let state = first + overview.verdict(index).state() as u8;
-        states[fleet.class_of(target).group as usize].push(state.into());
+        states[fleet.class_of(target).group as usize].push(character(&overview, index));
     }
     let groups = fleet.groups.iter().zip(states);
     let groups = groups.filter(|(group, _)| !group.gone);

@@ -8,7 +8,11 @@ use axum::{
 };
 use heartprobe_core::{fleet::Group, verdict::State};
 use heartprobe_http::problem::Problem;
-use heartprobe_state::overview::{CountsByState, Overview};
+use heartprobe_incidents::Incident;
+use heartprobe_state::{
+    incidents::report::IncidentReport,
+    overview::{CountsByState, Overview},
+};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -32,6 +36,9 @@ pub struct FleetSummary {
     /// The mass failures that last, in the words of the log.
     #[serde(default)]
     pub mass_failures: Vec<String>,
+    /// The open incidents of these targets, the most urgent first.
+    #[serde(default)]
+    pub incidents: Vec<IncidentReport>,
     /// Whether an operator holds all actions.
     #[serde(default)]
     pub actions_held: bool,
@@ -95,6 +102,26 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
 }
 
 impl SummaryFilter {
+    /// Returns whether an incident is about the `wanted` targets, as far as the members that it names tell.
+    fn concerns(
+        &self,
+        overview: &Overview<'_>,
+        wanted: Option<&[TargetIndex]>,
+        incident: &Incident,
+    ) -> bool {
+        let Some(wanted) = wanted.filter(|_| self.label.is_some()) else {
+            return self
+                .group
+                .as_ref()
+                .is_none_or(|group| incident.groups.contains(group));
+        };
+        let mut members = incident
+            .members
+            .iter()
+            .filter_map(|id| overview.fleet.find(id));
+        members.any(|member| wanted.binary_search(&member).is_ok())
+    }
+
     /// Returns the wanted targets in the order of their numbers; `None`: all of them.
     fn find(&self, overview: &Overview<'_>) -> Result<Option<Vec<TargetIndex>>, Problem> {
         if self.group.is_none() && self.label.is_none() {
@@ -174,11 +201,17 @@ async fn get_summary(
         let error = error.lines().next().unwrap_or_default();
         is_wanted.then(|| format!("targets of group {group}: {error}"))
     });
+    let incidents = exporter.live.incidents.current();
+    let incidents = incidents
+        .open
+        .iter()
+        .filter(|incident| filter.concerns(&overview, wanted.as_deref(), incident));
     let cluster = shared.web.cluster.as_deref();
     Ok(answer(&FleetSummary {
         fit: exporter.metrics.fitness.is_fit(),
         quorum: cluster.map(|cluster| cluster.report().quorum),
         mass_failures: mass_failures(&exporter.live),
+        incidents: incidents.map(|incident| (&**incident).into()).collect(),
         actions_held: exporter.live.maintenance.hold().is_held,
         failed_lists: failed_lists.collect(),
         groups: groups.map(|(_, group)| group).collect(),

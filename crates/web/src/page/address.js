@@ -3,7 +3,7 @@
 const ROOT = new URL(document.baseURI);
 
 /** The pages beside that of the fleet, by the first part of their paths. */
-const PAGES = ['targets', 'services', 'monitor', 'cluster'];
+const PAGES = ['targets', 'incidents', 'services', 'monitor', 'cluster'];
 
 /** Returns what the address asks for: a page, and what it shows, in the words of the API's parameters. */
 export function currentView() {
@@ -11,8 +11,11 @@ export function currentView() {
     if (page === 'targets') {
         return { page, group, target };
     }
+    if (page === 'incidents' && group) {
+        return { page: 'incident', incident: group };
+    }
     const parameters = new URLSearchParams(location.search);
-    const names = ['group', 'label', 'state', 'text', 'maintenance'];
+    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since'];
     const filters = Object.fromEntries(names.map((name) => [name, parameters.get(name) ?? '']));
     return { page: page || 'fleet', ...filters, isWall: parameters.has('wall') };
 }
@@ -27,12 +30,15 @@ function decoded(part) {
 }
 
 /** Returns the address of a view; that of the whole fleet without further properties. */
-export function addressOf({ page = 'fleet', group, target, label, state, text, maintenance, isWall }) {
+export function addressOf({ page = 'fleet', group, target, label, state, text, maintenance, by, since, incident, isWall }) {
+    if (incident) {
+        return new URL(`incidents/${encodeURIComponent(incident)}`, ROOT);
+    }
     if (target) {
         return new URL(['targets', group, target].map(encodeURIComponent).join('/'), ROOT);
     }
     const address = new URL(page === 'fleet' ? '' : page, ROOT);
-    for (const [name, value] of Object.entries({ group, label, state, text, maintenance, wall: isWall && 'on' })) {
+    for (const [name, value] of Object.entries({ group, label, state, text, maintenance, by, since, wall: isWall && 'on' })) {
         if (value) {
             address.searchParams.set(name, value);
         }

@@ -22,8 +22,8 @@ export function showChanges(events) {
     );
 }
 
-function row({ time, group, target, service, to, cause }) {
+function row({ time, group, target, service, from, to, cause }) {
     const name = element('a', { href: addressOf({ group, target }) }, service ? `${target} ${service}` : target);
-    const cells = [name, to ? stateMark(to) : 'removed', since({ since: time })];
+    const cells = [name, from === to ? 'traced' : to ? stateMark(to) : 'removed', since({ since: time })];
     return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
 }

@@ -5,6 +5,8 @@ import { Problem, abandon, ask, askIfChanged } from './api.js';
 import { showBanners, showSilence } from './banners.js';
 import * as cluster from './cluster.js';
 import { Group } from './fleet.js';
+import * as incident from './incident.js';
+import * as incidents from './incidents.js';
 import * as monitor from './monitor.js';
 import { showNavigation } from './navigation.js';
 import * as overview from './overview.js';
@@ -14,7 +16,7 @@ import * as target from './target.js';
 import { updateAges } from './text.js';
 
 /** Each has a function `load`, which asks for what a view needs, and `show`, which shows it. */
-const PAGES = { fleet: overview, targets: target, services, monitor, cluster };
+const PAGES = { fleet: overview, targets: target, incident, incidents, services, monitor, cluster };
 
 /** Those that list a part of the fleet, such as a group. */
 const LISTS = ['fleet', 'services'];
@@ -30,7 +32,12 @@ let report = null;
 let answered = null;
 let refused = null;
 
-const look = refresh(load, show, () => LISTS.includes(view.page));
+const look = refresh(load, show, () => LISTS.includes(view.page) && !isUnsettled());
+
+/** An incident opens a few seconds after the last change of a verdict, and without an event. */
+function isUnsettled() {
+    return groups.some((group) => group.notUp > 0);
+}
 
 async function load() {
     const states = loadStates();
@@ -127,7 +134,7 @@ function showView() {
     search.placeholder = view.page === 'services' ? 'Search services' : 'Search hosts';
     fleet.hidden = view.page !== 'fleet';
     page.hidden = !fleet.hidden;
-    if (view.page !== before.page || view.target !== before.target) {
+    if (view.page !== before.page || view.target !== before.target || view.incident !== before.incident) {
         page.replaceChildren();
         // Screen readers begin to read there.
         page.focus();

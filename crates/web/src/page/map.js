@@ -101,7 +101,7 @@ function hostsOf({ block, cell }) {
 async function targetOf({ block, cell }) {
     const group = groups[layout.blocks[block].group];
     const skip = group.worst(cell * layout.hosts, layout.hosts).position;
-    const page = await ask('targets', { group: group.name, skip, limit: 1 });
+    const page = await ask('targets', { ...('selector' in group ? { label: group.selector } : { group: group.name }), skip, limit: 1 });
     return page.targets[0];
 }
 
@@ -116,13 +116,13 @@ function under(event) {
     return cellAt(layout, event.offsetX, event.offsetY + frame.scrollTop);
 }
 
-/** Returns the name of the group whose label is there. */
+/** Returns the group or zone whose label is there. */
 function labelUnder(event) {
     const block = layout.blocks.find(({ x, y, width }) => {
         const [right, up] = [event.offsetX - x, y - event.offsetY - frame.scrollTop];
         return right >= 0 && right < width && up > 0 && up < 18;
     });
-    return layout.hasLabels && block ? groups[block.group].name : null;
+    return layout.hasLabels && block ? groups[block.group] : null;
 }
 
 canvas.addEventListener('pointermove', (event) => {
@@ -138,7 +138,8 @@ canvas.addEventListener('click', (event) => {
     if (cell) {
         open(cell);
     } else if (label) {
-        go(addressOf({ ...view, group: view.group ? '' : label }));
+        const chosen = 'selector' in label ? { label: label.selector } : { group: view.group ? '' : label.name };
+        go(addressOf({ ...view, ...chosen }));
     }
 });
 frame.addEventListener('scroll', () => requestAnimationFrame(() => painter.paint(frame.scrollTop)));

@@ -5,9 +5,11 @@ import { askChanges, showChanges } from './changes.js';
 import { askCommon, showCommon } from './common.js';
 import { showCounts } from './counts.js';
 import { askHosts, showHosts } from './hosts.js';
+import { askHeadlines, showHeadlines } from './incidents.js';
 import { showMap } from './map.js';
 import { NOT_UP } from './states.js';
 import { element, number, update } from './text.js';
+import { askZones, isByZone, showArrangements } from './zones.js';
 
 /** How many groups are listed. */
 const LISTED = 12;
@@ -17,11 +19,16 @@ const [table, note] = ['tbody', 'p'].map((selector) => document.querySelector(`#
 
 /** Asks for what is listed below the map. */
 export function load(view) {
-    return Promise.all([askHosts(view), askCommon(view), askChanges(view)]);
+    return Promise.all([askHosts(view), askCommon(view), askChanges(view), askHeadlines(view), askZones(view)]);
 }
 
 /** Shows the lists. */
-export function show([hosts, common, changes], view) {
+export function show([hosts, common, changes, incidents, zones], view, { topology }) {
+    showHeadlines(incidents);
+    showArrangements(topology, view);
+    if (zones) {
+        showMap(zones, view);
+    }
     showHosts(hosts, view);
     showCommon(common);
     showChanges(changes);
@@ -35,7 +42,9 @@ export function showGroups(groups, view) {
     showCounts(counts, total, view, inMaintenance);
     const trouble = NOT_UP.filter((state) => total(state) > 0).map((state) => `${number(total(state))} ${state}`);
     news.textContent = trouble.join(', ') || 'no host is down';
-    showMap(shown, view);
+    if (!isByZone(view)) {
+        showMap(shown, view);
+    }
     listGroups(groups, view);
 }
 

@@ -5,7 +5,7 @@ use std::{
     fmt::{self, Write as _},
 };
 
-use heartprobe_actions::{Action, ActionRules, Coverage};
+use heartprobe_actions::{Action, ActionRules, Coverage, Trigger};
 use heartprobe_core::{fleet::Fleet, parse::duration::show, verdict::State};
 
 use crate::commands::{
@@ -37,12 +37,23 @@ impl fmt::Display for ActionReport<'_> {
                 .map(|group| rule.limits.limit(group.members));
             let mut states: Vec<_> = rule.states.iter().map(|state| state.name()).collect();
             states.extend(rule.in_maintenance.then_some("maintenance"));
+            let (on, at_most) = match &rule.trigger {
+                Trigger::Verdicts => (states.join(", "), limits.sum::<usize>().to_string()),
+                Trigger::Incidents(severities) => {
+                    let severities: Vec<_> =
+                        severities.iter().map(|severity| severity.name()).collect();
+                    (
+                        format!("{} incidents", severities.join(", ")),
+                        "-".to_owned(),
+                    )
+                }
+            };
             rows.push([
                 rule.name.to_string(),
                 rule.action.name().to_owned(),
-                states.join(", "),
+                on,
                 show(rule.wait),
-                limits.sum::<usize>().to_string(),
+                at_most,
                 self.covered(&coverage),
             ]);
             let mut alone: Vec<_> = coverage
@@ -62,7 +73,7 @@ impl fmt::Display for ActionReport<'_> {
             }
             if coverage.groups.is_empty() {
                 writeln!(warnings, "warning: action {} covers no target", rule.name)?;
-            } else if !alone.is_empty() {
+            } else if !alone.is_empty() && rule.trigger == Trigger::Verdicts {
                 writeln!(
                     warnings,
                     "warning: action {} never acts on the last target of a group, and has only one in: {}; write at_most: 100% to act on it",

@@ -1,4 +1,4 @@
-//! The demo's fleet: about a hundred hosts on loopback addresses in this process, which become slow, lose pings, die and come
+//! The demo's fleet: hosts in sites and racks, on loopback addresses in this process. They become slow, lose pings, die and come
 //! back. Some have services, which hang at times.
 
 use std::{
@@ -9,7 +9,7 @@ use std::{
 };
 
 use heartprobe_core::{
-    fleet::{Class, ExpectedService, Fleet, Group, Name, Target},
+    fleet::{Class, ExpectedService, Fleet, Group, Name, Target, TargetId},
     session::SessionPolicy,
 };
 use heartprobe_sys::{clock, random};
@@ -21,14 +21,18 @@ use probe_common::{
 };
 use tokio::net::UdpSocket;
 
-use super::script::{self, HostBehaviour, behaviour};
+use super::script::{self, HostBehaviour, RACKS, behaviour};
 
 /// The groups of the fleet: name, number of hosts, and their service.
-const GROUPS: [(&str, u32, Option<&str>); 3] = [
+const GROUPS: [(&str, u32, Option<&str>); 4] = [
     ("web", 160, None),
     ("db", 60, Some("postgres")),
     ("edge", 100, None),
+    (SWITCHES, RACKS, None),
 ];
+
+/// The group with the parent of each rack.
+const SWITCHES: &str = "switch";
 
 /// Time between two beats of a service, and its session timeout.
 const BEAT: Duration = Duration::from_millis(500);
@@ -52,30 +56,57 @@ pub async fn start() -> io::Result<Fleet> {
     let mut fleet = Fleet::default();
     let begin = Instant::now();
     let port = free_port().await?;
+    for rack in 0..RACKS {
+        let site = if rack < RACKS / 2 { "fra" } else { "ams" };
+        fleet.labels.push(
+            [
+                ("site".into(), site.into()),
+                ("rack".into(), format!("r{}", rack + 1).into()),
+            ]
+            .into(),
+        );
+    }
+    let switch = |rack: u32| format!("tor-r{}", rack + 1);
     for (number, (name, hosts, service)) in GROUPS.into_iter().enumerate() {
         fleet.groups.push(Group {
             name: name.into(),
             labels: [].into(),
             gone: false,
         });
-        fleet.classes.push(Class {
-            group: number as u32,
-            interval: INTERVAL,
-            timeout: TIMEOUT,
-            late_after: LATE_AFTER,
-            services: service.into_iter().map(expected_service).collect(),
-            witnesses: 0,
-            ..Class::default()
-        });
+        fleet.classes.extend((0..RACKS).map(|rack| {
+            Class {
+                group: number as u32,
+                interval: INTERVAL,
+                timeout: TIMEOUT,
+                late_after: LATE_AFTER,
+                services: service.into_iter().map(expected_service).collect(),
+                witnesses: 0,
+                parents: (name != SWITCHES)
+                    .then(|| TargetId {
+                        group: SWITCHES.into(),
+                        target: switch(rack).into(),
+                    })
+                    .into_iter()
+                    .collect(),
+                ..Class::default()
+            }
+        }));
         for member in 1..=hosts {
             let host = fleet.targets.len() as u32;
             let address = SocketAddr::from((address(host), port));
             let socket = UdpSocket::bind(address).await?;
             tokio::spawn(serve(host, Arc::new(socket), begin));
+            let rack = script::rack(host);
+            let name = if name == SWITCHES {
+                switch(rack)
+            } else {
+                format!("{name}-{member:03}")
+            };
             fleet.targets.push(Some(Target {
-                name: Name::Given(format!("{name}-{member:03}").into()),
+                name: Name::Given(name.into()),
+                labels: rack + 1,
                 address: Some(address.into()),
-                class: ClassIndex(number as u16),
+                class: ClassIndex((number as u32 * RACKS + rack) as u16),
                 ..Target::default()
             }));
         }

@@ -41,8 +41,8 @@ const LOOK: Duration = Duration::from_millis(300);
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "draws pictures: cargo xtask pictures"]
 async fn draw_the_terminal() {
-    let monitor = start().await.unwrap();
-    let (url, server) = serve(&monitor, "127.0.0.1:9862").await.unwrap();
+    let mut monitor = start().await.unwrap();
+    let (url, server) = serve(&mut monitor, "127.0.0.1:9862").await.unwrap();
     // Then the list of events is full.
     sleep(Duration::from_secs(30)).await;
     let has_all = |drawn: &Terminal<TestBackend>| {

@@ -1,6 +1,6 @@
 //! The problems of each host in the demo: a pure function, so that every run is the same.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 /// The behaviour of a host at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,10 +14,24 @@ pub enum HostBehaviour {
 /// Each host has one problem in this time, at its own moment.
 const CYCLE: Duration = Duration::from_secs(90);
 
+/// The number of racks.
+pub const RACKS: u32 = 8;
+
+/// The switches, which come after the other hosts. They fail only with their rack.
+const SWITCHES: Range<u32> = 320..320 + RACKS;
+
+/// The rack that loses its switch, and when in each cycle.
+const OUTAGE: (u32, Range<Duration>) = (2, Duration::from_secs(15)..Duration::from_secs(45));
+
+/// Returns the rack of host `number`.
+pub const fn rack(number: u32) -> u32 {
+    number % RACKS
+}
+
 /// The possible problems, how many of a hundred hosts have each, and for how long.
 const TROUBLES: [(Fault, u64, Duration); 4] = [
-    (Fault::Dies, 16, Duration::from_secs(9)),
-    (Fault::Slows, 16, Duration::from_secs(9)),
+    (Fault::Dies, 6, Duration::from_secs(9)),
+    (Fault::Slows, 6, Duration::from_secs(9)),
     (Fault::Stumbles, 10, Duration::from_millis(1300)),
     (Fault::LosesOne, 20, Duration::from_millis(450)),
 ];
@@ -40,6 +54,16 @@ pub fn behaviour(number: u32, at: Duration, slow: Duration) -> HostBehaviour {
     let begins = Duration::from_millis(dice / 100 % (CYCLE.as_millis() as u64 - 10_000))
         + Duration::from_secs(3);
     let now = Duration::from_millis((at.as_millis() % CYCLE.as_millis()) as u64);
+    if rack(number) == OUTAGE.0 {
+        return if OUTAGE.1.contains(&now) {
+            HostBehaviour::Silent
+        } else {
+            well
+        };
+    }
+    if SWITCHES.contains(&number) {
+        return well;
+    }
     let mut share = dice % 100;
     for (trouble, of_hundred, lasts) in TROUBLES {
         if share < of_hundred {
@@ -84,8 +108,8 @@ mod tests {
     const SLOW: Duration = Duration::from_millis(150);
 
     fn share(at: u64, is: impl Fn(HostBehaviour) -> bool) -> usize {
-        (0..1000)
-            .filter(|&n| is(behaviour(n, Duration::from_secs(at), SLOW)))
+        (0..2000)
+            .filter(|&n| rack(n) != OUTAGE.0 && is(behaviour(n, Duration::from_secs(at), SLOW)))
             .count()
     }
 

@@ -235,7 +235,11 @@ pub fn draw_events(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, cursor
         Row::new([
             Line::from(format!(" {}", short(age.unwrap_or_default().as_secs_f64()))),
             fitted(Line::from(&**subject), subject_width),
-            Line::from(vec![state(from), " → ".into(), state(to)]),
+            Line::from(if from == to {
+                vec!["still ".into(), state(to)]
+            } else {
+                vec![state(from), " → ".into(), state(to)]
+            }),
             fitted(Line::from(&*event.cause), rest),
         ])
     });

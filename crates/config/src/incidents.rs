@@ -1,0 +1,139 @@
+//! The keys `topology` and `incidents`.
+
+use std::{ops::RangeInclusive, time::Duration};
+
+use heartprobe_core::fleet::{Group, LabelSet, relabel::is_label_name};
+use heartprobe_incidents::{IncidentKind, IncidentSettings, Severity, SeverityRule};
+use heartprobe_yaml::{
+    Entry, Node, duration,
+    problem::{Path, Problems},
+    section::{get, list, mapping, number, text, word},
+};
+
+use super::{
+    actions::read_groups,
+    labels::{INVALID_NAME, read_labels},
+};
+
+/// The keys of `incidents`.
+pub(super) const KEYS: [&str; 3] = ["resolve_after", "max_open", "severities"];
+
+/// The keys of a rule in `severities`.
+pub(super) const RULE_KEYS: [&str; 4] = ["groups", "labels", "kinds", "severity"];
+
+const RESOLVE_TIMES: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(24);
+
+/// Each open incident is a series, and is announced to the other monitors.
+const OPEN_LIMITS: RangeInclusive<usize> = 1..=1_000;
+
+/// Reads both keys from the top of the file.
+pub(super) fn read(top: &[Entry], groups: &[Group], problems: &mut Problems) -> IncidentSettings {
+    let mut settings = IncidentSettings::default();
+    if let Some(node) = get(top, "topology") {
+        settings.topology = read_topology(node, problems);
+    }
+    let path = Path::Top.key("incidents");
+    let entries = get(top, "incidents")
+        .and_then(|node| mapping(node, &path, &KEYS, problems))
+        .unwrap_or_default();
+    if let Some(time) = get(entries, "resolve_after").and_then(|node| {
+        duration::read_in(node, &path.key("resolve_after"), &RESOLVE_TIMES, problems)
+    }) {
+        settings.resolve_after = time;
+    }
+    if let Some(node) = get(entries, "max_open")
+        && let Some(most) = number(node, &path.key("max_open"), problems)
+    {
+        settings.max_open = most;
+        if !OPEN_LIMITS.contains(&most) {
+            let what = format!(
+                "{most} is out of range: expected {} to {}",
+                OPEN_LIMITS.start(),
+                OPEN_LIMITS.end()
+            );
+            problems.add(node.place, path.key("max_open"), what);
+        }
+    }
+    if let Some(node) = get(entries, "severities") {
+        let path = path.key("severities");
+        let rules = list(node, &path, problems).iter().enumerate();
+        settings.severities = rules
+            .filter_map(|(index, rule)| read_rule(rule, &path.item(index), groups, problems))
+            .collect();
+    }
+    settings
+}
+
+fn read_topology(node: &Node, problems: &mut Problems) -> Vec<String> {
+    let (path, mut levels) = (Path::Top.key("topology"), Vec::new());
+    for (index, item) in list(node, &path, problems).iter().enumerate() {
+        let path = path.item(index);
+        match text(item, &path, problems).map(str::to_owned) {
+            Some(name) if !is_label_name(&name) => problems.add(item.place, path, INVALID_NAME),
+            Some(name) if levels.contains(&name) => problems.add(
+                item.place,
+                path,
+                format!("{name} is listed twice; name each label once, from coarse to fine"),
+            ),
+            name => levels.extend(name),
+        }
+    }
+    levels
+}
+
+fn read_rule(
+    node: &Node,
+    path: &Path<'_>,
+    groups: &[Group],
+    problems: &mut Problems,
+) -> Option<SeverityRule> {
+    let entries = mapping(node, path, &RULE_KEYS, problems)?;
+    let groups = read_groups(entries, path, groups, problems);
+    let labels = get(entries, "labels").map_or_else(LabelSet::default, |node| {
+        read_labels(node, &path.key("labels"), &[], problems)
+    });
+    let kinds = read_words(
+        entries,
+        "kinds",
+        path,
+        &IncidentKind::ALL.map(|kind| (kind.name(), kind)),
+        problems,
+    );
+    let Some(severity) = get(entries, "severity") else {
+        problems.add(
+            node.place,
+            path.key("severity"),
+            "missing; write critical, warning or info",
+        );
+        return None;
+    };
+    let severity = word(severity, &path.key("severity"), &severity_words(), problems)?;
+    Some(SeverityRule {
+        groups,
+        labels,
+        kinds,
+        severity,
+    })
+}
+
+pub(super) fn severity_words() -> [(&'static str, Severity); 3] {
+    Severity::ALL.map(|severity| (severity.name(), severity))
+}
+
+/// Reads a list of words; nothing if the key is missing.
+pub(super) fn read_words<T: Copy>(
+    entries: &[Entry],
+    key: &str,
+    path: &Path<'_>,
+    words: &[(&str, T)],
+    problems: &mut Problems,
+) -> Vec<T> {
+    let path = path.key(key);
+    let items = get(entries, key)
+        .map_or(&[][..], |node| list(node, &path, problems))
+        .iter()
+        .enumerate();
+    items
+        .filter_map(|(index, item)| word(item, &path.item(index), words, problems))
+        .collect()
+}

@@ -1,0 +1,161 @@
+//! Sites and racks: parents by template, overrides by label, and the keys of incidents.
+
+use std::time::Duration;
+
+use heartprobe_core::fleet::Fleet;
+use heartprobe_incidents::{IncidentKind, Severity};
+use heartprobe_yaml::problem::Problems;
+
+use crate::{Config, parse};
+
+fn read(text: &str) -> Result<Config, String> {
+    let mut problems = Problems::new("t.yml".as_ref());
+    let config = parse(text.as_bytes(), ".".as_ref(), &mut problems);
+    config
+        .filter(|_| problems.len() == 0)
+        .ok_or_else(|| problems.into_errors().to_string())
+}
+
+/// Returns each target with its parents and its interval.
+fn describe(text: &str) -> Vec<String> {
+    let fleet = read(text)
+        .unwrap()
+        .take_fleet(|_| None)
+        .succeed(&Fleet::default(), &[]);
+    let targets = fleet.iter().map(|(_, target)| {
+        let parents = fleet.parents(target.class).iter().map(|parent| {
+            parent.map_or("?".to_owned(), |parent| {
+                fleet.target(parent).unwrap().label().to_string()
+            })
+        });
+        format!(
+            "{} [{}] {:?}",
+            target.label(),
+            parents.collect::<Vec<_>>().join(" "),
+            fleet.class_of(target).interval
+        )
+    });
+    targets.collect()
+}
+
+#[test]
+fn parents_and_overrides_follow_labels() {
+    let config = "
+defaults: {parents: ['tor-{{ labels.rack }}', '{{labels.uplink}}']}
+groups:
+  - name: net
+    targets: [{name: tor-r1, address: 192.0.2.1, labels: {rack: r1}}, {name: core, address: 192.0.2.2}]
+  - name: web
+    labels: {site: fra}
+    overrides: [{match: {site: fra, rack: r2}, interval: 2s}, {match: c, interval: 3s}]
+    targets:
+      - {name: a, address: 192.0.2.10, labels: {rack: r1, uplink: net/core}}
+      - {name: b, address: 192.0.2.11, labels: {rack: r2}}
+      - {name: c, address: 192.0.2.12, labels: {rack: r2}}
+";
+    assert_eq!(
+        describe(config),
+        [
+            "tor-r1 [] 5s",
+            "core [] 5s",
+            "a [tor-r1 core] 5s",
+            "b [?] 2s",
+            "c [?] 3s"
+        ]
+    );
+}
+
+#[test]
+fn settings_of_incidents_are_read() {
+    let text = "{groups: [{name: lab, targets: []}], topology: [site, rack],
+        incidents: {resolve_after: 1m, max_open: 7, severities: [{groups: [lab], kinds: [down], severity: info}]}}";
+    let settings = read(text).unwrap().incidents;
+    assert_eq!(
+        (
+            &settings.topology[1][..],
+            settings.resolve_after,
+            settings.max_open
+        ),
+        ("rack", Duration::from_mins(1), 7)
+    );
+    assert_eq!(
+        (
+            &settings.severities[0].kinds[..],
+            settings.severities[0].severity
+        ),
+        (&[IncidentKind::Down][..], Severity::Info)
+    );
+}
+
+#[test]
+fn invalid_settings_have_a_place_and_a_remedy() {
+    let hook = |rule: &str, webhook: &str| {
+        format!("actions: [{{name: a, {rule}webhook: {{url: 'http://127.0.0.1/', {webhook}}}}}]")
+    };
+    for (text, expected) in [
+        (
+            "topology: [site, site]".to_owned(),
+            "topology[1]: site is listed twice",
+        ),
+        (
+            "topology: [data-centre]".to_owned(),
+            "topology[0]: invalid label name",
+        ),
+        ("topology: rack".to_owned(), "topology: expected a list"),
+        (
+            "incidents: {max_open: 0}".to_owned(),
+            "incidents.max_open: 0 is out of range: expected 1 to 1000",
+        ),
+        (
+            "incidents: {resolve_after: 5}".to_owned(),
+            "incidents.resolve_after: missing unit",
+        ),
+        (
+            "incidents: {severities: [{groups: [labs], severity: info}]}".to_owned(),
+            "did you mean lab?",
+        ),
+        (
+            "incidents: {severities: [{kinds: [down]}]}".to_owned(),
+            "severity: missing; write critical, warning or info",
+        ),
+        (
+            "defaults: {parents: ['tor-{{ rack }}']}".to_owned(),
+            "the only placeholder here is {{ labels.NAME }}",
+        ),
+        (
+            "defaults: {parents: ['tor-{{ labels.rack']}".to_owned(),
+            "the only placeholder here is",
+        ),
+        (hook("", "format: slack"), "add trigger: incidents"),
+        (
+            hook("trigger: incidents, ", "format: slak"),
+            "did you mean slack?",
+        ),
+        (
+            hook("trigger: incidents, ", "format: pagerduty"),
+            "routing_key_file: missing",
+        ),
+        (
+            hook("trigger: incidents, ", "format: slack, routing_key: k"),
+            "only format: pagerduty takes",
+        ),
+        (
+            hook("trigger: incidents, ", "format: slack, body: x"),
+            "format sets the body already",
+        ),
+        (
+            hook("trigger: incidents, at_most: 10%, ", "format: slack"),
+            "at_most: has no effect with trigger: incidents",
+        ),
+        (
+            "actions: [{name: a, trigger: incidents, haproxy: {socket: /s}}]".to_owned(),
+            "incidents need webhook or command",
+        ),
+    ] {
+        let error = read(&format!("groups: [{{name: lab, targets: []}}]\n{text}")).unwrap_err();
+        assert!(
+            error.starts_with("t.yml:2:") && error.contains(expected),
+            "{text}: {error}"
+        );
+    }
+}

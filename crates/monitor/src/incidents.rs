@@ -1,0 +1,187 @@
+//! Drives the tracker of incidents, on a thread of its own: however large an outage is, pings and verdicts do not wait for it.
+//!
+//! It reads the verdicts and not the events, of which a large outage has more than any reader is guaranteed to get.
+
+mod storage;
+mod view;
+
+use std::{
+    convert::Infallible,
+    io,
+    path::Path,
+    sync::{Arc, mpsc},
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+
+use heartprobe_incidents::{Changes, FleetView as _, Role, Severity, Step, Tracker, text::Locale};
+use heartprobe_state::{
+    incidents::archive,
+    metrics::{MonitorMetrics, Unfit},
+    snapshot::Live,
+};
+use heartprobe_sys::{clock, threads};
+
+use self::{storage::IncidentStorage, view::LiveView};
+use crate::cluster::ClusterView;
+
+/// The time between two steps while verdicts change, and while none does.
+const BUSY_INTERVAL: Duration = Duration::from_millis(200);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// During a large outage that does not change, the pause is so many times as long as a step.
+const IDLE_PAUSE: u32 = 19;
+
+/// The thread, which ends when this is dropped.
+pub struct IncidentThread {
+    stop: Option<mpsc::Sender<Infallible>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl IncidentThread {
+    /// Publishes the incidents of the last run, and starts the thread.
+    pub async fn start(
+        live: Arc<Live>,
+        metrics: Arc<MonitorMetrics>,
+        cluster: Option<Arc<ClusterView>>,
+        storage: Option<&Path>,
+        locale: Locale,
+    ) -> io::Result<Self> {
+        let folder = storage.map(|storage| {
+            live.incidents
+                .folder
+                .get_or_init(|| storage.join(archive::FOLDER))
+                .clone()
+        });
+        let (open, ended) = match &folder {
+            Some(folder) => storage::read(folder).await,
+            None => Default::default(),
+        };
+        let tracker = Tracker::new(
+            locale,
+            open,
+            ended
+                .iter()
+                .map(|incident| incident.headline.id.clone())
+                .collect(),
+        );
+        live.incidents.publish(tracker.open(), ended);
+        let storage = folder
+            .map(|folder| IncidentStorage::start(folder, tracker.open()))
+            .transpose()?;
+        let driver = IncidentDriver {
+            live,
+            metrics,
+            cluster,
+            tracker,
+            storage,
+        };
+        let (stop, stopped) = mpsc::channel();
+        let thread = thread::Builder::new()
+            .name("incidents".into())
+            .spawn(move || driver.run(&stopped))?;
+        Ok(Self {
+            stop: Some(stop),
+            thread: Some(thread),
+        })
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.thread.as_ref().is_none_or(JoinHandle::is_finished)
+    }
+}
+
+impl Drop for IncidentThread {
+    fn drop(&mut self) {
+        self.stop = None;
+        // A panic has been logged.
+        let _ = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+struct IncidentDriver {
+    live: Arc<Live>,
+    metrics: Arc<MonitorMetrics>,
+    cluster: Option<Arc<ClusterView>>,
+    tracker: Tracker,
+    storage: Option<IncidentStorage>,
+}
+
+impl IncidentDriver {
+    fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
+        threads::lower_priority();
+        let (mut seen, mut idle_until) = (0, Instant::now());
+        while stopped.recv_timeout(BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+            let (sequence, began) = (self.live.whole_events().sequence(), Instant::now());
+            if std::mem::replace(&mut seen, sequence) != sequence
+                || self.tracker.is_waiting()
+                || began >= idle_until
+            {
+                self.step();
+                idle_until =
+                    began + (began.elapsed() * IDLE_PAUSE).clamp(IDLE_INTERVAL, 4 * IDLE_INTERVAL);
+            }
+        }
+        if let Some(storage) = &mut self.storage {
+            storage.save_last(&self.tracker);
+        }
+    }
+
+    fn role(&self) -> Role {
+        let probers = &self.live.probers;
+        // A monitor that is only behind schedule judges later, but correctly.
+        let (_, reasons) = self.metrics.fitness.get();
+        let is_blind = reasons
+            .iter()
+            .any(|&reason| reason != Unfit::BehindSchedule);
+        if is_blind
+            || !probers.is_ready()
+            || probers.stall(Instant::now()).is_some()
+            || self.live.whole_fleet().groups.is_empty()
+        {
+            return Role::Unable;
+        }
+        self.cluster
+            .as_ref()
+            .map_or(Role::Alone, |cluster| cluster.role())
+    }
+
+    fn step(&mut self) {
+        // Before the fleet is read, which may be empty until the monitor is ready.
+        let role = self.role();
+        let (board, now, time) = (
+            &self.live.incidents,
+            clock::monotonic(),
+            clock::realtime() / 1_000_000,
+        );
+        let view = LiveView::new(self.live.overview(), board, time);
+        let changes = self.tracker.step(&Step {
+            view: &view,
+            settings: &board.settings.load_full(),
+            now,
+            time,
+            role,
+            peers: &board.peers(now),
+        });
+        board.keep_domains_of(view.fleet());
+        if let Some(storage) = &mut self.storage {
+            storage.save(&self.tracker, &changes);
+        }
+        log(&changes);
+        board.publish(self.tracker.open(), changes.ended);
+    }
+}
+
+fn log(changes: &Changes) {
+    for incident in &changes.opened {
+        let (id, summary) = (&incident.headline.id, &incident.summary);
+        if incident.headline.severity == Severity::Info {
+            tracing::info!(incident = %id, "incident opened: {summary}");
+        } else {
+            tracing::warn!(incident = %id, "incident opened: {summary}");
+        }
+    }
+    for incident in &changes.ended {
+        tracing::info!(incident = %incident.headline.id, "incident ended: {}", incident.summary);
+    }
+}

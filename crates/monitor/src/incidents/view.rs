@@ -1,0 +1,200 @@
+//! Translates verdicts into the conditions that the tracker works with.
+
+use std::{
+    collections::HashSet,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use heartprobe_core::{
+    cause::Cause,
+    fleet::{Class, Fleet},
+    verdict::State,
+};
+use heartprobe_incidents::{Condition, Domains, FleetView, IncidentKind, Symptom};
+use heartprobe_state::{incidents::IncidentBoard, overview::Overview, verdicts::Verdict};
+use probe_common::index::TargetIndex;
+
+/// Added to the detection time before a host that stays `critical` counts as kept alive by other evidence.
+const SLACK: Duration = Duration::from_secs(3);
+
+/// How long a dead service waits for another one of its host that is overdue: together they are one zombie.
+const SIBLING_WAIT: Duration = Duration::from_secs(5);
+
+/// The fleet at one step.
+pub struct LiveView<'a> {
+    overview: Overview<'a>,
+    board: &'a IncidentBoard,
+    flapping: HashSet<TargetIndex>,
+    disputed: HashSet<TargetIndex>,
+    /// Ms since the Unix epoch.
+    time: u64,
+}
+
+/// Why a host cannot be reached through its parents.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Cut {
+    /// It can.
+    None,
+    Outage,
+    Maintenance,
+}
+
+/// Returns the cause of a verdict without the names in it.
+fn bare_cause(verdict: Verdict) -> Cause {
+    verdict.cause(|_| Arc::default())
+}
+
+impl<'a> LiveView<'a> {
+    pub fn new(overview: Overview<'a>, board: &'a IncidentBoard, time: u64) -> Self {
+        Self {
+            flapping: overview.flapping_targets(),
+            disputed: overview.disputed_targets(),
+            overview,
+            board,
+            time,
+        }
+    }
+
+    fn symptom(&self, kind: IncidentKind, verdict: Option<Verdict>) -> Symptom {
+        let since = verdict.and_then(|verdict| {
+            self.overview
+                .time(verdict.since())
+                .duration_since(UNIX_EPOCH)
+                .ok()
+        });
+        Symptom {
+            kind,
+            service: None,
+            since: since.map_or(self.time, |since| since.as_millis() as u64),
+        }
+    }
+
+    fn cut(&self, host: TargetIndex) -> Cut {
+        let fleet = &self.overview.fleet;
+        let parents = fleet
+            .target(host)
+            .map_or(&[][..], |target| fleet.parents(target.class));
+        let cut_by = |parent: &Option<TargetIndex>| {
+            let Some(parent) = *parent else {
+                return Cut::None;
+            };
+            match self.overview.verdict(parent).state() {
+                State::Dead if self.overview.maintenance.contains_key(&parent) => Cut::Maintenance,
+                State::Dead => Cut::Outage,
+                State::Unknown => self.cut(parent),
+                _ => Cut::None,
+            }
+        };
+        parents.iter().map(cut_by).min().unwrap_or(Cut::None)
+    }
+
+    /// Returns the condition of a live host with dead services; `None` if it has none.
+    fn of_services(&self, host: TargetIndex) -> Option<Condition> {
+        let services = || {
+            self.overview
+                .fleet
+                .services_of(host)
+                .map(|(number, service)| (self.overview.service_verdict(number), service))
+        };
+        let mut dead = services().filter(|(verdict, _)| verdict.state() == State::Dead);
+        let (verdict, service) = dead.next()?;
+        let is_overdue = services().any(|(other, _)| bare_cause(other) == Cause::BeatsOverdue);
+        Some(if dead.next().is_some() {
+            Condition::Symptom(self.symptom(IncidentKind::Zombie, Some(verdict)))
+        } else if is_overdue && self.overview.own.age(verdict.since()) < SIBLING_WAIT {
+            Condition::Unknown
+        } else {
+            Condition::Symptom(Symptom {
+                service: Some(service.name.clone()),
+                ..self.symptom(IncidentKind::Service, Some(verdict))
+            })
+        })
+    }
+
+    fn of_critical(&self, host: TargetIndex, class: &Class, verdict: Verdict) -> Condition {
+        let cause = bare_cause(verdict);
+        let mut services = self
+            .overview
+            .fleet
+            .services_of(host)
+            .map(|(number, _)| bare_cause(self.overview.service_verdict(number)));
+        if cause == Cause::RestartAnnounced
+            || services.any(|cause| cause == Cause::RestartAnnounced)
+        {
+            return Condition::Unknown;
+        }
+        // Only witnesses, beats or another monitor keep a pinged host from becoming dead.
+        if class.pinged
+            && self.overview.own.age(verdict.since())
+                > class.time_to_miss(class.policy.dead_after) + SLACK
+        {
+            return self.of_services(host).unwrap_or_else(|| {
+                Condition::Symptom(self.symptom(IncidentKind::Disputed, Some(verdict)))
+            });
+        }
+        if cause.proves_life() || cause == Cause::KnownAlive {
+            Condition::Unknown
+        } else {
+            Condition::Silent
+        }
+    }
+}
+
+impl FleetView for LiveView<'_> {
+    fn fleet(&self) -> &Arc<Fleet> {
+        &self.overview.fleet
+    }
+
+    fn domains(&self) -> Arc<Domains> {
+        self.board.domains(&self.overview.fleet)
+    }
+
+    fn unwell(&self) -> Vec<TargetIndex> {
+        let mut unwell = self.overview.not_up();
+        unwell.extend(self.flapping.iter().chain(&self.disputed));
+        unwell
+    }
+
+    fn condition(&self, host: TargetIndex) -> Condition {
+        let fleet = &self.overview.fleet;
+        let Some(target) = fleet
+            .target(host)
+            .filter(|_| !self.overview.maintenance.contains_key(&host))
+        else {
+            return Condition::Well;
+        };
+        let verdict = self.overview.verdict(host);
+        let of = |kind, verdict| Condition::Symptom(self.symptom(kind, verdict));
+        match verdict.state() {
+            State::Dead => of(IncidentKind::Down, Some(verdict)),
+            State::Unknown => match (self.cut(host), bare_cause(verdict)) {
+                (Cut::Maintenance, _) => Condition::Well,
+                (Cut::Outage, _) | (_, Cause::MassFailure(_)) => {
+                    of(IncidentKind::Down, Some(verdict))
+                }
+                _ => Condition::Unknown,
+            },
+            State::Zombie => {
+                let services = self
+                    .of_services(host)
+                    .filter(|_| bare_cause(verdict) != Cause::PortClosed);
+                services.unwrap_or_else(|| of(IncidentKind::Zombie, Some(verdict)))
+            }
+            State::Critical => self.of_critical(host, fleet.class_of(target), verdict),
+            State::Pending if fleet.judges(host) => Condition::Unknown,
+            // It becomes a zombie with its next reply.
+            State::Up | State::Overloaded if self.of_services(host).is_some() => Condition::Unknown,
+            State::Up | State::Overloaded if self.flapping.contains(&host) => {
+                of(IncidentKind::Flapping, None)
+            }
+            State::Overloaded => of(IncidentKind::Slow, Some(verdict)),
+            State::Up if self.disputed.contains(&host) => of(IncidentKind::Disputed, None),
+            State::Pending | State::Up => Condition::Well,
+        }
+    }
+
+    fn cause(&self, host: TargetIndex) -> Option<Cause> {
+        Some(self.overview.target(host)?.cause)
+    }
+}

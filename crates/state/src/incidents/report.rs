@@ -1,0 +1,83 @@
+//! An incident as the API and actions show it to other programs.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use heartprobe_incidents::{Evidence, Incident, IncidentKind, Reference, Severity};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// An incident.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct IncidentReport {
+    /// The same on all monitors of a cluster.
+    pub id: String,
+    /// The symptom.
+    pub kind: IncidentKind,
+    /// What its hosts have in common, such as `rack=r7`.
+    pub scope: String,
+    /// How urgent it is.
+    pub severity: Severity,
+    /// How many hosts are affected now; 0 once all have recovered.
+    pub affected: u32,
+    /// The most that were affected at once.
+    pub peak: u32,
+    /// How many hosts its scope has.
+    pub total: u32,
+    /// The incident in one sentence.
+    pub summary: String,
+    /// The dead parent, or the cause of a single host's verdict; may be empty.
+    pub cause: String,
+    /// The address of its page.
+    pub url: String,
+    /// The labels that all hosts of its scope share.
+    pub labels: BTreeMap<String, String>,
+    /// When its first symptom began.
+    #[schema(format = DateTime)]
+    pub since: String,
+    /// When its last host recovered, or got an incident of its own; `null`: not yet.
+    #[schema(format = DateTime)]
+    pub until: Option<String>,
+    /// When it was closed; `null`: it is open.
+    #[schema(format = DateTime)]
+    pub ended: Option<String>,
+    /// What points to its cause.
+    pub evidence: Evidence,
+    /// The smaller incidents that were open in its scope when it began.
+    pub follows: Vec<Reference>,
+    /// The incidents of members that did not recover with the others.
+    pub successors: Vec<Reference>,
+}
+
+/// Returns a time in ms since the Unix epoch as in RFC 3339.
+pub fn rfc3339(time: u64) -> String {
+    const LAST: u64 = 253_402_300_799_999;
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.min(LAST))).to_string()
+}
+
+impl From<&Incident> for IncidentReport {
+    fn from(incident: &Incident) -> Self {
+        let headline = &incident.headline;
+        Self {
+            id: headline.id.clone(),
+            kind: headline.kind,
+            scope: headline.scope_text(),
+            severity: headline.severity,
+            affected: incident.affected,
+            peak: incident.peak,
+            total: headline.total.max(incident.peak),
+            summary: incident.summary.clone(),
+            cause: headline.cause.clone(),
+            url: headline.url.clone(),
+            labels: headline.labels.clone(),
+            since: rfc3339(headline.since),
+            until: incident.recovered.map(rfc3339),
+            ended: headline.ended.map(rfc3339),
+            evidence: incident.evidence.clone(),
+            follows: incident.follows.clone(),
+            successors: incident.successors.clone(),
+        }
+    }
+}

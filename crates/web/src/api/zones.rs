@@ -1,0 +1,89 @@
+//! The state of every target, arranged by the labels of `topology`.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{
+    extract::{Query, State as Shared},
+    response::Response,
+};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use super::{answer, states::character};
+use crate::WebState;
+
+/// How targets are arranged.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct ZoneQuery {
+    /// By the labels of `topology` down to this one; all of them if it is none of these
+    by: Option<String>,
+}
+
+/// The states of all targets.
+#[derive(Debug, Serialize, ToSchema)]
+struct ZoneStates {
+    /// The names of the labels, from coarse to fine.
+    levels: Vec<String>,
+    /// Sorted by their values.
+    zones: Vec<Zone>,
+}
+
+/// The targets with the same values of these labels.
+#[derive(Debug, Serialize, ToSchema)]
+struct Zone {
+    /// The value of each level; empty for targets without that label.
+    values: Vec<String>,
+    /// A character for each target, as in `/api/v1/states`.
+    states: String,
+}
+
+pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
+    OpenApiRouter::new().routes(routes!(get_zones))
+}
+
+/// Returns the state of every target by site and rack, one character each
+#[utoipa::path(get, path = "/zones", params(ZoneQuery), responses((status = 200, body = ZoneStates)))]
+async fn get_zones(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(query): Query<ZoneQuery>,
+) -> Response {
+    let live = &shared.web.exporter.live;
+    let mut levels = live.incidents.settings.load().topology.clone();
+    if let Some(last) = levels
+        .iter()
+        .position(|level| Some(level) == query.by.as_ref())
+    {
+        levels.truncate(last + 1);
+    }
+    let overview = live.overview();
+    let fleet = &overview.fleet;
+    let (mut zones, mut values) = (BTreeMap::<Vec<&str>, String>::new(), Vec::new());
+    for (index, target) in fleet.iter() {
+        values.clear();
+        values.extend(levels.iter().map(|level| {
+            match &**level {
+                "group" => &*fleet.group_of(target).name,
+                level => fleet
+                    .all_labels_of(target)
+                    .find(|label| *label.0 == *level)
+                    .map_or("", |label| &label.1),
+            }
+        }));
+        let state = character(&overview, index);
+        match zones.get_mut(&values) {
+            Some(states) => states.push(state),
+            None => drop(zones.insert(values.clone(), state.into())),
+        }
+    }
+    let zones = zones.into_iter().map(|(values, states)| Zone {
+        values: values.into_iter().map(str::to_owned).collect(),
+        states,
+    });
+    answer(&ZoneStates {
+        zones: zones.collect(),
+        levels,
+    })
+}

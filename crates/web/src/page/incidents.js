@@ -1,0 +1,120 @@
+// Incidents: the open ones as headlines above the fleet, and the view that lists past ones.
+
+import { addressOf } from './address.js';
+import { ask } from './api.js';
+import { table } from './table.js';
+import { duration, element, number, showParts, since, update } from './text.js';
+
+/** How many headlines are shown. */
+const HEADLINES = 5;
+
+/** How many incidents the list has. */
+const LISTED = 500;
+
+/** The periods that the list offers. */
+const PERIODS = { '12h': '12 hours', '7d': '7 days', '30d': '30 days', '365d': 'a year' };
+
+const TIME = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
+
+const [headlines, page] = ['#headlines', '#page'].map((selector) => document.querySelector(selector));
+
+/** @typedef {{ id: string, kind: string, scope: string, severity: string, affected: number, peak: number, total: number, cause: string,
+ *     labels: Record<string, string>, since: string, until: ?string, ended: ?string }} Incident */
+
+/**
+ * Returns a mark with the severity of an incident, or that it is over.
+ * @param {Incident} incident
+ * @returns {HTMLElement}
+ */
+export function severityMark({ severity, until, ended }) {
+    const colour = until ? 'up' : { critical: 'dead', warning: 'overloaded', info: 'unknown' }[severity];
+    return element('span', { className: `state ${colour}` }, ended ? 'ended' : until ? 'recovered' : severity);
+}
+
+/**
+ * Returns what is wrong, without the times: the page shows those in the reader's zone.
+ * @param {Incident} incident
+ * @returns {string}
+ */
+export function symptom({ kind, scope, affected, peak, total, cause, labels, until }) {
+    const isSingle = /^(target|service)=/.test(scope) && peak <= 1;
+    const words = {
+        zombie: 'alive but not serving',
+        service: isSingle ? 'down' : `without ${labels.service}`,
+        slow: 'overloaded',
+        disputed: 'only partly reachable',
+    };
+    const of = scope === 'other' ? '' : ` of ${number(total)}`;
+    const hosts = isSingle ? '' : `${number(until ? peak : affected)}${of} hosts `;
+    const tense = until ? (isSingle ? 'was ' : 'were ') : '';
+    return `${hosts}${tense}${words[kind] ?? kind}${cause && `, ${cause}`}`;
+}
+
+/**
+ * Returns a link to the page of an incident.
+ * @param {{ id: string, scope: string }} incident
+ * @returns {HTMLElement}
+ */
+export function incidentLink({ id, scope }) {
+    return element('a', { href: addressOf({ incident: id }) }, scope);
+}
+
+/**
+ * Asks for the open incidents of a view.
+ * @param {{ group: string }} view
+ * @returns {Promise<Incident[]>}
+ */
+export async function askHeadlines({ group }) {
+    return (await ask('incidents', { group, limit: LISTED })).incidents;
+}
+
+/**
+ * Shows the most urgent open incidents.
+ * @param {Incident[]} incidents
+ */
+export function showHeadlines(incidents) {
+    const lasting = [...incidents].sort((one, other) => Boolean(one.until) - Boolean(other.until));
+    const item = (incident) =>
+        element('li', {}, severityMark(incident), element('span', {}, incidentLink(incident), ' ', symptom(incident)), since(incident));
+    const items = lasting.slice(0, HEADLINES).map((incident) => [[incident.id, incident.affected].join(), () => item(incident)]);
+    const more = incidents.length - HEADLINES;
+    if (more > 0) {
+        const link = () => element('a', { href: addressOf({ page: 'incidents' }) }, `${number(more)} more open`);
+        items.push([`${more} more`, () => element('li', { className: 'more' }, link())]);
+    }
+    update(headlines, items);
+}
+
+/**
+ * Asks for the incidents of the chosen period.
+ * @param {{ group: string, since: string }} view
+ * @returns {Promise<{ incidents: Incident[], next: ?string }>}
+ */
+export function load({ group, since: period }) {
+    return ask('incidents', { group, since: period || '7d', limit: LISTED });
+}
+
+/**
+ * Lists open and ended incidents.
+ * @param {{ incidents: Incident[], next: ?string }} answer
+ * @param {{ since: string }} view
+ */
+export function show({ incidents, next }, view) {
+    const chosen = view.since || '7d';
+    const period = ([value, name]) =>
+        element('a', { href: addressOf({ ...view, since: value }), ariaCurrent: String(value === chosen) }, name);
+    const row = (incident) => {
+        const began = new Date(incident.since);
+        const lasted = incident.until ? duration((new Date(incident.until) - began) / 1000) : '';
+        return [severityMark(incident), incidentLink(incident), symptom(incident), TIME.format(began), lasted];
+    };
+    const list = (title, wanted) => [wanted, () => table(title, ['Status', 'Scope', 'What', 'Began', 'Lasted'], wanted.map(row))];
+    const note = incidents.length === 0 ? 'No incident in this period.' : next ? `These are the newest ${LISTED}.` : '';
+    showParts(page, [
+        [0, () => element('h1', {}, 'Incidents')],
+        [chosen, () => element('nav', { className: 'choices', ariaLabel: 'Period' }, 'Last', ...Object.entries(PERIODS).map(period))],
+        list('Open', incidents.filter(({ ended }) => !ended)),
+        list('Ended', incidents.filter(({ ended }) => ended)),
+        [note, () => element('p', { className: 'note' }, note)],
+    ]);
+}

@@ -1,0 +1,169 @@
+//! `heartprobe incidents`.
+
+use std::{fmt, process::ExitCode};
+
+use heartprobe_core::parse::moment::with_local_offset;
+use heartprobe_incidents::{IncidentKind, text::hosts};
+use heartprobe_state::incidents::report::IncidentReport;
+use heartprobe_web::api::incidents::IncidentPage;
+use jiff::{Timestamp, ZonedDateTime};
+
+use super::{
+    api::{ApiArgs, query},
+    table::{Alignment, write_table},
+};
+
+/// Show the open incidents, or those of a period: one line for each cause
+///
+/// Times are local.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  heartprobe incidents
+  heartprobe incidents --since 12h
+  heartprobe incidents --since 2026-01-01 --until 2026-02-01 --kind down")]
+pub struct IncidentsArgs {
+    /// Also show those that ended after this time: 12h for twelve hours ago, 2026-01-31 or '2026-01-31 03:00' in local time, or as
+    /// in RFC 3339
+    #[arg(long, value_name = "TIME", value_parser = with_local_offset)]
+    since: Option<String>,
+    /// Only those that began before this time, in the same format
+    #[arg(long, value_name = "TIME", value_parser = with_local_offset, requires = "since")]
+    until: Option<String>,
+    /// Only those with a member in this group
+    #[arg(long)]
+    group: Option<String>,
+    /// Only those of this kind
+    #[arg(long, value_parser = IncidentKind::ALL.map(IncidentKind::name))]
+    kind: Option<String>,
+    /// Show at most this many: the open ones, then the last to end
+    #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    limit: u16,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+impl IncidentsArgs {
+    /// Runs the command.
+    pub fn run(self) -> anyhow::Result<ExitCode> {
+        let show: fn(&IncidentPage) -> (String, bool) = match self.since {
+            Some(_) => |page| {
+                (
+                    text(page, &ZonedDateTime::now(), "no incident in this period\n"),
+                    true,
+                )
+            },
+            None => |page| {
+                (
+                    text(
+                        page,
+                        &ZonedDateTime::now(),
+                        "no open incident; --since 12h shows past ones\n",
+                    ),
+                    true,
+                )
+            },
+        };
+        let filters = [
+            ("since", self.since),
+            ("until", self.until),
+            ("group", self.group),
+            ("kind", self.kind),
+            ("limit", Some(self.limit.to_string())),
+        ];
+        self.api.get(&format!("incidents?{}", query(filters)), show)
+    }
+}
+
+/// Returns the incidents as a table, the newest last; `none` if there are none.
+fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
+    if page.incidents.is_empty() {
+        return none.to_owned();
+    }
+    let mut incidents: Vec<_> = page.incidents.iter().collect();
+    incidents.sort_by_key(|incident| &incident.since);
+    let head = [
+        "when", "severity", "kind", "scope", "affected", "id", "cause",
+    ]
+    .map(str::to_owned);
+    let rows = incidents.into_iter().map(|incident| {
+        [
+            period(incident, now),
+            incident.severity.name().to_owned(),
+            incident.kind.name().to_owned(),
+            incident.scope.clone(),
+            hosts(if incident.until.is_some() {
+                incident.peak
+            } else {
+                incident.affected
+            }),
+            incident.id.clone(),
+            incident.cause.clone(),
+        ]
+    });
+    let rows: Vec<_> = [head].into_iter().chain(rows).collect();
+    let more = if page.next.is_some() {
+        "there are more; --limit shows up to 1000\n"
+    } else {
+        ""
+    };
+    format!(
+        "{}{more}",
+        fmt::from_fn(|f| write_table(f, &rows, Alignment::Left))
+    )
+}
+
+/// Returns `22:05 to 22:13` or `since 22:05`. A time has its date if that is not the one before it, or today's.
+fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
+    let local = |time: &str| {
+        time.parse::<Timestamp>()
+            .unwrap_or_default()
+            .to_zoned_datetime(now.time_zone().clone())
+    };
+    let show = |time: &ZonedDateTime, known: &ZonedDateTime| {
+        time.strftime(if time.date() == known.date() {
+            "%H:%M"
+        } else {
+            "%F %H:%M"
+        })
+        .to_string()
+    };
+    let since = local(&incident.since);
+    match &incident.until {
+        Some(until) => format!("{} to {}", show(&since, now), show(&local(until), &since)),
+        None => format!("since {}", show(&since, now)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_state::metrics::testing::incident;
+    use jiff::tz::{TimeZone, offset};
+
+    use super::*;
+
+    #[test]
+    fn period_is_local_and_has_a_date_only_where_it_changes() {
+        let at = |now: &str, until: Option<&str>| {
+            let report = IncidentReport {
+                since: "2026-01-30T21:05:00Z".into(),
+                until: until.map(Into::into),
+                ..(&incident("a")).into()
+            };
+            period(
+                &report,
+                &now.parse::<Timestamp>()
+                    .unwrap()
+                    .to_zoned_datetime(TimeZone::fixed(offset(1))),
+            )
+        };
+        assert_eq!(at("2026-01-30T22:00:00Z", None), "since 22:05");
+        assert_eq!(
+            at("2026-01-30T22:00:00Z", Some("2026-01-30T21:13:00Z")),
+            "22:05 to 22:13"
+        );
+        assert_eq!(
+            at("2026-01-31T06:00:00Z", Some("2026-01-30T23:13:00Z")),
+            "2026-01-30 22:05 to 2026-01-31 00:13"
+        );
+    }
+}

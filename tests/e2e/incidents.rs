@@ -1,0 +1,357 @@
+//! Incidents of a real monitor: what people see of them, and that they keep their identity.
+
+use std::{fs, path::Path, time::Duration};
+
+use heartprobe_tests::{
+    behaviour::{answer, silent, slow},
+    browser::Browser,
+    cluster::{Cluster, configure, folder_with_key, until_heard},
+    config::{LATE, fleet},
+    daemon::{Daemon, State, folder, heartprobe},
+    net::{Namespace, Net},
+    peer::Host,
+    process::poll,
+    racks::{Racks, host, rack},
+    require_root,
+    service::Service,
+};
+use rustix::process::Signal;
+use serde_json::Value;
+
+/// Until an incident opens or ends, on a busy machine.
+const WITHIN: Duration = Duration::from_secs(40);
+
+const FAST: &str = "defaults: {interval: 1s, timeout: 800ms, late_after: 800ms, witnesses: off}\nincidents: {resolve_after: 2s}\n";
+
+fn json(daemon: &Daemon<'_>, path: &str) -> Value {
+    serde_json::from_str(&daemon.get(&format!("/api/v1/{path}")).unwrap().body).unwrap()
+}
+
+/// Waits until exactly these incidents are open, each written as `KIND SCOPE`, and returns them in that order.
+#[track_caller]
+fn until_open(daemon: &Daemon<'_>, expected: &[&str]) -> Vec<Value> {
+    let name = |incident: &Value| {
+        format!(
+            "{} {}",
+            incident["kind"].as_str().unwrap(),
+            incident["scope"].as_str().unwrap()
+        )
+    };
+    let open = poll(WITHIN, || {
+        let mut open = json(daemon, "incidents")["incidents"].as_array()?.clone();
+        open.sort_by_key(name);
+        open.iter()
+            .map(name)
+            .eq(expected.iter().copied())
+            .then_some(open)
+    });
+    open.unwrap_or_else(|| {
+        panic!(
+            "not open: {expected:?}\n{:#}\n{}",
+            json(daemon, "incidents"),
+            daemon.log()
+        )
+    })
+}
+
+fn until_all_up(daemon: &Daemon<'_>, fleet: &Racks<'_>) {
+    daemon.until("all are up", WITHIN, |scrape| {
+        scrape.sum("heartprobe_targets", &[("state", "up")]) == u64::from(fleet.targets())
+    });
+}
+
+/// Unlike [`Daemon::until_state`], this allows for the interval of [`FAST`].
+fn until_state(daemon: &Daemon<'_>, target: &str, state: State) {
+    daemon.until(target, WITHIN, |scrape| scrape.state(target) == Some(state));
+}
+
+fn printed(namespace: &Namespace, arguments: &str) -> String {
+    let output = namespace.enter(|| heartprobe().args(arguments.split(' ')).output().unwrap());
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Returns a rule that appends a line to this file for each message.
+fn recording(file: &Path) -> String {
+    let record = format!(
+        "[sh, -c, 'echo $HEARTPROBE_ACTION $HEARTPROBE_SCOPE >> {}']",
+        file.display()
+    );
+    format!(
+        "actions: [{{name: tell, trigger: incidents, command: {{start: {record}, end: {record}}}}}]\n"
+    )
+}
+
+#[track_caller]
+fn until_recorded(file: &Path, expected: &[&str]) {
+    let lines = || fs::read_to_string(file).unwrap_or_default();
+    poll(WITHIN, || {
+        (lines().lines().count() >= expected.len()).then_some(())
+    });
+    assert_eq!(lines().lines().collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn incident_keeps_its_identity_over_a_reload_a_restart_and_a_kill() {
+    require_root!();
+    let net = Net::new();
+    let (fleet, files) = (Racks::start(&net, 6, 8), folder());
+    let messages = files.path().join("messages");
+    let config = format!(
+        "{FAST}{}{}",
+        recording(&messages),
+        fleet.configure(files.path())
+    );
+    let mut daemon = Daemon::run_in(files, &net.monitor, &config);
+    until_all_up(&daemon, &fleet);
+    fleet.kill(&rack(1));
+    let id = until_open(&daemon, &["down rack=r01"])[0]["id"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    until_recorded(&messages, &["start rack=r01"]);
+    let series = [
+        ("kind", "down"),
+        ("scope", "rack=r01"),
+        ("severity", "critical"),
+        ("site", "lon"),
+        ("cause", "behind tor-r01"),
+        ("id", &id),
+    ];
+    assert_eq!(
+        daemon
+            .scrape()
+            .count("heartprobe_incident_affected", &series),
+        Some(9)
+    );
+    let status = printed(&net.monitor, "status");
+    assert!(
+        status.contains("critical rack=r01: 9 of 9 hosts down since "),
+        "{status}"
+    );
+
+    daemon.reload(&config.replace(
+        "groups:\n",
+        "groups:\n- {name: new, targets: [198.19.99.1]}\n",
+    ));
+    until_state(&daemon, "198.19.99.1", State::Up);
+    for signal in [Signal::TERM, Signal::KILL] {
+        daemon = daemon.restart(signal);
+        assert_eq!(
+            daemon
+                .scrape()
+                .count("heartprobe_incident_affected", &series),
+            Some(9)
+        );
+        until_state(&daemon, &host(1, 1), State::Unknown);
+    }
+
+    // One host stays dead. It has its own incident before that of the rack ends.
+    fleet.kill(&host(1, 1));
+    fleet.revive(&rack(1));
+    until_open(&daemon, &["down target=web/198.19.32.1"]);
+    let ended = json(&daemon, &format!("incidents/{id}"));
+    assert!(
+        ended["summary"]
+            .as_str()
+            .unwrap()
+            .ends_with("continued as target=web/198.19.32.1"),
+        "{ended}"
+    );
+    assert_eq!(
+        [&ended["evidence"]["behind"], &ended["peak"]],
+        [8, 9],
+        "{ended}"
+    );
+    poll(WITHIN, || {
+        (fs::read_to_string(&messages).unwrap().lines().count() == 3).then_some(())
+    })
+    .unwrap();
+    assert_eq!(
+        fs::read_to_string(&messages)
+            .unwrap()
+            .matches("start rack=r01")
+            .count(),
+        1
+    );
+
+    let daemon = daemon.restart(Signal::KILL);
+    assert_eq!(
+        daemon
+            .scrape()
+            .count("heartprobe_incident_affected", &series),
+        Some(0)
+    );
+    let listed = printed(&net.monitor, "incidents --since 12h");
+    let line = listed.lines().find(|line| line.contains(&id)).unwrap();
+    assert!(
+        line.contains(" to ") && line.contains("rack=r01") && line.contains("9 hosts"),
+        "{listed}"
+    );
+    assert_eq!(listed.lines().count(), 3, "{listed}");
+}
+
+#[test]
+fn cluster_has_one_incident_also_when_its_leader_dies() {
+    require_root!();
+    let cluster = Cluster::new(3);
+    let (fleet, record) = (Racks::start(&cluster.net, 6, 8), folder());
+    let messages = record.path().join("messages");
+    let start = |number| {
+        let files = folder_with_key('1');
+        let rest = format!(
+            "{FAST}{}{}",
+            recording(&messages),
+            fleet.configure(files.path())
+        );
+        Daemon::run_in(
+            files,
+            cluster.namespace(number),
+            &configure(number, &cluster.addresses(), &rest),
+        )
+    };
+    let mut monitors: Vec<_> = (0..3).map(start).collect();
+    for monitor in &monitors {
+        until_heard(monitor, 2);
+        until_all_up(monitor, &fleet);
+    }
+    fleet.kill(&rack(1));
+    let ids = |monitors: &[Daemon<'_>]| {
+        monitors
+            .iter()
+            .map(|monitor| until_open(monitor, &["down rack=r01"])[0]["url"].clone())
+            .collect::<Vec<_>>()
+    };
+    let first = ids(&monitors);
+    assert_eq!(first, [(); 3].map(|()| first[0].clone()));
+    until_recorded(&messages, &["start rack=r01"]);
+    let leader = monitors
+        .iter()
+        .position(|monitor| json(monitor, "cluster")["leads"] == true)
+        .unwrap();
+    // A message whose delivery the others have not heard of would be sent again.
+    monitors[leader].until("the message is done", WITHIN, |scrape| {
+        scrape.sum("heartprobe_action_orders_total", &[("result", "done")]) == 1
+    });
+    let pings = monitors[leader].scrape().pings(&host(0, 1));
+    monitors[leader].until("two more pings", WITHIN, |scrape| {
+        scrape.pings(&host(0, 1)) > pings.map(|pings| pings + 1)
+    });
+
+    // It comes back without its storage, and leads again.
+    drop(monitors.remove(leader));
+    until_heard(&monitors[0], 1);
+    monitors.push(start(leader));
+    assert_eq!(ids(&monitors), first);
+
+    fleet.revive(&rack(1));
+    for monitor in &monitors {
+        until_open(monitor, &[]);
+    }
+    until_recorded(&messages, &["start rack=r01", "end rack=r01"]);
+}
+
+#[test]
+fn each_symptom_has_its_kind_and_severity() {
+    require_root!();
+    let net = Net::new();
+    let hosts = [
+        "198.19.0.1",
+        "198.19.0.2",
+        "198.19.0.3",
+        "198.19.0.4",
+        "198.19.0.5",
+    ];
+    let peers = hosts.map(|address| Host::start(&net.fleet, address));
+    let config = fleet(&hosts)
+        + "    overrides:\n\
+           \x20     - {match: 198.19.0.1, services: [a], session_timeout: 2s}\n\
+           \x20     - {match: 198.19.0.2, services: [a, b], session_timeout: 2s}\n\
+           \x20 - {name: lab, targets: [198.19.1.1]}\n\
+           incidents: {resolve_after: 1s, severities: [{groups: [lab], severity: info}]}\n";
+    peers[2].now(slow(LATE));
+    let daemon = Daemon::run(&net.monitor, &config);
+    let lasting = [
+        "down target=lab/198.19.1.1",
+        "service service=test/198.19.0.1/a",
+        "slow target=test/198.19.0.3",
+        "zombie target=test/198.19.0.2",
+    ];
+    let open = until_open(&daemon, &lasting);
+    assert_eq!(
+        open.iter()
+            .map(|incident| incident["severity"].clone())
+            .collect::<Vec<_>>(),
+        ["info", "critical", "warning", "critical"]
+    );
+
+    let _service = Service::of(hosts[0], "a").start(&net.fleet);
+    peers[2].now(answer());
+    for hosts in ["lab", "198.19.0.2"] {
+        let added = net.monitor.enter(|| {
+            heartprobe()
+                .args([
+                    "maintenance",
+                    "add",
+                    hosts,
+                    "--for",
+                    "1h",
+                    "--reason",
+                    "work",
+                ])
+                .output()
+                .unwrap()
+        });
+        assert!(added.status.success(), "{added:?}");
+    }
+    for _ in 0..3 {
+        peers[3].now(silent());
+        daemon.until_state(hosts[3], State::Dead);
+        peers[3].now(answer());
+        daemon.until_state(hosts[3], State::Up);
+    }
+    until_open(&daemon, &["flapping target=test/198.19.0.4"]);
+    assert_eq!(daemon.get("/api/v1/incidents/none").unwrap().status, 404);
+}
+
+#[test]
+fn page_leads_from_a_headline_to_the_incident_and_shows_labels_as_text() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let (fleet, files) = (Racks::start(&net, 6, 8), folder());
+    let config = format!("{FAST}{}", fleet.configure(files.path())).replace("r01", "<b>r01");
+    for role in ["web", "db", "cache", "batch"] {
+        let list = files.path().join(format!("{role}.json"));
+        fs::write(
+            &list,
+            fs::read_to_string(&list).unwrap().replace("r01", "<b>r01"),
+        )
+        .unwrap();
+    }
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    until_all_up(&daemon, &fleet);
+    fleet.kill(&rack(1));
+    let url = until_open(&daemon, &["down rack=<b>r01"])[0]["url"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    let browser = Browser::start(&net.monitor);
+    let shows = |text: &str| browser.until(&format!("document.body.innerText.includes({text:?})"));
+    browser.open(&format!("http://{}/", Daemon::web()));
+    shows("rack=<b>r01 9 of 9 hosts down, behind tor-<b>r01");
+    browser.click("#headlines a");
+    shows("with 8 hosts behind it");
+    assert_eq!(browser.run("return location.href"), url);
+
+    // The first zone is the router of ams, and the second its first rack.
+    browser.open(&format!("http://{}/?by=rack", Daemon::web()));
+    shows("by site");
+    browser.write("#map canvas", "\u{E015}\u{E015}\u{E007}");
+    browser.until("location.pathname === '/targets/switch/tor-r00'");
+
+    fleet.revive(&rack(1));
+    browser.open(&url);
+    shows("closed");
+    browser.click("#views a[data-page=incidents]");
+    shows("9 of 9 hosts were down");
+    assert_eq!(browser.log("browser"), [""; 0]);
+}
