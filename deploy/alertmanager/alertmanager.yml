@@ -2,36 +2,24 @@
 # Replace the webhooks with your own receivers; the rest can stay as it is.
 route:
   receiver: tickets
-  group_by: [alertname, group]
-  group_wait: 10s             # the rules already wait for hosts that die together
-  group_interval: 1m          # until another host of the same group is reported
+  group_by: [alertname, scope, group]     # a notification for each incident
+  group_wait: 5s              # the monitor already waits for hosts that die together
+  group_interval: 1m
   repeat_interval: 12h
   routes:
     - matchers: [severity="critical"]
       receiver: pager
+    - matchers: [severity="info"]
+      receiver: nobody
     # Always fires. Its receiver must raise an alarm when it stops
     - matchers: [alertname="Watchdog"]
       receiver: dead-mans-switch
       repeat_interval: 1m
 
-# HeartprobeFleetDown and HeartprobeGroupDown need no rule: while many hosts are down, the alerts of smaller parts do not begin. Once
-# most of them are back, those must not wait until the large alert has ended
 inhibit_rules:
-  # No monitor works: alerts about hosts are out of date
-  - source_matchers: [alertname="HeartprobeMonitorAbsent"]
-    target_matchers: [alertname=~"Heartprobe(Fleet|Group|Target|Service).+"]
-  - source_matchers: [alertname="HeartprobeGroupDown"]
-    target_matchers: [alertname="HeartprobeGroupDegraded"]
-    equal: [group]
   - source_matchers: [alertname="HeartprobeGroupSlow"]
     target_matchers: [alertname="HeartprobeTargetSlow"]
     equal: [group]
-  - source_matchers: [alertname="HeartprobeGroupImpaired"]
-    target_matchers: [alertname=~"HeartprobeTarget(Critical|Overloaded)"]
-    equal: [group]
-  - source_matchers: [alertname=~"HeartprobeTarget(Dead|Zombie)"]
-    target_matchers: [alertname=~"Heartprobe(Target|Service).+"]
-    equal: [group, target]
 
 receivers:
   - name: pager
@@ -40,3 +28,4 @@ receivers:
     webhook_configs: [{url: "http://127.0.0.1:9080/tickets"}]
   - name: dead-mans-switch
     webhook_configs: [{url: "http://127.0.0.1:9080/alive", send_resolved: false}]
+  - name: nobody

@@ -1,7 +1,7 @@
 # promtool test rules heartprobe.hours.test.yml
 #
 # The alerts that compare hours or days, evaluated less often to save time; like heartprobe.rules.test.yml.
-rule_files: [heartprobe.rules.yml]
+rule_files: [heartprobe.rules.yml, heartprobe.trends.yml]
 evaluation_interval: 5m
 group_eval_order: [heartprobe-outages, heartprobe-troubles, heartprobe-hours, heartprobe-monitors]
 tests:
@@ -76,21 +76,3 @@ tests:
       - {expr: *firing, eval_time: 27h30m, exp_samples: *HeartprobeGroupSlow}
       - {expr: *firing, eval_time: 28h, exp_samples: *HeartprobeGroupSlow}
       - {expr: *firing, eval_time: 29h}
-
-  - name: HeartprobeGroupFlapping
-    interval: 1m
-    input_series:
-      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x10000'}
-      - {series: 'heartprobe_targets{instance="a", job="heartprobe", group="web", state="up"}', values: '100x600'}
-      - {series: 'heartprobe_targets{instance="a", job="heartprobe", group="web", state="dead"}', values: '0x600'}
-      - {series: 'heartprobe_state_changes_total{instance="a", job="heartprobe", group="web", state="dead"}', values: '0+0.04x120 5+0.2x119 28.8x49 38.8x300'}
-    promql_expr_test:
-      - {expr: *firing, eval_time: 121m}
-      - expr: *firing
-        eval_time: 130m
-        exp_samples: &HeartprobeGroupFlapping [{labels: '{alertname="HeartprobeGroupFlapping"}', value: 1}]
-      - {expr: *firing, eval_time: 240m, exp_samples: *HeartprobeGroupFlapping}
-      - {expr: *firing, eval_time: 288m, exp_samples: *HeartprobeGroupFlapping}
-      - {expr: *firing, eval_time: 295m, exp_samples: *HeartprobeGroupFlapping}
-      - {expr: *firing, eval_time: 345m, exp_samples: *HeartprobeGroupFlapping}
-      - {expr: *firing, eval_time: 370m}

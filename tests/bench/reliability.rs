@@ -111,16 +111,11 @@ struct Rule {
     query: &'static str,
 }
 
-const RULES: [Rule; 5] = [
+const RULES: [Rule; 4] = [
     Rule {
         monitor: "heartprobe",
-        condition: "its own, as soon as true",
-        query: "max without (alertstate) (ALERTS{alertname=~\"Heartprobe(Mass|Fleet|Group|Target).*\"})",
-    },
-    Rule {
-        monitor: "heartprobe",
-        condition: "its own, for 30 s",
-        query: "ALERTS{alertname=~\"Heartprobe(Mass|Fleet|Group|Target).*\", alertstate=\"firing\"}",
+        condition: "its own",
+        query: "ALERTS{kind!=\"\", alertstate=\"firing\"}",
     },
     Rule {
         monitor: "blackbox_exporter",

@@ -15,6 +15,11 @@ fn read(name: &str) -> String {
     fs::read_to_string(path(name)).unwrap()
 }
 
+fn rules() -> String {
+    read("deploy/prometheus/heartprobe.rules.yml")
+        + &read("deploy/prometheus/heartprobe.trends.yml")
+}
+
 /// Returns what follows this mark in a text, as far as it may be part of a name.
 fn names_after<'a>(text: &'a str, mark: &'a str) -> impl Iterator<Item = &'a str> {
     let is_of_name = |char: char| char.is_ascii_alphanumeric() || char == '_';
@@ -44,7 +49,12 @@ fn alerts_fire_only_when_they_should() {
     check(
         "promtool",
         "prometheus",
-        &["check", "rules", "heartprobe.rules.yml"],
+        &[
+            "check",
+            "rules",
+            "heartprobe.rules.yml",
+            "heartprobe.trends.yml",
+        ],
     );
     check(
         "promtool",
@@ -75,7 +85,7 @@ fn alertmanager_accepts_its_example() {
 
 #[test]
 fn every_alert_has_a_test_and_a_runbook() {
-    let rules = read("deploy/prometheus/heartprobe.rules.yml");
+    let rules = rules();
     let alerts: Vec<_> = names_after(&rules, "- alert: ").collect();
     assert!(alerts.len() > 20, "{alerts:?}");
 
@@ -89,9 +99,10 @@ fn every_alert_has_a_test_and_a_runbook() {
     let runbooks = read("docs/runbooks.md");
     assert_eq!(names_after(&runbooks, "\n## ").collect::<Vec<_>>(), alerts);
     let links: Vec<_> = names_after(&rules, "runbooks.md#").collect();
+    // The alerts of incidents link to the incident's page instead.
     assert_eq!(
         links,
-        alerts
+        alerts[rules.matches("runbook_url: '{{ $labels.url }}'").count()..]
             .iter()
             .map(|name| name.to_lowercase())
             .collect::<Vec<_>>()
@@ -120,17 +131,15 @@ fn labels(rules: &str) -> BTreeSet<&str> {
 fn every_metric_and_label_in_a_rule_is_documented() {
     let documentation = read("docs/metrics.md");
     let documented: BTreeSet<_> = names_after(&documentation, "### `").collect();
-    for file in ["deploy/prometheus/heartprobe.rules.yml", "docs/runbooks.md"] {
-        let text = read(file);
-        // What the rules themselves record is called LEVEL:heartprobe_...
-        for name in names_after(&text.replace(":heartprobe_", ""), "heartprobe_") {
+    for (file, text) in [("rules", rules()), ("runbooks", read("docs/runbooks.md"))] {
+        for name in names_after(&text, "heartprobe_") {
             let name = name.trim_end_matches("_bucket");
             let name = format!("heartprobe_{}", name.trim_end_matches("_count"));
             assert!(documented.contains(name.as_str()), "{file}: {name}");
         }
     }
 
-    let rules = read("deploy/prometheus/heartprobe.rules.yml");
+    let rules = rules();
     for label in labels(&rules) {
         // These are Prometheus' own.
         let is_known = ["instance", "job", "le"].contains(&label);

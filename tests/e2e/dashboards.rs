@@ -26,6 +26,7 @@ const SHOWN: &str = "198.19.0.1";
 const CONFIG: &str = "\
 source_ports: 4
 source_port: 41000
+incidents: {resolve_after: 0s}
 defaults: {interval: 100ms, timeout: 90ms, late_after: 40ms, session_timeout: 1s}
 groups:
   - name: web
@@ -39,16 +40,13 @@ groups:
 
 /// What this fleet does not do: alerts of several monitors, of yesterday, of a monitor in trouble, of actions. Their tests with
 /// made-up series are beside Prometheus' rules.
-const SILENT_ALERTS: [&str; 23] = [
+const SILENT_ALERTS: [&str; 18] = [
     "HeartprobeActionFailing",
     "HeartprobeActionLimited",
     "HeartprobeActionsHeld",
-    "HeartprobeFleetDown",
-    "HeartprobeGroupDegraded",
-    "HeartprobeGroupFlapping",
     "HeartprobeGroupLoss",
     "HeartprobeGroupSlow",
-    "HeartprobeMassFailure",
+    "HeartprobeIncidentOverflow",
     "HeartprobeMonitorAbsent",
     "HeartprobeMonitorBehindSchedule",
     "HeartprobeMonitorBlind",
@@ -60,8 +58,6 @@ const SILENT_ALERTS: [&str; 23] = [
     "HeartprobeMonitorReceiverLost",
     "HeartprobeMonitorStorageFailing",
     "HeartprobeMonitorUnfit",
-    "HeartprobeMonitorsDisagree",
-    "HeartprobeTargetDisputed",
     "HeartprobeTargetSlow",
 ];
 
@@ -83,7 +79,15 @@ fn between<'a>(text: &'a str, open: &'a str, close: &'a str) -> impl Iterator<It
 fn queries_of_dashboards() -> Vec<Query> {
     let mut queries = Vec::new();
     for name in ["agents", "fleet", "group", "monitor", "target"] {
-        let dashboard = grafana::file(&format!("dashboards/{name}.json"));
+        let dashboard = grafana::file(&format!("dashboards/heartprobe/{name}.json"));
+        queries.extend(
+            list(&dashboard["annotations"]["list"]).map(|annotation| Query {
+                of: format!("{name}: annotations"),
+                expression: grafana::expression(annotation, "5s"),
+                labels: vec!["scope".to_owned()],
+                may_be_empty: false,
+            }),
+        );
         for panel in list(&dashboard["panels"]) {
             let title = panel["title"].as_str().unwrap();
             let links = list(&panel["fieldConfig"]["defaults"]["links"]);
@@ -96,7 +100,7 @@ fn queries_of_dashboards() -> Vec<Query> {
                         .replace("$group", "web")
                         .replace("$target", SHOWN),
                     labels: between(legend, "{{", "}}")
-                        .chain(between(&links, "fields.", "}"))
+                        .chain(between(&links.replace(":raw", ""), "fields.", "}"))
                         .chain(between(&links, "labels.", "}"))
                         .collect(),
                     // The first needs a synchronised clock, and the others need a cluster.
@@ -112,8 +116,12 @@ fn queries_of_dashboards() -> Vec<Query> {
 }
 
 fn queries_of_alerts() -> Vec<Query> {
-    let rules = grafana::file("alerting/heartprobe.json");
-    let rules = list(&rules["groups"]).flat_map(|group| list(&group["rules"]));
+    let files = ["heartprobe", "heartprobe-trends"]
+        .map(|name| grafana::file(&format!("alerting/{name}.json")));
+    let rules = files
+        .iter()
+        .flat_map(|file| list(&file["groups"]))
+        .flat_map(|group| list(&group["rules"]));
     rules
         .map(|rule| {
             let title = rule["title"].as_str().unwrap();

@@ -6,20 +6,20 @@ use std::{
     io::{BufRead, BufReader, Read, Write},
     net::{SocketAddr, TcpListener, TcpStream},
     path::Path,
-    process::Command,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     thread::{self, JoinHandle},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use heartprobe_tests::{
-    daemon::{Daemon, heartprobe},
+    daemon::{Daemon, folder},
     net::{Namespace, Net},
-    process::{Process, poll},
-    prometheus::Prometheus,
+    process::poll,
+    prometheus::{Prometheus, alertmanager},
+    racks::{FRA, Racks, host, rack},
     require_root,
 };
 use rustix::process::Signal;
@@ -30,12 +30,12 @@ const WITHIN: Duration = Duration::from_secs(40);
 
 const SPEED: u64 = 30;
 
+/// Beside the fleet: 3,243 hosts in 3 sites and 40 racks.
 const CONFIG: &str = "\
-metrics: {detail: exceptions}
-defaults: {interval: 1s, timeout: 500ms}
-groups:
-  - {name: web, targets: [198.19.0.0/28]}
-  - {name: rack, targets: [198.19.4.0/22]}
+metrics: {detail: groups}
+defaults: {interval: 2s, timeout: 1s, late_after: 1s, witnesses: off}
+incidents: {resolve_after: 2s}
+actions: [{name: chat, trigger: incidents, webhook: {url: 'http://127.0.0.1:9080/slack', format: slack}}]
 ";
 
 /// Returns a file of the repository with its durations divided.
@@ -83,9 +83,8 @@ struct Receivers {
 struct Notification {
     receiver: String,
     status: String,
-    alert: String,
-    /// How many alerts it lists.
-    alerts: usize,
+    /// The summaries of its alerts, or the text for Slack, without the times of day.
+    text: String,
 }
 
 impl Receivers {
@@ -118,21 +117,40 @@ impl Receivers {
         of_receiver.cloned().collect()
     }
 
-    /// Waits for the pager's next notifications, in any order: one for each of these alerts.
-    fn expect(&mut self, status: &str, alerts: &[&str]) {
-        let expected = self.expected + alerts.len();
+    /// Waits for the pager's next notifications, and returns their texts in order. All must have this status.
+    fn next(&mut self, status: &str, count: usize) -> Vec<String> {
+        let known = self.expected;
+        self.expected += count;
         let heard = poll(WITHIN, || {
-            Some(self.of("pager")).filter(|heard| heard.len() >= expected)
+            Some(self.of("pager")).filter(|heard| heard.len() >= self.expected)
         });
         let heard = heard.unwrap_or_else(|| self.of("pager"));
-        let new = heard.iter().skip(self.expected);
-        let mut new: Vec<_> = new
-            .map(|new| (new.status.as_str(), new.alert.as_str(), new.alerts))
-            .collect();
-        new.sort_unstable();
-        let wanted: Vec<_> = alerts.iter().map(|&alert| (status, alert, 1)).collect();
-        assert_eq!(new, wanted, "{heard:#?}");
-        self.expected = expected;
+        assert!(
+            heard[known..].iter().all(|new| new.status == status),
+            "{heard:#?}"
+        );
+        let mut texts: Vec<_> = heard[known..].iter().map(|new| new.text.clone()).collect();
+        texts.sort_unstable();
+        texts
+    }
+
+    /// Expects one notification for each of these summaries.
+    #[track_caller]
+    fn expect(&mut self, status: &str, summaries: &[&str]) {
+        assert_eq!(self.next(status, summaries.len()), summaries);
+    }
+
+    /// Expects the alert of each of these scopes to resolve.
+    #[track_caller]
+    fn expect_resolved(&mut self, scopes: &[&str]) {
+        let texts = self.next("resolved", scopes.len());
+        assert_eq!(
+            texts
+                .iter()
+                .map(|text| text.split(':').next().unwrap())
+                .collect::<Vec<_>>(),
+            scopes
+        );
     }
 
     /// Waits until Alertmanager has sent to the dead man's switch once more, and all before it to the pager.
@@ -181,97 +199,120 @@ fn receive(mut stream: TcpStream) -> Notification {
     stream.write_all(answer.as_bytes()).unwrap();
     let body: Value = serde_json::from_slice(&body).unwrap();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
+    let Some(alerts) = body["alerts"].as_array() else {
+        let (status, message) = body["text"].as_str().unwrap().split_once(' ').unwrap();
+        return Notification {
+            receiver: "slack".to_owned(),
+            status: status.to_owned(),
+            text: without_times(message),
+        };
+    };
+    let summaries: Vec<_> = alerts
+        .iter()
+        .map(|alert| without_times(&text(&alert["annotations"]["summary"])))
+        .collect();
     Notification {
         receiver: text(&body["receiver"]),
         status: text(&body["status"]),
-        alert: text(&body["groupLabels"]["alertname"]),
-        alerts: body["alerts"].as_array().unwrap().len(),
+        text: summaries.join(" + "),
     }
 }
 
-fn alertmanager(namespace: &Namespace, folder: &Path) -> Process {
-    let config = folder.join("alertmanager.yml");
-    fs::write(&config, sped_up("alertmanager/alertmanager.yml")).unwrap();
-    let mut command = Command::new("prometheus-alertmanager");
-    command
-        .arg(format!("--config.file={}", config.display()))
-        .arg(format!("--storage.path={}", folder.join("data").display()))
-        .args([
-            "--web.listen-address=127.0.0.1:9093",
-            "--cluster.listen-address=",
-        ]);
-    Process::start(namespace, &mut command)
+/// Returns the first line of a text without `since 22:05 UTC` or `from 22:05 UTC to 22:13 UTC`.
+fn without_times(text: &str) -> String {
+    let line = text.lines().next().unwrap();
+    let Some((before, after)) = line.split_once(" since ").or(line.split_once(" from ")) else {
+        return line.to_owned();
+    };
+    format!(
+        "{before}{}",
+        after.find([',', ';']).map_or("", |end| &after[end..])
+    )
 }
 
 #[test]
 fn one_outage_sends_one_page() {
+    const RACK: &str = "rack=r07: 81 of 81 hosts down, behind tor-r07";
+    const RACKS: [&str; 2] = [
+        "rack=r01: 81 of 81 hosts down, behind tor-r01",
+        "rack=r04: 81 of 81 hosts down, behind tor-r04",
+    ];
+    const SITE: &str = "site=fra: 1054 of 1054 hosts down, behind fra";
+    const EARLY: &str = "target=web/198.19.32.1: down, 3 missed in a row";
+    const BESIDE: &str = "target=db/198.19.16.2: down, 3 missed in a row";
+    const ABSENT: &str = "No monitor watches the hosts.";
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
-    // One reflector answers for all hosts; those that have no route back to life are dead.
-    let _hosts = Process::start(&net.fleet, heartprobe().arg("reflect"));
-    let dies = |host: &str| {
-        net.fleet
-            .ip(&format!("route add blackhole {host} table local"))
-    };
-    let recovers = |host: &str| {
-        net.fleet
-            .ip(&format!("route del blackhole {host} table local"))
-    };
-    let daemon = Daemon::run(&net.monitor, CONFIG);
+    let fleet = Racks::start(&net, 40, 80);
+    let files = folder();
+    let config = CONFIG.to_owned() + &fleet.configure(files.path());
+    let mut receivers = Receivers::start(&net.monitor);
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
 
     let folder = tempfile::tempdir().unwrap();
     let rules = folder.path().join("heartprobe.rules.yml");
     fs::write(&rules, sped_up("prometheus/heartprobe.rules.yml")).unwrap();
-    let mut receivers = Receivers::start(&net.monitor);
     let alerting = "alerting: {alertmanagers: [{static_configs: [{targets: ['127.0.0.1:9093']}]}]}";
-    let rules = format!("rule_files: ['{}']\n{alerting}\n", rules.display());
-    let prometheus = Prometheus::start(&net.monitor, &rules);
-    prometheus.until("sum(heartprobe_targets{state='up'})", &["1036"]);
+    let prometheus = Prometheus::start(
+        &net.monitor,
+        &format!("rule_files: ['{}']\n{alerting}\n", rules.display()),
+    );
+    prometheus.until("sum(heartprobe_targets{state='up'})", &["3243"]);
     // Until the first scrape, for five seconds, no monitor was there.
     prometheus.until("count(ALERTS{alertname!='Watchdog'}) or vector(0)", &["0"]);
-    let _alertmanager = alertmanager(&net.monitor, folder.path());
+    let routes = folder.path().join("alertmanager.yml");
+    fs::write(&routes, sped_up("alertmanager/alertmanager.yml")).unwrap();
+    let _alertmanager = alertmanager(&net.monitor, &routes, folder.path());
     receivers.expect_nothing();
 
-    let mut began = Instant::now();
-    let mut tell = |what: &str| {
-        println!("{what}: {:.1} s", began.elapsed().as_secs_f32());
-        began = Instant::now();
+    fleet.kill(&rack(7));
+    receivers.expect("firing", &[RACK]);
+    fleet.revive(&rack(7));
+    receivers.expect_resolved(&["rack=r07"]);
+
+    // A host that was dead before two racks die stays in its own incident.
+    fleet.kill(&host(1, 1));
+    receivers.expect("firing", &[EARLY]);
+    fleet.kill(&rack(1));
+    fleet.kill(&rack(4));
+    receivers.expect("firing", &[&RACKS[0].replace("81 of", "80 of"), RACKS[1]]);
+    fleet.revive(&rack(1));
+    fleet.revive(&rack(4));
+    receivers.expect_resolved(&["rack=r01", "rack=r04"]);
+
+    fleet.kill(FRA);
+    receivers.expect("firing", &[SITE]);
+    fleet.kill(&host(0, 2));
+    receivers.expect("firing", &[BESIDE]);
+
+    // Nothing resolves with the monitor, and nothing pages again when it is back.
+    let _daemon = daemon.restart_unready(Signal::KILL, || receivers.expect("firing", &[ABSENT]));
+    receivers.expect("resolved", &[ABSENT]);
+
+    fleet.revive(FRA);
+    receivers.expect_resolved(&["site=fra"]);
+    fleet.revive(&host(1, 1));
+    fleet.revive(&host(0, 2));
+    receivers.expect_resolved(&["target=db/198.19.16.2", "target=web/198.19.32.1"]);
+    receivers.expect_nothing();
+
+    let chat = poll(WITHIN, || {
+        Some(receivers.of("slack")).filter(|chat| chat.len() >= 12)
+    });
+    let chat = chat.unwrap_or_else(|| receivers.of("slack"));
+    let count = |status: &str| {
+        chat.iter()
+            .filter(|message| message.status == status)
+            .count()
     };
-
-    dies("198.19.0.5");
-    receivers.expect("firing", &["HeartprobeTargetDead"]);
-    tell("a host dies, one page");
-
-    daemon.signal(Signal::STOP);
-    receivers.expect("firing", &["HeartprobeMonitorAbsent"]);
-    tell("the monitor is paused, one page");
-    daemon.signal(Signal::CONT);
-    receivers.expect("resolved", &["HeartprobeMonitorAbsent"]);
-    tell("it goes on, resolved");
-
-    drop(daemon);
-    receivers.expect("firing", &["HeartprobeMonitorAbsent"]);
-    tell("the monitor is killed, one page");
-    let _daemon = Daemon::run(&net.monitor, CONFIG);
-    receivers.expect("resolved", &["HeartprobeMonitorAbsent"]);
-    tell("it is started again, resolved; the host is still dead, no page");
-
-    dies("198.19.4.0/22");
-    receivers.expect("firing", &["HeartprobeGroupDown"]);
-    tell("1,022 hosts die, one page");
-
-    dies("198.19.4.7");
-    recovers("198.19.4.0/22");
-    receivers.expect("firing", &["HeartprobeTargetDead"]);
-    tell("all but one recover, one page for that one");
-    receivers.expect("resolved", &["HeartprobeGroupDown"]);
-
-    recovers("198.19.0.5");
-    recovers("198.19.4.7");
-    receivers.expect(
-        "resolved",
-        &["HeartprobeTargetDead", "HeartprobeTargetDead"],
+    assert_eq!(
+        [count("CRITICAL"), count("RESOLVED"), chat.len()],
+        [6, 6, 12],
+        "{chat:#?}"
     );
-    tell("everybody recovers, resolved");
-    receivers.expect_nothing();
+    assert!(
+        chat.iter()
+            .any(|message| message.text == SITE.replace("1054", "1,054")),
+        "{chat:#?}"
+    );
 }

@@ -65,7 +65,7 @@ fn panels(prometheus: &Prometheus<'_>) -> Vec<Panel> {
     poll(WITHIN, || (prometheus.query(&age) == ["1"]).then_some(()))
         .expect("Prometheus scrapes the demo");
 
-    let dashboard = grafana::file("dashboards/fleet.json");
+    let dashboard = grafana::file("dashboards/heartprobe/fleet.json");
     let panel = |title: &&str| {
         let mut panels = list(&dashboard["panels"]);
         let panel = panels

@@ -62,15 +62,17 @@ fn files(root: &Path) -> Result<Vec<(String, Value)>> {
         .into_iter()
         .map(|dashboard| {
             (
-                format!("dashboards/{}.json", dashboard.name()),
+                format!("dashboards/heartprobe/{}.json", dashboard.name()),
                 dashboard.json(),
             )
         })
         .collect();
-    files.push((
-        "alerting/heartprobe.json".to_owned(),
-        rules::for_grafana(root)?,
-    ));
+    for (source, name) in rules::FILES {
+        files.push((
+            format!("alerting/{name}"),
+            rules::for_grafana(root, source)?,
+        ));
+    }
     Ok(files)
 }
 

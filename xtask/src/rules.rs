@@ -2,14 +2,36 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-const RULES: &str = "deploy/prometheus/heartprobe.rules.yml";
+/// Each file of rules in `deploy/prometheus`, and its counterpart in `deploy/grafana/alerting`.
+pub const FILES: [(&str, &str); 2] = [
+    ("heartprobe.rules.yml", "heartprobe.json"),
+    ("heartprobe.trends.yml", "heartprobe-trends.json"),
+];
 
-/// How often Grafana evaluates rules that do not ask for another interval.
-const INTERVAL: &str = "30s";
+/// How often Grafana evaluates rules that do not ask for another interval: a multiple of its scheduler's 10 s.
+const INTERVAL: &str = "20s";
+
+/// Rules of earlier releases. Grafana keeps a provisioned rule until a file deletes it.
+const DELETED: [&str; 8] = [
+    "HeartprobeFleetDown",
+    "HeartprobeGroupDegraded",
+    "HeartprobeGroupDown",
+    "HeartprobeGroupFlapping",
+    "HeartprobeGroupImpaired",
+    "HeartprobeMassFailure",
+    "HeartprobeMonitorsDisagree",
+    "HeartprobeTargetCritical",
+];
+
+/// The alerts that are about failed scrapes, and so must not bridge them.
+const ABOUT_SCRAPES: [&str; 2] = ["HeartprobeMonitorAbsent", "HeartprobeMonitorDown"];
+
+/// The kinds of incidents that do not page by default.
+const WARNINGS: [&str; 3] = [r#"kind="flapping""#, r#"kind="slow""#, r#"kind="disputed""#];
 
 #[derive(Deserialize)]
 struct RuleFile {
@@ -20,14 +42,7 @@ struct RuleFile {
 struct RuleGroup {
     name: String,
     interval: Option<String>,
-    rules: Vec<Rule>,
-}
-
-#[derive(Deserialize)]
-#[serde(untagged, deny_unknown_fields)]
-enum Rule {
-    Recording { record: String, expr: String },
-    Alerting(Alert),
+    rules: Vec<Alert>,
 }
 
 #[derive(Deserialize)]
@@ -36,68 +51,88 @@ struct Alert {
     #[serde(rename = "alert")]
     name: String,
     expr: String,
-    #[serde(default, rename = "for")]
-    pending: String,
+    #[serde(rename = "for")]
+    pending: Option<String>,
+    keep_firing_for: Option<String>,
     #[serde(default)]
-    keep_firing_for: String,
     labels: BTreeMap<String, String>,
     annotations: BTreeMap<String, String>,
 }
 
-/// Returns the file that Grafana provisions alert rules from.
-pub fn for_grafana(root: &Path) -> Result<Value> {
-    let text = fs::read_to_string(root.join(RULES)).with_context(|| format!("read {RULES}"))?;
-    convert(&text).with_context(|| format!("convert {RULES}"))
+/// Returns the file that Grafana provisions these alert rules from.
+pub fn for_grafana(root: &Path, name: &str) -> Result<Value> {
+    let text = fs::read_to_string(root.join("deploy/prometheus").join(name))
+        .with_context(|| format!("read {name}"))?;
+    let mut file = convert(&text).with_context(|| format!("convert {name}"))?;
+    if name == FILES[0].0 {
+        file["deleteRules"] = DELETED
+            .map(|name| json!({"orgId": 1, "uid": name.to_lowercase()}))
+            .into();
+    }
+    Ok(file)
 }
 
 fn convert(rules: &str) -> Result<Value> {
     let file: RuleFile = serde_saphyr::from_str(rules)?;
-    let mut recorded = Vec::new();
-    let mut groups = Vec::new();
-    for group in file.groups {
-        let interval = group.interval.as_deref().unwrap_or(INTERVAL);
-        let mut alerts = Vec::new();
-        for rule in group.rules {
-            match rule {
-                Rule::Recording { record, expr } => {
-                    let expr = expand(&expr, &recorded)?;
-                    recorded.push((record, expr));
-                }
-                Rule::Alerting(alert) => alerts.push(alert.for_grafana(&recorded, interval)?),
-            }
-        }
-        groups.push(json!({
-            "orgId": 1, "name": group.name, "folder": "Heartprobe", "interval": interval, "rules": alerts,
-        }));
-    }
-    Ok(json!({"apiVersion": 1, "groups": groups}))
+    let groups = file.groups.iter().map(|group| {
+        json!({
+            "orgId": 1, "name": group.name, "folder": "Heartprobe", "interval": group.interval.as_deref().unwrap_or(INTERVAL),
+            "rules": group.rules.iter().map(Alert::for_grafana).collect::<Vec<_>>(),
+        })
+    });
+    Ok(json!({"apiVersion": 1, "groups": groups.collect::<Vec<_>>()}))
 }
 
-/// Puts what stands behind recorded names in their place, so that Grafana needs no rules in Prometheus.
-fn expand(expression: &str, recorded: &[(String, String)]) -> Result<String> {
-    let mut expanded = expression.trim().to_owned();
-    for (name, meaning) in recorded {
-        let plain =
-            !expanded.contains(&format!("{name}{{")) && !expanded.contains(&format!("{name}["));
-        ensure!(
-            plain,
-            "{name} is used with labels or a range, which an expression cannot have"
-        );
-        expanded = expanded.replace(name, &format!("({meaning})"));
-    }
-    Ok(expanded)
+/// Has each metric without a range keep its last value for two minutes. Before version 12, Grafana has no `keep_firing_for`, and
+/// resolves an alert as soon as its query returns nothing.
+fn bridge_failed_scrapes(expression: &str) -> String {
+    let bridged = expression.split("heartprobe_").skip(1).map(|part| {
+        let name = part
+            .find(|char: char| !char.is_ascii_alphanumeric() && char != '_')
+            .unwrap_or(part.len());
+        let end = part
+            .find('}')
+            .filter(|_| part[name..].starts_with('{'))
+            .map_or(name, |brace| brace + 1);
+        match part.split_at(end) {
+            (_, rest) if rest.starts_with('[') => format!("heartprobe_{part}"),
+            (selector, rest) => format!("last_over_time(heartprobe_{selector}[2m]){rest}"),
+        }
+    });
+    expression
+        .split("heartprobe_")
+        .take(1)
+        .map(str::to_owned)
+        .chain(bridged)
+        .collect()
 }
 
 impl Alert {
-    fn for_grafana(&self, recorded: &[(String, String)], interval: &str) -> Result<Value> {
+    fn for_grafana(&self) -> Value {
         // Grafana reads `$` as the beginning of a variable of the environment, in some versions; these names need none.
         let template = |(name, text): (&String, &String)| {
-            let text = text
-                .replace("$labels", ".Labels")
-                .replace("$value", ".Values.query.Value");
-            (name.clone(), text.into())
+            (
+                name.clone(),
+                text.replace("$labels", ".Labels")
+                    .replace("$value", ".Values.query.Value")
+                    .into(),
+            )
         };
         let annotations: serde_json::Map<_, _> = self.annotations.iter().map(template).collect();
+        let mut labels = self.labels.clone();
+        // A failed query has no series, and so no severity of an incident.
+        let pages = labels.get("severity").map_or(
+            !WARNINGS.iter().any(|kind| self.expr.contains(kind)),
+            |severity| severity == "critical",
+        );
+        let fallback = if pages { "critical" } else { "warning" };
+        labels.entry("severity".to_owned()).or_insert(format!(
+            "{{{{ with .Labels.severity }}}}{{{{ . }}}}{{{{ else }}}}{fallback}{{{{ end }}}}"
+        ));
+        let expression = match self.expr.trim() {
+            expression if ABOUT_SCRAPES.contains(&&*self.name) => expression.to_owned(),
+            expression => bridge_failed_scrapes(expression),
+        };
         let mut rule = json!({
             "uid": self.name.to_lowercase(),
             "title": self.name,
@@ -105,7 +140,7 @@ impl Alert {
             "data": [
                 {
                     "refId": "query", "datasourceUid": "heartprobe", "relativeTimeRange": {"from": 600, "to": 0},
-                    "model": {"refId": "query", "expr": expand(&self.expr, recorded)?, "instant": true, "range": false},
+                    "model": {"refId": "query", "expr": expression, "instant": true, "range": false},
                 },
                 {
                     // Whatever the query returns is an alert, also a 0.
@@ -116,81 +151,95 @@ impl Alert {
                     },
                 },
             ],
-            "for": if self.pending.is_empty() { "0s" } else { &self.pending },
-            "labels": self.labels,
+            "for": self.pending.as_deref().unwrap_or("0s"),
+            "labels": labels,
             "annotations": annotations,
             "noDataState": "OK",
-            // If Prometheus does not answer, one alert tells, not all.
-            "execErrState": if self.name == "HeartprobeMonitorAbsent" { "Alerting" } else { "OK" },
+            // `Error` raises DatasourceError with the rule's labels, and stops Watchdog.
+            "execErrState": if pages { "Alerting" } else { "Error" },
             "isPaused": false,
         });
-        if !self.keep_firing_for.is_empty() {
-            // A query that returns nothing any more ends an alert after so many evaluations; `keepFiringFor` is for Grafana 12.
-            rule["keepFiringFor"] = self.keep_firing_for.as_str().into();
-            rule["missing_series_evals_to_resolve"] =
-                (seconds(&self.keep_firing_for)? / seconds(interval)?).into();
+        if let Some(time) = &self.keep_firing_for {
+            rule["keepFiringFor"] = time.as_str().into();
         }
-        Ok(rule)
+        rule
     }
-}
-
-/// Returns the length of a duration such as `30s` or `5m`.
-fn seconds(duration: &str) -> Result<u64> {
-    let (number, unit) = match duration.strip_suffix('m') {
-        Some(minutes) => (minutes, 60),
-        None => (duration.trim_end_matches('s'), 1),
-    };
-    let number: u64 = number
-        .parse()
-        .with_context(|| format!("{duration}: not in seconds or minutes"))?;
-    Ok(number * unit)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const RULES: &str = r"
-groups:
-  - name: outages
-    rules:
-      - record: group:dead:sum
-        expr: sum by (group) (dead)
-      - record: fleet:dead:sum
-        expr: sum(group:dead:sum)
-      - alert: Dead
-        expr: fleet:dead:sum > 3
-        for: 30s
-        keep_firing_for: 5m
-        labels: {severity: critical}
-        annotations: {description: '{{ $value | humanize }} of {{ $labels.group }}'}
-";
-
-    #[test]
-    fn alerts_do_not_depend_on_recording_rules() {
-        let file = convert(RULES).unwrap();
-        let rule = &file["groups"][0]["rules"][0];
-        assert_eq!(
-            rule["data"][0]["model"]["expr"],
-            "(sum((sum by (group) (dead)))) > 3"
-        );
-        assert_eq!(rule["for"], "30s");
-        assert_eq!(rule["missing_series_evals_to_resolve"], 10);
-        let description = "{{ .Values.query.Value | humanize }} of {{ .Labels.group }}";
-        assert_eq!(rule["annotations"]["description"], description);
+    fn shipped() -> Vec<Value> {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let file = for_grafana(&root, FILES[0].0).unwrap();
+        file["groups"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .flat_map(|group| group["rules"].as_array().unwrap().clone())
+            .collect()
     }
 
     #[test]
-    fn recorded_names_with_labels_or_ranges_are_refused() {
-        for wrong in [
-            "fleet:dead:sum{group=\"a\"}",
-            "max_over_time(fleet:dead:sum[5m])",
-        ] {
-            let error = convert(&RULES.replace("fleet:dead:sum > 3", wrong)).unwrap_err();
+    fn incident_rules_are_short_and_the_same_as_in_prometheus() {
+        let prometheus = include_str!("../../deploy/prometheus/heartprobe.rules.yml")
+            .split_whitespace()
+            .collect::<String>();
+        let rules = shipped();
+        let expressions = rules
+            .iter()
+            .map(|rule| rule["data"][0]["model"]["expr"].as_str().unwrap());
+        let of_incidents: Vec<_> = expressions
+            .filter(|expression| expression.contains("heartprobe_incident"))
+            .collect();
+        assert_eq!(of_incidents.len(), 8);
+        for expression in of_incidents {
+            assert!(expression.len() <= 400, "{expression}");
             assert!(
-                format!("{error:#}").contains("fleet:dead:sum is used with"),
-                "{error:#}"
+                prometheus.contains(&expression.split_whitespace().collect::<String>()),
+                "{expression}"
+            );
+            assert!(
+                !expression
+                    .replace("heartprobe_incident_affected", "")
+                    .contains("heartprobe_"),
+                "{expression}"
             );
         }
+    }
+
+    #[test]
+    fn failed_query_of_a_paging_rule_pages() {
+        for rule in shipped() {
+            let pages = rule["labels"]["severity"]
+                .as_str()
+                .unwrap()
+                .contains("critical");
+            assert_eq!(
+                rule["execErrState"],
+                if pages { "Alerting" } else { "Error" },
+                "{rule}"
+            );
+            assert!(
+                rule.get("missing_series_evals_to_resolve").is_none()
+                    && !rule.to_string().contains('$'),
+                "{rule}"
+            );
+        }
+        let dead = shipped()
+            .into_iter()
+            .find(|rule| rule["title"] == "HeartprobeHostsDown");
+        assert_eq!(dead.unwrap()["execErrState"], "Alerting");
+    }
+
+    #[test]
+    fn instant_selectors_bridge_failed_scrapes() {
+        assert_eq!(
+            bridge_failed_scrapes(
+                r#"max(heartprobe_a{b="c"}) > rate(heartprobe_d{e="f"}[5m]) + heartprobe_g"#
+            ),
+            r#"max(last_over_time(heartprobe_a{b="c"}[2m])) > rate(heartprobe_d{e="f"}[5m]) + last_over_time(heartprobe_g[2m])"#
+        );
     }
 }

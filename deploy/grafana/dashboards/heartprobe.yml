@@ -4,4 +4,5 @@ providers:
     folder: Heartprobe
     type: file
     options:
-      path: /etc/grafana/provisioning/dashboards
+      # A folder of its own: a provider loads every dashboard below its path
+      path: /etc/grafana/provisioning/dashboards/heartprobe

@@ -4,13 +4,14 @@
 
 use super::{
     model::Dashboard,
-    panel::{Panel, alarm, heatmap, lines, ranking, stat, states, table},
+    panel::{Panel, alarm, heatmap, incidents, lines, ranking, stat, states, table},
 };
 
 /// Returns the dashboard.
 pub fn dashboard() -> Dashboard {
     let about = "How many hosts are up, which are not, and how the network is.";
     Dashboard::new("fleet", "Heartprobe: fleet", about)
+        .row("Incidents", [incidents("")])
         .row("Now", now())
         .row("Hosts", hosts())
         .row("Network", network())

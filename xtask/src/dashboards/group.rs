@@ -2,7 +2,7 @@
 
 use super::{
     model::Dashboard,
-    panel::{Panel, alarm, heatmap, lines, ranking, stat, states, table},
+    panel::{Panel, alarm, heatmap, incidents, lines, ranking, stat, states, table},
 };
 
 /// Returns the dashboard.
@@ -13,6 +13,8 @@ pub fn dashboard() -> Dashboard {
         "The hosts of one group, and the worst of them.",
     )
     .variable("group", "Group", "heartprobe_targets")
+    // An incident of several groups has no label `group`.
+    .row("Incidents", [incidents(r#"{group=~"$group|"}"#)])
     .row("Now", now())
     .row("Hosts and services", members())
     .row("The ten worst", worst())

@@ -48,6 +48,7 @@ impl Dashboard {
                 datasource,
                 labelled("job", "Job", job),
                 labelled("instance", "Instance", instance),
+                json!({"name": "filters", "label": "Filter by label", "type": "adhoc", "datasource": self::datasource()}),
             ],
             panels: Vec::new(),
             bottom: 0,
@@ -106,11 +107,20 @@ impl Dashboard {
                 "type": "dashboards", "title": "Heartprobe", "tags": ["heartprobe"], "asDropdown": false, "icon": "external link",
                 "includeVars": true, "keepTime": true, "targetBlank": false, "tooltip": "", "url": "",
             }],
-            "annotations": {"list": []},
+            "annotations": {"list": [incident_annotations()]},
             "templating": {"list": self.variables},
             "panels": self.panels,
         })
     }
+}
+
+/// Marks the time of each incident in all graphs. Warnings would crowd them.
+fn incident_annotations() -> Value {
+    let query = r#"max by (id, kind, scope, cause) (heartprobe_incident_affected{severity="critical"} > 0)"#;
+    json!({
+        "name": "Incidents", "enable": true, "iconColor": "red", "datasource": datasource(),
+        "expr": of_monitors(query), "step": "1m", "titleFormat": "{{scope}}", "textFormat": "{{cause}}", "tagKeys": "kind",
+    })
 }
 
 fn variable(name: &str, label: &str, query: &str) -> Value {

@@ -28,10 +28,14 @@ pub struct Panel {
 /// Returns one number.
 pub fn stat(title: &str, description: &str) -> Panel {
     let options = json!({
-        "colorMode": "value", "graphMode": "area", "justifyMode": "auto", "orientation": "auto", "textMode": "auto",
+        "colorMode": "value", "graphMode": "none", "justifyMode": "auto", "orientation": "auto", "textMode": "auto",
         "wideLayout": true, "showPercentChange": false, "percentChangeColorMode": "standard", "reduceOptions": last(),
     });
-    Panel::new("stat", title, description, &options).size(4, 4)
+    // Without a value the monitor may be dead: that must not look like a healthy 0.
+    let missing = json!([{"type": "special", "options": {"match": "null+nan", "result": {"text": "no data", "color": "orange", "index": 0}}}]);
+    Panel::new("stat", title, description, &options)
+        .size(4, 4)
+        .default("mappings", missing)
 }
 
 /// Returns one number that should be 0.
@@ -69,7 +73,10 @@ pub fn ranking(title: &str, description: &str) -> Panel {
         "namePlacement": "auto", "minVizHeight": 16, "minVizWidth": 8, "maxVizHeight": 300, "reduceOptions": last(),
         "legend": {"displayMode": "list", "placement": "bottom", "showLegend": false, "calcs": []},
     });
-    Panel::new("bargauge", title, description, &options).size(8, 8)
+    // Grafana's default scale runs from the smallest value to the largest, so that the smallest has no bar.
+    Panel::new("bargauge", title, description, &options)
+        .size(8, 8)
+        .default("min", 0)
 }
 
 /// Returns how many fell into each bucket of a histogram, over time.
@@ -104,8 +111,24 @@ pub fn table(title: &str, description: &str) -> Panel {
     panel
 }
 
+/// Returns the open incidents that match a selector such as `{group="$group"}`, which may be empty.
+pub fn incidents(selector: &str) -> Panel {
+    let query = format!(
+        "max by (severity, kind, scope, total, since, cause, url) (heartprobe_incident_affected{selector} > 0)"
+    );
+    let mut panel = table("Open incidents", "One row for each cause. Click one to see its page on the monitor.")
+        .size(24, 6)
+        .default("noValue", "-")
+        .default("links", json!([{"title": "Show this incident", "url": "${__data.fields.url:raw}", "targetBlank": true}]))
+        .column("Affected", "short", &query);
+    let order = json!({"severity": 0, "scope": 1, "kind": 2, "Value": 3, "total": 4, "since": 5, "cause": 6, "url": 7});
+    panel.json["transformations"][1]["options"]["indexByName"] = order;
+    panel.json["options"]["sortBy"] = json!([{"displayName": "Affected", "desc": true}]);
+    panel
+}
+
 fn last() -> Value {
-    json!({"calcs": ["lastNotNull"], "fields": "", "values": false})
+    json!({"calcs": ["last"], "fields": "", "values": false})
 }
 
 fn by_name(name: &str, properties: &[(&str, Value)]) -> Value {
@@ -151,7 +174,13 @@ impl Panel {
 
     /// Returns the unit of its values, by Grafana's name.
     pub fn unit(self, unit: &str) -> Self {
-        self.default("unit", unit)
+        let is_bounded = self.json["type"] == "bargauge" && unit == "percentunit";
+        let panel = if is_bounded {
+            self.default("max", 1)
+        } else {
+            self
+        };
+        panel.default("unit", unit)
     }
 
     /// Colours values from these on: red is bad.
@@ -201,8 +230,11 @@ impl Panel {
         )
     }
 
-    /// Shows what a query gives over time. `legend` may name labels: `{{group}}`.
+    /// Shows what a query gives over time, or now if the panel is one number. `legend` may name labels: `{{group}}`.
     pub fn query(self, legend: &str, expression: &str) -> Self {
+        if self.json["type"] == "stat" {
+            return self.newest(legend, expression);
+        }
         self.target(
             expression,
             json!({"legendFormat": legend, "range": true, "instant": false}),

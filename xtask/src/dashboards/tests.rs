@@ -142,11 +142,36 @@ fn queries_select_the_monitor_and_a_suitable_rate_interval() {
 }
 
 #[test]
+fn single_values_are_current_and_warn_if_there_is_none() {
+    for (name, panel) in panels() {
+        let defaults = &panel["fieldConfig"]["defaults"];
+        if panel["type"] == "stat" {
+            assert!(
+                list(&panel, "targets")
+                    .iter()
+                    .all(|target| target["instant"] == true),
+                "{name}"
+            );
+            assert_eq!(
+                defaults["mappings"][0]["options"]["result"]["color"], "orange",
+                "{name}"
+            );
+        } else if panel["type"] == "bargauge" {
+            assert_eq!(defaults["min"], 0, "{name}");
+        }
+    }
+}
+
+#[test]
 fn links_keep_the_variables() {
     let dashboards = all();
     for (name, panel) in panels() {
         let links = panel["fieldConfig"]["defaults"]["links"].as_array();
-        for link in links.into_iter().flatten() {
+        for link in links
+            .into_iter()
+            .flatten()
+            .filter(|link| text(link, "url").starts_with("/d/"))
+        {
             let (place, variables) = text(link, "url").split_once('?').unwrap();
             let uid = place.strip_prefix("/d/").unwrap();
             let dashboard = dashboards.iter().find(|dashboard| dashboard["uid"] == uid);

@@ -14,7 +14,9 @@ type Of<Type, Options, Custom = {}> = {
   options: Json<Options>;
   fieldConfig: { defaults: { custom: Json<Custom> } };
 };
-type Dashboard = Json<schema.Dashboard>;
+// The Prometheus data source reads the query of an annotation from these fields.
+type Annotation = Json<schema.AnnotationQuery> & Record<"expr" | "step" | "titleFormat" | "textFormat" | "tagKeys", string>;
+type Dashboard = Omit<Json<schema.Dashboard>, "annotations"> & { annotations: { list: Annotation[] } };
 type Panels = {
   panels: (
     | { type: "row" }
