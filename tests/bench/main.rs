@@ -13,6 +13,7 @@ mod counts;
 mod fleet;
 mod flood;
 mod histogram;
+mod incidents;
 mod janitor;
 mod kinds;
 mod line;
@@ -55,7 +56,7 @@ struct Plan {
     reliability: bool,
 }
 
-const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|incidents|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability";
 
@@ -149,9 +150,22 @@ fn progress(what: &str, targets: u32) {
     eprintln!("measuring {what}: {targets} targets");
 }
 
-const PARTS: [&str; 14] = [
-    "rate", "probers", "peers", "outage", "rtt", "scrape", "beats", "flood", "agent", "million",
-    "restart", "api", "page", "cluster",
+const PARTS: [&str; 15] = [
+    "rate",
+    "probers",
+    "peers",
+    "outage",
+    "incidents",
+    "rtt",
+    "scrape",
+    "beats",
+    "flood",
+    "agent",
+    "million",
+    "restart",
+    "api",
+    "page",
+    "cluster",
 ];
 
 fn main() -> ExitCode {
@@ -212,6 +226,9 @@ fn main() -> ExitCode {
     }
     if plan.has("outage") {
         outage::run(&plan);
+    }
+    if plan.has("incidents") && plan.is_full() {
+        incidents::run(&plan);
     }
     if plan.has("rtt") {
         rtt::run(&plan);
