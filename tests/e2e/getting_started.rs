@@ -20,7 +20,7 @@ use heartprobe_tests::{
 };
 use tempfile::TempDir;
 
-/// Until a command prints what it should: a dead host is an alert after 45 s.
+/// Until a command prints what it should.
 const WITHIN: Duration = Duration::from_mins(2);
 
 fn root() -> PathBuf {

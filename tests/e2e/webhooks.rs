@@ -5,7 +5,6 @@ use std::{
     io::{BufRead as _, BufReader, Read as _, Write as _},
     net::{SocketAddr, TcpListener, TcpStream},
     path::Path,
-    process::Command,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, AtomicU16, Ordering::Relaxed},
@@ -21,7 +20,7 @@ use heartprobe_tests::{
     http,
     net::{Namespace, Net},
     peer::Host,
-    process::{Process, poll},
+    process::poll,
     require_root,
 };
 use ring::hmac;
@@ -317,28 +316,18 @@ fn alertmanager_accepts_alerts_by_webhook() {
         "route: {receiver: none}\nreceivers: [{name: none}]\n",
     )
     .unwrap();
-    let mut command = Command::new("prometheus-alertmanager");
-    command
-        .arg(format!("--config.file={}", config.display()))
-        .arg(format!(
-            "--storage.path={}",
-            folder.path().join("data").display()
-        ))
-        .args([
-            "--cluster.listen-address=",
-            "--web.listen-address=127.0.0.1:9093",
-        ]);
-    let alertmanager = Process::start(&net.monitor, &mut command);
+    let alertmanager =
+        heartprobe_tests::prometheus::alertmanager(&net.monitor, &config, folder.path());
 
     // The example of the documentation.
-    let document = include_str!("../../docs/actions.md");
+    let document = include_str!("../../docs/incidents.md");
     let (_, example) = document.split_once("  - name: alertmanager\n").unwrap();
     let (example, _) = example.split_once("```").unwrap();
     let example = example.replace("alertmanager.example.org", "127.0.0.1");
     let config = CONFIG.split("- name: tell").next().unwrap().to_owned();
     let daemon = Daemon::run(
         &net.monitor,
-        &format!("{config}  - name: alertmanager\n{example}"),
+        &format!("{config}  - name: alertmanager\n{example}incidents: {{resolve_after: 1s}}\n"),
     );
     daemon.until_state(HOST, State::Up);
     host.now(silent());
