@@ -9,8 +9,7 @@ use std::{collections::HashMap, ops::RangeInclusive, path, sync::Arc, time::Dura
 
 use heartprobe_actions::{ActionLimits, ActionRule, ActionRules, Scope};
 use heartprobe_core::{
-    fleet::{AUTO_GROUP, Group, LabelSet},
-    parse::did_you_mean,
+    fleet::{Group, LabelSet},
     verdict::State,
 };
 use heartprobe_yaml::{
@@ -19,7 +18,10 @@ use heartprobe_yaml::{
     section::{get, list, mapping, number, percent, switch, text, word},
 };
 
-use super::labels::read_labels;
+use super::{
+    labels::read_labels,
+    selectors::{read_groups, read_texts},
+};
 
 /// The keys of a rule besides those that say what it does.
 pub(super) const KEYS: [&str; 13] = [
@@ -144,52 +146,6 @@ fn read_name(
         return Some(name);
     }
     None
-}
-
-fn read_texts(
-    entries: &[Entry],
-    key: &str,
-    path: &Path<'_>,
-    problems: &mut Problems,
-) -> Vec<Box<str>> {
-    let path = path.key(key);
-    let items = get(entries, key)
-        .map_or(&[][..], |node| list(node, &path, problems))
-        .iter()
-        .enumerate();
-    items
-        .filter_map(|(index, item)| text(item, &path.item(index), problems))
-        .map(Box::from)
-        .collect()
-}
-
-/// Reads the key `groups`, whose names must be configured.
-pub(super) fn read_groups(
-    entries: &[Entry],
-    path: &Path<'_>,
-    groups: &[Group],
-    problems: &mut Problems,
-) -> Vec<Box<str>> {
-    let wanted = read_texts(entries, "groups", path, problems);
-    let names = || groups.iter().map(|group| &*group.name).chain([AUTO_GROUP]);
-    for unknown in wanted
-        .iter()
-        .filter(|name| !names().any(|known| known == &***name))
-    {
-        let advice = match did_you_mean(unknown, names()) {
-            Some(close) => format!("did you mean {close}?"),
-            None => "write the name of a group under groups".to_owned(),
-        };
-        let place = get(entries, "groups")
-            .map(|node| node.place)
-            .unwrap_or_default();
-        problems.add(
-            place,
-            path.key("groups"),
-            format!("unknown group {unknown:?}; {advice}"),
-        );
-    }
-    wanted
 }
 
 fn read_scope(

@@ -11,8 +11,8 @@ use heartprobe_yaml::{
 };
 
 use super::{
-    actions::read_groups,
     labels::{INVALID_NAME, read_labels},
+    selectors::{read_groups, read_words},
 };
 
 /// The keys of `incidents`.
@@ -118,22 +118,4 @@ fn read_rule(
 
 pub(super) fn severity_words() -> [(&'static str, Severity); 3] {
     Severity::ALL.map(|severity| (severity.name(), severity))
-}
-
-/// Reads a list of words; nothing if the key is missing.
-pub(super) fn read_words<T: Copy>(
-    entries: &[Entry],
-    key: &str,
-    path: &Path<'_>,
-    words: &[(&str, T)],
-    problems: &mut Problems,
-) -> Vec<T> {
-    let path = path.key(key);
-    let items = get(entries, key)
-        .map_or(&[][..], |node| list(node, &path, problems))
-        .iter()
-        .enumerate();
-    items
-        .filter_map(|(index, item)| word(item, &path.item(index), words, problems))
-        .collect()
 }

@@ -20,6 +20,7 @@ mod listing;
 mod overrides;
 mod parents;
 pub mod relabel;
+mod selectors;
 mod services;
 mod settings;
 mod source;

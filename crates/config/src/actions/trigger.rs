@@ -8,7 +8,7 @@ use heartprobe_yaml::{
     section::{get, word},
 };
 
-use crate::incidents::{read_words, severity_words};
+use crate::{incidents::severity_words, selectors::read_words};
 
 /// Keys that only make sense for single hosts.
 const OF_VERDICTS: [&str; 5] = ["targets", "services", "states", "at_most", "per_minute"];
