@@ -157,7 +157,7 @@ fn inventory(targets: u32) -> String {
         });
         json!({"targets": (first..targets.min(first + RACK / 4)).map(address).collect::<Vec<_>>(), "labels": labels})
     });
-    Value::from_iter(items).to_string()
+    items.collect::<Value>().to_string()
 }
 
 fn deployed(file: &str) -> PathBuf {

@@ -1,6 +1,6 @@
 //! What people and programs ask the monitor: `heartprobe status`, `heartprobe targets`, and `/api/v1`.
 
-use std::process::Command;
+use std::{process::Command, time::Duration};
 
 use heartprobe_tests::{
     cluster::{ALIVE, Cluster},

@@ -11,8 +11,12 @@ const WITHIN: Duration = Duration::from_secs(90);
 pub fn draw(monitor: &Namespace, folder: &Path) {
     let browser = Browser::start(monitor);
     browser.emulate(1200, "light");
-    browser.open(&format!("http://{}/", Daemon::web()));
-    browser.until("document.querySelectorAll('#hosts .dead').length > 4 && document.querySelector('#hosts .zombie')");
+    browser.open(&format!("http://{}/?by=rack", Daemon::web()));
+    let has_outage = || {
+        (browser.run("return document.body.innerText.includes('hosts down, behind')") == true)
+            .then_some(())
+    };
+    poll(WITHIN, has_outage).expect("a rack of the demo is down once in each cycle");
     browser.draw(&folder.join("page.png"));
     // Long enough for its pings to tell the story.
     let dead = "return fetch('api/v1/targets?state=dead').then((answer) => answer.json())

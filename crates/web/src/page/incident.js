@@ -36,7 +36,7 @@ export function show(incident) {
     const { members, timeline, ...report } = incident;
     showParts(page, [
         [incident.scope, () => element('h1', {}, incident.scope)],
-        [report, () => element('p', { className: 'verdict' }, severityMark(incident), ' ', symptom(incident))],
+        [report, () => element('p', { className: 'verdict' }, severityMark(incident), ': ', symptom(incident))],
         [report, () => list(facts(incident))],
         [[timeline, incident.ended], () => table('Timeline', ['Time', 'Event'], course(incident))],
         [members, () => table(membersTitle(incident), ['State now', 'Host', 'Why'], members.map(memberRow))],
@@ -58,7 +58,7 @@ function facts(incident) {
         ['Until', until && since({ since: until })],
         ['Dead parent', parent && element('span', {}, hostLink(parent), `, with ${number(behind)} hosts behind it`)],
         ['Trace', path],
-        ['Elsewhere', elsewhere?.[1] > 0 && `${number(elsewhere[0])} of ${number(elsewhere[1])} hosts had the same symptom and no incident`],
+        ['Elsewhere', elsewhere?.[1] > 0 && `${number(elsewhere[0])} of ${number(elsewhere[1])} hosts had the same symptom when it opened`],
         ['Grew out of', links(follows)],
         ['Continued as', links(successors)],
         ['Shared labels', Object.entries(labels).map((label) => label.join('=')).join(', ')],
