@@ -180,6 +180,7 @@ fn environment(event: &ActionEvent) -> Vec<(&'static str, String)> {
             ("HEARTPROBE_AFFECTED", incident.affected.to_string()),
             ("HEARTPROBE_SUMMARY", incident.summary.clone()),
             ("HEARTPROBE_URL", incident.url.clone()),
+            ("HEARTPROBE_UPDATE", notice.update.to_string()),
         ]);
     }
     variables

@@ -85,12 +85,10 @@ fn covers(rule: &ActionRule, severities: &[Severity], incident: &Incident) -> bo
                 .groups
                 .iter()
                 .any(|group| incident.groups.contains(&**group)))
-        && scope.labels.iter().all(|(name, value)| {
-            headline
-                .labels
-                .get(&**name)
-                .is_some_and(|own| **own == **value)
-        })
+        && scope
+            .labels
+            .iter()
+            .all(|(name, value)| incident.values.contains(name, value))
 }
 
 impl Notices {

@@ -78,8 +78,12 @@ pub struct Incident {
     pub peak: u32,
     /// When its last host recovered, or got an incident of its own.
     pub recovered: Option<u64>,
+    /// How many affected hosts went into maintenance or were removed.
+    pub withdrawn: u32,
     /// The groups of all its members.
     pub groups: BTreeSet<String>,
+    /// Their labels.
+    pub values: LabelValues,
     /// Its first members.
     pub members: Vec<TargetId>,
     /// How `affected` changed, the oldest first.
@@ -121,4 +125,29 @@ pub struct Reference {
     pub id: String,
     /// Its scope.
     pub scope: String,
+}
+
+/// The values that each label has among some hosts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LabelValues(BTreeMap<String, BTreeSet<String>>);
+
+impl LabelValues {
+    /// A label with more values counts as having all: a needless message is better than a missing one.
+    const MOST: usize = 64;
+
+    /// Adds a label of a host.
+    pub fn insert(&mut self, name: &str, value: &str) {
+        match self.0.get_mut(name) {
+            Some(values) if values.len() > Self::MOST || values.contains(value) => {}
+            Some(values) => drop(values.insert(value.to_owned())),
+            None => drop(self.0.insert(name.to_owned(), [value.to_owned()].into())),
+        }
+    }
+
+    /// Returns whether some host may have this label.
+    pub fn contains(&self, name: &str, value: &str) -> bool {
+        self.0
+            .get(name)
+            .is_some_and(|values| values.len() > Self::MOST || values.contains(value))
+    }
 }

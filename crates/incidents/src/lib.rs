@@ -17,7 +17,7 @@ mod view;
 
 pub use self::{
     domains::Domains,
-    incident::{Evidence, Headline, Incident, Milestone, Reference},
+    incident::{Evidence, Headline, Incident, LabelValues, Milestone, Reference},
     kind::{IncidentKind, Severity},
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use heartprobe_core::fleet::{Fleet, LabelSet};
+use heartprobe_core::fleet::{Fleet, LabelSet, Target};
 use probe_common::index::TargetIndex;
 
 use crate::{IncidentKind, Severity};
@@ -33,6 +33,16 @@ pub struct SeverityRule {
     pub severity: Severity,
 }
 
+impl SeverityRule {
+    /// Returns whether a target is in one of its groups and has its labels.
+    pub fn covers(&self, fleet: &Fleet, target: &Target) -> bool {
+        let group = &*fleet.group_of(target).name;
+        let has = |label| fleet.all_labels_of(target).any(|own| own == label);
+        (self.groups.is_empty() || self.groups.iter().any(|name| **name == *group))
+            && self.labels.iter().all(has)
+    }
+}
+
 impl Default for IncidentSettings {
     fn default() -> Self {
         Self {
@@ -52,13 +62,10 @@ impl IncidentSettings {
         kind: IncidentKind,
     ) -> Severity {
         let matches = |rule: &&SeverityRule| {
-            fleet.target(host).is_some_and(|target| {
-                let group = &*fleet.group_of(target).name;
-                let has = |label| fleet.all_labels_of(target).any(|own| own == label);
-                (rule.kinds.is_empty() || rule.kinds.contains(&kind))
-                    && (rule.groups.is_empty() || rule.groups.iter().any(|name| **name == *group))
-                    && rule.labels.iter().all(has)
-            })
+            (rule.kinds.is_empty() || rule.kinds.contains(&kind))
+                && fleet
+                    .target(host)
+                    .is_some_and(|target| rule.covers(fleet, target))
         };
         let rule = self.severities.iter().find(matches);
         rule.map_or(kind.default_severity(), |rule| rule.severity)

@@ -51,6 +51,12 @@ impl Locale {
         if !headline.cause.is_empty() {
             summary = format!("{summary}, {}", headline.cause);
         }
+        if incident.withdrawn > 0 {
+            summary = format!(
+                "{summary}; {} not recovered, but in maintenance or removed",
+                number(incident.withdrawn)
+            );
+        }
         if !incident.successors.is_empty() {
             let scopes: Vec<_> = incident
                 .successors

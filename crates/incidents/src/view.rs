@@ -28,8 +28,10 @@ pub trait FleetView {
 /// What a verdict means for incidents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// Healthy, or in maintenance.
+    /// Healthy.
     Well,
+    /// It or its dead parent is in maintenance, which counts as healthy.
+    Maintenance,
     /// Neither opens nor ends an incident.
     Unknown,
     /// Not dead yet. It opens no incident, but helps to find the scope of one.

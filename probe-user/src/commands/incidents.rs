@@ -129,7 +129,18 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
     };
     let since = local(&incident.since);
     match &incident.until {
-        Some(until) => format!("{} to {}", show(&since, now), show(&local(until), &since)),
+        Some(until) => {
+            let open = if incident.ended.is_none() {
+                ", still open"
+            } else {
+                ""
+            };
+            format!(
+                "{} to {}{open}",
+                show(&since, now),
+                show(&local(until), &since)
+            )
+        }
         None => format!("since {}", show(&since, now)),
     }
 }
@@ -147,6 +158,9 @@ mod tests {
             let report = IncidentReport {
                 since: "2026-01-30T21:05:00Z".into(),
                 until: until.map(Into::into),
+                ended: until
+                    .filter(|_| now.starts_with("2026-01-31"))
+                    .map(Into::into),
                 ..(&incident("a")).into()
             };
             period(
@@ -159,7 +173,7 @@ mod tests {
         assert_eq!(at("2026-01-30T22:00:00Z", None), "since 22:05");
         assert_eq!(
             at("2026-01-30T22:00:00Z", Some("2026-01-30T21:13:00Z")),
-            "22:05 to 22:13"
+            "22:05 to 22:13, still open"
         );
         assert_eq!(
             at("2026-01-31T06:00:00Z", Some("2026-01-30T23:13:00Z")),

@@ -187,3 +187,61 @@ fn incident_outlasts_a_restart_while_the_list_of_its_hosts_is_unread() {
     world.run(310);
     assert!(world.open().is_empty());
 }
+
+#[test]
+fn new_causes_page_while_a_recovered_site_is_still_open_but_its_relapse_does_not() {
+    let mut world = world();
+    for _ in 0..2 {
+        world.kill(site(0));
+        world.run(30);
+        world.heal(site(0));
+        world.run(10);
+    }
+    for cause in [505..506, rack(7)] {
+        world.kill(cause);
+        world.run(22);
+    }
+    assert_eq!(world.paged(), ["site=0", "target=all/505", "rack=7"]);
+    assert_eq!(world.monitors[0].tracker.open()[0].affected, 0);
+}
+
+#[test]
+fn rack_that_stays_down_succeeds_its_row() {
+    let mut world = world();
+    world.kill(0..100);
+    world.run(30);
+    world.heal(20..100);
+    world.run(310);
+    assert_eq!(
+        (world.open(), world.pages.len()),
+        (vec!["rack=0".to_owned()], 2)
+    );
+}
+
+#[test]
+fn maintenance_is_not_reported_as_a_recovery() {
+    let mut world = world();
+    world.kill(rack(7));
+    world.run(30);
+    world.hosts.maintenance = rack(7).collect();
+    world.run(310);
+    let summary = &world.monitors[0].ended[0].summary;
+    assert!(
+        summary.ends_with("; 20 not recovered, but in maintenance or removed"),
+        "{summary}"
+    );
+}
+
+#[test]
+fn wide_incident_knows_the_labels_of_its_members() {
+    let mut world = world();
+    world.kill(0..2_000);
+    world.run(30);
+    let open = world.monitors[0].tracker.open();
+    let has = |name, value| {
+        open.iter()
+            .any(|incident| incident.values.contains(name, value))
+    };
+    assert!(has("site", "1") && has("rack", "99"));
+    assert!(!has("site", "2") && !has("team", "1"));
+}

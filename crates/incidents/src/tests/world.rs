@@ -44,11 +44,10 @@ impl Hosts {
 
     /// Returns the condition as the prober would report it: critical after two missed pings, dead after three.
     fn condition(&self, host: u32, lag: u64) -> Condition {
-        let Some(&(kind, since)) = self
-            .faults
-            .get(&host)
-            .filter(|_| !self.maintenance.contains(&host))
-        else {
+        if self.maintenance.contains(&host) {
+            return Condition::Maintenance;
+        }
+        let Some(&(kind, since)) = self.faults.get(&host) else {
             return Condition::Well;
         };
         let critical = since + (u64::from(host) * 1_237 + lag) % INTERVAL + INTERVAL + 1_000;

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Step;
 use crate::{
-    Condition, Evidence, Headline, Incident, IncidentKind, Milestone, Severity,
+    Condition, Evidence, Headline, Incident, IncidentKind, IncidentScope, LabelValues, Milestone,
+    Severity,
     search::{Question, search},
     text::Locale,
 };
@@ -59,7 +60,7 @@ pub(super) struct OpenIncident {
     absent: Vec<Member>,
     /// When this monitor opened, adopted or restored it, by the tracker's clock.
     began: u64,
-    /// Since when at most a few members are affected.
+    /// Since when at most half as many members are affected as at its peak.
     recovered: Option<u64>,
 }
 
@@ -71,7 +72,9 @@ impl OpenIncident {
             affected: 0,
             peak: 0,
             recovered: None,
+            withdrawn: 0,
             groups: BTreeSet::new(),
+            values: LabelValues::default(),
             members: Vec::new(),
             timeline: Vec::new(),
             evidence: Evidence::default(),
@@ -183,8 +186,16 @@ impl OpenIncident {
             {
                 Some(host) => drop(self.members.insert(host, member)),
                 None if before.is_none() && !fleet.unread.is_empty() => self.absent.push(member),
-                None => {}
+                None => self.withdraw(member.is_affected.into()),
             }
+        }
+    }
+
+    /// Counts affected members that leave without having recovered.
+    fn withdraw(&mut self, hosts: u32) {
+        if hosts > 0 {
+            let incident = self.edit();
+            incident.withdrawn = (incident.withdrawn + hosts).min(incident.peak);
         }
     }
 
@@ -205,6 +216,9 @@ impl OpenIncident {
         let group = &*fleet.group_of(target).name;
         if !incident.groups.contains(group) {
             incident.groups.insert(group.to_owned());
+        }
+        for (name, value) in fleet.all_labels_of(target) {
+            incident.values.insert(name, value);
         }
         if incident.members.len() < NAMED {
             let id = fleet.id_of(target);
@@ -235,22 +249,38 @@ impl OpenIncident {
     /// Reads the condition of each member, and adds those whose symptom it explains to `explained`.
     pub fn refresh(&mut self, step: &Step<'_>, clock: u64, explained: &mut Vec<TargetIndex>) {
         let resolve_after = step.settings.resolve_after.as_millis() as u64;
-        let Headline { kind, service, .. } = &self.incident.headline;
-        let (mut own, mut covered) = (Vec::new(), Vec::new());
+        let Headline {
+            kind,
+            service,
+            scope,
+            ..
+        } = &self.incident.headline;
+        let (mut own, mut covered, mut withdrawn) = (Vec::new(), Vec::new(), 0);
+        // A host that fails again after the recovery may have another cause. If the scope is the same, it comes back.
+        let doubts_relapse = self.recovered.is_some()
+            && !matches!(scope, IncidentScope::Target(_) | IncidentScope::Other);
         self.members.retain(|&host, member| {
             let is_expired = clock - member.last_bad >= resolve_after;
             member.is_leaving = false;
-            match step.view.condition(host) {
-                Condition::Symptom(symptom)
-                    if symptom.kind == *kind
-                        && symptom.service.as_deref() == service.as_deref() =>
-                {
-                    (member.last_bad, member.is_affected) = (clock, true);
-                    own.push(host);
+            let condition = step.view.condition(host);
+            let is_own = match &condition {
+                Condition::Symptom(symptom) => {
+                    symptom.kind == *kind && symptom.service.as_deref() == service.as_deref()
                 }
-                Condition::Silent if *kind == IncidentKind::Down => {
+                condition => *condition == Condition::Silent && *kind == IncidentKind::Down,
+            };
+            match condition {
+                _ if is_own && doubts_relapse && !member.is_affected => {
+                    (member.last_bad, member.is_leaving) = (clock, true);
+                }
+                _ if is_own => {
                     (member.last_bad, member.is_affected) = (clock, true);
-                    covered.push(host);
+                    if condition == Condition::Silent {
+                        &mut covered
+                    } else {
+                        &mut own
+                    }
+                    .push(host);
                 }
                 // A host that boots is a zombie until its services have started: that is no second outage.
                 Condition::Symptom(symptom) if symptom.kind > *kind => {
@@ -261,15 +291,17 @@ impl OpenIncident {
                 // Something worse hides whether it has recovered.
                 Condition::Symptom(symptom) if symptom.kind < *kind => member.last_bad = clock,
                 Condition::Silent | Condition::Unknown => member.last_bad = clock,
-                Condition::Symptom(_) | Condition::Well => {
+                Condition::Symptom(_) | Condition::Well | Condition::Maintenance => {
+                    withdrawn +=
+                        u32::from(member.is_affected && condition == Condition::Maintenance);
                     member.is_affected = false;
                     return !is_expired;
                 }
             }
             true
         });
-        let (affected, peak) = (self.count(), self.incident.peak);
-        let is_few = 10 * affected <= peak || affected <= 2 && 2 * affected <= peak;
+        self.withdraw(withdrawn);
+        let is_few = 2 * self.count() <= self.incident.peak;
         self.recovered = is_few.then(|| self.recovered.unwrap_or(clock));
         explained.append(&mut covered);
         if self

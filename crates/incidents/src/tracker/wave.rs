@@ -44,7 +44,7 @@ pub(super) fn collect(view: &dyn FleetView, explained: &BTreeSet<TargetIndex>) -
         let (topic, since) = match view.condition(host) {
             Condition::Symptom(symptom) => ((symptom.kind, symptom.service), Some(symptom.since)),
             Condition::Silent => ((IncidentKind::Down, None), None),
-            Condition::Well | Condition::Unknown => continue,
+            Condition::Well | Condition::Maintenance | Condition::Unknown => continue,
         };
         waves.entry(topic).or_default().insert(host, since);
     }

@@ -162,14 +162,14 @@ impl FleetView for LiveView<'_> {
             .target(host)
             .filter(|_| !self.overview.maintenance.contains_key(&host))
         else {
-            return Condition::Well;
+            return Condition::Maintenance;
         };
         let verdict = self.overview.verdict(host);
         let of = |kind, verdict| Condition::Symptom(self.symptom(kind, verdict));
         match verdict.state() {
             State::Dead => of(IncidentKind::Down, Some(verdict)),
             State::Unknown => match (self.cut(host), bare_cause(verdict)) {
-                (Cut::Maintenance, _) => Condition::Well,
+                (Cut::Maintenance, _) => Condition::Maintenance,
                 (Cut::Outage, _) | (_, Cause::MassFailure(_)) => {
                     of(IncidentKind::Down, Some(verdict))
                 }

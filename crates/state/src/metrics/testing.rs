@@ -263,7 +263,7 @@ pub fn incident(id: &str) -> heartprobe_incidents::Incident {
             "url": format!("http://mon-1:9862/incidents/{id}"), "ended": null,
         },
         "summary": "rack=r7: 80 of 81 hosts down since 04:26 UTC, behind tor-r7", "affected": 80, "peak": 80, "recovered": null,
-        "groups": ["web"], "members": [{"group": "web", "target": "web-1.example.org"}],
+        "withdrawn": 0, "groups": ["web"], "values": {"rack": ["r7"]}, "members": [{"group": "web", "target": "web-1.example.org"}],
         "timeline": [{"time": 1_798_000_001_000_u64, "affected": 80}],
         "evidence": {"elsewhere": [0, 900], "parent": null, "behind": 0, "path": null}, "follows": [], "successors": [],
     });
