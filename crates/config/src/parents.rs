@@ -66,7 +66,13 @@ impl Parent {
                 name += label(placeholder).filter(|value| !value.is_empty())?;
             }
         }
-        let (group, target) = name.split_once('/').unwrap_or(("", &name));
+        // A slash in a value ends the group only if the value is the whole parent.
+        let texts = || parts.iter().map(|(text, _)| text);
+        let has_group = texts().any(|text| text.contains('/')) || texts().all(String::is_empty);
+        let (group, target) = name
+            .split_once('/')
+            .filter(|_| has_group)
+            .unwrap_or(("", &name));
         Some(TargetId {
             group: group.into(),
             target: target.into(),

@@ -5,7 +5,7 @@ use heartprobe_core::{
     parse::did_you_mean,
 };
 use heartprobe_yaml::{
-    Entry, Node,
+    Entry, Node, Value,
     problem::{Path, Problems},
     section::{get, list, text, word},
 };
@@ -44,6 +44,15 @@ pub(super) fn read_words<T: Copy>(
     words: &[(&str, T)],
     problems: &mut Problems,
 ) -> Vec<T> {
+    if let Some(node) = get(entries, key)
+        .filter(|node| matches!(&node.value, Value::List(items) if items.is_empty()))
+    {
+        problems.add(
+            node.place,
+            path.key(key),
+            "empty; name at least one, or remove the key",
+        );
+    }
     read_items(entries, key, path, problems, |item, path, problems| {
         word(item, path, words, problems)
     })

@@ -2,6 +2,7 @@
 
 mod actions;
 mod cluster;
+mod incidents;
 mod limits;
 mod names;
 mod programs;
@@ -19,7 +20,7 @@ use std::{
 
 use heartprobe_config::{self as config, Config, ReadList, TargetHost};
 use heartprobe_core::{
-    fleet::{Class, Detail, Fleet, Target},
+    fleet::{Class, Detail, Fleet},
     mass_failure::MassFailureMode,
     parse::duration::show,
 };
@@ -103,19 +104,12 @@ impl CheckConfigArgs {
             return Ok(());
         }
         stdout::print(ConfigReport(&config))?;
-        let topology = config.incidents.topology.clone();
+        let incidents = config.incidents.clone();
         stdout::print(ListTable(lists))?;
         let rules = config.actions.clone();
         let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
-        for level in topology.iter().filter(|level| *level != "group") {
-            let lacks =
-                |target: &&Target| fleet.all_labels_of(target).all(|label| *label.0 != **level);
-            if let missing @ 1.. = fleet.targets.iter().flatten().filter(lacks).count() {
-                stdout::line(format_args!(
-                    "warning: topology: {missing} of {} targets have no label {level}",
-                    fleet.len()
-                ))?;
-            }
+        for warning in incidents::warnings(&incidents, &fleet) {
+            stdout::line(format_args!("warning: {warning}"))?;
         }
         for problem in fleet.parent_problems().values() {
             stdout::line(format_args!("warning: {problem}"))?;

@@ -137,7 +137,17 @@ fn read_format(
         return Some(format.clone());
     }
     let routing_key = match routing_key {
-        Some((key @ "routing_key", node)) => text(node, &path.key(key), problems)?.to_owned(),
+        Some((key @ "routing_key", node)) => {
+            let routing_key = text(node, &path.key(key), problems)?;
+            if routing_key.trim().is_empty() {
+                problems.add(
+                    node.place,
+                    path.key(key),
+                    "empty; write the integration key of a PagerDuty service",
+                );
+            }
+            routing_key.to_owned()
+        }
         Some((key, node)) => secret::read(node, &path.key(key), folder, problems)?,
         None => {
             problems.add(

@@ -44,21 +44,21 @@ fn parents_and_overrides_follow_labels() {
 defaults: {parents: ['tor-{{ labels.rack }}', '{{labels.uplink}}']}
 groups:
   - name: net
-    targets: [{name: tor-r1, address: 192.0.2.1, labels: {rack: r1}}, {name: core, address: 192.0.2.2}]
+    targets: [{name: tor-r/1, address: 192.0.2.1, labels: {rack: r/1}}, {name: core, address: 192.0.2.2}]
   - name: web
     labels: {site: fra}
     overrides: [{match: {site: fra, rack: r2}, interval: 2s}, {match: c, interval: 3s}]
     targets:
-      - {name: a, address: 192.0.2.10, labels: {rack: r1, uplink: net/core}}
+      - {name: a, address: 192.0.2.10, labels: {rack: r/1, uplink: net/core}}
       - {name: b, address: 192.0.2.11, labels: {rack: r2}}
       - {name: c, address: 192.0.2.12, labels: {rack: r2}}
 ";
     assert_eq!(
         describe(config),
         [
-            "tor-r1 [] 5s",
+            "tor-r/1 [] 5s",
             "core [] 5s",
-            "a [tor-r1 core] 5s",
+            "a [tor-r/1 core] 5s",
             "b [?] 2s",
             "c [?] 3s"
         ]
@@ -125,6 +125,14 @@ fn invalid_settings_have_a_place_and_a_remedy() {
         (
             "defaults: {parents: ['tor-{{ labels.rack']}".to_owned(),
             "the only placeholder here is",
+        ),
+        (
+            hook("trigger: incidents, severities: [], ", ""),
+            "severities: empty; name at least one",
+        ),
+        (
+            hook("trigger: incidents, ", "format: pagerduty, routing_key: ''"),
+            "routing_key: empty",
         ),
         (hook("", "format: slack"), "add trigger: incidents"),
         (
