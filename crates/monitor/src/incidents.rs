@@ -75,6 +75,7 @@ impl IncidentThread {
             cluster,
             tracker,
             storage,
+            started: Instant::now(),
         };
         let (stop, stopped) = mpsc::channel();
         let thread = thread::Builder::new()
@@ -105,6 +106,7 @@ struct IncidentDriver {
     cluster: Option<Arc<ClusterView>>,
     tracker: Tracker,
     storage: Option<IncidentStorage>,
+    started: Instant,
 }
 
 impl IncidentDriver {
@@ -154,7 +156,7 @@ impl IncidentDriver {
             clock::monotonic(),
             clock::realtime() / 1_000_000,
         );
-        let view = LiveView::new(self.live.overview(), board, time);
+        let view = LiveView::new(self.live.overview(), board, time, self.started.elapsed());
         let changes = self.tracker.step(&Step {
             view: &view,
             settings: &board.settings.load_full(),

@@ -18,6 +18,9 @@ use probe_common::index::TargetIndex;
 /// Added to the detection time before a host that stays `critical` counts as kept alive by other evidence.
 const SLACK: Duration = Duration::from_secs(3);
 
+/// The same without such evidence: the verdict may only be waiting for that of a parent.
+const UNEXPLAINED_SLACK: Duration = Duration::from_mins(1);
+
 /// How long a dead service waits for another one of its host that is overdue: together they are one zombie.
 const SIBLING_WAIT: Duration = Duration::from_secs(5);
 
@@ -29,6 +32,8 @@ pub struct LiveView<'a> {
     disputed: HashSet<TargetIndex>,
     /// Ms since the Unix epoch.
     time: u64,
+    /// A restored verdict is older than that, but was not confirmed meanwhile.
+    uptime: Duration,
 }
 
 /// Why a host cannot be reached through its parents.
@@ -46,13 +51,19 @@ fn bare_cause(verdict: Verdict) -> Cause {
 }
 
 impl<'a> LiveView<'a> {
-    pub fn new(overview: Overview<'a>, board: &'a IncidentBoard, time: u64) -> Self {
+    pub fn new(
+        overview: Overview<'a>,
+        board: &'a IncidentBoard,
+        time: u64,
+        uptime: Duration,
+    ) -> Self {
         Self {
             flapping: overview.flapping_targets(),
             disputed: overview.disputed_targets(),
             overview,
             board,
             time,
+            uptime,
         }
     }
 
@@ -124,16 +135,19 @@ impl<'a> LiveView<'a> {
         {
             return Condition::Unknown;
         }
-        // Only witnesses, beats or another monitor keep a pinged host from becoming dead.
-        if class.pinged
-            && self.overview.own.age(verdict.since())
-                > class.time_to_miss(class.policy.dead_after) + SLACK
-        {
+        let is_alive = cause.proves_life() || cause == Cause::KnownAlive;
+        let slack = if is_alive || matches!(cause, Cause::ReachableFrom(1.., _)) {
+            SLACK
+        } else {
+            UNEXPLAINED_SLACK
+        };
+        let age = self.overview.own.age(verdict.since()).min(self.uptime);
+        if class.pinged && age > class.time_to_miss(class.policy.dead_after) + slack {
             return self.of_services(host).unwrap_or_else(|| {
                 Condition::Symptom(self.symptom(IncidentKind::Disputed, Some(verdict)))
             });
         }
-        if cause.proves_life() || cause == Cause::KnownAlive {
+        if is_alive {
             Condition::Unknown
         } else {
             Condition::Silent
