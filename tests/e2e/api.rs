@@ -65,7 +65,7 @@ fn dead_hosts_are_listed_for_people_and_programs() {
     let (code, status) = ask(&net, &["status", "--group", "test", "--nagios"]);
     assert_eq!(code, Some(2), "{status}");
     assert!(
-        status.starts_with("HEARTPROBE CRITICAL: targets: 1 up, 1 dead | "),
+        status.starts_with("HEARTPROBE CRITICAL: targets: 1 up, 1 dead; critical target=test/198.19.0.2: down since "),
         "{status}"
     );
     let (code, status) = ask(&net, &["status", "--label", "rack=r7"]);

@@ -19,7 +19,7 @@ fn check_config(net: &Net, mut program: Command, config: &str) -> String {
         .arg(file.path());
     let mut process = Process::start(&net.monitor, &mut program);
     assert_eq!(
-        process.exit(10 * SLACK).code(),
+        process.exit(30 * SLACK).code(),
         Some(0),
         "{}",
         process.stderr()

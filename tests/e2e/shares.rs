@@ -171,7 +171,10 @@ fn every_monitor_knows_the_whole_fleet() {
             (output.status.code(), text)
         };
         let status = || ask(&["status", "--group", "dead", "--nagios"]);
-        let all_dead = format!("targets: {} dead |", DEAD.1);
+        let all_dead = format!(
+            "targets: {0} dead; critical group=dead: {0} of {0} hosts down",
+            DEAD.1
+        );
         let knows = || (status().1.contains(&all_dead)).then_some(());
         assert!(poll(SLACK, knows).is_some(), "{}", status().1);
         assert_eq!(status().0, Some(2));
