@@ -41,7 +41,6 @@ const LOOK: Duration = Duration::from_millis(50);
 #[derive(Default)]
 struct Outage {
     hosts: u32,
-    first_dead: Option<f64>,
     all_dead: Option<f64>,
     open: Option<f64>,
     complete: Option<f64>,
@@ -63,7 +62,6 @@ pub fn run(plan: &Plan) {
     let mut table = table::new(&[
         "targets",
         "die",
-        "first dead",
         "all dead",
         "incident open",
         "has all hosts",
@@ -85,14 +83,7 @@ pub fn run(plan: &Plan) {
         progress("an incident", targets);
         let outage = measure(targets);
         let shown = |seconds: Option<f64>| seconds.map_or("never".to_owned(), time);
-        let times = [
-            outage.first_dead,
-            outage.all_dead,
-            outage.open,
-            outage.complete,
-            outage.paged,
-        ]
-        .map(shown);
+        let times = [outage.all_dead, outage.open, outage.complete, outage.paged].map(shown);
         let costs = [
             digits(outage.idle * 100.0),
             time(outage.rules),
@@ -211,9 +202,17 @@ fn measure(targets: u32) -> Outage {
     let (engine, files) = (Engine::fastest().0, folder());
     let fleet = Fleet::of(engine);
     let namespace = &fleet.net.monitor;
+    // The reflector answers for local routes, so each site needs its own.
+    for site in 0..16 {
+        fleet
+            .net
+            .fleet
+            .ip(&format!("route add local 10.{}.0.0/15 dev lo", 2 * site));
+    }
+    fleet.net.fleet.ip("route del local 10.0.0.0/11 dev lo");
     fs::write(files.path().join("hosts.json"), inventory(targets)).expect("the folder is ours");
     let config = format!(
-        "{}topology: [site, row, rack]\ngroups: [{{name: fleet, file_sd_configs: [{{files: [hosts.json]}}]}}]\n",
+        "{}metrics: {{detail: groups}}\ntopology: [site, row, rack]\ngroups: [{{name: fleet, file_sd_configs: [{{files: [hosts.json]}}]}}]\n",
         engine.config()
     );
     let daemon = Daemon::run_measured(heartprobe(), true, files, namespace, &config);
@@ -268,7 +267,7 @@ fn measure(targets: u32) -> Outage {
     fleet
         .net
         .fleet
-        .ip(&format!("route add blackhole {FIRST_SITE} table local"));
+        .ip(&format!("route del local {FIRST_SITE} dev lo"));
     let failure = Instant::now();
     while (outage.paged.is_none() || outage.complete.is_none()) && failure.elapsed() < WITHIN {
         thread::sleep(LOOK);
@@ -278,7 +277,6 @@ fn measure(targets: u32) -> Outage {
             &summary["incidents"][0],
         );
         for (moment, has_come) in [
-            (&mut outage.first_dead, *dead != 0),
             (&mut outage.all_dead, *dead == outage.hosts),
             (&mut outage.open, !first.is_null()),
             (&mut outage.complete, first["affected"] == outage.hosts),
