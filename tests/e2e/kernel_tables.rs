@@ -5,7 +5,7 @@ use std::{fs, process::Command};
 
 use heartprobe_tests::{
     config::{SLACK, fleet},
-    daemon::{Daemon, State, heartprobe},
+    daemon::{Daemon, State, folder, heartprobe},
     net::{Net, WIRE},
     process::Process,
     require_root,
@@ -90,5 +90,6 @@ fn small_neighbour_table_is_named() {
         said.contains(&warning) && said.contains("net.ipv6.neigh"),
         "{said}"
     );
-    Daemon::run(&net.monitor, &config).logged_once(&warning);
+    // Half a million targets on some machines.
+    Daemon::run_measured(heartprobe(), true, folder(), &net.monitor, &config).logged_once(&warning);
 }
