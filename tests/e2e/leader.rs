@@ -439,6 +439,12 @@ fn leader_acts_on_hosts_that_only_others_observe() {
         let health = || monitor.get(&format!("/health/{name}")).ok();
         let is_dead = || health().filter(|answer| answer.status == 503);
         poll(FOLLOWED, is_dead).unwrap_or_else(|| panic!("{:?}\n{}", health(), monitor.log()));
+        // A start that the next leader does not know to be done is carried out again.
+        monitor.until("the start is known", FOLLOWED * 2, |scrape| {
+            ["active", "waiting"]
+                .map(|figure| scrape.sum(&format!("heartprobe_action_{figure}"), &[]))
+                == [1, 0]
+        });
     }
 
     monitors.kill(leader);
