@@ -16,6 +16,14 @@ const WINDOW: u32 = 64;
 /// The shortest time between two beats, whatever a monitor expects.
 const SHORTEST: Duration = Duration::from_millis(10);
 
+/// How often a beat without an ack is repeated before the next one. With two beats in a session, 30 % loss ends one in two million.
+pub const REPEATS: u8 = 5;
+
+/// Returns the time after which a beat without an ack is repeated, if beats are `interval` apart.
+pub fn repeat_after(interval: Duration) -> Duration {
+    (interval / u32::from(REPEATS + 1)).max(Duration::from_millis(50))
+}
+
 /// The state of the host, as its beats report it.
 #[derive(Clone, Copy, Debug)]
 pub struct HostHealth {

@@ -47,6 +47,7 @@ pub use self::{
 };
 use crate::{
     confirm::ConfirmPolicy,
+    loss::LossPolicy,
     mass_failure::{MassFailureMode, MassFailurePolicy},
     verdict::Policy,
     witness::WITNESSES,
@@ -90,6 +91,10 @@ pub struct Group {
 
 /// A group with one policy: the settings of a target.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a setting of its own"
+)]
 pub struct Class {
     /// Index into [`Fleet::groups`].
     pub group: u32,
@@ -119,8 +124,18 @@ pub struct Class {
     pub mass_failure: MassFailureMode,
     /// How many are most of them, in percent.
     pub mass_failure_threshold: u8,
-    /// Whether is looked for targets that go down again and again.
+    /// Enables flap detection.
     pub flapping: bool,
+    /// Whether silent targets get [retries](crate::retry).
+    pub retries: bool,
+    /// When its targets are lossy.
+    pub loss: LossPolicy,
+    /// The size of IP packets that must reach its targets unfragmented; `None`: that is not checked.
+    pub mtu: Option<u16>,
+    /// After how many intervals the size is checked again.
+    pub mtu_every: u32,
+    /// Whether each of its targets has a history of delay and loss; `None`: if the fleet is small enough.
+    pub history: Option<bool>,
 }
 
 impl Default for Class {
@@ -142,6 +157,11 @@ impl Default for Class {
             mass_failure: MassFailureMode::default(),
             mass_failure_threshold: 60,
             flapping: true,
+            retries: true,
+            loss: LossPolicy::default(),
+            mtu: None,
+            mtu_every: 12,
+            history: None,
         }
     }
 }
@@ -252,6 +272,31 @@ impl Fleet {
     /// Returns the number of targets.
     pub fn len(&self) -> usize {
         self.iter().count()
+    }
+
+    /// Returns the value of a target's label. `group` counts as one.
+    pub fn label_of<'a>(&'a self, target: &'a Target, name: &str) -> Option<&'a str> {
+        match name {
+            "group" => Some(&self.group_of(target).name),
+            name => Some(
+                &self
+                    .all_labels_of(target)
+                    .find(|label| *label.0 == *name)?
+                    .1,
+            ),
+        }
+    }
+
+    /// Returns the labels of a target among the levels of a topology, from coarse to fine.
+    pub fn zone_of<'a>(
+        &'a self,
+        target: &'a Target,
+        topology: &'a [String],
+    ) -> Vec<(&'a str, &'a str)> {
+        topology
+            .iter()
+            .filter_map(|level| Some((&**level, self.label_of(target, level)?)))
+            .collect()
     }
 
     /// Returns the group of a target.

@@ -28,6 +28,20 @@ pub struct PingInFlight {
     pub seq: u32,
     /// When it was sent.
     pub at: Moment,
+    /// Whether it is a [retry](crate::retry).
+    pub is_retry: bool,
+}
+
+impl PingInFlight {
+    /// Returns a ping that is no retry.
+    pub const fn new(target: TargetIndex, seq: u32, at: Moment) -> Self {
+        Self {
+            target,
+            seq,
+            at,
+            is_retry: false,
+        }
+    }
 }
 
 /// One queue for each timeout: its pings end in the order in which they were sent.
@@ -82,7 +96,7 @@ mod tests {
             for (seq, (timeout, step)) in sent.into_iter().enumerate() {
                 now = now + step;
                 let timeout = timeout * 30 + 10;
-                flights.push(timeout, PingInFlight { target: TargetIndex(0), seq: seq as u32, at: now });
+                flights.push(timeout, PingInFlight::new(TargetIndex(0), seq as u32, now));
                 open.push((seq as u32, now + timeout));
                 let next = open.iter().map(|&(_, end)| end).min();
                 prop_assert_eq!(flights.next_end(), next);

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 pub mod availability;
+pub mod baseline;
 pub mod beat_sequence;
 pub mod cause;
 pub mod confirm;
@@ -14,11 +15,14 @@ pub mod fleet;
 pub mod heard_beat;
 pub mod host;
 pub mod in_flight;
+pub mod loss;
 pub mod mass_failure;
+pub mod mtu;
 pub mod outages;
 pub mod parse;
 pub mod path;
 pub mod rejection;
+pub mod retry;
 pub mod schedule;
 pub mod session;
 pub mod shares;

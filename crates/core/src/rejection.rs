@@ -167,6 +167,7 @@ mod tests {
 
     const fn ping(target: u32, at: u64) -> PingInFlight {
         PingInFlight {
+            is_retry: false,
             target: TargetIndex(target),
             seq: 0,
             at: Moment(at),

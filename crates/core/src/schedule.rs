@@ -116,6 +116,14 @@ impl Schedule {
         };
     }
 
+    /// Returns how many pings a second are scheduled.
+    pub fn rate(&self) -> f64 {
+        let wheels = self.wheels.iter();
+        wheels
+            .map(|wheel| wheel.targets as f64 * 1e9 / wheel.interval as f64)
+            .sum()
+    }
+
     /// Returns whether `target` is scheduled.
     pub fn has(&self, target: TargetIndex) -> bool {
         let place = self.places.get(target.get());

@@ -64,6 +64,14 @@ impl Fleet {
         self.alike(id.key()).find(has_id)
     }
 
+    /// Returns the target with this [key](Self::key_of).
+    pub fn find_key(&self, key: u64) -> Option<TargetIndex> {
+        self.alike(key).find(|&index| {
+            self.target(index)
+                .is_some_and(|target| self.key_of(target) == key)
+        })
+    }
+
     /// Returns the targets that people mean by a name: those that are called so in any group, otherwise the one of `GROUP/TARGET`.
     pub fn named(&self, name: &str) -> Vec<TargetIndex> {
         let groups = || self.groups.iter().filter(|group| !group.gone);
