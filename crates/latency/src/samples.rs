@@ -1,0 +1,87 @@
+//! Collects the samples of one series during a step.
+
+use crate::{PERCENTILES, Summary};
+
+/// Of more round-trip times, a random part is kept.
+const MOST_RTTS: usize = 1_024;
+
+/// What a host was when it was sampled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HostState {
+    /// It worked.
+    Up,
+    /// It did not.
+    Down,
+    /// It was in maintenance.
+    Maintenance,
+    /// The monitor could not tell.
+    Unknown,
+}
+
+/// The samples of a host, or of all hosts of a group or zone.
+#[derive(Clone, Debug, Default)]
+pub struct Samples {
+    rtts: Vec<u32>,
+    /// How many were offered, and how often those that are kept were halved.
+    offered: u64,
+    halvings: u32,
+    answered: u64,
+    lost: u64,
+    /// By [`HostState`].
+    states: [u32; 4],
+}
+
+impl Samples {
+    /// Adds a look at a host: its state, its newest round-trip time (ns), and its answered and lost pings since the last look.
+    pub fn add(&mut self, state: HostState, rtt: Option<u32>, [answered, lost]: [u16; 2]) {
+        self.states[state as usize] += 1;
+        self.answered += u64::from(answered);
+        self.lost += u64::from(lost);
+        let Some(rtt) = rtt else {
+            return;
+        };
+        self.offered += 1;
+        // Not every n-th one, which could always be a host of the same site.
+        if self
+            .offered
+            .wrapping_mul(0x9e37_79b9_7f4a_7c15)
+            .leading_zeros()
+            >= self.halvings
+        {
+            self.rtts.push(rtt);
+        }
+        if self.rtts.len() >= MOST_RTTS {
+            self.rtts.sort_unstable();
+            let mut is_kept = false;
+            self.rtts.retain(|_| {
+                is_kept = !is_kept;
+                is_kept
+            });
+            self.halvings += 1;
+        }
+    }
+
+    /// Returns the summary and starts again; `None` without samples. The monitor ran for the fraction `sampled` of the step.
+    pub fn take(&mut self, sampled: f64) -> Option<Summary> {
+        let [up, down, maintenance, unknown] = self.states.map(f64::from);
+        let all = Some(up + down + maintenance + unknown).filter(|&all| all > 0.0)?;
+        self.rtts.sort_unstable();
+        let (rtts, pings) = (&self.rtts, self.answered + self.lost);
+        let summary = Summary {
+            rtts: (!rtts.is_empty()).then(|| {
+                PERCENTILES.map(|percentile| rtts[rtts.len() * usize::from(percentile) / 100])
+            }),
+            loss: (pings > 0).then(|| self.lost as f64 / pings as f64),
+            observed: sampled * (up + down) / all,
+            down: down / (up + down).max(1.0),
+            is_maintenance: 2.0 * maintenance >= all,
+        };
+        let mut rtts = std::mem::take(&mut self.rtts);
+        rtts.clear();
+        *self = Self {
+            rtts,
+            ..Self::default()
+        };
+        Some(summary)
+    }
+}

@@ -1,0 +1,145 @@
+//! Writes minutes, merges them into the coarser tiers, and removes what is too old or too much.
+//!
+//! Coarser steps are merged from the files, so a kill loses only the minute that was being collected.
+
+use std::{collections::HashMap, fs, io, path::PathBuf};
+
+use crate::{
+    Summary, TIERS, Tier,
+    segment::{self, Segment},
+};
+
+/// The writer of a folder.
+#[derive(Debug)]
+pub struct Store {
+    folder: PathBuf,
+    most_bytes: u64,
+    /// The last minute that was written.
+    last: Option<u64>,
+}
+
+impl Store {
+    /// Creates the writer of a folder whose files may have so many bytes.
+    pub const fn new(folder: PathBuf, most_bytes: u64) -> Self {
+        Self {
+            folder,
+            most_bytes,
+            last: None,
+        }
+    }
+
+    /// Writes the minute that begins at `time`, with the summary of each series by its key, which is not 0.
+    ///
+    /// # Errors
+    /// If the disk fails. That minute is lost, and the next call continues.
+    pub fn append(&mut self, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
+        let last = match self.last {
+            None => self.last_on_disk()?,
+            last => last,
+        };
+        let is_new_quarter = last.is_none_or(|last| TIERS[1].floor(last) != TIERS[1].floor(time));
+        // First, so that a full disk can recover.
+        if is_new_quarter || self.last.is_none() {
+            self.prune()?;
+        }
+        for &[finer, tier] in TIERS.array_windows() {
+            if let Some(ended) = last
+                .map(|last| tier.floor(last))
+                .filter(|&step| step != tier.floor(time))
+            {
+                self.write(tier, ended, &self.merge(finer, tier, ended)?)?;
+            }
+        }
+        self.write(TIERS[0], time, series)?;
+        self.last = Some(time);
+        Ok(())
+    }
+
+    fn last_on_disk(&self) -> io::Result<Option<u64>> {
+        let tier = TIERS[0];
+        let names = segment::list(&self.folder, tier)?;
+        let mut written = names
+            .iter()
+            .rev()
+            .filter_map(|name| Some(name.open(tier, false)?.written()));
+        Ok(written
+            .find(|times| !times.is_empty())
+            .map(|times| times.end - tier.step))
+    }
+
+    /// Returns the step of a tier at `time`, from the steps of the finer one.
+    fn merge(&self, finer: Tier, tier: Tier, time: u64) -> io::Result<Vec<(u64, Summary)>> {
+        let times = time..time + tier.step;
+        let mut steps = HashMap::new();
+        for name in segment::list(&self.folder, finer)? {
+            if name.first < times.end
+                && name.times(finer).end > time
+                && let Some(segment) = name.open(finer, false)
+            {
+                let keys = segment.keys();
+                let rows = segment
+                    .steps(&times)
+                    .map(|step| (step, segment.read(step, 0, &keys)));
+                steps.extend(rows.filter(|(_, row)| !row.is_empty()));
+            }
+        }
+        let mut parts: HashMap<u64, Vec<_>> = HashMap::new();
+        for (key, summary) in steps.into_values().flatten() {
+            parts
+                .entry(key)
+                .or_default()
+                .push((summary, finer.step as f64 / tier.step as f64));
+        }
+        Ok(parts
+            .into_iter()
+            .map(|(key, parts)| (key, Summary::merge(&parts)))
+            .collect())
+    }
+
+    /// Writes one step of a tier. Only for [`Store::append`], and for filling a folder in a benchmark.
+    #[doc(hidden)]
+    pub fn write(&self, tier: Tier, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
+        if series.is_empty() {
+            return Ok(());
+        }
+        let names = segment::list(&self.folder, tier)?;
+        let current = names.iter().rfind(|name| name.first <= time);
+        let current = current.filter(|name| name.times(tier).contains(&time));
+        if let Some(segment) = current.and_then(|name| name.open(tier, true))
+            && segment.write(time, series)?
+        {
+            return Ok(());
+        }
+        Segment::create(&self.folder, tier, time, series.len())?
+            .write(time, series)
+            .map(drop)
+    }
+
+    /// Removes the oldest segments. Age is measured in recorded steps, so a wrong clock removes nothing.
+    fn prune(&self) -> io::Result<()> {
+        let mut tiers = Vec::new();
+        for tier in TIERS {
+            let (mut kept, mut seconds) = (Vec::new(), 0);
+            for name in segment::list(&self.folder, tier)?.into_iter().rev() {
+                if seconds >= tier.days * 86_400 {
+                    fs::remove_file(&name.path)?;
+                    continue;
+                }
+                let written = name.open(tier, false).map(|segment| segment.written());
+                seconds += written.map_or(0, |times| times.end - times.start);
+                kept.push((fs::metadata(&name.path)?.len(), name.path));
+            }
+            tiers.push(kept);
+        }
+        let size = |files: &Vec<(u64, PathBuf)>| files.iter().map(|(bytes, _)| bytes).sum::<u64>();
+        while tiers.iter().map(size).sum::<u64>() > self.most_bytes
+            && let Some((_, oldest)) = tiers
+                .iter_mut()
+                .max_by_key(|files| size(files))
+                .and_then(Vec::pop)
+        {
+            fs::remove_file(oldest)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,147 @@
+//! Delay, loss and availability of a series during one step, and their twelve bytes on disk.
+
+/// The percentiles of round-trip times that are kept.
+pub const PERCENTILES: [u8; 5] = [5, 25, 50, 75, 95];
+
+/// The fraction of all pings that is nearest to each of them.
+const MASSES: [f64; 5] = [0.15, 0.225, 0.25, 0.225, 0.15];
+
+/// The size of a record, bytes.
+pub(crate) const RECORD: usize = 12;
+
+/// The bits of a round-trip time, of loss and downtime, of the observed time, and of the checksum.
+const RTT_BITS: u32 = 10;
+const RATIO_BITS: u32 = 12;
+const OBSERVED_BITS: u32 = 10;
+const CHECK_BITS: u32 = 11;
+
+/// Round-trip times are logarithms from 1 µs, with so many steps for each doubling: right to 0.8 %, up to 4.8 s.
+const RTT_STEPS: f64 = 46.0;
+
+/// One step of one series. Fractions are of 1.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Summary {
+    /// The [`PERCENTILES`] of the round-trip times, ns; `None`: there was no reply.
+    pub rtts: Option<[u32; 5]>,
+    /// The fraction of pings that live hosts lost; `None`: there was no reply.
+    pub loss: Option<f64>,
+    /// The fraction of the step in which the hosts were judged, and not in maintenance.
+    pub observed: f64,
+    /// The fraction of that time in which they were down.
+    pub down: f64,
+    /// Whether most of it was maintenance.
+    pub is_maintenance: bool,
+}
+
+impl Summary {
+    /// Merges the summaries of parts of a step, each with its fraction of the step. Percentiles are those of the mixture.
+    pub fn merge(parts: &[(Self, f64)]) -> Self {
+        let sum = |of: &dyn Fn(&Self) -> f64| {
+            parts
+                .iter()
+                .map(|(part, length)| of(part) * length)
+                .sum::<f64>()
+        };
+        // Hosts in maintenance are not observed, but still answer.
+        let pings = |part: &Self| (part.observed * (1.0 - part.down)).max(0.02);
+        let rtts = parts
+            .iter()
+            .filter_map(|(part, length)| Some((part.rtts?, pings(part) * length)));
+        let mut rtts: Vec<_> = rtts
+            .flat_map(|(rtts, weight)| rtts.into_iter().zip(MASSES.map(|mass| mass * weight)))
+            .collect();
+        rtts.sort_unstable_by_key(|(rtt, _)| *rtt);
+        let all: f64 = rtts.iter().map(|(_, weight)| weight).sum();
+        let percentile = |last: u32, percentile: u8| {
+            let mut left = all * f64::from(percentile) / 100.0;
+            let found = rtts.iter().find(|(_, weight)| {
+                left -= weight;
+                left <= 0.0
+            });
+            found.map_or(last, |(rtt, _)| *rtt)
+        };
+        let with_loss = sum(&|part| part.loss.map_or(0.0, |_| pings(part)));
+        let observed = sum(&|part| part.observed);
+        Self {
+            rtts: rtts
+                .last()
+                .map(|&(last, _)| PERCENTILES.map(|one| percentile(last, one))),
+            loss: (with_loss > 0.0)
+                .then(|| sum(&|part| part.loss.unwrap_or(0.0) * pings(part)) / with_loss),
+            observed,
+            down: sum(&|part| part.down * part.observed) / observed.max(f64::MIN_POSITIVE),
+            is_maintenance: parts.iter().any(|(part, _)| part.is_maintenance),
+        }
+    }
+
+    /// Returns its record. The checksum covers the series and the time, so a record in the wrong place is refused, too.
+    pub(crate) fn encode(&self, key: u64, time: u64) -> [u8; RECORD] {
+        let mut word = 0_u128;
+        let mut push = |value: f64, bits: u32| {
+            word = word << bits | (value.round() as u128).min((1 << bits) - 1);
+        };
+        for rtt in self.rtts.map_or([None; 5], |rtts| rtts.map(Some)) {
+            push(
+                rtt.map_or(0.0, |rtt| {
+                    1.0 + (f64::from(rtt) / 1e3).max(1.0).log2() * RTT_STEPS
+                }),
+                RTT_BITS,
+            );
+        }
+        // Square roots keep small fractions precise. The loss is never 0, so no record looks like a hole.
+        push(
+            self.loss
+                .map_or(1.0, |loss| 2.0 + loss.sqrt() * (most(RATIO_BITS) - 2.0)),
+            RATIO_BITS,
+        );
+        push(self.down.sqrt() * most(RATIO_BITS), RATIO_BITS);
+        push(self.observed * most(OBSERVED_BITS), OBSERVED_BITS);
+        push(self.is_maintenance.into(), 1);
+        let word = word << CHECK_BITS | checksum(word, key, time);
+        std::array::from_fn(|at| word.to_le_bytes()[at])
+    }
+
+    /// Reads a record; `None` if it was never written, or is damaged.
+    pub(crate) fn decode(record: &[u8; RECORD], key: u64, time: u64) -> Option<Self> {
+        let mut bytes = [0; 16];
+        bytes[..RECORD].copy_from_slice(record);
+        let record = u128::from_le_bytes(bytes);
+        let mut word = record >> CHECK_BITS;
+        if word == 0 || word << CHECK_BITS | checksum(word, key, time) != record {
+            return None;
+        }
+        let mut pop = |bits: u32| {
+            let value = word as u32 & ((1 << bits) - 1);
+            word >>= bits;
+            value
+        };
+        let is_maintenance = pop(1) == 1;
+        let observed = f64::from(pop(OBSERVED_BITS)) / most(OBSERVED_BITS);
+        let down = (f64::from(pop(RATIO_BITS)) / most(RATIO_BITS)).powi(2);
+        let loss = pop(RATIO_BITS)
+            .checked_sub(2)
+            .map(|root| (f64::from(root) / (most(RATIO_BITS) - 2.0)).powi(2));
+        let mut steps = [(); 5].map(|()| pop(RTT_BITS));
+        steps.reverse();
+        let rtt = |steps: u32| (((f64::from(steps) - 1.0) / RTT_STEPS).exp2() * 1e3) as u32;
+        Some(Self {
+            rtts: (steps[0] > 0).then(|| steps.map(rtt)),
+            loss,
+            observed,
+            down,
+            is_maintenance,
+        })
+    }
+}
+
+fn most(bits: u32) -> f64 {
+    f64::from((1 << bits) - 1)
+}
+
+fn checksum(word: u128, key: u64, time: u64) -> u128 {
+    let mut bytes = [0; 32];
+    bytes[..16].copy_from_slice(&word.to_le_bytes());
+    bytes[16..24].copy_from_slice(&key.to_le_bytes());
+    bytes[24..].copy_from_slice(&time.to_le_bytes());
+    u128::from(crc32fast::hash(&bytes)) & ((1 << CHECK_BITS) - 1)
+}

@@ -1,0 +1,289 @@
+//! The history as a whole, on a real file system and in virtual time.
+
+use std::{
+    fs,
+    os::unix::fs::FileExt as _,
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    HostState, Point, SERIES_SIZE, Samples, Store, Summary, TIERS, Tier, read, segment,
+    summary::RECORD,
+};
+
+/// A midnight.
+const START: u64 = 20_000 * 86_400;
+const HOUR: u64 = 3_600;
+
+fn steady(millis: u32, loss: f64) -> Summary {
+    Summary {
+        rtts: Some([90, 95, 100, 110, 150].map(|percent| millis * percent * 10_000)),
+        loss: Some(loss),
+        observed: 1.0,
+        ..Summary::default()
+    }
+}
+
+fn record(
+    store: &mut Store,
+    minutes: impl IntoIterator<Item = u64>,
+    series: impl Fn(u64) -> Vec<(u64, Summary)>,
+) {
+    for minute in minutes {
+        store.append(START + 60 * minute, &series(minute)).unwrap();
+    }
+}
+
+fn points(folder: &Path, key: u64, tier: usize) -> Vec<Point> {
+    read(folder, key, TIERS[tier], START..START + 1_000 * HOUR).unwrap()
+}
+
+fn median(point: &Point) -> u32 {
+    (point.summary.rtts.unwrap()[2] + 500_000) / 1_000_000
+}
+
+fn files(folder: &Path, tier: usize) -> Vec<PathBuf> {
+    segment::list(folder, TIERS[tier])
+        .unwrap()
+        .into_iter()
+        .map(|name| name.path)
+        .collect()
+}
+
+#[test]
+fn record_of_format_1_is_read() {
+    let summary = Summary {
+        down: 0.25,
+        is_maintenance: true,
+        ..steady(48, 0.003)
+    };
+    let record = [198, 252, 63, 0, 138, 195, 185, 211, 50, 155, 108, 177];
+    assert_eq!(summary.encode(7, START), record);
+    let read = Summary::decode(&record, 7, START).unwrap();
+    for (read, written) in read.rtts.unwrap().into_iter().zip(summary.rtts.unwrap()) {
+        assert!(read.abs_diff(written) < written / 120, "{read} {written}");
+    }
+    assert!(
+        (read.loss.unwrap() - 0.003).abs() < 2e-5
+            && (read.down - 0.25).abs() < 3e-4
+            && read.is_maintenance
+    );
+    assert_eq!(
+        Summary::decode(&record, 8, START),
+        None,
+        "of another series"
+    );
+    let silent = Summary::default();
+    assert_eq!(
+        Summary::decode(&silent.encode(7, START), 7, START),
+        Some(silent)
+    );
+}
+
+#[test]
+fn samples_of_many_hosts_keep_their_percentiles() {
+    let mut samples = Samples::default();
+    for sample in 0..120_000 {
+        // Hosts of two sites alternate.
+        let rtt = sample % 2 * 10_000 + sample / 2 % 10_000;
+        samples.add(
+            if sample % 10 == 0 {
+                HostState::Down
+            } else {
+                HostState::Up
+            },
+            Some(rtt),
+            [19, 1],
+        );
+    }
+    let summary = samples.take(0.5).unwrap();
+    for (found, right) in summary
+        .rtts
+        .unwrap()
+        .into_iter()
+        .zip([1_000, 5_000, 10_000, 15_000, 19_000])
+    {
+        assert!(found.abs_diff(right) < 600, "{summary:?}");
+    }
+    assert_eq!(
+        (summary.loss, summary.down, summary.observed),
+        (Some(0.05), 0.1, 0.5)
+    );
+    assert_eq!(samples.take(1.0), None);
+}
+
+#[test]
+fn coarse_steps_are_complete_although_the_writer_is_killed_each_minute() {
+    let folder = tempfile::tempdir().unwrap();
+    let series = |minute| {
+        let down = Summary {
+            observed: 1.0,
+            down: 1.0,
+            ..Summary::default()
+        };
+        vec![(
+            1,
+            match minute {
+                0..20 => steady(40, 0.3),
+                60..66 => down,
+                _ => steady(10, 0.0),
+            },
+        )]
+    };
+    for minute in 0..140 {
+        record(
+            &mut Store::new(folder.path().into(), u64::MAX),
+            [minute],
+            series,
+        );
+    }
+    assert_eq!(
+        [0, 1, 2, 3].map(|tier| points(folder.path(), 1, tier).len()),
+        [140, 10, 3, 1]
+    );
+    let hours = points(folder.path(), 1, 2);
+    let percent = |ratio: f64| (100.0 * ratio).round() as u32;
+    let figures = |hour: &Point| {
+        [
+            median(hour),
+            percent(hour.summary.loss.unwrap()),
+            percent(hour.summary.down),
+            percent(hour.summary.observed),
+        ]
+    };
+    assert_eq!(
+        hours.iter().map(figures).collect::<Vec<_>>(),
+        [[11, 10, 0, 100], [10, 0, 10, 100], [10, 0, 0, 33]]
+    );
+    assert!(
+        hours[0].summary.rtts.unwrap()[4] > 40_000_000,
+        "the spread shows the slow third"
+    );
+}
+
+#[test]
+fn series_come_and_go() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = Store::new(folder.path().into(), u64::MAX);
+    record(&mut store, 0..40, |minute| {
+        (1 + minute / 10..=5 + minute)
+            .map(|key| (key, steady(key as u32, 0.0)))
+            .collect()
+    });
+    assert!((2..6).contains(&files(folder.path(), 0).len()));
+    for (key, minutes) in [(1, 10), (5, 40), (30, 15), (99, 0)] {
+        assert_eq!(
+            points(folder.path(), key, 0)
+                .iter()
+                .map(median)
+                .collect::<Vec<_>>(),
+            vec![key as u32; minutes]
+        );
+    }
+    assert_eq!(points(folder.path(), 5, 1).len(), 3);
+}
+
+#[test]
+fn damage_is_a_gap_and_writing_continues() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = Store::new(folder.path().into(), u64::MAX);
+    let series = |_| vec![(1, steady(10, 0.0))];
+    record(&mut store, 0..10, series);
+    let path = files(folder.path(), 0).remove(0);
+    let file = fs::File::options().write(true).open(&path).unwrap();
+    let (length, row) = (file.metadata().unwrap().len(), 9 * RECORD as u64);
+    file.write_all_at(b"junk", length - 5 * row).unwrap();
+    file.set_len(length - row + 5).unwrap();
+    fs::write(path.with_file_name("notes.txt"), "not a segment").unwrap();
+    assert_eq!(points(folder.path(), 1, 0).len(), 8);
+    record(&mut store, 10..12, series);
+    assert_eq!(points(folder.path(), 1, 0).len(), 10);
+
+    // A later version, which must survive.
+    file.write_all_at(&[2], 4).unwrap();
+    let before = fs::read(&path).unwrap();
+    record(&mut store, 12..20, series);
+    assert_eq!(points(folder.path(), 1, 0).len(), 8);
+    assert_eq!(fs::read(&path).unwrap(), before);
+}
+
+#[test]
+fn failed_disk_loses_only_its_minutes() {
+    let parent = tempfile::tempdir().unwrap();
+    let folder = parent.path().join("latency");
+    let mut store = Store::new(folder.clone(), u64::MAX);
+    fs::write(&folder, "no folder").unwrap();
+    assert!(store.append(START, &[(1, steady(10, 0.0))]).is_err());
+    fs::remove_file(&folder).unwrap();
+    record(&mut store, 1..3, |_| vec![(1, steady(10, 0.0))]);
+    assert_eq!(points(&folder, 1, 0).len(), 2);
+}
+
+#[test]
+fn old_minutes_go_but_not_because_the_clock_jumps() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = Store::new(folder.path().into(), u64::MAX);
+    let series = |_| vec![(1, steady(10, 0.0))];
+    record(
+        &mut store,
+        (0..100).chain(9_000_000..9_000_020).chain(100..200),
+        series,
+    );
+    assert_eq!(points(folder.path(), 1, 0).len(), 200);
+    record(&mut store, 200..3 * 1_440, series);
+    let minutes = points(folder.path(), 1, 0).len();
+    assert!((2_860..=2_880 + 255).contains(&minutes), "{minutes}");
+    assert_eq!(points(folder.path(), 1, 1).len(), 3 * 96);
+}
+
+#[test]
+fn size_is_bounded() {
+    let records: u64 = TIERS
+        .iter()
+        .map(|tier| tier.days * 86_400 / tier.step + tier.rows)
+        .sum();
+    assert!(
+        records * RECORD as u64 * 21 / 20 < SERIES_SIZE * 95 / 100,
+        "with room for keys, groups and zones"
+    );
+
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = Store::new(folder.path().into(), 100_000);
+    record(&mut store, 0..=1_440, |_| {
+        (1..=10).map(|key| (key, steady(10, 0.0))).collect()
+    });
+    let size: u64 = (0..4)
+        .flat_map(|tier| files(folder.path(), tier))
+        .map(|path| fs::metadata(path).unwrap().len())
+        .sum();
+    assert!((40_000..101_000).contains(&size), "{size}");
+    assert_eq!(
+        points(folder.path(), 1, 2).len(),
+        25,
+        "the minutes go first"
+    );
+}
+
+#[test]
+fn steps_grow_with_the_range_and_its_age() {
+    let tier = |ago: u64, hours: u64| {
+        Tier::fitting(
+            [START - ago * HOUR, START - (ago - hours) * HOUR],
+            START,
+            1_500,
+        )
+        .name
+    };
+    assert_eq!(
+        [
+            (24, 24),
+            (168, 168),
+            (720, 720),
+            (8_760, 8_760),
+            (100, 1),
+            (1_000, 1)
+        ]
+        .map(|(ago, hours)| tier(ago, hours)),
+        ["1m", "15m", "1h", "12h", "15m", "1h"]
+    );
+}
