@@ -7,7 +7,7 @@ use heartprobe_core::fleet::TargetId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{IncidentKind, IncidentScope, Severity};
+use crate::{IncidentKind, IncidentScope, Measurement, Severity};
 
 /// The part of an incident that is fixed when it opens. The monitors of a cluster share it, so that their series are equal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +30,7 @@ pub struct Headline {
     pub opened: u64,
     /// The number of hosts in its scope; 0 for `other`.
     pub total: u32,
-    /// The dead parent, or the cause of a single host's verdict; may be empty.
+    /// The dead parent, the first measurement, or the cause of a single host's verdict; may be empty.
     pub cause: String,
     /// The labels that all hosts of its scope share.
     pub labels: BTreeMap<String, String>,
@@ -61,6 +61,7 @@ impl Headline {
         Reference {
             id: self.id.clone(),
             scope: self.scope_text(),
+            kind: Some(self.kind),
         }
     }
 }
@@ -88,6 +89,9 @@ pub struct Incident {
     pub members: Vec<TargetId>,
     /// How `affected` changed, the oldest first.
     pub timeline: Vec<Milestone>,
+    /// How bad it is or last was, for kinds that have a measure.
+    #[serde(default)]
+    pub measurement: Option<Measurement>,
     /// Why this is its scope.
     pub evidence: Evidence,
     /// The smaller incidents that were open in its scope when it began.
@@ -125,6 +129,9 @@ pub struct Reference {
     pub id: String,
     /// Its scope.
     pub scope: String,
+    /// Its kind.
+    #[serde(default)]
+    pub kind: Option<IncidentKind>,
 }
 
 /// The values that each label has among some hosts.

@@ -13,9 +13,13 @@ pub enum IncidentKind {
     Zombie,
     /// One service is dead.
     Service,
+    /// Alive, but loses pings.
+    Loss,
+    /// Answers small pings, but not large ones.
+    Mtu,
     /// Goes down repeatedly.
     Flapping,
-    /// Replies late, or reports excess load.
+    /// Replies late or much slower than usual, or reports excess load.
     Slow,
     /// Alive, but some or all monitors do not reach it.
     Disputed,
@@ -23,10 +27,12 @@ pub enum IncidentKind {
 
 impl IncidentKind {
     /// All kinds, the worst first.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 8] = [
         Self::Down,
         Self::Zombie,
         Self::Service,
+        Self::Loss,
+        Self::Mtu,
         Self::Flapping,
         Self::Slow,
         Self::Disputed,
@@ -38,6 +44,8 @@ impl IncidentKind {
             Self::Down => "down",
             Self::Zombie => "zombie",
             Self::Service => "service",
+            Self::Loss => "loss",
+            Self::Mtu => "mtu",
             Self::Flapping => "flapping",
             Self::Slow => "slow",
             Self::Disputed => "disputed",
@@ -48,7 +56,9 @@ impl IncidentKind {
     pub const fn default_severity(self) -> Severity {
         match self {
             Self::Down | Self::Zombie | Self::Service => Severity::Critical,
-            Self::Flapping | Self::Slow | Self::Disputed => Severity::Warning,
+            Self::Loss | Self::Mtu | Self::Flapping | Self::Slow | Self::Disputed => {
+                Severity::Warning
+            }
         }
     }
 }

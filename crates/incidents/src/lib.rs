@@ -1,13 +1,15 @@
 //! Incidents: one for each cause, where verdicts are one for each host. `docs/incidents.md` describes them.
 //!
 //! [`search`] finds the scope that explains a set of hosts, among the failure [`Domains`] of a fleet. The [`Tracker`] opens and ends
-//! incidents. The crate does no I/O and has no clock.
+//! incidents. [`loss`] finds scopes that lose pings. The crate does no I/O and has no clock.
 
 #![forbid(unsafe_code)]
 
 mod domains;
 mod incident;
 mod kind;
+pub mod loss;
+mod measurement;
 mod scope;
 pub mod search;
 mod settings;
@@ -19,10 +21,11 @@ pub use self::{
     domains::Domains,
     incident::{Evidence, Headline, Incident, LabelValues, Milestone, Reference},
     kind::{IncidentKind, Severity},
+    measurement::Measurement,
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},
     tracker::{Changes, Role, SavedIncident, Step, Tracker},
-    view::{Condition, FleetView, Symptom},
+    view::{FleetView, HostCondition, Symptom},
 };
 
 #[cfg(test)]

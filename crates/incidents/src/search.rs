@@ -3,10 +3,7 @@
 //! A candidate has n hosts, k of them bad, and the rest of the fleet has N and K. Its gain is how much more likely that is with two
 //! failure rates than with one. The best candidate is taken if its gain beats a penalty, its hosts are removed, and the search repeats.
 
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, BTreeSet, HashMap},
-};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use probe_common::index::TargetIndex;
 
@@ -41,6 +38,8 @@ pub struct Question<'a> {
     pub topology: &'a [String],
     /// Whether only single labels and networks are candidates.
     pub is_plain: bool,
+    /// Whether the wider of two scopes with the same bad hosts wins, because the outage may have grown out of an explained one.
+    pub prefers_wider: bool,
     /// The limit of findings.
     pub most: usize,
 }
@@ -107,7 +106,7 @@ struct Search<'a> {
 }
 
 /// Returns the log-likelihood of k bad hosts among n, at their own rate.
-fn likelihood(k: u32, n: u32) -> f64 {
+pub(crate) fn likelihood(k: u32, n: u32) -> f64 {
     let term = |count: u32| match count {
         0 => 0.0,
         _ => f64::from(count) * (f64::from(count) / f64::from(n)).ln(),
@@ -201,7 +200,7 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Orders domains with the same hosts, the preferred one first. Among equals the larger one has grown out of an earlier outage.
+    /// Orders domains with the same hosts, the preferred one first.
     fn preference(&self, domain: Domain) -> impl Ord + use<> {
         let info = &self.domains.all[domain];
         let (class, level) = match &info.scope {
@@ -233,7 +232,17 @@ impl<'a> Search<'a> {
             _ => (6, 0),
         };
         // The name decides last, so that all monitors agree.
-        (class, Reverse(info.size), level, info.scope.to_string())
+        let size = i64::from(info.size);
+        (
+            class,
+            if self.question.prefers_wider {
+                -size
+            } else {
+                size
+            },
+            level,
+            info.scope.to_string(),
+        )
     }
 
     fn is_label(&self, domain: Domain) -> bool {

@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
-use heartprobe_core::fleet::{Fleet, LabelSet, Target};
+use heartprobe_core::{
+    baseline::SlowPolicy,
+    fleet::{Fleet, LabelSet, Target},
+};
 use probe_common::index::TargetIndex;
 
 use crate::{IncidentKind, Severity};
 
 /// The keys `topology` and `incidents`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct IncidentSettings {
     /// The labels that describe failure domains, from coarse to fine.
     pub topology: Vec<String>,
@@ -18,6 +21,10 @@ pub struct IncidentSettings {
     pub max_open: usize,
     /// The first rule that matches a host sets its severity.
     pub severities: Vec<SeverityRule>,
+    /// The loss above which a scope has an incident, in percent.
+    pub loss_threshold: u8,
+    /// When a host is slower than usual.
+    pub slow: SlowPolicy,
 }
 
 /// The severity of some hosts. An empty list matches everything.
@@ -50,16 +57,20 @@ impl Default for IncidentSettings {
             resolve_after: Duration::from_mins(5),
             max_open: 100,
             severities: Vec::new(),
+            loss_threshold: 2,
+            slow: SlowPolicy::default(),
         }
     }
 }
 
 impl IncidentSettings {
+    /// Returns the severity of a symptom on a host, which is `usual` unless a rule matches.
     pub(crate) fn severity(
         &self,
         fleet: &Fleet,
         host: TargetIndex,
         kind: IncidentKind,
+        usual: Severity,
     ) -> Severity {
         let matches = |rule: &&SeverityRule| {
             (rule.kinds.is_empty() || rule.kinds.contains(&kind))
@@ -68,6 +79,6 @@ impl IncidentSettings {
                     .is_some_and(|target| rule.covers(fleet, target))
         };
         let rule = self.severities.iter().find(matches);
-        rule.map_or(kind.default_severity(), |rule| rule.severity)
+        rule.map_or(usual, |rule| rule.severity)
     }
 }

@@ -2,7 +2,7 @@
 
 use jiff::{Timestamp, tz::TimeZone};
 
-use crate::{Incident, IncidentKind, IncidentScope};
+use crate::{Incident, IncidentKind, IncidentScope, Measurement};
 
 /// What texts and links depend on.
 #[derive(Clone, Debug)]
@@ -30,6 +30,8 @@ impl Locale {
             (IncidentKind::Service, Some(service)) if !is_single => format!("without {service}"),
             (IncidentKind::Down | IncidentKind::Service, _) => "down".to_owned(),
             (IncidentKind::Zombie, _) => "alive but not serving".to_owned(),
+            (IncidentKind::Loss, _) => "losing pings".to_owned(),
+            (IncidentKind::Mtu, _) => "dropping large packets".to_owned(),
             (IncidentKind::Flapping, _) => "flapping".to_owned(),
             (IncidentKind::Slow, _) => "overloaded".to_owned(),
             (IncidentKind::Disputed, _) => "only partly reachable".to_owned(),
@@ -47,10 +49,18 @@ impl Locale {
             IncidentScope::Target(_) | IncidentScope::Other => format!("{} ", hosts(count)),
             _ => format!("{} of {} ", number(count), hosts(headline.total.max(count))),
         };
-        let mut summary = format!("{}: {hosts}{symptom} {time}", headline.scope_text());
-        if !headline.cause.is_empty() {
-            summary = format!("{summary}, {}", headline.cause);
-        }
+        let scope = headline.scope_text();
+        let among = format!(" ({})", hosts.trim_end());
+        let among = if hosts.is_empty() { "" } else { &among };
+        let mut summary = match incident
+            .measurement
+            .filter(|_| headline.scope != IncidentScope::Other)
+        {
+            Some(loss @ Measurement::Loss { .. }) => format!("{scope} {loss}, {time}{among}"),
+            Some(measured) => format!("{scope}: {measured}, {time}{among}"),
+            None if headline.cause.is_empty() => format!("{scope}: {hosts}{symptom} {time}"),
+            None => format!("{scope}: {hosts}{symptom} {time}, {}", headline.cause),
+        };
         if incident.withdrawn > 0 {
             summary = format!(
                 "{summary}; {} not recovered, but in maintenance or removed",
@@ -61,7 +71,12 @@ impl Locale {
             let scopes: Vec<_> = incident
                 .successors
                 .iter()
-                .map(|next| &*next.scope)
+                .map(
+                    |next| match next.kind.filter(|&kind| kind != headline.kind) {
+                        Some(kind) => format!("{} ({})", next.scope, kind.name()),
+                        None => next.scope.clone(),
+                    },
+                )
                 .collect();
             summary = format!("{summary}; continued as {}", scopes.join(" and "));
         }

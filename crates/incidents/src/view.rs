@@ -5,7 +5,7 @@ use std::sync::Arc;
 use heartprobe_core::{cause::Cause, fleet::Fleet};
 use probe_common::index::TargetIndex;
 
-use crate::{Domains, IncidentKind};
+use crate::{Domains, IncidentKind, Measurement};
 
 /// The whole fleet at one moment.
 pub trait FleetView {
@@ -19,15 +19,18 @@ pub trait FleetView {
     fn unwell(&self) -> Vec<TargetIndex>;
 
     /// Returns the condition of a host.
-    fn condition(&self, host: TargetIndex) -> Condition;
+    fn condition(&self, host: TargetIndex) -> HostCondition;
 
     /// Returns the cause of a host's verdict.
     fn cause(&self, host: TargetIndex) -> Option<Cause>;
+
+    /// Returns how much these hosts suffer from a symptom, if it has a measure and they show it.
+    fn measure(&self, kind: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement>;
 }
 
 /// What a verdict means for incidents.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Condition {
+pub enum HostCondition {
     /// Healthy.
     Well,
     /// It or its dead parent is in maintenance, which counts as healthy.
@@ -36,6 +39,8 @@ pub enum Condition {
     Unknown,
     /// Not dead yet. It opens no incident, but helps to find the scope of one.
     Silent,
+    /// Likewise for a symptom that has not lasted long enough yet. For other kinds it counts as healthy.
+    Suspect(IncidentKind),
     /// Needs an incident.
     Symptom(Symptom),
 }

@@ -97,6 +97,7 @@ fn scopes(domains: &Domains, bad: impl IntoIterator<Item = u32>) -> BTreeSet<Str
             explained: &[],
             topology: &[],
             is_plain: false,
+            prefers_wider: true,
             most: 100,
         },
     );

@@ -10,7 +10,7 @@ use jiff::tz::TimeZone;
 use probe_common::index::TargetIndex;
 
 use crate::{
-    Condition, Domains, FleetView, Headline, Incident, IncidentKind, IncidentSettings, Role,
+    Domains, FleetView, Headline, HostCondition, Incident, IncidentKind, IncidentSettings, Role,
     SavedIncident, Step, Symptom, Tracker, text::Locale,
 };
 
@@ -43,22 +43,22 @@ impl Hosts {
     }
 
     /// Returns the condition as the prober would report it: critical after two missed pings, dead after three.
-    fn condition(&self, host: u32, lag: u64) -> Condition {
+    fn condition(&self, host: u32, lag: u64) -> HostCondition {
         if self.maintenance.contains(&host) {
-            return Condition::Maintenance;
+            return HostCondition::Maintenance;
         }
         let Some(&(kind, since)) = self.faults.get(&host) else {
-            return Condition::Well;
+            return HostCondition::Well;
         };
         let critical = since + (u64::from(host) * 1_237 + lag) % INTERVAL + INTERVAL + 1_000;
         match self.time {
-            time if time >= critical + INTERVAL => Condition::Symptom(Symptom {
+            time if time >= critical + INTERVAL => HostCondition::Symptom(Symptom {
                 kind,
                 service: None,
                 since: critical + INTERVAL,
             }),
-            time if time >= critical && kind == IncidentKind::Down => Condition::Silent,
-            _ => Condition::Well,
+            time if time >= critical && kind == IncidentKind::Down => HostCondition::Silent,
+            _ => HostCondition::Well,
         }
     }
 }
@@ -89,15 +89,19 @@ impl FleetView for View<'_> {
             .collect()
     }
 
-    fn condition(&self, host: TargetIndex) -> Condition {
+    fn condition(&self, host: TargetIndex) -> HostCondition {
         match self.hosts.condition(self.hosts.name(host), self.lag) {
-            Condition::Well if self.is_starting => Condition::Unknown,
+            HostCondition::Well if self.is_starting => HostCondition::Unknown,
             condition => condition,
         }
     }
 
     fn cause(&self, _: TargetIndex) -> Option<Cause> {
         Some(Cause::Missed(3))
+    }
+
+    fn measure(&self, _: IncidentKind, _: &[TargetIndex]) -> Option<crate::Measurement> {
+        None
     }
 }
 
@@ -261,7 +265,7 @@ impl World {
                 if (0..self.monitors.len() as u64).all(|number| {
                     matches!(
                         self.hosts.condition(host, lag(number)),
-                        Condition::Symptom(_)
+                        HostCondition::Symptom(_)
                     )
                 }) {
                     let known = before.get(&host).filter(|known| known.0 == kind);

@@ -14,7 +14,7 @@ use super::{
     wave::{Waiting, Wave},
 };
 use crate::{
-    Condition, Domains, Headline, IncidentKind, IncidentScope, Severity,
+    Domains, Headline, HostCondition, IncidentKind, IncidentScope, Severity,
     domains::Extent,
     search::{Question, search},
     text::Locale,
@@ -61,9 +61,10 @@ impl<'a> Assignment<'a> {
     }
 
     fn severity(&self, host: TargetIndex) -> Severity {
+        let kind = self.wave.kind;
         self.step
             .settings
-            .severity(self.fleet(), host, self.wave.kind)
+            .severity(self.fleet(), host, kind, kind.default_severity())
     }
 
     /// Returns the hosts of the wave in an incident's scope. A more important host does not join, or nobody would be paged for it.
@@ -109,7 +110,7 @@ impl<'a> Assignment<'a> {
     /// Returns the open incidents that new hosts can join, the narrowest first.
     fn joinable(&self) -> Vec<usize> {
         let is_joinable = |&at: &usize| {
-            self.wave.matches(self.open[at].headline()) && !self.open[at].has_recovered()
+            self.wave.matches(self.open[at].headline()) && self.open[at].is_joinable()
         };
         let mut joinable: Vec<_> = (0..self.open.len()).filter(is_joinable).collect();
         joinable.sort_by_key(|&at| self.open[at].headline().total);
@@ -172,6 +173,10 @@ impl<'a> Assignment<'a> {
             explained: &explained,
             topology: &settings.topology,
             is_plain: false,
+            prefers_wider: self
+                .open
+                .iter()
+                .any(|open| self.wave.matches(open.headline())),
             most: settings.max_open,
         };
         let (findings, mut singles) = search(&self.domains, &question);
@@ -224,9 +229,14 @@ impl<'a> Assignment<'a> {
 
     /// Puts hosts into the incident with this scope, which is opened if there is none.
     fn place(&mut self, scope: IncidentScope, hosts: &[TargetIndex], elsewhere: Option<[u32; 2]>) {
+        let kind = self.wave.kind;
+        let measured = self.step.view.measure(kind, hosts);
+        let usual = measured
+            .and_then(|measured| measured.severity(&scope))
+            .unwrap_or(kind.default_severity());
         let severity = hosts
             .iter()
-            .map(|&host| self.severity(host))
+            .map(|&host| self.step.settings.severity(self.fleet(), host, kind, usual))
             .max()
             .unwrap_or(Severity::Info);
         let fits = |headline: &Headline| {
@@ -237,7 +247,10 @@ impl<'a> Assignment<'a> {
         } else if let Some(peer) = self.offers().into_iter().find(|peer| fits(peer)) {
             self.start(peer.clone(), hosts, elsewhere);
         } else if scope == IncidentScope::Other || self.has_room(false) {
-            let headline = self.headline(scope, severity, hosts);
+            let mut headline = self.headline(scope, severity, hosts);
+            if let Some(measured) = measured.filter(|_| headline.scope != IncidentScope::Other) {
+                headline.cause = measured.to_string();
+            }
             self.start(headline, hosts, elsewhere);
         } else {
             self.place(IncidentScope::Other, hosts, None);
@@ -260,8 +273,8 @@ impl<'a> Assignment<'a> {
         match &scope {
             IncidentScope::Target(id) => {
                 labels.insert("target".to_owned(), id.target.to_string());
-                // The verdict of a flapping or disputed host is `up`, and its cause says nothing.
-                let is_telling = !matches!(kind, IncidentKind::Flapping | IncidentKind::Disputed);
+                // With the other kinds the verdict is `up`, and its cause says nothing.
+                let is_telling = *kind <= IncidentKind::Service || *kind == IncidentKind::Slow;
                 let own = hosts
                     .first()
                     .and_then(|&host| self.step.view.cause(host))
@@ -314,8 +327,8 @@ impl<'a> Assignment<'a> {
         let is_down = |parent: &Option<TargetIndex>| match parent
             .map(|parent| self.step.view.condition(parent))
         {
-            Some(Condition::Symptom(symptom)) => symptom.kind == IncidentKind::Down,
-            condition => condition == Some(Condition::Silent),
+            Some(HostCondition::Symptom(symptom)) => symptom.kind == IncidentKind::Down,
+            condition => condition == Some(HostCondition::Silent),
         };
         let mut classes: BTreeMap<_, u32> = BTreeMap::new();
         for target in hosts

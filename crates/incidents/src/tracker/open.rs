@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Step;
 use crate::{
-    Condition, Evidence, Headline, Incident, IncidentKind, IncidentScope, LabelValues, Milestone,
-    Severity,
+    Evidence, Headline, HostCondition, Incident, IncidentKind, IncidentScope, LabelValues,
+    Measurement, Milestone, Severity,
     search::{Question, search},
     text::Locale,
 };
@@ -62,6 +62,8 @@ pub(super) struct OpenIncident {
     began: u64,
     /// Since when at most half as many members are affected as at its peak.
     recovered: Option<u64>,
+    /// Whether it has become so much worse that its members move to a more urgent incident.
+    is_outgrown: bool,
 }
 
 impl OpenIncident {
@@ -77,6 +79,7 @@ impl OpenIncident {
             values: LabelValues::default(),
             members: Vec::new(),
             timeline: Vec::new(),
+            measurement: None,
             evidence: Evidence::default(),
             follows: Vec::new(),
             successors: Vec::new(),
@@ -86,6 +89,7 @@ impl OpenIncident {
             members: BTreeMap::new(),
             absent: Vec::new(),
             began: clock,
+            is_outgrown: false,
             recovered: None,
         }
     }
@@ -106,6 +110,7 @@ impl OpenIncident {
                 .chain(members(saved.recovering, false))
                 .collect(),
             began: 0,
+            is_outgrown: false,
             recovered: None,
         }
     }
@@ -157,9 +162,9 @@ impl OpenIncident {
         clock - self.began
     }
 
-    /// Returns whether its scope has recovered, so that a new symptom there has another cause.
-    pub const fn has_recovered(&self) -> bool {
-        self.recovered.is_some()
+    /// Returns whether hosts can join it. After its scope has recovered, a new symptom there has another cause.
+    pub const fn is_joinable(&self) -> bool {
+        self.recovered.is_none() && !self.is_outgrown
     }
 
     pub fn is_over(&self) -> bool {
@@ -182,7 +187,7 @@ impl OpenIncident {
             };
             match before
                 .filter(has_key)
-                .or_else(|| fleet.alike(member.key).find(has_key))
+                .or_else(|| fleet.find_key(member.key))
             {
                 Some(host) => drop(self.members.insert(host, member)),
                 None if before.is_none() && !fleet.unread.is_empty() => self.absent.push(member),
@@ -264,10 +269,11 @@ impl OpenIncident {
             member.is_leaving = false;
             let condition = step.view.condition(host);
             let is_own = match &condition {
-                Condition::Symptom(symptom) => {
+                HostCondition::Symptom(symptom) => {
                     symptom.kind == *kind && symptom.service.as_deref() == service.as_deref()
                 }
-                condition => *condition == Condition::Silent && *kind == IncidentKind::Down,
+                HostCondition::Suspect(suspected) => suspected == kind,
+                condition => *condition == HostCondition::Silent && *kind == IncidentKind::Down,
             };
             match condition {
                 _ if is_own && doubts_relapse && !member.is_affected => {
@@ -275,25 +281,28 @@ impl OpenIncident {
                 }
                 _ if is_own => {
                     (member.last_bad, member.is_affected) = (clock, true);
-                    if condition == Condition::Silent {
-                        &mut covered
-                    } else {
+                    if matches!(condition, HostCondition::Symptom(_)) {
                         &mut own
+                    } else {
+                        &mut covered
                     }
                     .push(host);
                 }
                 // A host that boots is a zombie until its services have started: that is no second outage.
-                Condition::Symptom(symptom) if symptom.kind > *kind => {
+                HostCondition::Symptom(symptom) if symptom.kind > *kind => {
                     member.is_affected = symptom.kind.default_severity() == Severity::Critical;
                     member.is_leaving = is_expired;
                     covered.extend((!is_expired).then_some(host));
                 }
                 // Something worse hides whether it has recovered.
-                Condition::Symptom(symptom) if symptom.kind < *kind => member.last_bad = clock,
-                Condition::Silent | Condition::Unknown => member.last_bad = clock,
-                Condition::Symptom(_) | Condition::Well | Condition::Maintenance => {
+                HostCondition::Symptom(symptom) if symptom.kind < *kind => member.last_bad = clock,
+                HostCondition::Silent | HostCondition::Unknown => member.last_bad = clock,
+                HostCondition::Symptom(_)
+                | HostCondition::Suspect(_)
+                | HostCondition::Well
+                | HostCondition::Maintenance => {
                     withdrawn +=
-                        u32::from(member.is_affected && condition == Condition::Maintenance);
+                        u32::from(member.is_affected && condition == HostCondition::Maintenance);
                     member.is_affected = false;
                     return !is_expired;
                 }
@@ -304,10 +313,12 @@ impl OpenIncident {
         let is_few = 2 * self.count() <= self.incident.peak;
         self.recovered = is_few.then(|| self.recovered.unwrap_or(clock));
         explained.append(&mut covered);
-        if self
-            .recovered
-            .is_some_and(|since| clock - since >= resolve_after)
-            && self.has_other_causes(step, &own)
+        self.is_outgrown = self.has_escalated(step, &own);
+        if self.is_outgrown
+            || self
+                .recovered
+                .is_some_and(|since| clock - since >= resolve_after)
+                && self.has_other_causes(step, &own)
         {
             for host in own {
                 self.members
@@ -317,6 +328,27 @@ impl OpenIncident {
         } else {
             explained.append(&mut own);
         }
+    }
+
+    /// Returns whether its loss has grown so much that it would be more urgent if it opened now. Its own severity cannot change.
+    fn has_escalated(&self, step: &Step<'_>, members: &[TargetIndex]) -> bool {
+        let headline = self.headline();
+        let usual = self
+            .incident
+            .measurement
+            .and_then(|measured| measured.severity(&headline.scope));
+        usual
+            .filter(|&usual| usual > headline.severity)
+            .is_some_and(|usual| {
+                let severity = |&host| {
+                    step.settings
+                        .severity(step.view.fleet(), host, headline.kind, usual)
+                };
+                members
+                    .iter()
+                    .map(severity)
+                    .any(|severity| severity > headline.severity)
+            })
     }
 
     /// Returns whether a few narrower scopes explain the members that have not recovered.
@@ -329,6 +361,7 @@ impl OpenIncident {
             explained: &[],
             topology: &step.settings.topology,
             is_plain: false,
+            prefers_wider: true,
             most: MOST_SUCCESSORS + 1,
         };
         let (findings, singles) = search(&step.view.domains(), &question);
@@ -353,6 +386,8 @@ impl OpenIncident {
             let incident = self.edit();
             incident.affected = affected;
             incident.peak = incident.peak.max(affected);
+            // They are back from maintenance.
+            incident.withdrawn = incident.withdrawn.min(incident.peak - affected);
             incident.recovered = (affected == 0).then_some(step.time);
             add_milestone(
                 &mut incident.timeline,
@@ -373,6 +408,32 @@ impl OpenIncident {
                 .find_map(|host| Some(step.view.cause(host)?.path_end()?.to_string()));
             if path.is_some() {
                 self.edit().evidence.path = path;
+            }
+        }
+        if self.recovered.is_none()
+            && matches!(
+                self.headline().kind,
+                IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow
+            )
+        {
+            let members: Vec<_> = self
+                .members
+                .iter()
+                .filter(|(_, member)| member.is_affected)
+                .map(|(&host, _)| host)
+                .collect();
+            let (shown, scope) = (self.incident.measurement, &self.headline().scope);
+            let is_news = |measured: &Measurement| {
+                shown.is_none_or(|shown| {
+                    measured.differs_from(shown) || measured.severity(scope) < shown.severity(scope)
+                })
+            };
+            if let Some(measured) = step
+                .view
+                .measure(self.headline().kind, &members)
+                .filter(is_news)
+            {
+                self.edit().measurement = Some(measured);
             }
         }
         let summary = locale.summary(&self.incident);

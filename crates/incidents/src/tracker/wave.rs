@@ -9,7 +9,7 @@ use std::{
 use heartprobe_core::fleet::Class;
 use probe_common::index::TargetIndex;
 
-use crate::{Condition, FleetView, Headline, IncidentKind};
+use crate::{FleetView, Headline, HostCondition, IncidentKind};
 
 /// A wave is complete when no host has joined it for this long, or for its interval if that is shorter.
 const QUIET: Duration = Duration::from_millis(750);
@@ -42,9 +42,12 @@ pub(super) fn collect(view: &dyn FleetView, explained: &BTreeSet<TargetIndex>) -
         .filter(|host| !explained.contains(host))
     {
         let (topic, since) = match view.condition(host) {
-            Condition::Symptom(symptom) => ((symptom.kind, symptom.service), Some(symptom.since)),
-            Condition::Silent => ((IncidentKind::Down, None), None),
-            Condition::Well | Condition::Maintenance | Condition::Unknown => continue,
+            HostCondition::Symptom(symptom) => {
+                ((symptom.kind, symptom.service), Some(symptom.since))
+            }
+            HostCondition::Silent => ((IncidentKind::Down, None), None),
+            HostCondition::Suspect(kind) => ((kind, None), None),
+            HostCondition::Well | HostCondition::Maintenance | HostCondition::Unknown => continue,
         };
         waves.entry(topic).or_default().insert(host, since);
     }

@@ -1,0 +1,110 @@
+//! How much the hosts of an incident suffer, for the kinds that have a measure.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{IncidentScope, Severity};
+
+/// Above this loss a shared scope is critical, in thousandths.
+const CRITICAL_LOSS: u32 = 100;
+
+/// A measure of a symptom. It is saved on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Measurement {
+    /// Lost pings.
+    Loss {
+        /// Their fraction, in thousandths.
+        permille: u32,
+        /// The number of paths to each host, if only one of them loses pings.
+        one_path_of: Option<u8>,
+        /// The source port of that path, for a single host.
+        source_port: Option<u16>,
+    },
+    /// The median host's round-trip time.
+    Slow {
+        /// Now, µs.
+        micros: u32,
+        /// Usually, µs.
+        usual_micros: u32,
+    },
+    /// The sizes of IP packets, bytes.
+    Mtu {
+        /// The largest that passes.
+        passes: u16,
+        /// The configured one.
+        wanted: u16,
+    },
+}
+
+impl Measurement {
+    /// Returns the severity of an incident with this scope, if the measure raises it.
+    pub(crate) fn severity(self, scope: &IncidentScope) -> Option<Severity> {
+        let is_shared = !matches!(scope, IncidentScope::Target(_) | IncidentScope::Other);
+        let is_heavy = matches!(self, Self::Loss { permille, .. } if permille > CRITICAL_LOSS);
+        (is_shared && is_heavy).then_some(Severity::Critical)
+    }
+
+    /// Returns whether it differs by more than noise from an earlier one.
+    pub(crate) fn differs_from(self, earlier: Self) -> bool {
+        let is_far = |one: u32, other: u32| one.abs_diff(other) > other / 10;
+        match (self, earlier) {
+            (
+                Self::Loss {
+                    permille,
+                    one_path_of,
+                    ..
+                },
+                Self::Loss {
+                    permille: before,
+                    one_path_of: path_before,
+                    ..
+                },
+            ) => is_far(permille, before) || one_path_of != path_before,
+            (Self::Slow { micros, .. }, Self::Slow { micros: before, .. }) => {
+                is_far(micros, before)
+            }
+            _ => self != earlier,
+        }
+    }
+}
+
+impl fmt::Display for Measurement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Loss {
+                permille,
+                one_path_of,
+                source_port,
+            } => {
+                write!(f, "loses {} % of pings", ((permille + 5) / 10).max(1))?;
+                if let Some(paths) = one_path_of {
+                    write!(f, " on only one of {paths} paths")?;
+                }
+                source_port.map_or(Ok(()), |port| write!(f, " (source port {port})"))
+            }
+            Self::Slow {
+                micros,
+                usual_micros,
+            } => {
+                let [now, usual] = [micros, usual_micros].map(|micros| {
+                    let step = match micros {
+                        ..100 => 1,
+                        100..1_000 => 10,
+                        1_000..5_000 => 100,
+                        _ => 1_000,
+                    };
+                    f64::from((micros + step / 2) / step * step) / 1e3
+                });
+                write!(f, "{now} ms, usually {usual} ms")
+            }
+            Self::Mtu { passes, wanted } => {
+                write!(
+                    f,
+                    "packets of {wanted} bytes are lost, at most {passes} pass"
+                )
+            }
+        }
+    }
+}
