@@ -7,7 +7,7 @@ mod webhook;
 
 use std::{collections::HashMap, ops::RangeInclusive, path, sync::Arc, time::Duration};
 
-use heartprobe_actions::{ActionLimits, ActionRule, ActionRules, Scope};
+use heartprobe_actions::{ActionLimits, ActionRule, ActionRules, ReportedState, Scope};
 use heartprobe_core::{
     fleet::{Group, LabelSet},
     verdict::State,
@@ -79,7 +79,7 @@ fn read_rule(
 ) -> Option<ActionRule> {
     let scope = read_scope(entries, path, groups, problems);
     let states = get(entries, "states").map_or_else(
-        || vec![Some(State::Dead), Some(State::Zombie)],
+        || vec![State::Dead.into(), State::Zombie.into()],
         |node| read_states(node, &path.key("states"), problems),
     );
     let mut time = |key: &str, range: &RangeInclusive<Duration>| {
@@ -107,8 +107,7 @@ fn read_rule(
         name: "".into(),
         trigger: trigger::read(entries, path, &action, problems),
         scope,
-        in_maintenance: states.contains(&None),
-        states: states.into_iter().flatten().collect(),
+        states,
         wait: wait.unwrap_or_default(),
         limits,
         dry_run: dry_run.unwrap_or(false),
@@ -164,20 +163,22 @@ fn read_scope(
     }
 }
 
-/// Reads the states that a rule acts on; `None` stands for maintenance.
-fn read_states(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Vec<Option<State>> {
+/// Reads the states and conditions that a rule acts on.
+fn read_states(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Vec<ReportedState> {
     let items = list(node, path, problems);
     if items.is_empty() && matches!(node.value, Value::Null | Value::List(_)) {
         problems.add(node.place, path, "expected at least one state");
     }
     // Nobody is acted on because the monitor cannot tell how it is.
     let words = [
-        ("overloaded", Some(State::Overloaded)),
-        ("critical", Some(State::Critical)),
-        ("dead", Some(State::Dead)),
-        ("zombie", Some(State::Zombie)),
-        ("maintenance", None),
-    ];
+        State::Overloaded.into(),
+        State::Critical.into(),
+        State::Dead.into(),
+        State::Zombie.into(),
+        ReportedState::Lossy,
+        ReportedState::Maintenance,
+    ]
+    .map(|state: ReportedState| (state.name(), state));
     let items = items.iter().enumerate();
     let states = items.filter_map(|(index, item)| word(item, &path.item(index), &words, problems));
     states.collect()

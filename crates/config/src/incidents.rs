@@ -2,12 +2,15 @@
 
 use std::{ops::RangeInclusive, time::Duration};
 
-use heartprobe_core::fleet::{Group, LabelSet, relabel::is_label_name};
+use heartprobe_core::{
+    baseline::SlowPolicy,
+    fleet::{Group, LabelSet, relabel::is_label_name},
+};
 use heartprobe_incidents::{IncidentKind, IncidentSettings, Severity, SeverityRule};
 use heartprobe_yaml::{
     Entry, Node, duration,
     problem::{Path, Problems},
-    section::{get, list, mapping, number, text, word},
+    section::{get, list, mapping, number, percent, text, word},
 };
 
 use super::{
@@ -16,7 +19,15 @@ use super::{
 };
 
 /// The keys of `incidents`.
-pub(super) const KEYS: [&str; 3] = ["resolve_after", "max_open", "severities"];
+pub(super) const KEYS: [&str; 7] = [
+    "resolve_after",
+    "max_open",
+    "severities",
+    "loss_threshold",
+    "slow_factor",
+    "slow_margin",
+    "slow_after",
+];
 
 /// The keys of a rule in `severities`.
 pub(super) const RULE_KEYS: [&str; 4] = ["groups", "labels", "kinds", "severity"];
@@ -54,6 +65,12 @@ pub(super) fn read(top: &[Entry], groups: &[Group], problems: &mut Problems) -> 
             problems.add(node.place, path.key("max_open"), what);
         }
     }
+    if let Some(threshold) = get(entries, "loss_threshold")
+        .and_then(|node| percent(node, &path.key("loss_threshold"), 1, problems))
+    {
+        settings.loss_threshold = threshold;
+    }
+    settings.slow = read_slow(entries, &path, problems);
     if let Some(node) = get(entries, "severities") {
         let path = path.key("severities");
         let rules = list(node, &path, problems).iter().enumerate();
@@ -62,6 +79,38 @@ pub(super) fn read(top: &[Entry], groups: &[Group], problems: &mut Problems) -> 
             .collect();
     }
     settings
+}
+
+fn read_slow(entries: &[Entry], path: &Path<'_>, problems: &mut Problems) -> SlowPolicy {
+    let usual = SlowPolicy::default();
+    let factor = get(entries, "slow_factor").and_then(|node| {
+        let path = path.key("slow_factor");
+        let written = text(node, &path, problems)?;
+        let factor = written
+            .parse()
+            .ok()
+            .filter(|factor| (1.1..=1_000.0).contains(factor));
+        if factor.is_none() {
+            problems.add(
+                node.place,
+                path,
+                format!("invalid factor {written:?}: expected 1.1 to 1000"),
+            );
+        }
+        factor
+    });
+    let mut time =
+        |key: &str, range| duration::read_in(get(entries, key)?, &path.key(key), &range, problems);
+    SlowPolicy {
+        factor: factor.unwrap_or(usual.factor),
+        margin: time("slow_margin", Duration::ZERO..=Duration::from_secs(4))
+            .unwrap_or(usual.margin),
+        after: time(
+            "slow_after",
+            Duration::from_secs(10)..=Duration::from_hours(24),
+        )
+        .unwrap_or(usual.after),
+    }
 }
 
 fn read_topology(node: &Node, problems: &mut Problems) -> Vec<String> {

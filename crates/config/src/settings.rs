@@ -7,7 +7,9 @@ use std::{sync::Arc, time::Duration};
 use heartprobe_core::{
     confirm::MOST_IN_FLIGHT,
     fleet::{Class, ExpectedService, Probe},
+    loss::LossPolicy,
     mass_failure::MassFailureMode,
+    mtu,
     parse::duration::show,
     verdict::{Overload, Policy},
 };
@@ -18,7 +20,7 @@ use heartprobe_yaml::{
 };
 use probe_common::{icmp, stamp::STAMP_PORT, wire::REFLECTOR_PORT};
 
-use self::values::{INTERVALS, LATES, TIMEOUTS, count, or_off, time, words};
+use self::values::{INTERVALS, LATES, TIMEOUTS, count, or_off, percentage, time, words};
 use super::{
     parents::Parent,
     services::{self, Named},
@@ -94,8 +96,14 @@ settings! {
     rtt_histogram: bool = words(&[("group", false), ("target", true)]),
     parents: Arc<[Parent]> = values::parents,
     mass_failure: MassFailureMode = values::mass_failure,
-    mass_failure_threshold: u8 = values::mass_failure_threshold,
+    mass_failure_threshold: u8 = percentage(10),
     flapping: bool = switch,
+    retries: bool = switch,
+    loss_threshold: u8 = percentage(1),
+    loss_recovery: u8 = percentage(0),
+    mtu: Option<u32> = or_off(count((*mtu::SIZES.start()).into()..=(*mtu::SIZES.end()).into())),
+    mtu_every: u32 = count(1..=10_000),
+    history: Option<bool> = words(&[("auto", None), ("on", Some(true)), ("true", Some(true)), ("off", Some(false)), ("false", Some(false))]),
 }
 
 impl ProbeSettings {
@@ -139,6 +147,13 @@ impl ProbeSettings {
                 usual.mass_failure_threshold,
             ),
             flapping: value(self.flapping.as_ref(), usual.flapping),
+            retries: value(self.retries.as_ref(), usual.retries),
+            loss: self.loss_policy(usual.loss, problems),
+            mtu: value(self.mtu.as_ref(), None)
+                .filter(|_| probe != Probe::Stamp)
+                .map(|size| size as u16),
+            mtu_every: value(self.mtu_every.as_ref(), usual.mtu_every),
+            history: value(self.history.as_ref(), usual.history),
             ..usual
         };
         if !self.broken {
@@ -167,6 +182,29 @@ impl ProbeSettings {
         }
     }
 
+    fn loss_policy(&self, usual: LossPolicy, problems: &mut Problems) -> LossPolicy {
+        let threshold = value(self.loss_threshold.as_ref(), usual.threshold);
+        let recovery = value(
+            self.loss_recovery.as_ref(),
+            LossPolicy::above(threshold).recovery,
+        );
+        if recovery > threshold && !self.broken {
+            let what = format!(
+                "loss_recovery {recovery}% is above loss_threshold {threshold}%; make loss_recovery {threshold}% or less"
+            );
+            blame(
+                self.loss_recovery.as_ref(),
+                self.loss_threshold.as_ref(),
+                &what,
+                problems,
+            );
+        }
+        LossPolicy {
+            threshold,
+            recovery,
+        }
+    }
+
     /// Returns the port for targets without their own.
     fn port_for(&self, probe: Probe) -> u16 {
         match probe {
@@ -188,6 +226,17 @@ impl ProbeSettings {
         };
         if class.probe == Probe::Heartprobe {
             return;
+        }
+        if let Some(set) = &self.mtu
+            && set.value.is_some()
+            && class.probe == Probe::Stamp
+            && set.rank >= probe.rank.max(1)
+        {
+            problems.add(
+                set.place,
+                &set.path,
+                "needs probe: heartprobe or icmp; remove it",
+            );
         }
         let mut refuse = |place, path: &str, rank: usize| {
             if rank >= probe.rank.max(1) {

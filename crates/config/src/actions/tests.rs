@@ -16,7 +16,7 @@ fn action(keys: &str) -> String {
 fn rule_has_safe_defaults() {
     let config = read(&action("name: drain, haproxy: {socket: /run/haproxy.sock}")).unwrap();
     let rule = &config.actions[0];
-    assert_eq!(rule.states, [State::Dead, State::Zombie]);
+    assert_eq!(rule.states, [State::Dead, State::Zombie].map(Into::into));
     assert_eq!(rule.limits, ActionLimits::default());
     assert_eq!((rule.wait, rule.dry_run), (Duration::ZERO, false));
     assert_eq!(rule.repeat, Some(Duration::from_secs(10)));

@@ -119,10 +119,6 @@ pub(super) fn mass_failure(
     Some(mode.unwrap_or(MassFailureMode::Off))
 }
 
-pub(super) fn mass_failure_threshold(
-    node: &Node,
-    path: &Path<'_>,
-    problems: &mut Problems,
-) -> Option<u8> {
-    percent(node, path, 10, problems)
+pub(super) fn percentage(least: u8) -> impl Reader<u8> {
+    move |node, path, problems| percent(node, path, least, problems)
 }

@@ -135,3 +135,68 @@ fn confirm_interval_is_read_or_refused() {
          hp.yml:5:31: groups[3].confirm_interval: invalid duration \"no\": expected one like 5s, 250ms or 1m30s"
     );
 }
+
+#[test]
+fn settings_of_loss_and_mtu_are_read() {
+    let config = read(
+        "incidents: {loss_threshold: 4%, slow_factor: 1.5, slow_margin: 0s, slow_after: 1m}\n\
+         defaults: {mtu: 9000}\n\
+         groups:\n\
+         - {name: a, retries: off, loss_threshold: 30%, history: on, targets: [192.0.2.1]}\n\
+         - {name: b, probe: stamp, targets: [192.0.2.2]}",
+    )
+    .unwrap();
+    let [a, b] = [0, 1].map(|at| &config.classes[config.targets[at].class.get()]);
+    assert_eq!(
+        (
+            a.retries,
+            a.loss.threshold,
+            a.loss.recovery,
+            a.mtu,
+            a.history
+        ),
+        (false, 30, 10, Some(9_000), Some(true))
+    );
+    assert_eq!((b.retries, b.mtu, b.history), (true, None, None));
+    let slow = config.incidents.slow;
+    assert_eq!(
+        (
+            config.incidents.loss_threshold,
+            slow.factor,
+            slow.margin.as_secs(),
+            slow.after.as_secs()
+        ),
+        (4, 1.5, 0, 60)
+    );
+}
+
+#[test]
+fn wrong_settings_of_loss_and_mtu_are_refused() {
+    for (top, group, expected) in [
+        (
+            "",
+            "loss_recovery: 20%",
+            "loss_recovery 20% is above loss_threshold 10%",
+        ),
+        ("", "loss_threshold: 0.1", "expected 1% to 100%"),
+        ("", "mtu: 70000", "expected 576 to 9216"),
+        (
+            "",
+            "probe: stamp, mtu: 1500",
+            "needs probe: heartprobe or icmp",
+        ),
+        (
+            "incidents: {slow_factor: NaN}\n",
+            "mtu: off",
+            "expected 1.1 to 1000",
+        ),
+    ] {
+        let said = says(&format!(
+            "{top}groups: [{{name: a, {group}, targets: [192.0.2.1]}}]"
+        ));
+        assert!(
+            said.contains(expected) && said.lines().count() == 1,
+            "{said}"
+        );
+    }
+}
