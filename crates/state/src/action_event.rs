@@ -38,6 +38,8 @@ impl ActionPhase {
 pub enum ReportedState {
     /// The rule acts only because the target is in maintenance.
     Maintenance,
+    /// The rule acts only because the target loses pings.
+    Lossy,
     /// The target is no longer configured.
     Removed,
     /// Its verdict.
@@ -50,6 +52,7 @@ impl ReportedState {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Maintenance => "maintenance",
+            Self::Lossy => "lossy",
             Self::Removed => "removed",
             Self::Verdict(state) => state.name(),
         }
@@ -59,7 +62,7 @@ impl ReportedState {
     pub const fn state(self) -> Option<State> {
         match self {
             Self::Verdict(state) => Some(state),
-            Self::Maintenance | Self::Removed => None,
+            Self::Maintenance | Self::Lossy | Self::Removed => None,
         }
     }
 }
@@ -175,7 +178,11 @@ mod tests {
 
     #[test]
     fn reported_states_are_stored_as_their_names() {
-        let others = [ReportedState::Maintenance, ReportedState::Removed];
+        let others = [
+            ReportedState::Maintenance,
+            ReportedState::Lossy,
+            ReportedState::Removed,
+        ];
         for state in State::ALL
             .into_iter()
             .map(ReportedState::from)

@@ -48,6 +48,8 @@ pub struct SubjectReading<'a> {
     pub cause: Cause,
     /// Whether it goes down again and again.
     pub is_flapping: bool,
+    /// The fraction of pings that a lossy target loses.
+    pub loss: Option<f64>,
     /// Why the target is in maintenance, if it is.
     pub maintenance: Option<&'a MaintenanceWindow>,
 }
@@ -148,6 +150,31 @@ impl Overview<'_> {
             .collect()
     }
 
+    /// Returns the number in the whole fleet of a target that this monitor observes.
+    pub fn in_whole(&self, own: TargetIndex) -> Option<TargetIndex> {
+        let target = self.own.fleet.target(own)?;
+        if self.shared.is_none() {
+            return Some(own);
+        }
+        self.fleet.find_key(self.own.fleet.key_of(target))
+    }
+
+    /// Returns the targets that this monitor finds lossy, in ascending order.
+    pub fn lossy_targets(&self) -> Vec<TargetIndex> {
+        let states = &self.own.live.observed.target_states;
+        let own = (0..self.own.fleet.targets.len() as u32).map(TargetIndex);
+        let lossy = own.filter(|&index| {
+            states.loss(index).is_lossy()
+                && self
+                    .own
+                    .reading(index)
+                    .is_some_and(|reading| reading.is_lossy())
+        });
+        let mut lossy: Vec<_> = lossy.filter_map(|index| self.in_whole(index)).collect();
+        lossy.sort_unstable();
+        lossy
+    }
+
     /// Returns the targets that flap.
     pub fn flapping_targets(&self) -> HashSet<TargetIndex> {
         let Some((_, keys)) = &self.shared else {
@@ -156,14 +183,9 @@ impl Overview<'_> {
                 .filter(|&index| self.fleet.target(index).is_some())
                 .collect();
         };
-        let find = |&key: &u64| {
-            self.fleet.alike(key).find(|&index| {
-                self.fleet
-                    .target(index)
-                    .is_some_and(|target| self.fleet.key_of(target) == key)
-            })
-        };
-        keys.iter().filter_map(find).collect()
+        keys.iter()
+            .filter_map(|&key| self.fleet.find_key(key))
+            .collect()
     }
 
     /// Returns the targets of this monitor that some monitors reach and others do not.
@@ -173,13 +195,9 @@ impl Overview<'_> {
             .disputes
             .keys()
             .filter_map(|&index| self.own.reading(index));
-        let in_whole = |reading: TargetReading<'_>| match self.shared {
-            None => Some(reading.index),
-            Some(_) => self.fleet.find(&self.own.fleet.id_of(reading.target)),
-        };
         disputed
             .filter(TargetReading::is_disputed)
-            .filter_map(in_whole)
+            .filter_map(|reading| self.in_whole(reading.index))
             .collect()
     }
 
@@ -247,6 +265,7 @@ impl Overview<'_> {
             verdict,
             cause: verdict.cause(|_| service.name.clone()),
             is_flapping,
+            loss: None,
             maintenance: self.maintenance_of(index),
         })
     }
@@ -274,6 +293,10 @@ impl Overview<'_> {
             verdict,
             cause,
             is_flapping,
+            loss: self
+                .reading(index)
+                .filter(TargetReading::is_lossy)
+                .and_then(|own| own.loss().ratio()),
             maintenance: self.maintenance_of(index),
         })
     }

@@ -3,8 +3,10 @@
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use heartprobe_core::{
+    baseline::RttBaseline,
     cause::Cause,
     fleet::{Class, Service, Target},
+    loss::LossHistory,
     time::Moment,
     verdict::State,
 };
@@ -17,6 +19,7 @@ use probe_common::{
 use super::{
     histograms::RttHistogram,
     maintenance::MaintenanceWindow,
+    path_quality::MtuStatus,
     paths::WorstPath,
     snapshot::{Live, Observed, Published, Snapshot},
     verdicts::Verdict,
@@ -290,6 +293,39 @@ impl<'a> TargetReading<'a> {
     /// Returns whether it goes down again and again.
     pub fn is_flapping(&self) -> bool {
         self.snapshot.flapping.contains(&RowIndex(self.index.0))
+    }
+
+    /// Returns which of its last pings were lost; none while it does not answer.
+    pub fn loss(&self) -> LossHistory {
+        let history = self.snapshot.live.observed.target_states.loss(self.index);
+        if history.pings() == 0
+            || self.class.pinged
+                && self.opinion() != State::Dead
+                && self.opinion() != State::Unknown
+        {
+            history
+        } else {
+            LossHistory::default()
+        }
+    }
+
+    /// Returns whether it lives, but loses too many pings.
+    pub fn is_lossy(&self) -> bool {
+        self.loss().is_lossy()
+    }
+
+    /// Returns what was learnt from its round-trip times.
+    pub fn baseline(&self) -> RttBaseline {
+        self.snapshot.live.observed.quality.baseline(self.index)
+    }
+
+    /// Returns what its large pings have shown.
+    pub fn mtu(&self) -> MtuStatus {
+        let status = self
+            .class
+            .mtu
+            .map(|_| self.snapshot.live.observed.quality.mtu(self.index));
+        status.unwrap_or(MtuStatus::Fine)
     }
 
     /// Returns why it is in maintenance, if it is.

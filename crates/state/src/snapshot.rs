@@ -25,9 +25,11 @@ use crate::{
     flapping::Flapping,
     histograms::RttHistograms,
     incidents::IncidentBoard,
+    latency::LatencyBoard,
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
     orders::SharedOrders,
+    path_quality::PathQuality,
     paths::Paths,
     probers::ProberHealth,
     readings::{ServiceReading, TargetReading},
@@ -59,6 +61,8 @@ pub struct Live {
     pub orders: Arc<SharedOrders>,
     /// The incidents. Their tracker writes them, and other monitors announce theirs.
     pub incidents: Arc<IncidentBoard>,
+    /// The history of delay and loss.
+    pub latency: LatencyBoard,
     /// The monitor's ports, set when its sockets are open.
     pub ports: OnceLock<Ports>,
     /// The health of the probers.
@@ -82,6 +86,8 @@ pub struct Observed {
     pub rtt_histograms: RttHistograms,
     /// How the last pings of each target went.
     pub recent_pings: RecentPings,
+    /// Usual round-trip times and MTUs, which threads beside the probers find.
+    pub quality: PathQuality,
 }
 
 /// What the publisher has concluded. Only it writes here, once the state of the last run is restored.
@@ -149,6 +155,7 @@ impl Live {
                 paths: Paths::new(targets, paths),
                 rtt_histograms: RttHistograms::new(targets),
                 recent_pings: RecentPings::new(targets),
+                quality: PathQuality::new(targets),
             },
             published: Published {
                 verdicts: Verdicts::new(targets),
@@ -162,6 +169,7 @@ impl Live {
             maintenance: Arc::default(),
             orders: Arc::default(),
             incidents: Arc::default(),
+            latency: LatencyBoard::default(),
             ports: OnceLock::new(),
             probers: ProberHealth::default(),
             events: Events::default(),
@@ -242,7 +250,7 @@ impl Snapshot<'_> {
     pub fn detailed(&self) -> Option<Vec<TargetIndex>> {
         let is_exception = |reading: &TargetReading<'_>| {
             let usual = matches!(reading.verdict.state(), State::Up | State::Pending);
-            !usual || reading.is_flapping() || reading.worst_path().is_some()
+            !usual || reading.is_flapping() || reading.is_lossy() || reading.worst_path().is_some()
         };
         match self.fleet.detail {
             Detail::All => None,

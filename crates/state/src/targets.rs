@@ -1,8 +1,11 @@
 //! The state of each target in addition to its row. Written by the prober.
 
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU16, AtomicU32, AtomicU64, Ordering::Relaxed};
 
-use heartprobe_core::verdict::{PingState, State};
+use heartprobe_core::{
+    loss::{LossHistory, LossPolicy},
+    verdict::{PingState, State},
+};
 use probe_common::{index::TargetIndex, row::Row};
 use serde::{Deserialize, Serialize};
 use zerocopy::FromZeros;
@@ -50,6 +53,9 @@ pub struct TargetStates(Zeroed<TargetEntry>);
 struct TargetEntry {
     /// The state by pings, and the opinion in unused bits.
     ping_state: AtomicU64,
+    loss: AtomicU64,
+    /// Answered and lost pings of the loss history so far. They wrap.
+    tally: [AtomicU16; 2],
     /// Pings that left. The row's own count decreases when a ping could not be sent.
     pings: AtomicU32,
     /// Late pongs.
@@ -146,6 +152,42 @@ impl TargetStates {
         self.0[target].ping_state.store(word, Relaxed);
     }
 
+    /// Returns which of a target's last pings were lost.
+    pub fn loss(&self, target: TargetIndex) -> LossHistory {
+        LossHistory(self.0[target].loss.load(Relaxed))
+    }
+
+    /// Continues the loss history of an earlier run.
+    pub fn restore_loss(&self, target: TargetIndex, history: LossHistory) {
+        self.0[target].loss.store(history.0, Relaxed);
+    }
+
+    /// Returns how many of a target's pings were answered and lost, modulo 2^16.
+    pub fn tally(&self, target: TargetIndex) -> [u16; 2] {
+        self.0[target]
+            .tally
+            .each_ref()
+            .map(|count| count.load(Relaxed))
+    }
+
+    /// Adds pings to the loss history, see [`LossHistory::after`]. Only for the prober.
+    pub fn record_loss(
+        &self,
+        target: TargetIndex,
+        lost: u32,
+        is_answered: bool,
+        policy: LossPolicy,
+    ) {
+        let entry = &self.0[target];
+        entry.loss.store(
+            self.loss(target).after(lost, is_answered, policy).0,
+            Relaxed,
+        );
+        for (count, more) in entry.tally.iter().zip([is_answered.into(), lost as u16]) {
+            count.store(count.load(Relaxed).wrapping_add(more), Relaxed);
+        }
+    }
+
     /// Counts a ping that left. Only for the prober.
     pub fn count_ping(&self, target: TargetIndex) {
         self.0[target].pings.fetch_add(1, Relaxed);
@@ -177,11 +219,17 @@ impl TargetStates {
             .store(PingState::default().to_bits(), Relaxed);
         let TargetEntry {
             ping_state: _,
+            loss,
+            tally,
             pings,
             late,
             boot,
             boots,
         } = entry;
+        loss.store(0, Relaxed);
+        for count in tally {
+            count.store(0, Relaxed);
+        }
         for word in [pings, late, boot, boots] {
             word.store(0, Relaxed);
         }

@@ -28,8 +28,11 @@ pub struct IncidentReport {
     pub total: u32,
     /// The incident in one sentence.
     pub summary: String,
-    /// The dead parent, or the cause of a single host's verdict; may be empty.
+    /// The dead parent, the first measurement, or the cause of a single host's verdict; may be empty.
     pub cause: String,
+    /// How bad it is or last was, such as `loses 30 % of pings`, for kinds that have a measure.
+    #[serde(default)]
+    pub measurement: Option<String>,
     /// The address of its page.
     pub url: String,
     /// The labels that all hosts of its scope share.
@@ -70,6 +73,7 @@ impl From<&Incident> for IncidentReport {
             total: headline.total.max(incident.peak),
             summary: incident.summary.clone(),
             cause: headline.cause.clone(),
+            measurement: incident.measurement.map(|measured| measured.to_string()),
             url: headline.url.clone(),
             labels: headline.labels.clone(),
             since: rfc3339(headline.since),

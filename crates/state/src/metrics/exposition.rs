@@ -4,6 +4,7 @@
 //! memory for each target.
 
 mod incidents;
+mod latency;
 mod services;
 mod text;
 
@@ -43,7 +44,7 @@ struct PerTarget {
 pub use self::services::SERIES_PER_SERVICE;
 
 /// Series of a healthy target whose host reports boot, load and time. A broken path adds two; services, a dispute of monitors,
-/// flapping and maintenance add one each.
+/// loss, flapping and maintenance add one each.
 pub const SERIES_PER_TARGET: usize = PER_TARGET.len();
 
 /// Series of a group: targets, services and changes by state, missed pings, and a histogram with its sum, count and last bucket.
@@ -76,7 +77,7 @@ impl<W: Write> Text<'_, W> {
     }
 }
 
-const PER_TARGET: [PerTarget; 13] = [
+const PER_TARGET: [PerTarget; 14] = [
     PerTarget {
         name: "heartprobe_target_up",
         kind: "gauge",
@@ -94,6 +95,17 @@ const PER_TARGET: [PerTarget; 13] = [
         kind: "gauge",
         help: "Pings missed in a row.",
         value: |reading| Some(SampleValue::Number(reading.missed())),
+    },
+    PerTarget {
+        name: "heartprobe_target_lossy",
+        kind: "gauge",
+        help: "1 while the target lives but loses too many pings, else 0.",
+        value: |reading| {
+            reading
+                .class
+                .pinged
+                .then(|| SampleValue::Number(reading.is_lossy().into()))
+        },
     },
     PerTarget {
         name: "heartprobe_target_rtt_seconds",
@@ -166,7 +178,7 @@ const PER_TARGET: [PerTarget; 13] = [
 ];
 
 /// Families that few targets have a sample of.
-const SPARSE: [PerTarget; 6] = [
+const SPARSE: [PerTarget; 7] = [
     PerTarget {
         name: "heartprobe_target_beats_arrive",
         kind: "gauge",
@@ -205,6 +217,18 @@ const SPARSE: [PerTarget; 6] = [
         value: |reading| reading.is_flapping().then_some(SampleValue::Number(1)),
     },
     PerTarget {
+        name: "heartprobe_target_loss_ratio",
+        kind: "gauge",
+        help: "Fraction of the last 60 pings that a lossy target lost; else missing.",
+        value: |reading| {
+            reading
+                .loss()
+                .ratio()
+                .filter(|_| reading.is_lossy())
+                .map(SampleValue::Ratio)
+        },
+    },
+    PerTarget {
         name: "heartprobe_target_maintenance",
         kind: "gauge",
         help: "1 while the target is in maintenance; else missing.",
@@ -236,6 +260,7 @@ pub fn write(
     beats(&mut text, received)?;
     mass_failures(&mut text, snapshot)?;
     incidents::write(&mut text, &snapshot.live.incidents.scrape())?;
+    latency::write(&mut text, &snapshot.live.latency.last_minute.load_full())?;
     state_changes(&mut text, metrics)?;
     group_pings_missed(&mut text, metrics)?;
     engines(&mut text, metrics)?;

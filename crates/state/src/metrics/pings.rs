@@ -27,6 +27,10 @@ pub struct PingMetrics {
     pub unsent: IntCounter,
     /// Pings whose pong did not come within the timeout.
     pub missed: IntCounter,
+    /// Retries that left.
+    pub retries: IntCounter,
+    /// Retries that exceeded the budget, or could not be sent.
+    pub retries_skipped: IntCounter,
     /// Packets that the kernel dropped because a socket's buffer was full.
     pub overflows: IntCounter,
     /// Acks sent for beats that asked for one.
@@ -61,6 +65,14 @@ impl PingMetrics {
             missed: counter(
                 "heartprobe_pings_missed_total",
                 "Pings whose pong did not come within the timeout.",
+            ),
+            retries: counter(
+                "heartprobe_retries_total",
+                "Further pings sent to silent targets, to rule out loss.",
+            ),
+            retries_skipped: counter(
+                "heartprobe_retries_skipped_total",
+                "Retries that exceeded the budget or could not be sent.",
             ),
             overflows: counter(
                 "heartprobe_receive_overflows_total",
