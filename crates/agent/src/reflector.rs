@@ -3,6 +3,7 @@
 
 mod host;
 mod kernel;
+mod padded;
 mod stamp;
 mod witness;
 
@@ -24,7 +25,7 @@ use heartprobe_sys::{
 };
 use probe_common::{
     maps::{self, Reflection},
-    wire::Packet,
+    wire::{LEN, Packet},
     witness::WitnessResult,
 };
 
@@ -127,6 +128,9 @@ impl SocketReflector {
         });
         let waker = Waker::new()?;
         let epoch = random::epoch()?;
+        for socket in &sockets {
+            socket.forbid_fragments(socket.local_addr()?.is_ipv6())?;
+        }
         let witnesses = sockets.iter().map(|_| Witness::new(epoch)).collect();
         let stamp = StampReflector::new(stamp_sockets)?;
         let thread = std::thread::Builder::new()
@@ -179,7 +183,7 @@ fn serve(
         for (socket, witness) in sockets.iter().zip(&mut witnesses) {
             for _ in 0..MOST_READS {
                 let count = socket.receive(&mut inbox)?;
-                answer(&inbox, &mut outbox, witness, shared);
+                answer(socket, &inbox, &mut outbox, witness, shared);
                 send(socket, &mut outbox);
                 if count < BATCH {
                     break;
@@ -200,10 +204,20 @@ fn serve(
     Ok(())
 }
 
-fn answer(inbox: &Inbox, outbox: &mut Outbox, witness: &mut Witness, shared: &Shared) {
+fn answer(
+    socket: &Socket,
+    inbox: &Inbox,
+    outbox: &mut Outbox,
+    witness: &mut Witness,
+    shared: &Shared,
+) {
     let identity = shared.identity.load();
     let sent = clock::realtime();
     for datagram in inbox.datagrams() {
+        if datagram.length > LEN {
+            shared.count(padded::answer(socket, &datagram, &identity, sent));
+            continue;
+        }
         let packet = Packet::from_bytes(datagram.bytes);
         let pong = packet
             .map_err(|_| Reflection::Malformed)

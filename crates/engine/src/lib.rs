@@ -9,6 +9,7 @@
 mod af_xdp;
 mod beats;
 mod kernel;
+mod large_pings;
 mod outgoing;
 mod patience;
 mod ports;
@@ -24,6 +25,7 @@ pub use self::{
     af_xdp::{AfXdpEngine, QueueError, TransmitQueue, open_queues},
     beats::BeatSockets,
     kernel::KernelEngine,
+    large_pings::{LargePings, LargeReply},
     outgoing::push as push_ping,
     set::Engines,
     socket::SocketEngine,

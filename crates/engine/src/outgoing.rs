@@ -1,8 +1,14 @@
 //! Makes the pings that sockets send.
 
-use std::net::SocketAddr;
+use std::{
+    io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+};
 
-use heartprobe_sys::{clock, udp::Outbox};
+use heartprobe_sys::{
+    clock,
+    udp::{Outbox, Socket, SocketOptions},
+};
 use probe_common::{
     icmp::request,
     index::TargetIndex,
@@ -30,4 +36,25 @@ pub fn push(
             outbox.push(SocketAddr::new(to.ip(), 0), None, request);
         }
     }
+}
+
+/// Opens a socket for pings beside the scheduled ones, and returns it with its port or ICMP identifier.
+pub fn open_spare(
+    probe: ProbeKind,
+    is_ipv6: bool,
+    options: &SocketOptions,
+) -> io::Result<(Socket, u16)> {
+    let any: IpAddr = if is_ipv6 {
+        Ipv6Addr::UNSPECIFIED.into()
+    } else {
+        Ipv4Addr::UNSPECIFIED.into()
+    };
+    let mut socket = Socket::bind(SocketAddr::new(any, 0), options)?;
+    // A free port, so no ping of the monitor has it as its identifier.
+    let port = socket.local_addr()?.port();
+    if probe == ProbeKind::Icmp {
+        let mut sockets = Socket::open_icmp(is_ipv6, port..=port, options)?;
+        socket = sockets.pop().ok_or(io::ErrorKind::Unsupported)?;
+    }
+    Ok((socket, port))
 }

@@ -1,9 +1,6 @@
 //! The socket of a [sweep](heartprobe_core::trace::Sweep): sends pings that end on the way, and hears which router says so.
 
-use std::{
-    io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-};
+use std::{io, net::SocketAddr};
 
 use heartprobe_core::{rejection::RejectionReason, trace::HopReply};
 use heartprobe_sys::udp::{Inbox, Outbox, Rejection, Socket, SocketOptions};
@@ -46,18 +43,7 @@ impl TraceSocket {
         to: SocketAddr,
         settings: Settings,
     ) -> io::Result<Self> {
-        let any: IpAddr = if to.is_ipv6() {
-            Ipv6Addr::UNSPECIFIED.into()
-        } else {
-            Ipv4Addr::UNSPECIFIED.into()
-        };
-        let mut socket = Socket::bind(SocketAddr::new(any, 0), &OPTIONS)?;
-        // A free port, so no ping of the monitor has it as its identifier.
-        let port = socket.local_addr()?.port();
-        if probe == ProbeKind::Icmp {
-            let mut sockets = Socket::open_icmp(to.is_ipv6(), port..=port, &OPTIONS)?;
-            socket = sockets.pop().ok_or(io::ErrorKind::Unsupported)?;
-        }
+        let (socket, port) = outgoing::open_spare(probe, to.is_ipv6(), &OPTIONS)?;
         Ok(Self {
             socket,
             target,

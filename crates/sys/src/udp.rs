@@ -121,6 +121,20 @@ impl Socket {
         self.set(level, name, ttl.into())
     }
 
+    /// Has the kernel refuse what exceeds the MTU of its interface, and ignore the path MTUs that it has learnt. IPv4 sockets always
+    /// do.
+    pub fn forbid_fragments(&self, is_ipv6: bool) -> io::Result<()> {
+        if is_ipv6 {
+            self.set(
+                libc::SOL_IPV6,
+                libc::IPV6_MTU_DISCOVER,
+                libc::IPV6_PMTUDISC_PROBE,
+            )?;
+            self.set(libc::SOL_IPV6, libc::IPV6_DONTFRAG, 1)?;
+        }
+        Ok(())
+    }
+
     /// Has the kernel report the time to live or hop limit of each datagram.
     pub fn report_ttl(&self) -> io::Result<()> {
         if self.local_addr()?.is_ipv6() {

@@ -135,3 +135,29 @@ fn reflector_stops_at_once() {
         "within a turn of its loop"
     );
 }
+
+#[test]
+fn padded_ping_gets_a_pong_of_its_signed_length_only() {
+    let (reflector, at) = start("127.0.0.1:0");
+    let monitor = monitor();
+    for (seq, signed, length, key) in [
+        (1, 9_000, 1_000, KEYS[0]),
+        (2, 0, 1_000, KEYS[0]),
+        (3, 1_000, 1_000, Key::default()),
+        (4, 8_000, 8_000, KEYS[1]),
+    ] {
+        let ping = Message {
+            session: signed,
+            ..Message::ping(3, seq, 9, 1234)
+        };
+        let mut bytes = ping.encode(&key).to_bytes().to_vec();
+        bytes.resize(length, 0);
+        monitor.send_to(&bytes, at).unwrap();
+    }
+    let mut bytes = vec![0; 10_000];
+    let length = monitor.recv(&mut bytes).unwrap();
+    let pong = Packet::from_bytes(&bytes[..LEN]).unwrap();
+    assert!(pong.signed_by(&KEYS[1]));
+    assert_eq!((pong.message().unwrap().seq, length), (4, 8_000));
+    reflector.stop().unwrap();
+}

@@ -42,6 +42,8 @@ struct ReceiveSlot<const ROOM: usize> {
 pub struct ReceivedDatagram<'a> {
     /// Its first bytes: more than a message has if it was longer.
     pub bytes: &'a [u8],
+    /// Its whole length, if it is UDP.
+    pub length: usize,
     /// Its source.
     pub source: SocketAddr,
     /// Its destination address, if the socket has `local_address`.
@@ -100,7 +102,7 @@ impl<const ROOM: usize> Inbox<ROOM> {
                 socket.as_raw_fd(),
                 self.headers.as_mut_ptr(),
                 self.headers.len() as u32,
-                libc::MSG_DONTWAIT as _,
+                (libc::MSG_DONTWAIT | libc::MSG_TRUNC) as _,
                 std::ptr::null_mut(),
             )
         };
@@ -146,6 +148,7 @@ impl<const ROOM: usize> Inbox<ROOM> {
         let source = socket_address(&slot.name, header.msg_hdr.msg_namelen)?;
         let mut datagram = ReceivedDatagram {
             bytes: &slot.bytes[..ROOM.min(header.msg_len as usize)],
+            length: header.msg_len as usize,
             source,
             local: None,
             interface: InterfaceIndex::default(),

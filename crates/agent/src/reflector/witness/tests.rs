@@ -36,6 +36,7 @@ impl Trial {
             ..Reflector::default()
         };
         let datagram = ReceivedDatagram {
+            length: 0,
             bytes: &[],
             source: source.parse().unwrap(),
             local: "192.0.2.2".parse().ok(),
