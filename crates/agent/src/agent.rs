@@ -15,7 +15,7 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::Context;
 use heartprobe_core::{
-    beat_sequence::{BeatAnswer, BeatSequence, HostHealth},
+    beat_sequence::{BeatAnswer, BeatSequence, HostHealth, repeat_after},
     parse::duration::show as show_duration,
 };
 use heartprobe_http::{access::CurrentAccess, server};
@@ -30,7 +30,7 @@ use tokio::{
     signal::unix::Signal,
     sync::mpsc,
     task::JoinSet,
-    time::{Instant, Interval, MissedTickBehavior, interval, sleep, timeout_at},
+    time::{Instant, Interval, MissedTickBehavior, interval, sleep, sleep_until, timeout_at},
 };
 
 use self::{
@@ -74,6 +74,8 @@ pub struct Agent {
     beat: Interval,
     /// The time between two beats, unless a monitor expects a shorter one.
     beat_interval: Duration,
+    /// When beats without an ack are sent again.
+    repeat: Instant,
     /// How long a restart of the agent or its host may take; zero: it is not announced.
     restart_time: Duration,
     /// When to send the first beats, unless all monitors are resolved earlier; `None`: they were sent.
@@ -116,6 +118,7 @@ impl Agent {
             host_health,
             beat: beats_every(config.beat_interval),
             beat_interval: config.beat_interval,
+            repeat: Instant::now(),
             restart_time: config.restart_time,
             begins: Some(Instant::now() + FIRST_LOOKUP_TIMEOUT),
             monitors: Vec::new(),
@@ -165,6 +168,7 @@ impl Agent {
                     self.beat.reset_immediately();
                 }
                 _ = self.beat.tick(), if self.begins.is_none() => self.beat_all(),
+                () = sleep_until(self.repeat), if self.monitors.iter().any(MonitorLink::has_unanswered) => self.repeat_beats(),
                 Some((service, outcome)) = self.reports.recv() => self.record_check(service, outcome),
                 (message, from) = self.socket.receive() => self.receive_answer(&message, from),
                 question = next_question(self.questions.as_mut()) => {
@@ -210,6 +214,22 @@ impl Agent {
         self.beat(|_| true);
     }
 
+    /// Repeats beats that may have been lost on the way, so that loss ends no session.
+    fn repeat_beats(&mut self) {
+        let now = Instant::now();
+        self.repeat = now + repeat_after(self.beat.period());
+        let still_holds = |name: &str, beat: &Message| {
+            let is_alive = self
+                .services
+                .iter()
+                .any(|service| service.name == name && service.is_alive(now));
+            is_alive || beat.reports_failure() || beat.announces_restart()
+        };
+        for monitor in &mut self.monitors {
+            monitor.repeat(&self.socket, still_holds);
+        }
+    }
+
     /// Tells monitors that silence is planned: somebody stops the agent to restart it, or with the whole host.
     async fn announce_restart(&mut self) {
         let (silence, host_health) = (self.restart_time, self.host_health);
@@ -241,8 +261,10 @@ impl Agent {
             let Some(beat) = next(index, service, now) else {
                 continue;
             };
+            self.repeat = now + repeat_after(self.beat.period());
             for monitor in &mut self.monitors {
                 if monitor.send(&self.socket, &beat, now) {
+                    monitor.expect_answer(&service.name, beat);
                     self.metrics.beats(&service.name, monitor.name()).inc();
                 }
             }

@@ -2,7 +2,11 @@
 
 use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
-use heartprobe_core::{beat_sequence::BeatAnswer, session::USUAL_TIMEOUT, time::BootTime};
+use heartprobe_core::{
+    beat_sequence::{BeatAnswer, REPEATS},
+    session::USUAL_TIMEOUT,
+    time::BootTime,
+};
 use probe_common::{beat::BeatFate, wire::Message};
 use tokio::time::Instant;
 
@@ -29,6 +33,8 @@ pub struct MonitorLink {
     unreachable: bool,
     /// By name of the service.
     services: HashMap<String, ServiceAnswers>,
+    /// The last beat of each service that has no answer yet, and how often it is still repeated.
+    unanswered: HashMap<String, (Message, u8)>,
 }
 
 /// What a monitor has answered about a service.
@@ -52,6 +58,7 @@ impl MonitorLink {
             silent: false,
             unreachable: false,
             services: HashMap::new(),
+            unanswered: HashMap::new(),
         }
     }
 
@@ -119,6 +126,28 @@ impl MonitorLink {
         }
     }
 
+    /// Notes a beat that is to be repeated until it is answered. A monitor that has stopped answering gets each beat once.
+    pub fn expect_answer(&mut self, service: &str, beat: Message) {
+        if self.acks && !self.silent {
+            self.unanswered.insert(service.to_owned(), (beat, REPEATS));
+        }
+    }
+
+    /// Returns whether a beat waits for its answer.
+    pub fn has_unanswered(&self) -> bool {
+        !self.unanswered.is_empty()
+    }
+
+    /// Sends the unanswered beats again that `still_holds`. They keep their numbers, so no monitor counts one as lost or twice.
+    pub fn repeat(&mut self, socket: &BeatSocket, still_holds: impl Fn(&str, &Message) -> bool) {
+        let address = self.address();
+        self.unanswered.retain(|service, (beat, left)| {
+            *left -= 1;
+            let address = address.filter(|_| still_holds(service, beat));
+            address.is_some_and(|address| socket.send(beat, address).is_ok()) && *left > 0
+        });
+    }
+
     /// Forgets its answers about all other services.
     pub fn keep(&mut self, service: impl Fn(&str) -> bool) {
         self.services.retain(|name, _| service(name));
@@ -147,6 +176,7 @@ impl MonitorLink {
         now: Instant,
     ) {
         self.last_answer = Some(now);
+        self.unanswered.remove(service);
         let known = self.services.entry(service.to_owned()).or_default();
         let why = match answer {
             BeatAnswer::Acked(ack) => {

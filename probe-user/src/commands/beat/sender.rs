@@ -11,12 +11,12 @@ use heartprobe_agent::{
     status::{self, Health},
 };
 use heartprobe_core::{
-    beat_sequence::{BeatAnswer, BeatSequence, HostHealth},
+    beat_sequence::{BeatAnswer, BeatSequence, HostHealth, repeat_after},
     parse::duration::show as show_duration,
 };
 use heartprobe_sys::clock;
 use probe_common::{beat::BeatFate, wire::Message};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::textfile::{BeatCounts, Textfile};
 
@@ -25,6 +25,9 @@ const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The same when one monitor is found.
 pub const LOOKUP_GRACE: Duration = Duration::from_millis(250);
+
+/// A monitor that has acknowledged none of so many beats gets no repeats.
+const RECENT_ACK: u32 = 3;
 
 /// How often the host's health is read at most.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
@@ -149,13 +152,16 @@ impl Sender {
         }
         let mut tick = beats_every(interval);
         let mut beats = 0;
+        // The last beat if it asked for an ack, and when it is sent again.
+        let (mut last, mut repeat) = (None, Instant::now());
         loop {
             tokio::select! {
                 // No beat is sent when the end is known.
                 biased;
                 value = &mut end => return Some(value),
                 _ = tick.tick() => {
-                    self.beat(|_| true);
+                    last = Some(self.beat(|_| true)).filter(Message::wants_ack);
+                    repeat = Instant::now() + repeat_after(tick.period());
                     beats += 1;
                     if most.is_some_and(|most| beats >= most) {
                         return None;
@@ -169,8 +175,28 @@ impl Sender {
                         tick = beats_every(expected);
                     }
                 }
+                () = sleep_until(repeat), if last.is_some() => {
+                    last = last.filter(|beat| self.repeat(beat));
+                    repeat = Instant::now() + repeat_after(tick.period());
+                }
             }
         }
+    }
+
+    /// Sends a beat again to the monitors that have acknowledged a recent one, but not this one. Returns whether there were any.
+    fn repeat(&self, beat: &Message) -> bool {
+        let lacks = |to: &&MonitorBeats| {
+            to.refused.is_none() && (1..=RECENT_ACK).contains(&beat.seq.saturating_sub(to.acked))
+        };
+        let addresses = self
+            .monitors
+            .iter()
+            .filter(lacks)
+            .filter_map(|to| to.endpoint.address());
+        addresses
+            .filter(|&address| self.socket.send(beat, address).is_ok())
+            .count()
+            > 0
     }
 
     /// Makes all further beats report this, and ask for acks. Only these count.
@@ -181,8 +207,8 @@ impl Sender {
         }
     }
 
-    /// Sends the next beat to these monitors.
-    pub fn beat(&mut self, to_which: impl Fn(&MonitorBeats) -> bool) {
+    /// Sends the next beat to these monitors, and returns it.
+    pub fn beat(&mut self, to_which: impl Fn(&MonitorBeats) -> bool) -> Message {
         if self
             .health_read
             .is_none_or(|health_read| health_read.elapsed() >= HEALTH_INTERVAL)
@@ -229,6 +255,7 @@ impl Sender {
             }
         }
         self.write_textfile();
+        beat
     }
 
     /// Receives acks until there is nothing more to wait for, or the time is over. Returns `true` in the first case.
