@@ -8,7 +8,10 @@ use anyhow::Result;
 use crate::process::{self, cargo};
 
 /// The tests that simulate.
-const TESTS: [&str; 8] = [
+const TESTS: [&str; 11] = [
+    "tests::loss::time_to_a_loss_incident",
+    "tests::loss::false_deaths_by_loss",
+    "tests::loss::background_loss_opens_nothing_in_a_month",
     "tests::every_opinion_is_correct_in_long_runs",
     "simulation::tests::cluster_finds_every_death_and_reports_no_false_one",
     "tests::cluster_acts_on_dead_hosts_within_the_limits",
@@ -44,6 +47,7 @@ pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
         "heartprobe-actions",
         "heartprobe-cluster",
         "heartprobe-core",
+        "heartprobe-incidents",
         "heartprobe-prober",
         "heartprobe-state",
         "probe-common",

@@ -139,6 +139,7 @@ impl Prober {
                 if self.was_own(target) {
                     self.live.observed.target_states.clear(target);
                     self.live.observed.paths.clear(target);
+                    self.live.observed.quality.clear(target);
                     self.live.observed.rtt_histograms.clear(target);
                     self.live.observed.recent_pings.clear(target);
                     self.live.table.clocks()[target].clear();

@@ -95,13 +95,13 @@ impl Prober {
             }
             prefetch(&self.live, ended.iter().map(|flight| flight.target));
             for flight in ended.drain(..) {
-                self.suspect(SuspicionReason::Silent, flight);
+                self.suspect(SuspicionReason::Silent, flight, read_until);
             }
         }
     }
 
     /// Suspects the target of a ping, because of this sign that it is silent.
-    pub(super) fn suspect(&mut self, reason: SuspicionReason, flight: PingInFlight) {
+    pub(super) fn suspect(&mut self, reason: SuspicionReason, flight: PingInFlight, now: Moment) {
         let row = &self.live.table.rows()[flight.target];
         let Some(plan) = self.confirmations.plan(row.class()) else {
             return;
@@ -122,6 +122,7 @@ impl Prober {
             if self.fleet.classes[row.class().get()].witnesses > 0 {
                 self.witnesses.ask_about(flight.target);
             }
+            self.begin_retries(flight, now);
         }
     }
 

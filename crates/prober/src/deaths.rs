@@ -83,11 +83,7 @@ impl Prober {
         {
             return;
         }
-        let last_ping = PingInFlight {
-            target,
-            seq: row.sent(),
-            at: found.saturating_sub(timeout),
-        };
+        let last_ping = PingInFlight::new(target, row.sent(), found.saturating_sub(timeout));
         if self.may_have_lost(row, last_ping) {
             self.need_return_link(row);
             ping_state = PingState::in_state(State::Unknown);

@@ -7,7 +7,7 @@ use heartprobe_core::{
     in_flight::PingInFlight,
     outages::Port,
     time::Moment,
-    verdict::{Outcome, State},
+    verdict::{Outcome, PingState, State},
 };
 use heartprobe_state::engine::BATCH;
 use probe_common::{
@@ -50,10 +50,14 @@ impl Prober {
         if !row.is_open(flight.seq) || !self.has_target(flight.target) {
             return;
         }
+        let before = self.live.observed.target_states.get(flight.target);
         let outcome = match row.answer(flight.seq) {
             PingAnswer::Good if self.is_overloaded(row) => Outcome::Loaded,
             PingAnswer::Good => Outcome::Good,
             PingAnswer::Late => Outcome::Late,
+            PingAnswer::None if flight.is_retry || self.was_overtaken(row, flight, before) => {
+                return self.count_without_verdict(row, flight, before);
+            }
             PingAnswer::None if self.claim_lost_frame(row, flight) => {
                 self.metrics.pings.unsent.inc();
                 Outcome::Unsent
@@ -67,52 +71,88 @@ impl Prober {
                 None => return,
             },
         };
-        if let Some(host) = self.services.hosts.get_mut(flight.target) {
-            match outcome {
-                Outcome::Missed
-                    if self.live.observed.target_states.get(flight.target).missed == 0 =>
-                {
-                    host.missed = flight.at;
-                }
-                Outcome::Missed | Outcome::Unsent => {}
-                Outcome::Good | Outcome::Loaded | Outcome::Late => host.answered = flight.at,
-            }
-        }
-        let path = self.ports.path(flight.seq);
         match outcome {
-            Outcome::Missed => {
-                self.live.observed.recent_pings.add(flight.target, None);
-                self.live.observed.paths.record_miss(flight.target, path);
-                self.rejections.miss(flight, address(row));
-                if self.fleet.classes[row.class().get()].witnesses > 0 {
-                    self.witnesses.miss(flight.target, flight.seq);
-                }
-            }
-            Outcome::Good | Outcome::Loaded | Outcome::Late => {
-                self.witnesses.answer(flight.target, flight.seq, now);
-                self.rejections.forget(flight.target);
-                self.live.observed.paths.record_answer(flight.target, path);
-                self.live
-                    .observed
-                    .target_states
-                    .see_boot(flight.target, row.boot());
-                let (_, rtt_ns) = row.pong();
-                self.live
-                    .observed
-                    .recent_pings
-                    .add(flight.target, Some(rtt_ns));
-                if self.fleet.classes[row.class().get()].own_histogram {
-                    self.live
-                        .observed
-                        .rtt_histograms
-                        .observe(flight.target, row.pong());
-                }
-            }
+            Outcome::Missed => self.record_miss(row, flight, before),
             Outcome::Unsent => {}
+            _ => self.record_answer(row, flight, before, now),
+        }
+        // Only the first answered retry counts, or they would make a slow host overloaded at once.
+        if flight.is_retry && before.missed == 0 {
+            return;
         }
         self.judge(flight.target, row.class(), outcome, now);
         if outcome == Outcome::Missed {
-            self.suspect(SuspicionReason::Missed, flight);
+            self.suspect(SuspicionReason::Missed, flight, now);
+            let class = &self.fleet.classes[row.class().get()];
+            if before.missed == 0 && class.confirm_interval.is_none() {
+                self.begin_retries(flight, now);
+            }
+        }
+    }
+
+    /// Returns whether a silent target has answered a later ping, which ends its run of missed pings when it is judged.
+    fn was_overtaken(&self, row: &Row, flight: PingInFlight, before: PingState) -> bool {
+        before.missed > 0
+            && row.pong().0 > flight.seq
+            && self.fleet.classes[row.class().get()].retries
+    }
+
+    /// Counts an unanswered ping that says nothing about its target's state.
+    fn count_without_verdict(&self, row: &Row, flight: PingInFlight, before: PingState) {
+        if !self.may_have_lost(row, flight) {
+            let group = self.fleet.classes[row.class().get()].group;
+            self.metrics.count_missed(group, before.state);
+            let path = self.ports.path(flight.seq);
+            self.live.observed.paths.record_miss(flight.target, path);
+        }
+    }
+
+    fn record_miss(&mut self, row: &Row, flight: PingInFlight, before: PingState) {
+        let (target, observed) = (flight.target, &self.live.observed);
+        if let Some(host) = self
+            .services
+            .hosts
+            .get_mut(target)
+            .filter(|_| before.missed == 0)
+        {
+            host.missed = flight.at;
+        }
+        observed.recent_pings.add(target, None);
+        observed
+            .paths
+            .record_miss(target, self.ports.path(flight.seq));
+        self.rejections.miss(flight, address(row));
+        if self.fleet.classes[row.class().get()].witnesses > 0 {
+            self.witnesses.miss(target, flight.seq);
+        }
+    }
+
+    fn record_answer(&mut self, row: &Row, flight: PingInFlight, before: PingState, now: Moment) {
+        let (target, observed) = (flight.target, &self.live.observed);
+        let class = &self.fleet.classes[row.class().get()];
+        if let Some(host) = self.services.hosts.get_mut(target) {
+            host.answered = flight.at;
+        }
+        // A retry leaves together with the requests to witnesses, and outdates their reports.
+        self.witnesses
+            .answer(target, flight.seq + u32::from(flight.is_retry), now);
+        self.rejections.forget(target);
+        observed
+            .paths
+            .record_answer(target, self.ports.path(flight.seq));
+        observed.target_states.see_boot(target, row.boot());
+        // A host that was dead or is still booting has had an outage, not loss.
+        let was_alive = before.missed < class.policy.dead_after
+            && !matches!(before.state, State::Dead | State::Pending | State::Unknown);
+        let lost = if was_alive { before.missed } else { 0 };
+        observed
+            .target_states
+            .record_loss(target, lost, !flight.is_retry, class.loss);
+        if !flight.is_retry {
+            observed.recent_pings.add(target, Some(row.pong().1));
+        }
+        if class.own_histogram {
+            observed.rtt_histograms.observe(target, row.pong());
         }
     }
 

@@ -2,7 +2,7 @@
 //! and receives, a [`Clock`] gives the time, and a driver calls [`Prober::turn`].
 //!
 //! Each turn reads what was received, sends the pings that are due, and judges the pings whose timeout has ended and the services
-//! that are due; silent targets then get their confirming pings. The order matters: after a stall, pongs that waited in the sockets,
+//! that are due; silent targets then get their confirming pings and retries. The order matters: after a stall, pongs that waited in the sockets,
 //! with the kernel's time, are read before their pings are judged. So a stalled monitor raises no false alarm.
 
 #![forbid(unsafe_code)]
@@ -16,6 +16,7 @@ mod judge;
 mod opinion;
 mod pace;
 mod parents;
+mod retries;
 mod send;
 mod services;
 mod sessions;
@@ -51,7 +52,7 @@ use probe_common::{
 
 use self::{
     changes::Transition, confirm::Confirmations, deaths::PendingDeaths, fitness::Fitness,
-    pace::Pace, services::Services, share::BeatTargets, witnesses::Witnesses,
+    pace::Pace, retries::Retries, services::Services, share::BeatTargets, witnesses::Witnesses,
 };
 pub use self::{services::DirectoryChange, share::ProberShare};
 
@@ -115,6 +116,7 @@ pub struct Prober {
     schedule: Schedule,
     flights: PingsInFlight,
     confirmations: Confirmations,
+    retries: Retries,
     witnesses: Witnesses,
     rejections: Rejections,
     outages: LocalOutages,
@@ -158,6 +160,7 @@ impl Prober {
             schedule: Schedule::new(),
             flights: PingsInFlight::default(),
             confirmations: Confirmations::default(),
+            retries: Retries::default(),
             witnesses: Witnesses::default(),
             rejections: Rejections::default(),
             outages: LocalOutages::default(),
@@ -239,6 +242,7 @@ impl Prober {
         self.judge_deaths(progress.beats_until, now);
 
         self.confirm(progress.pongs_until, engine, clock)?;
+        self.retry(engine, clock)?;
         self.check_fitness(now);
         Ok(())
     }
@@ -257,6 +261,7 @@ impl Prober {
             self.schedule.next_due(),
             evaluation,
             self.confirmations.next_turn(),
+            self.retries.next_turn(),
             self.services.next_check(),
             self.witnesses.next_turn(now),
         ];

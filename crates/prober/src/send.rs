@@ -21,6 +21,8 @@ pub(super) enum PingReason {
     Schedule,
     /// Their targets seem silent.
     Confirmation,
+    /// Loss may explain the silence of their targets.
+    Retry,
 }
 
 impl Prober {
@@ -71,7 +73,7 @@ impl Prober {
         }
         self.departures = departures;
         for target in unreached {
-            self.unsent(target, now);
+            self.unsent(target, reason, now);
         }
         Ok(())
     }
@@ -87,19 +89,30 @@ impl Prober {
         let row = &self.live.table.rows()[target];
         if !left {
             row.cancel(seq);
-            self.unsent(target, now);
+            self.unsent(target, reason, now);
             return;
         }
         self.live.observed.target_states.count_ping(target);
         let class = &self.classes[row.class()];
-        let flight = PingInFlight { target, seq, at };
+        let is_retry = reason == PingReason::Retry;
+        let flight = PingInFlight {
+            target,
+            seq,
+            at,
+            is_retry,
+        };
         self.flights.push(class.timeout_ns.into(), flight);
-        if reason == PingReason::Schedule {
-            self.confirmations.watch(row.class(), flight);
+        match reason {
+            PingReason::Schedule => self.confirmations.watch(row.class(), flight),
+            PingReason::Confirmation => {}
+            PingReason::Retry => self.metrics.pings.retries.inc(),
         }
     }
 
-    fn unsent(&mut self, target: TargetIndex, now: Moment) {
+    fn unsent(&mut self, target: TargetIndex, reason: PingReason, now: Moment) {
+        if reason == PingReason::Retry {
+            return self.metrics.pings.retries_skipped.inc();
+        }
         self.metrics.pings.unsent.inc();
         let class = self.live.table.rows()[target].class();
         self.judge(target, class, Outcome::Unsent, now);

@@ -1,5 +1,7 @@
 //! Judges services by their beats: each when its session could have changed, by one look at its row.
 
+use std::time::Duration;
+
 use heartprobe_core::{
     cause::Cause,
     heard_beat::HeardBeat,
@@ -53,7 +55,8 @@ impl Prober {
             return;
         };
         let (target, is_new) = (known.target, Moment(newest.at) > known.checked);
-        let limits = known.limits(newest, before);
+        let mut limits = known.limits(newest, before);
+        limits.timeout += self.allowance_for_loss(known, limits);
         let has_failed = known.has_failed(newest);
         let is_planned = known.memory.restart.until(newest.seq) > now;
         let interface = self.beat_interface(known);
@@ -118,6 +121,26 @@ impl Prober {
             });
         }
         self.conclude(target, live.observed.target_states.get(target), now);
+    }
+
+    /// Returns how much longer a session lasts because the path from its host loses packets, ns. A sender that asks for acks needs
+    /// none: it repeats a lost heartbeat.
+    fn allowance_for_loss(&self, known: &ServiceSession, limits: SilenceLimits) -> u64 {
+        let states = &self.live.observed.target_states;
+        let class = &self.fleet.classes[self.live.table.rows()[known.target].class().get()];
+        if known.wants_acks
+            || limits.is_job()
+            || !class.retries
+            || !class.pinged
+            || states.get(known.target).state == State::Dead
+        {
+            return 0;
+        }
+        let interval = Duration::from_nanos(limits.interval);
+        states
+            .loss(known.target)
+            .session_extension(interval)
+            .as_nanos() as u64
     }
 
     /// Returns why a service of this target is in a state, if its beats alone decided.

@@ -1,5 +1,6 @@
 //! Tests the prober as a whole, in virtual time.
 
+mod loss;
 mod simulation;
 
 use std::{
@@ -42,8 +43,16 @@ fn every_opinion_on_icmp_targets_is_correct() {
 }
 
 #[test]
+fn every_opinion_with_retries_is_correct() {
+    for seed in 0..12 {
+        hold(Scenario::busy(seed).with_retries());
+    }
+}
+
+#[test]
 fn dead_switch_is_one_death() {
     for seed in 0..12 {
+        hold(Scenario::behind_a_switch(seed).with_retries());
         hold(Scenario::behind_a_switch(seed));
     }
 }
@@ -198,6 +207,7 @@ fn every_opinion_is_correct_with_seeds_that_failed() {
 fn confirmation_sends_no_more_pings_than_needed() {
     let settings = Class {
         confirm_interval: Some(std::time::Duration::from_millis(500)),
+        retries: false,
         ..usual_settings(60)
     };
     let pings = |cause| {
@@ -254,15 +264,31 @@ fn every_opinion_is_correct_in_long_runs() {
         first..first + seeds,
         Scenario::behind_a_switch,
     );
+    hold_all("with retries", first..first + seeds, |seed| {
+        Scenario::busy(seed).with_retries()
+    });
+    hold_all(
+        "with retries, behind a switch",
+        first..first + seeds,
+        |seed| Scenario::behind_a_switch(seed).with_retries(),
+    );
     let calm = host_hours.div_ceil(100_000);
     hold_all("mostly well", first..first + calm, |seed| {
-        Scenario::calm(seed, 10_000, 10)
+        Scenario::calm(seed, 10_000, 10).with_retries()
     });
 }
 
 /// Runs a scenario for each seed, on all CPUs, and prints the totals.
 fn hold_all(fleets: &str, seeds: Range<u64>, scenario: impl Fn(u64) -> Scenario + Sync) {
-    let begin = Instant::now();
+    let (begin, count) = (Instant::now(), seeds.end - seeds.start);
+    let sum = sum_of(seeds, scenario);
+    eprintln!(
+        "fleets {fleets}: {count} seeds, {sum} in {:.1} s",
+        begin.elapsed().as_secs_f64()
+    );
+}
+
+fn sum_of(seeds: Range<u64>, scenario: impl Fn(u64) -> Scenario + Sync) -> Figures {
     let next = AtomicU64::new(seeds.start);
     let work = || {
         let mut sum = Figures::default();
@@ -282,6 +308,5 @@ fn hold_all(fleets: &str, seeds: Range<u64>, scenario: impl Fn(u64) -> Scenario 
             sum.add(&thread.join().unwrap());
         }
     });
-    let (count, seconds) = (seeds.end - seeds.start, begin.elapsed().as_secs_f64());
-    eprintln!("fleets {fleets}: {count} seeds, {sum} in {seconds:.1} s");
+    sum
 }

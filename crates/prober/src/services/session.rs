@@ -41,6 +41,8 @@ pub(crate) struct ServiceSession {
     pub(crate) memory: Arc<SessionMemory>,
     /// Whether its newest beat was told by another monitor, and it was not judged since.
     pub(crate) is_told: bool,
+    /// Whether the first beat of its session asked for an ack.
+    pub(crate) wants_acks: bool,
     /// Since when its current sender has beaten; 0: it had beaten before another one took its place for a while.
     since: Moment,
     /// A second sender, if there is one.
@@ -83,6 +85,7 @@ impl ServiceSession {
             next_check: Moment(0),
             memory: Arc::default(),
             is_told: false,
+            wants_acks: false,
             since: now,
             rival: None,
             first_seq: 0,
@@ -218,6 +221,7 @@ impl ServiceSession {
             senders: std::mem::take(&mut memory.senders),
             ..SessionMemory::default()
         };
+        self.wants_acks = first.wants_ack();
         self.first_seq = first.seq;
         self.settled = first.seq;
         self.newest = (first.seq, now);

@@ -17,7 +17,7 @@ pub mod scenario;
 mod senders;
 mod shrink;
 
-use std::{fmt, rc::Rc, sync::Arc, time::Duration};
+use std::{collections::HashMap, fmt, rc::Rc, sync::Arc, time::Duration};
 
 use heartprobe_core::{
     fleet::{Capacity, Class, Fleet, Stage, UnknownServices, plan},
@@ -27,7 +27,7 @@ use heartprobe_core::{
 };
 use heartprobe_state::{metrics::MonitorMetrics, snapshot::Live, table::Table};
 use heartprobe_sys::network::Link;
-use probe_common::index::{HopIndex, InterfaceIndex};
+use probe_common::index::{HopIndex, InterfaceIndex, TargetIndex};
 
 pub use self::shrink::shrink;
 use self::{
@@ -57,6 +57,9 @@ pub struct Figures {
     pub opinions: u64,
     /// How often a host was held dead.
     pub deaths: u64,
+    /// For how long hosts were held dead that came back, and how often a service was, ns.
+    pub dead_time: u64,
+    pub service_deaths: u64,
     /// For each host the time that passed, ns.
     pub host_time: u128,
 }
@@ -67,6 +70,8 @@ impl Figures {
         self.turns += other.turns;
         self.opinions += other.opinions;
         self.deaths += other.deaths;
+        self.dead_time += other.dead_time;
+        self.service_deaths += other.service_deaths;
         self.host_time += other.host_time;
     }
 }
@@ -143,6 +148,8 @@ struct World<'a> {
     room: Capacity,
     /// When the prober turned last, ns.
     turned: u64,
+    /// Since when targets are held dead, ns.
+    dead: HashMap<TargetIndex, u64>,
     figures: Figures,
 }
 
@@ -183,6 +190,7 @@ impl<'a> World<'a> {
             fleet: Arc::default(),
             room,
             turned: SECOND,
+            dead: HashMap::new(),
             figures: Figures::default(),
         }
     }
@@ -225,6 +233,14 @@ impl<'a> World<'a> {
                     self.figures.opinions += 1;
                     let is_death = service.is_none() && state == State::Dead;
                     self.figures.deaths += u64::from(is_death);
+                    self.figures.service_deaths +=
+                        u64::from(service.is_some() && state == State::Dead);
+                    if is_death {
+                        self.dead.insert(target, now);
+                    } else if service.is_none() {
+                        self.figures.dead_time +=
+                            self.dead.remove(&target).map_or(0, |since| now - since);
+                    }
                     let (network, senders) = (&self.network, &self.senders);
                     self.oracle
                         .judge(target, service, state, network, senders, times)?;

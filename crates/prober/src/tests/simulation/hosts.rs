@@ -28,7 +28,7 @@ pub struct SentPing {
 }
 
 /// So many of a host's last pings are known.
-const KNOWN: usize = 16;
+const KNOWN: usize = 256;
 
 #[derive(Clone, Debug)]
 pub struct SimulatedHost {
@@ -39,6 +39,14 @@ pub struct SimulatedHost {
     pub cut: u16,
     pub delay: u64,
     pub loss: u64,
+    /// The mean lengths of bursts of loss and of the time between them, ns, and the shortest time between two answers.
+    bursts: Option<[u64; 2]>,
+    rate_limit: u64,
+    /// Whether a burst lasts, and until when that stays so; when the rate limit allows the next answer, ns.
+    burst: (bool, u64),
+    next_answer: u64,
+    /// Whether it has ever left a ping unanswered.
+    pub has_missed: bool,
     pub twice: u16,
     pub load: u16,
     pub moved: u16,
@@ -70,6 +78,11 @@ impl SimulatedHost {
             cut: 0,
             delay: 0,
             loss: 0,
+            bursts: None,
+            rate_limit: 0,
+            burst: (true, 0),
+            next_answer: 0,
+            has_missed: false,
             twice: 0,
             load: 0,
             moved: 0,
@@ -109,6 +122,12 @@ impl SimulatedHost {
             Trouble::Cut(_) => change(&mut self.cut),
             Trouble::Delay(_, delay) => add(&mut self.delay, delay),
             Trouble::Loss(_, percent) => add(&mut self.loss, percent),
+            Trouble::Bursts(_, percent, length) => {
+                self.bursts = begins.then_some([length * (100 - percent) / percent, length]);
+            }
+            Trouble::RateLimit(_, time) => {
+                (self.rate_limit, self.next_answer) = (if begins { time } else { 0 }, 0);
+            }
             Trouble::Twice(_) => change(&mut self.twice),
             Trouble::Load(_) => change(&mut self.load),
             Trouble::Absent(_) | Trouble::Moved(_) => {
@@ -122,6 +141,25 @@ impl SimulatedHost {
             _ => return,
         }
         change(&mut self.troubles);
+    }
+
+    /// Returns whether some of its pings are lost by chance.
+    pub const fn is_lossy(&self) -> bool {
+        self.loss > 0 || self.bursts.is_some() || self.rate_limit > 0
+    }
+
+    /// Returns whether a ping at `now` (ns) escapes bursts of loss and the rate limit.
+    pub fn admits(&mut self, now: u64) -> bool {
+        while let Some(means) = self.bursts.filter(|_| self.burst.1 <= now) {
+            let uniform = (self.draws.below(1 << 53) + 1) as f64 / (1_u64 << 53) as f64;
+            let length = -uniform.ln() * means[usize::from(!self.burst.0)] as f64;
+            self.burst = (!self.burst.0, self.burst.1 + length as u64);
+        }
+        let is_admitted = !(self.bursts.is_some() && self.burst.0) && now >= self.next_answer;
+        if is_admitted {
+            self.next_answer = now + self.rate_limit;
+        }
+        is_admitted
     }
 
     /// CPU load and memory used as its messages tell them.

@@ -288,7 +288,9 @@ impl SimulatedNetwork {
             return false;
         }
         let host = &mut self.hosts[number as usize];
-        let trip = host.round_trip().filter(|_| host.blocked == 0);
+        let trip = host
+            .round_trip()
+            .filter(|_| host.blocked == 0 && host.admits(now));
         let received = now + trip.unwrap_or(0);
         let outcome = match trip.filter(|&trip| trip <= class.timeout_ns.into()) {
             Some(trip) if trip > class.late_after_ns.into() => TrueOutcome::Late,
@@ -301,6 +303,7 @@ impl SimulatedNetwork {
         let port = PORTS.index(round, seq);
         let is_lost_here = self.is_lost_here(links, port, now, received);
         let host = &mut self.hosts[number as usize];
+        host.has_missed |= is_lost_here || matches!(outcome, TrueOutcome::Lost | TrueOutcome::Any);
         if is_lost_here {
             // By which interface a host answers is not known before it has.
             if host.answered == 0 && links[0] != links[1] {

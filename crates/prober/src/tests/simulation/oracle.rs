@@ -59,6 +59,8 @@ pub struct ServiceTruth {
     announced: u64,
     /// How long it takes until the silence of its host's switch is noticed, ns; 0 without one.
     switch: u64,
+    /// How many further beats may be missing because its host loses pings.
+    excused: u64,
 }
 
 impl ServiceTruth {
@@ -248,6 +250,11 @@ impl<'a> Oracle<'a> {
                 may_be_quiet_until: sender.quiet_until(),
                 announced: sender.announced(),
                 switch,
+                excused: if class.retries && (simulated.has_missed || simulated.troubles > 0) {
+                    10
+                } else {
+                    0
+                },
             }
         });
         beating.collect()

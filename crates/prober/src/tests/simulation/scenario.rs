@@ -61,6 +61,10 @@ pub enum Trouble {
     Delay(u32, u64),
     /// So many percent of all messages are lost.
     Loss(u32, u64),
+    /// So many percent of pings are lost, in bursts that last so many ns on average (Gilbert-Elliott).
+    Bursts(u32, u64, u64),
+    /// At most one ping is answered in so many ns.
+    RateLimit(u32, u64),
     /// Each message comes twice.
     Twice(u32),
     /// The host tells of a load above its policy's.
@@ -98,6 +102,8 @@ impl Trouble {
             | Self::Cut(host)
             | Self::Delay(host, _)
             | Self::Loss(host, _)
+            | Self::Bursts(host, _, _)
+            | Self::RateLimit(host, _)
             | Self::Twice(host)
             | Self::Load(host)
             | Self::ServiceOff(host, _)
@@ -250,6 +256,14 @@ impl Scenario {
             });
         }
         scenario
+    }
+
+    /// The same with retries for silent hosts.
+    pub fn with_retries(mut self) -> Self {
+        for class in self.groups.as_flattened_mut() {
+            class.retries = true;
+        }
+        self
     }
 
     /// The same with hosts that have no reflector.
@@ -502,6 +516,7 @@ fn settings(group: u32, draws: &mut Draws) -> Class {
         services: (0..names).map(service).collect(),
         confirm_interval: (draws.below(2) == 0).then(|| Duration::from_nanos(confirm)),
         witnesses: draws.pick(&[0, 1, 3]),
+        retries: false,
         ..Class::default()
     }
 }

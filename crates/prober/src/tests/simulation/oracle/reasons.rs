@@ -37,7 +37,10 @@ pub fn is_target_justified(
             service.heard + limits.timeout <= host.hidden_since
                 || now >= host.hidden_until + limits.timeout + RECHECK
         });
-        is_silent(service, RECHECK + service.switch) && is_counted && !service.announces
+        is_silent(service, RECHECK + service.switch)
+            && is_counted
+            && service.excused == 0
+            && !service.announces
     };
     match to {
         // Its services have not beaten since they were configured.

@@ -105,7 +105,7 @@ impl Expectation {
             return self.expect(ANY, now);
         };
         let limits = service.policy.limits(0);
-        if host.loss > 0 {
+        if host.is_lossy() {
             self.expect(ANY, now);
         } else if beating.runs {
             self.expect(
@@ -159,7 +159,7 @@ impl Expectation {
                 + SLACK
         });
 
-        if host.loss > 0 {
+        if host.is_lossy() && (host.off == 0 || !services.is_empty()) {
             return self.expect(ANY, begin);
         }
         if !class.pinged {
@@ -235,6 +235,7 @@ fn silence(limits: SilenceLimits, services: &[ServiceTruth], now: u64) -> u64 {
         Some(noticed) => limits.timeout.max(limits.interval + noticed),
     };
     let silences = services.iter().map(|service| {
+        let timeout = timeout + service.excused * limits.interval;
         let told = service.may_be_quiet_until.saturating_sub(now);
         let untold = match service.announced {
             0 => timeout,
