@@ -25,6 +25,7 @@ mod observation;
 mod orders;
 mod pace;
 mod permission;
+mod reasons;
 mod runner;
 mod selection;
 mod storage;
@@ -40,7 +41,6 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_core::verdict::State;
 use heartprobe_incidents::Severity;
 use heartprobe_state::{leadership::Leadership, metrics::MonitorMetrics, snapshot::Live};
 use heartprobe_sys::threads;
@@ -83,10 +83,8 @@ pub struct ActionRule {
     pub trigger: Trigger,
     /// Whom it covers.
     pub scope: Scope,
-    /// The states that it acts on.
-    pub states: Vec<State>,
-    /// Whether it acts on all targets in maintenance.
-    pub in_maintenance: bool,
+    /// The states and conditions that it acts on.
+    pub states: Vec<ReportedState>,
     /// How long a target must have been in one of them.
     pub wait: Duration,
     /// What keeps it from acting on too many.

@@ -39,7 +39,10 @@ pub fn incident_event(
         IncidentKind::Down => State::Dead,
         IncidentKind::Zombie | IncidentKind::Service => State::Zombie,
         IncidentKind::Slow => State::Overloaded,
-        IncidentKind::Flapping | IncidentKind::Disputed => State::Critical,
+        IncidentKind::Loss
+        | IncidentKind::Mtu
+        | IncidentKind::Flapping
+        | IncidentKind::Disputed => State::Critical,
     };
     let event = ActionEvent::new(rule, action, &subject(&report.id), SystemTime::now());
     ActionEvent {
@@ -196,7 +199,6 @@ mod tests {
                 trigger: Trigger::Incidents(vec![Severity::Critical]),
                 scope: Scope::default(),
                 states: Vec::new(),
-                in_maintenance: false,
                 wait: Duration::ZERO,
                 limits: ActionLimits::default(),
                 dry_run: false,

@@ -20,7 +20,6 @@ use heartprobe_state::{
     leadership::Term,
     orders::SharedOrders,
     overview::{Overview, SubjectReading},
-    verdicts::Verdict,
 };
 use tokio::task::{AbortHandle, JoinHandle};
 
@@ -106,31 +105,6 @@ impl From<JoinHandle<()>> for AbortOnDrop {
 impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
-    }
-}
-
-impl ActionRule {
-    /// Returns why it acts on somebody: the state, or maintenance. `None`: it does not.
-    fn reason(&self, verdict: Verdict, in_maintenance: bool) -> Option<ReportedState> {
-        let state = verdict.state();
-        let is_wrong = self.states.contains(&state);
-        let in_maintenance = in_maintenance && self.in_maintenance;
-        is_wrong
-            .then_some(state.into())
-            .or(in_maintenance.then_some(ReportedState::Maintenance))
-    }
-
-    /// Returns whether it leaves somebody in this case to the people who work on the host.
-    fn waits(&self, in_maintenance: bool) -> bool {
-        in_maintenance && !self.in_maintenance && !self.action.policy().steers
-    }
-
-    /// Returns whether what is to begin may be done to somebody, for the first time or again: not to who answers, or is left to
-    /// people. Whoever is `unknown` stays as they are.
-    fn may_begin(&self, known: &SubjectReading<'_>) -> bool {
-        let in_maintenance = known.maintenance.is_some();
-        let reason = self.reason(known.verdict, in_maintenance);
-        !self.waits(in_maintenance) && (reason.is_some() || !known.verdict.state().is_up())
     }
 }
 
@@ -463,15 +437,30 @@ impl RuleRunner {
         now: Moment,
     ) -> Vec<Candidate> {
         let active = self.selection.active();
+        let lossy = if self.rule.states.contains(&ReportedState::Lossy) {
+            overview.lossy_targets()
+        } else {
+            Vec::new()
+        };
         let targets = self.coverage.targets.iter().filter_map(|&index| {
             let verdict = overview.verdict(index);
             let in_maintenance = overview.maintenance.contains_key(&index);
-            self.rule.reason(verdict, in_maintenance)?;
+            let reason = self.rule.reason(
+                verdict.state(),
+                lossy.binary_search(&index).is_ok(),
+                in_maintenance,
+            )?;
+            // The selection remembers when it first saw a condition.
+            let since = if reason == ReportedState::Lossy {
+                now
+            } else {
+                verdict.since()
+            };
             let subject = Subject::Target(self.fleet.id_of(self.fleet.target(index)?));
             let is_observed = observation.is_enough(index, None, verdict.state(), now);
             (is_observed || active.contains(&subject)).then(|| Candidate {
                 subject,
-                since: (!self.rule.waits(in_maintenance)).then(|| verdict.since()),
+                since: (!self.rule.waits(in_maintenance)).then_some(since),
                 is_up: false,
             })
         });
@@ -479,7 +468,7 @@ impl RuleRunner {
             let verdict = overview.service_verdict(index);
             let service = self.fleet.service(index)?;
             let in_maintenance = overview.maintenance.contains_key(&service.target);
-            self.rule.reason(verdict, in_maintenance)?;
+            self.rule.reason(verdict.state(), false, in_maintenance)?;
             let id = ServiceId {
                 target: self.fleet.id_of(self.fleet.host_of(service)?),
                 service: service.name.clone(),
@@ -510,7 +499,7 @@ impl RuleRunner {
             }
             let known = known.filter(is_covered);
             let is_left = |known: &SubjectReading<'_>| {
-                let reason = self.rule.reason(known.verdict, known.maintenance.is_some());
+                let reason = self.rule.reason_for(known);
                 reason.is_none() && (known.is_flapping || !known.verdict.state().is_up())
             };
             if let Some(known) = known.filter(is_left) {
@@ -584,7 +573,7 @@ impl RuleRunner {
     fn follow(&mut self, overview: &Overview<'_>, subject: &Subject, now: Moment) -> usize {
         let reason = overview.find(subject).and_then(|known| {
             let in_maintenance = known.maintenance.is_some();
-            let reason = self.rule.reason(known.verdict, in_maintenance);
+            let reason = self.rule.reason_for(&known);
             reason.filter(|_| !self.rule.waits(in_maintenance))
         });
         let told = self.orders.newest(subject).map(|order| order.to);
@@ -609,12 +598,19 @@ impl RuleRunner {
             event = event.about(&overview.fleet, known.target);
             event.to = known.verdict.state().into();
             event.cause = known.cause.to_string();
-            if let Some(maintenance) = known.maintenance
-                && action == ActionPhase::Start
-                && self.rule.reason(known.verdict, true) == Some(ReportedState::Maintenance)
-            {
-                event.to = ReportedState::Maintenance;
-                event.cause.clone_from(&maintenance.reason);
+            let reason = self
+                .rule
+                .reason_for(&known)
+                .filter(|_| action == ActionPhase::Start);
+            event.to = reason.unwrap_or(event.to);
+            match (event.to, known.maintenance, known.loss) {
+                (ReportedState::Maintenance, Some(window), _) => {
+                    event.cause.clone_from(&window.reason);
+                }
+                (ReportedState::Lossy, _, Some(loss)) => {
+                    event.cause = format!("loses {:.0} % of pings", 100.0 * loss);
+                }
+                _ => {}
             }
             let since = overview.time(known.verdict.since());
             event.since = humantime::format_rfc3339_millis(since).to_string();

@@ -11,6 +11,7 @@ use heartprobe_core::{
     cause::Cause,
     fleet::{Class, Fleet, Group, Name, Target},
     time::{BootTime, Moment},
+    verdict::State,
 };
 use heartprobe_state::{
     leadership::Term, maintenance::MaintenanceWindow, orders::TargetOrders, table::Table,
@@ -180,8 +181,7 @@ impl ActingCluster {
             name: "restart".into(),
             trigger: crate::Trigger::Verdicts,
             scope: Scope::default(),
-            states: vec![State::Dead],
-            in_maintenance: false,
+            states: vec![State::Dead.into()],
             wait: Duration::from_millis(WAIT),
             limits: ActionLimits {
                 at_most: 50,

@@ -39,7 +39,6 @@ fn addresses(hosts: u32, out: usize, is_full: bool) -> GroupAddresses {
         trigger: crate::Trigger::Verdicts,
         scope: Scope::default(),
         states: Vec::new(),
-        in_maintenance: false,
         wait: Duration::ZERO,
         limits: ActionLimits::default(),
         dry_run: false,
