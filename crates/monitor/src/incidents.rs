@@ -2,6 +2,8 @@
 //!
 //! It reads the verdicts and not the events, of which a large outage has more than any reader is guaranteed to get.
 
+mod gray;
+mod saved_paths;
 mod storage;
 mod view;
 
@@ -22,7 +24,7 @@ use heartprobe_state::{
 };
 use heartprobe_sys::{clock, threads};
 
-use self::{storage::IncidentStorage, view::LiveView};
+use self::{gray::GrayFailures, storage::IncidentStorage, view::LiveView};
 use crate::cluster::ClusterView;
 
 /// The time between two steps while verdicts change, and while none does.
@@ -53,13 +55,13 @@ impl IncidentThread {
                 .get_or_init(|| storage.join(archive::FOLDER))
                 .clone()
         });
-        let (open, ended) = match &folder {
+        let (saved, ended) = match &folder {
             Some(folder) => storage::read(folder).await,
             None => Default::default(),
         };
         let tracker = Tracker::new(
             locale,
-            open,
+            saved.open,
             ended
                 .iter()
                 .map(|incident| incident.headline.id.clone())
@@ -69,12 +71,14 @@ impl IncidentThread {
         let storage = folder
             .map(|folder| IncidentStorage::start(folder, tracker.open()))
             .transpose()?;
+        let gray = GrayFailures::new(saved.paths, &live, clock::realtime() / 1_000_000);
         let driver = IncidentDriver {
             live,
             metrics,
             cluster,
             tracker,
             storage,
+            gray,
             started: Instant::now(),
         };
         let (stop, stopped) = mpsc::channel();
@@ -106,6 +110,7 @@ struct IncidentDriver {
     cluster: Option<Arc<ClusterView>>,
     tracker: Tracker,
     storage: Option<IncidentStorage>,
+    gray: GrayFailures,
     started: Instant,
 }
 
@@ -117,6 +122,7 @@ impl IncidentDriver {
             let (sequence, began) = (self.live.whole_events().sequence(), Instant::now());
             if std::mem::replace(&mut seen, sequence) != sequence
                 || self.tracker.is_waiting()
+                || self.gray.is_restoring()
                 || began >= idle_until
             {
                 self.step();
@@ -125,7 +131,7 @@ impl IncidentDriver {
             }
         }
         if let Some(storage) = &mut self.storage {
-            storage.save_last(&self.tracker);
+            storage.save_last(&self.tracker, &|| self.gray.save(&self.live));
         }
     }
 
@@ -156,10 +162,12 @@ impl IncidentDriver {
             clock::monotonic(),
             clock::realtime() / 1_000_000,
         );
-        let view = LiveView::new(self.live.overview(), board, time, self.started.elapsed());
+        let (overview, settings) = (self.live.overview(), board.settings.load_full());
+        self.gray.refresh(&self.live, &overview, &settings, time);
+        let view = LiveView::new(overview, board, &self.gray, time, self.started.elapsed());
         let changes = self.tracker.step(&Step {
             view: &view,
-            settings: &board.settings.load_full(),
+            settings: &settings,
             now,
             time,
             role,
@@ -167,7 +175,7 @@ impl IncidentDriver {
         });
         board.keep_domains_of(view.fleet());
         if let Some(storage) = &mut self.storage {
-            storage.save(&self.tracker, &changes);
+            storage.save(&self.tracker, &changes, &|| self.gray.save(&self.live));
         }
         log(&changes);
         board.publish(self.tracker.open(), changes.ended);

@@ -1,5 +1,5 @@
-//! A running monitor: the threads that drive the probers, the publisher that turns opinions into verdicts, the trackers of incidents and paths, and the state
-//! that is saved for the next run. It reads no configuration: `run` and `demo` each give it a fleet.
+//! A running monitor: the threads that drive the probers, the publisher that turns opinions into verdicts, the trackers of incidents,
+//! paths and MTUs, the recorder of delay and loss, and the state that is saved for the next run. It reads no configuration: `run` and `demo` each give it a fleet.
 
 #![forbid(unsafe_code)]
 
@@ -7,7 +7,9 @@ mod cluster;
 mod cluster_verdicts;
 mod driver;
 mod incidents;
+mod latency;
 mod log;
+mod mtu;
 mod publisher;
 mod raw_frames;
 mod restored;
@@ -56,11 +58,13 @@ use self::{
     cluster_verdicts::ClusterVerdicts,
     driver::{Driver, Handle, ProberCommand},
     incidents::IncidentThread,
+    mtu::MtuChecker,
     publisher::{Publisher, PublisherMessage},
     tracer::Tracer,
 };
 pub use self::{
     cluster_verdicts::OwnShare,
+    latency::LatencyRecorder,
     log::log_changes,
     saved::{SavedCounters, SavedState, SavedVerdicts, StateSaver, lock_folder},
 };
@@ -131,6 +135,7 @@ pub struct Monitor {
     publisher: JoinHandle<()>,
     cluster: Option<(Arc<ClusterView>, Candidacy)>,
     tracer: Option<Tracer>,
+    mtu: MtuChecker,
     incidents: Option<IncidentThread>,
 }
 
@@ -175,6 +180,8 @@ impl Monitor {
 
         let (reports, inbox) = mpsc::channel();
         let publisher = Publisher::new(live.clone(), metrics.clone()).start(inbox)?;
+        let mtu = MtuChecker::start(live.clone(), settings)
+            .context("starting the thread that checks MTUs")?;
         let mut monitor = Self {
             live,
             metrics,
@@ -187,6 +194,7 @@ impl Monitor {
             publisher,
             cluster: None,
             tracer: None,
+            mtu,
             incidents: None,
         };
         let engines = Engines::new(sockets, beats);
@@ -382,11 +390,13 @@ impl Monitor {
     /// Signs with the first key from now on, and accepts both.
     pub fn set_keys(&self, keys: [Key; 2]) {
         self.command(|| ProberCommand::Keys(keys));
+        let settings = Settings {
+            keys,
+            ..self.settings
+        };
+        self.mtu.set(settings);
         if let Some(tracer) = &self.tracer {
-            tracer.set(Settings {
-                keys,
-                ..self.settings
-            });
+            tracer.set(settings);
         }
     }
 

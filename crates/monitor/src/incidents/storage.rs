@@ -15,6 +15,7 @@ use heartprobe_sys::threads;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
+use super::saved_paths::SavedPaths;
 use crate::saved::file::{DISK_TIMEOUT, SavedFile};
 
 const FILE: SavedFile = SavedFile {
@@ -33,14 +34,17 @@ const PATIENCE: Duration = Duration::from_millis(300);
 /// How often other changes are saved.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-#[derive(Serialize, Deserialize)]
-struct OpenIncidents {
+/// The content of the file.
+#[derive(Default, Serialize, Deserialize)]
+pub struct OpenIncidents {
     format: u32,
-    open: Vec<SavedIncident>,
+    pub open: Vec<SavedIncident>,
+    #[serde(default)]
+    pub paths: SavedPaths,
 }
 
 /// Returns the open incidents of the last run, and the last ones that ended, the oldest first.
-pub async fn read(folder: &Path) -> (Vec<SavedIncident>, Vec<Arc<Incident>>) {
+pub async fn read(folder: &Path) -> (OpenIncidents, Vec<Arc<Incident>>) {
     let open = FILE.read(folder, |content| {
         let saved: OpenIncidents = serde_json::from_slice(&content).context("invalid content")?;
         anyhow::ensure!(
@@ -48,7 +52,7 @@ pub async fn read(folder: &Path) -> (Vec<SavedIncident>, Vec<Arc<Incident>>) {
             "format {}, expected {FORMAT}",
             saved.format
         );
-        Ok(saved.open)
+        Ok(saved)
     });
     let own = folder.to_owned();
     let ended = timeout(
@@ -65,7 +69,7 @@ pub async fn read(folder: &Path) -> (Vec<SavedIncident>, Vec<Arc<Incident>>) {
 }
 
 struct Job {
-    open: Vec<SavedIncident>,
+    open: OpenIncidents,
     ended: Vec<Arc<Incident>>,
 }
 
@@ -75,7 +79,7 @@ pub struct IncidentStorage {
     /// The ended incidents of each job that failed.
     results: mpsc::Receiver<Result<(), Vec<Arc<Incident>>>>,
     is_writing: bool,
-    /// The open incidents of the last write; `None`: it failed.
+    /// The open incidents of the last write; `None`: it failed, or had paths.
     saved: Option<Vec<Arc<Incident>>>,
     unsaved: Vec<Arc<Incident>>,
     last: Instant,
@@ -89,7 +93,7 @@ impl IncidentStorage {
             threads::lower_priority();
             let mut is_logged = false;
             for Job { open, mut ended } in inbox {
-                let written = write(&folder, open, &mut ended);
+                let written = write(&folder, &open, &mut ended);
                 if let Err(error) = &written
                     && !is_logged
                 {
@@ -111,40 +115,48 @@ impl IncidentStorage {
     }
 
     /// Saves what a step has changed, if that is due.
-    pub fn save(&mut self, tracker: &Tracker, changes: &Changes) {
+    pub fn save(&mut self, tracker: &Tracker, changes: &Changes, paths: &dyn Fn() -> SavedPaths) {
         self.unsaved.extend(changes.ended.iter().cloned());
         self.unsaved
             .drain(..self.unsaved.len().saturating_sub(RECENT));
         if !changes.opened.is_empty() || !changes.ended.is_empty() {
             self.wait(Duration::ZERO);
-            if self.begin(tracker) {
+            if self.begin(tracker, paths) {
                 self.wait(PATIENCE);
             }
         } else if self.last.elapsed() >= INTERVAL {
             self.wait(Duration::ZERO);
-            self.begin(tracker);
+            self.begin(tracker, paths);
         }
     }
 
     /// Saves the last state when the monitor ends.
-    pub fn save_last(&mut self, tracker: &Tracker) {
+    pub fn save_last(&mut self, tracker: &Tracker, paths: &dyn Fn() -> SavedPaths) {
         self.wait(PATIENCE);
-        if self.begin(tracker) {
+        if self.begin(tracker, paths) {
             self.wait(PATIENCE);
         }
     }
 
     /// Starts a write, unless one is in progress or nothing has changed.
-    fn begin(&mut self, tracker: &Tracker) -> bool {
-        let open = tracker.open();
-        if self.is_writing || self.unsaved.is_empty() && self.saved.as_ref() == Some(&open) {
+    fn begin(&mut self, tracker: &Tracker, paths: &dyn Fn() -> SavedPaths) -> bool {
+        if self.is_writing {
             return false;
         }
-        (self.saved, self.last) = (Some(open), Instant::now());
+        let (open, paths) = (tracker.open(), paths());
+        if self.unsaved.is_empty() && paths.is_empty() && self.saved.as_ref() == Some(&open) {
+            return false;
+        }
+        // Paths change with each ping, and the file must not keep the last of them.
+        (self.saved, self.last) = (paths.is_empty().then_some(open), Instant::now());
         self.is_writing = self
             .jobs
             .send(Job {
-                open: tracker.save(),
+                open: OpenIncidents {
+                    format: FORMAT,
+                    open: tracker.save(),
+                    paths,
+                },
                 ended: std::mem::take(&mut self.unsaved),
             })
             .is_ok();
@@ -165,18 +177,11 @@ impl IncidentStorage {
 }
 
 /// Writes the ended incidents first, and clears them: after a crash in between, an incident that is in both files has ended.
-fn write(
-    folder: &Path,
-    open: Vec<SavedIncident>,
-    ended: &mut Vec<Arc<Incident>>,
-) -> io::Result<()> {
+fn write(folder: &Path, open: &OpenIncidents, ended: &mut Vec<Arc<Incident>>) -> io::Result<()> {
     if !ended.is_empty() {
         archive::append(folder, ended)?;
         ended.clear();
     }
-    let content = serde_json::to_vec(&OpenIncidents {
-        format: FORMAT,
-        open,
-    })?;
+    let content = serde_json::to_vec(open)?;
     FILE.replace(folder, |file| file.write_all(&content))
 }

@@ -11,9 +11,11 @@ use heartprobe_core::{
     fleet::{Class, Fleet},
     verdict::State,
 };
-use heartprobe_incidents::{Condition, Domains, FleetView, IncidentKind, Symptom};
+use heartprobe_incidents::{Domains, FleetView, HostCondition, IncidentKind, Measurement, Symptom};
 use heartprobe_state::{incidents::IncidentBoard, overview::Overview, verdicts::Verdict};
 use probe_common::index::TargetIndex;
+
+use super::gray::{self, GrayFailures};
 
 /// Added to the detection time before a host that stays `critical` counts as kept alive by other evidence.
 const SLACK: Duration = Duration::from_secs(3);
@@ -28,6 +30,7 @@ const SIBLING_WAIT: Duration = Duration::from_secs(5);
 pub struct LiveView<'a> {
     overview: Overview<'a>,
     board: &'a IncidentBoard,
+    gray: &'a GrayFailures,
     flapping: HashSet<TargetIndex>,
     disputed: HashSet<TargetIndex>,
     /// Ms since the Unix epoch.
@@ -54,6 +57,7 @@ impl<'a> LiveView<'a> {
     pub fn new(
         overview: Overview<'a>,
         board: &'a IncidentBoard,
+        gray: &'a GrayFailures,
         time: u64,
         uptime: Duration,
     ) -> Self {
@@ -62,6 +66,7 @@ impl<'a> LiveView<'a> {
             disputed: overview.disputed_targets(),
             overview,
             board,
+            gray,
             time,
             uptime,
         }
@@ -101,7 +106,7 @@ impl<'a> LiveView<'a> {
     }
 
     /// Returns the condition of a live host with dead services; `None` if it has none.
-    fn of_services(&self, host: TargetIndex) -> Option<Condition> {
+    fn of_services(&self, host: TargetIndex) -> Option<HostCondition> {
         let services = || {
             self.overview
                 .fleet
@@ -112,18 +117,38 @@ impl<'a> LiveView<'a> {
         let (verdict, service) = dead.next()?;
         let is_overdue = services().any(|(other, _)| bare_cause(other) == Cause::BeatsOverdue);
         Some(if dead.next().is_some() {
-            Condition::Symptom(self.symptom(IncidentKind::Zombie, Some(verdict)))
+            HostCondition::Symptom(self.symptom(IncidentKind::Zombie, Some(verdict)))
         } else if is_overdue && self.overview.own.age(verdict.since()) < SIBLING_WAIT {
-            Condition::Unknown
+            HostCondition::Unknown
         } else {
-            Condition::Symptom(Symptom {
+            HostCondition::Symptom(Symptom {
                 service: Some(service.name.clone()),
                 ..self.symptom(IncidentKind::Service, Some(verdict))
             })
         })
     }
 
-    fn of_critical(&self, host: TargetIndex, class: &Class, verdict: Verdict) -> Condition {
+    /// Returns the condition of a host that answers, and whose services live: its worst symptom, or else what is suspected.
+    fn of_responsive(&self, host: TargetIndex, verdict: Verdict) -> HostCondition {
+        let own = if self.flapping.contains(&host) {
+            Some(self.symptom(IncidentKind::Flapping, None))
+        } else if verdict.state() == State::Overloaded {
+            Some(self.symptom(IncidentKind::Slow, Some(verdict)))
+        } else {
+            self.disputed
+                .contains(&host)
+                .then(|| self.symptom(IncidentKind::Disputed, None))
+        };
+        match (self.gray.conditions.get(&host), own) {
+            (Some(HostCondition::Symptom(gray)), Some(own)) if own.kind <= gray.kind => {
+                HostCondition::Symptom(own)
+            }
+            (None | Some(HostCondition::Suspect(_)), Some(own)) => HostCondition::Symptom(own),
+            (gray, _) => gray.cloned().unwrap_or(HostCondition::Well),
+        }
+    }
+
+    fn of_critical(&self, host: TargetIndex, class: &Class, verdict: Verdict) -> HostCondition {
         let cause = bare_cause(verdict);
         let mut services = self
             .overview
@@ -133,7 +158,7 @@ impl<'a> LiveView<'a> {
         if cause == Cause::RestartAnnounced
             || services.any(|cause| cause == Cause::RestartAnnounced)
         {
-            return Condition::Unknown;
+            return HostCondition::Unknown;
         }
         let is_alive = cause.proves_life() || cause == Cause::KnownAlive;
         let slack = if is_alive || matches!(cause, Cause::ReachableFrom(1.., _)) {
@@ -144,13 +169,13 @@ impl<'a> LiveView<'a> {
         let age = self.overview.own.age(verdict.since()).min(self.uptime);
         if class.pinged && age > class.time_to_miss(class.policy.dead_after) + slack {
             return self.of_services(host).unwrap_or_else(|| {
-                Condition::Symptom(self.symptom(IncidentKind::Disputed, Some(verdict)))
+                HostCondition::Symptom(self.symptom(IncidentKind::Disputed, Some(verdict)))
             });
         }
         if is_alive {
-            Condition::Unknown
+            HostCondition::Unknown
         } else {
-            Condition::Silent
+            HostCondition::Silent
         }
     }
 }
@@ -166,28 +191,33 @@ impl FleetView for LiveView<'_> {
 
     fn unwell(&self) -> Vec<TargetIndex> {
         let mut unwell = self.overview.not_up();
-        unwell.extend(self.flapping.iter().chain(&self.disputed));
+        unwell.extend(
+            self.flapping
+                .iter()
+                .chain(&self.disputed)
+                .chain(self.gray.conditions.keys()),
+        );
         unwell
     }
 
-    fn condition(&self, host: TargetIndex) -> Condition {
+    fn condition(&self, host: TargetIndex) -> HostCondition {
         let fleet = &self.overview.fleet;
         let Some(target) = fleet
             .target(host)
             .filter(|_| !self.overview.maintenance.contains_key(&host))
         else {
-            return Condition::Maintenance;
+            return HostCondition::Maintenance;
         };
         let verdict = self.overview.verdict(host);
-        let of = |kind, verdict| Condition::Symptom(self.symptom(kind, verdict));
+        let of = |kind, verdict| HostCondition::Symptom(self.symptom(kind, verdict));
         match verdict.state() {
             State::Dead => of(IncidentKind::Down, Some(verdict)),
             State::Unknown => match (self.cut(host), bare_cause(verdict)) {
-                (Cut::Maintenance, _) => Condition::Maintenance,
+                (Cut::Maintenance, _) => HostCondition::Maintenance,
                 (Cut::Outage, _) | (_, Cause::MassFailure(_)) => {
                     of(IncidentKind::Down, Some(verdict))
                 }
-                _ => Condition::Unknown,
+                _ => HostCondition::Unknown,
             },
             State::Zombie => {
                 let services = self
@@ -196,16 +226,18 @@ impl FleetView for LiveView<'_> {
                 services.unwrap_or_else(|| of(IncidentKind::Zombie, Some(verdict)))
             }
             State::Critical => self.of_critical(host, fleet.class_of(target), verdict),
-            State::Pending if fleet.judges(host) => Condition::Unknown,
+            State::Pending if fleet.judges(host) => HostCondition::Unknown,
             // It becomes a zombie with its next reply.
-            State::Up | State::Overloaded if self.of_services(host).is_some() => Condition::Unknown,
-            State::Up | State::Overloaded if self.flapping.contains(&host) => {
-                of(IncidentKind::Flapping, None)
+            State::Up | State::Overloaded if self.of_services(host).is_some() => {
+                HostCondition::Unknown
             }
-            State::Overloaded => of(IncidentKind::Slow, Some(verdict)),
-            State::Up if self.disputed.contains(&host) => of(IncidentKind::Disputed, None),
-            State::Pending | State::Up => Condition::Well,
+            State::Up | State::Overloaded => self.of_responsive(host, verdict),
+            State::Pending => HostCondition::Well,
         }
+    }
+
+    fn measure(&self, kind: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement> {
+        gray::measure(self.gray, &self.overview, kind, hosts)
     }
 
     fn cause(&self, host: TargetIndex) -> Option<Cause> {
