@@ -7,6 +7,7 @@ mod event_stream;
 pub mod events;
 pub mod groups;
 pub mod incidents;
+mod latency;
 pub mod maintenance;
 mod matchers;
 mod monitor;
@@ -58,6 +59,7 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
         .merge(events::router())
         .merge(event_stream::router())
         .merge(incidents::router())
+        .merge(latency::router())
         .merge(maintenance::router())
         .merge(monitor::router())
         .merge(report::router())

@@ -62,6 +62,8 @@ const FILES: &[(&str, &str)] = files![
     "pings.js",
     "refresh.js",
     "services.js",
+    "smoke.js",
+    "smoke-plot.js",
     "states.js",
     "table.js",
     "target.js",

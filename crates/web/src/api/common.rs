@@ -85,6 +85,7 @@ fn read(live: &Live, states: &StateList) -> CommonReport {
         explained: &[],
         topology: &live.incidents.settings.load_full().topology,
         is_plain: true,
+        prefers_wider: true,
         most: LISTED,
     };
     // An open page asks repeatedly, and a healthy fleet needs no index.

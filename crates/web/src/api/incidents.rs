@@ -9,11 +9,12 @@ use axum::{
 };
 use heartprobe_core::{fleet::TargetId, verdict::State};
 use heartprobe_http::problem::Problem;
-use heartprobe_incidents::{Incident, IncidentKind, IncidentScope};
+use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Measurement};
 use heartprobe_state::incidents::{
     RECENT, archive,
     report::{IncidentReport, rfc3339},
 };
+use heartprobe_state::readings::TargetReading;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -56,7 +57,7 @@ pub struct IncidentMember {
     pub id: TargetId,
     /// Its state now; `null`: it is no longer configured.
     pub state: Option<State>,
-    /// The cause of that state.
+    /// The cause of that state; for a host that is `up`, its loss, delay or MTU limit.
     pub cause: Option<String>,
 }
 
@@ -134,28 +135,43 @@ async fn older(
     read_history(shared, move |_| archive::find(&folder, most, is_older)).await
 }
 
-/// Lists incidents
-#[utoipa::path(get, path = "/incidents", params(IncidentFilter), responses((status = 200, body = IncidentPage)))]
-async fn list_incidents(
-    Shared(shared): Shared<Arc<WebState>>,
-    Query(filter): Query<IncidentFilter>,
-) -> Result<Response, Problem> {
+/// Returns the wanted incidents, at least `enough` if there are so many. None is wanted that ended before `since`.
+pub(super) async fn find(
+    shared: &WebState,
+    since: Option<u64>,
+    enough: usize,
+    is_wanted: impl Fn(&Incident) -> bool + Send + 'static,
+) -> Result<Vec<Arc<Incident>>, Problem> {
     let current = shared.web.exporter.live.incidents.current();
-    let (first, PageSize(limit)) = (filter.after.0 as usize, filter.limit);
     let known = current.open.iter().chain(current.ended());
     let mut found: Vec<_> = known
-        .filter(|incident| filter.matches(incident))
+        .filter(|incident| is_wanted(incident))
         .cloned()
         .collect();
     let oldest = current
         .ended()
         .last()
         .and_then(|oldest| oldest.headline.ended);
-    if let missing @ 1.. = (first + limit + 1).saturating_sub(found.len())
-        && filter.since.is_some_and(|since| Some(since.0) <= oldest)
+    if let missing @ 1.. = enough.saturating_sub(found.len())
+        && since.is_some_and(|since| Some(since) <= oldest)
     {
-        found.extend(older(&shared, missing, move |incident| filter.matches(incident)).await?);
+        found.extend(older(shared, missing, is_wanted).await?);
     }
+    Ok(found)
+}
+
+/// Lists incidents
+#[utoipa::path(get, path = "/incidents", params(IncidentFilter), responses((status = 200, body = IncidentPage)))]
+async fn list_incidents(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(filter): Query<IncidentFilter>,
+) -> Result<Response, Problem> {
+    let (first, PageSize(limit)) = (filter.after.0 as usize, filter.limit);
+    let since = filter.since.map(|since| since.0);
+    let found = find(&shared, since, first + limit + 1, move |incident| {
+        filter.matches(incident)
+    })
+    .await?;
     Ok(answer(&IncidentPage {
         next: (found.len() > first + limit).then(|| (first + limit).to_string()),
         incidents: found
@@ -165,6 +181,38 @@ async fn list_incidents(
             .map(|incident| (&**incident).into())
             .collect(),
     }))
+}
+
+/// Returns what is wrong with a host that is `up`, since the cause of its verdict does not say it.
+fn gray_failure(reading: &TargetReading<'_>) -> Option<String> {
+    let loss = reading
+        .loss()
+        .ratio()
+        .filter(|&loss| loss > 0.0)
+        .map(|loss| Measurement::Loss {
+            permille: (loss * 1e3) as u32,
+            one_path_of: None,
+            source_port: None,
+        });
+    let mtu = reading
+        .mtu()
+        .limit()
+        .zip(reading.class.mtu)
+        .map(|(passes, wanted)| Measurement::Mtu { passes, wanted });
+    let baseline = reading.baseline();
+    let slow = baseline
+        .high()
+        .zip(baseline.usual())
+        .map(|(high, usual)| Measurement::Slow {
+            micros: high.as_micros() as u32,
+            usual_micros: usual.as_micros() as u32,
+        });
+    let texts: Vec<_> = [loss, mtu, slow]
+        .iter()
+        .flatten()
+        .map(ToString::to_string)
+        .collect();
+    (reading.verdict.state() == State::Up && !texts.is_empty()).then(|| texts.join("; "))
 }
 
 /// Describes one incident
@@ -194,7 +242,12 @@ async fn get_incident(
         IncidentMember {
             id: id.clone(),
             state: known.as_ref().map(|known| known.verdict.state()),
-            cause: known.map(|known| known.cause.to_string()),
+            cause: known.map(|known| {
+                overview
+                    .reading(known.index)
+                    .and_then(|reading| gray_failure(&reading))
+                    .unwrap_or_else(|| known.cause.to_string())
+            }),
         }
     });
     let mut members: Vec<_> = members.collect();

@@ -10,7 +10,8 @@ use serde::Deserialize;
 use utoipa::{
     PartialSchema, ToSchema,
     openapi::{
-        KnownFormat, ObjectBuilder, RefOr, Schema, SchemaFormat, Type, schema::AnyOfBuilder,
+        ArrayBuilder, KnownFormat, ObjectBuilder, RefOr, Schema, SchemaFormat, Type,
+        schema::AnyOfBuilder,
     },
 };
 
@@ -59,16 +60,29 @@ impl TryFrom<String> for Position {
     }
 }
 
-/// States with commas between them.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
+/// States with commas between them. `lossy` counts as one, which only targets have.
+#[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "String")]
-#[schema(value_type = Vec<State>, min_items = 1)]
-pub struct StateList(Vec<State>);
+pub struct StateList {
+    states: Vec<State>,
+    /// Whether it has `lossy`.
+    pub has_lossy: bool,
+}
 
 impl StateList {
+    const LOSSY: &str = "lossy";
+
     /// Returns whether it has this state.
     pub fn contains(&self, state: State) -> bool {
-        self.0.contains(&state)
+        self.states.contains(&state)
+    }
+
+    fn words() -> Vec<&'static str> {
+        State::ALL
+            .map(State::name)
+            .into_iter()
+            .chain([Self::LOSSY])
+            .collect()
     }
 }
 
@@ -78,21 +92,34 @@ impl TryFrom<String> for StateList {
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let state = |word: &str| {
             State::from_name(word).ok_or_else(|| {
-                let names = State::ALL.map(State::name);
-                let advice = match did_you_mean(word, names) {
+                let advice = match did_you_mean(word, Self::words()) {
                     Some(close) => format!("did you mean {close}?"),
-                    None => format!("the states are {}", names.join(", ")),
+                    None => format!("the states are {}", Self::words().join(", ")),
                 };
                 format!("unknown state {word:?}; {advice}")
             })
         };
-        text.split(',')
+        let (lossy, words): (Vec<_>, Vec<_>) = text
+            .split(',')
             .map(str::trim)
-            .map(state)
-            .collect::<Result<_, _>>()
-            .map(Self)
+            .partition(|&word| word == Self::LOSSY);
+        Ok(Self {
+            states: words.into_iter().map(state).collect::<Result<_, _>>()?,
+            has_lossy: !lossy.is_empty(),
+        })
     }
 }
+
+impl PartialSchema for StateList {
+    fn schema() -> RefOr<Schema> {
+        let word = ObjectBuilder::new()
+            .schema_type(Type::String)
+            .enum_values(Some(Self::words()));
+        ArrayBuilder::new().items(word).min_items(Some(1)).into()
+    }
+}
+
+impl ToSchema for StateList {}
 
 /// A time, ms since the Unix epoch.
 #[derive(Clone, Copy, Debug, Deserialize)]

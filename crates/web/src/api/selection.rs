@@ -33,17 +33,18 @@ impl TargetMatcher<'_> {
     pub fn matches(&self, overview: &Overview<'_>, index: TargetIndex, target: &Target) -> bool {
         let fleet = &overview.fleet;
         let is_group = |group: u32| fleet.class_of(target).group == group;
-        let is_state = |states: &StateList| states.contains(overview.verdict(index).state());
+        let is_state = |states: &StateList| {
+            states.contains(overview.verdict(index).state())
+                || states.has_lossy
+                    && overview
+                        .reading(index)
+                        .is_some_and(|reading| reading.is_lossy())
+        };
         let is_maintained = |wanted| overview.maintenance.contains_key(&index) == wanted;
         let has_labels = |labels: &LabelMatchers| {
             labels.matches(|name| match name {
-                "group" => Some(Cow::from(&*fleet.group_of(target).name)),
                 "target" => Some(target.label().to_string().into()),
-                _ => {
-                    let mut labels = fleet.all_labels_of(target);
-                    let label = labels.find(|(known, _)| **known == *name);
-                    label.map(|(_, value)| (&**value).into())
-                }
+                name => fleet.label_of(target, name).map(Cow::from),
             })
         };
         self.group.is_none_or(is_group)

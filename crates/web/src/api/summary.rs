@@ -65,7 +65,10 @@ pub struct GroupSummary {
     pub group: String,
     /// How many of its targets are in each state.
     pub targets: BTreeMap<String, u64>,
-    /// How many of their services are.
+    /// How many of them are lossy, without those in maintenance.
+    #[serde(default)]
+    pub lossy: u64,
+    /// How many of their services are in each state.
     pub services: BTreeMap<String, u64>,
     /// How many of its targets in each state are in maintenance.
     #[serde(default)]
@@ -166,6 +169,11 @@ pub fn summarize(
         .filter(|index| wanted.is_none_or(|wanted| wanted.binary_search(index).is_ok()));
     let in_maintenance: Vec<_> = in_maintenance.collect();
     let [maintenance, service_maintenance] = count(overview, &in_maintenance);
+    let lossy = overview.lossy_targets().into_iter().filter(|index| {
+        !overview.maintenance.contains_key(index)
+            && wanted.is_none_or(|wanted| wanted.binary_search(index).is_ok())
+    });
+    let lossy = overview.count(lossy.map(|index| (index, overview.verdict(index))));
     let groups = overview.fleet.groups.iter().enumerate();
     let groups = groups.filter(|(number, group)| {
         !group.gone && (wanted.is_none() || targets[*number].iter().any(|&count| count > 0))
@@ -174,6 +182,7 @@ pub fn summarize(
         let summary = GroupSummary {
             group: group.name.to_string(),
             targets: by_state(&targets[number]),
+            lossy: lossy[number].iter().sum(),
             services: by_state(&services[number]),
             maintenance: by_state(&maintenance[number]),
             service_maintenance: by_state(&service_maintenance[number]),

@@ -61,6 +61,15 @@ pub struct TargetSummary {
     /// Whether it goes down again and again.
     #[serde(default)]
     pub flapping: bool,
+    /// Whether it lives, but loses too many pings.
+    #[serde(default)]
+    pub lossy: bool,
+    /// The fraction of its last 60 pings that it lost while it lived; `null` if it does not answer.
+    pub loss: Option<f64>,
+    /// The largest IP packet that reaches it, if that is less than its `mtu`.
+    pub mtu_limit: Option<u16>,
+    /// Its usual round-trip time, s; `null` until that is learnt.
+    pub usual_rtt_seconds: Option<f64>,
     /// Whether only other monitors observe it. This one knows their verdict, and no more.
     #[serde(default)]
     pub elsewhere: bool,
@@ -227,6 +236,10 @@ impl TargetSummary {
             verdict: VerdictReport::new(&overview.own, known.verdict, &known.cause),
             maintenance: known.maintenance.map(|window| window.reason.clone()),
             flapping: known.is_flapping,
+            lossy: false,
+            loss: None,
+            mtu_limit: None,
+            usual_rtt_seconds: None,
             elsewhere: true,
             missed: 0,
             pings: None,
@@ -273,6 +286,13 @@ impl TargetSummary {
             verdict: VerdictReport::new(snapshot, reading.verdict, &reading.cause()),
             maintenance: reading.maintenance().map(|window| window.reason.clone()),
             flapping: reading.is_flapping(),
+            lossy: reading.is_lossy(),
+            loss: reading
+                .loss()
+                .ratio()
+                .filter(|_| answers || reading.is_lossy()),
+            mtu_limit: reading.mtu().limit(),
+            usual_rtt_seconds: reading.baseline().usual().map(|usual| usual.as_secs_f64()),
             elsewhere: false,
             missed: reading.missed(),
             pings: reading.class.pinged.then_some(pings),

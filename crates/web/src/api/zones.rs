@@ -63,15 +63,11 @@ async fn get_zones(
     let (mut zones, mut values) = (BTreeMap::<Vec<&str>, String>::new(), Vec::new());
     for (index, target) in fleet.iter() {
         values.clear();
-        values.extend(levels.iter().map(|level| {
-            match &**level {
-                "group" => &*fleet.group_of(target).name,
-                level => fleet
-                    .all_labels_of(target)
-                    .find(|label| *label.0 == *level)
-                    .map_or("", |label| &label.1),
-            }
-        }));
+        values.extend(
+            levels
+                .iter()
+                .map(|level| fleet.label_of(target, level).unwrap_or_default()),
+        );
         let state = character(&overview, index);
         match zones.get_mut(&values) {
             Some(states) => states.push(state),

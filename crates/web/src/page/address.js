@@ -8,14 +8,14 @@ const PAGES = ['targets', 'incidents', 'services', 'monitor', 'cluster'];
 /** Returns what the address asks for: a page, and what it shows, in the words of the API's parameters. */
 export function currentView() {
     const [page, group, target] = location.pathname.slice(ROOT.pathname.length).split('/').map(decoded);
+    const parameters = new URLSearchParams(location.search);
     if (page === 'targets') {
-        return { page, group, target };
+        return { page, group, target, since: parameters.get('since') ?? '', until: parameters.get('until') ?? '' };
     }
     if (page === 'incidents' && group) {
         return { page: 'incident', incident: group };
     }
-    const parameters = new URLSearchParams(location.search);
-    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since'];
+    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since', 'until'];
     const filters = Object.fromEntries(names.map((name) => [name, parameters.get(name) ?? '']));
     return { page: page || 'fleet', ...filters, isWall: parameters.has('wall') };
 }
@@ -30,7 +30,7 @@ function decoded(part) {
 }
 
 /** Returns the address of a view; that of the whole fleet without further properties. */
-export function addressOf({ page = 'fleet', group, target, label, state, text, maintenance, by, since, incident, isWall }) {
+export function addressOf({ page = 'fleet', group, target, label, state, text, maintenance, by, since, until, incident, isWall }) {
     if (incident) {
         return new URL(`incidents/${encodeURIComponent(incident)}`, ROOT);
     }
@@ -38,7 +38,7 @@ export function addressOf({ page = 'fleet', group, target, label, state, text, m
         return new URL(['targets', group, target].map(encodeURIComponent).join('/'), ROOT);
     }
     const address = new URL(page === 'fleet' ? '' : page, ROOT);
-    for (const [name, value] of Object.entries({ group, label, state, text, maintenance, by, since, wall: isWall && 'on' })) {
+    for (const [name, value] of Object.entries({ group, label, state, text, maintenance, by, since, until, wall: isWall && 'on' })) {
         if (value) {
             address.searchParams.set(name, value);
         }

@@ -3,7 +3,7 @@
 import { element } from './text.js';
 
 /** Creates an element of SVG with these attributes and children. */
-function svg(name, attributes = {}, ...children) {
+export function svg(name, attributes = {}, ...children) {
     const created = document.createElementNS('http://www.w3.org/2000/svg', name);
     for (const [attribute, value] of Object.entries(attributes)) {
         created.setAttribute(attribute, value);

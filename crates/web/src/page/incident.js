@@ -12,8 +12,10 @@ const ADVICE = {
     down: 'Check power and network. If plain ping works, the agent is down or a firewall blocks UDP 4862.',
     zombie: 'Check that the agent runs. If it does, suspect memory exhaustion or a hung disk.',
     service: 'Check the service. The log of its agent says why its check fails.',
+    loss: 'The hosts are alive. Check the error and drop counters of the links that they share, and whether one is congested.',
+    mtu: 'Compare the MTU of each link and tunnel on the path, and check that ICMP errors are not filtered.',
     flapping: 'Look for reboots, a loose cable or a duplicate address.',
-    slow: 'Check CPU and memory load. If the hosts are just distant, raise late_after.',
+    slow: 'Check for congestion, a changed route, and CPU and memory load. If the hosts are just distant, raise late_after.',
     disputed: 'The hosts are alive. Check the routes and firewalls between them and the monitors.',
 };
 
@@ -52,7 +54,12 @@ function facts(incident) {
     const { parent, behind, path, elsewhere } = evidence;
     const links = (references) =>
         references.length > 0 && element('span', {}, ...references.flatMap((one) => [incidentLink(one), ' ']));
-    const hosts = addressOf({ label: selector.map(([name, value]) => selectorOf(name, value)).join() });
+    const state = kind === 'loss' ? 'lossy' : '';
+    const isGroup = selector.length === 1 && selector[0][0] === 'group';
+    const label = selector.map(([name, value]) => selectorOf(name, value)).join();
+    const hosts = addressOf(isGroup ? { group: selector[0][1], state } : { label, state });
+    const ofHost = labels.target && addressOf({ group: labels.group, target: labels.target });
+    const graph = ['loss', 'slow'].includes(kind) && (ofHost || (selector.length > 0 && hosts));
     return [
         ['Since', since(incident)],
         ['Until', until && since({ since: until })],
@@ -62,7 +69,8 @@ function facts(incident) {
         ['Grew out of', links(follows)],
         ['Continued as', links(successors)],
         ['Shared labels', Object.entries(labels).map((label) => label.join('=')).join(', ')],
-        ['Hosts', selector.length > 0 && element('a', { href: hosts }, 'all that are not up now')],
+        ['Hosts', selector.length > 0 && element('a', { href: hosts }, `all that are ${state || 'not up'} now`)],
+        ['Graph', graph && element('a', { href: graph }, 'delay and loss')],
         ['First step', !until && ADVICE[kind]],
     ];
 }

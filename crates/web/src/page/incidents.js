@@ -19,7 +19,7 @@ const TIME = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric'
 const [headlines, page] = ['#headlines', '#page'].map((selector) => document.querySelector(selector));
 
 /** @typedef {{ id: string, kind: string, scope: string, severity: string, affected: number, peak: number, total: number, cause: string,
- *     labels: Record<string, string>, since: string, until: ?string, ended: ?string }} Incident */
+ *     measurement: ?string, labels: Record<string, string>, since: string, until: ?string, ended: ?string }} Incident */
 
 /**
  * Returns a mark with the severity of an incident, or that it is over.
@@ -36,16 +36,21 @@ export function severityMark({ severity, until, ended }) {
  * @param {Incident} incident
  * @returns {string}
  */
-export function symptom({ kind, scope, affected, peak, total, cause, labels, until }) {
+export function symptom({ kind, scope, affected, peak, total, cause, measurement, labels, until }) {
     const isSingle = /^(target|service)=/.test(scope) && peak <= 1;
     const words = {
         zombie: 'alive but not serving',
         service: isSingle ? 'down' : `without ${labels.service}`,
+        loss: 'losing pings',
+        mtu: 'dropping large packets',
         slow: 'overloaded',
         disputed: 'only partly reachable',
     };
     const of = scope === 'other' ? '' : ` of ${number(total)}`;
     const hosts = isSingle ? '' : `${number(until ? peak : affected)}${of} hosts `;
+    if (measurement && scope !== 'other') {
+        return `${until ? measurement.replace('loses', 'lost') : measurement}${hosts && ` (${hosts.trim()})`}`;
+    }
     const tense = until ? (isSingle ? 'was ' : 'were ') : '';
     return `${hosts}${tense}${words[kind] ?? kind}${cause && `, ${cause}`}`;
 }

@@ -7,6 +7,7 @@ import { showCounts } from './counts.js';
 import { askHosts, showHosts } from './hosts.js';
 import { askHeadlines, showHeadlines } from './incidents.js';
 import { showMap } from './map.js';
+import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
 import { NOT_UP } from './states.js';
 import { element, number, update } from './text.js';
 import { askZones, isByZone, showArrangements } from './zones.js';
@@ -14,21 +15,22 @@ import { askZones, isByZone, showArrangements } from './zones.js';
 /** How many groups are listed. */
 const LISTED = 12;
 
-const [counts, news] = ['#counts', '#news'].map((selector) => document.querySelector(selector));
+const [counts, news, graph] = ['#counts', '#news', '#smoke'].map((selector) => document.querySelector(selector));
 const [table, note] = ['tbody', 'p'].map((selector) => document.querySelector(`#beside ${selector}`));
 
 /** Asks for what is listed below the map. */
 export function load(view) {
-    return Promise.all([askHosts(view), askCommon(view), askChanges(view), askHeadlines(view), askZones(view)]);
+    return Promise.all([askHosts(view), askCommon(view), askChanges(view), askHeadlines(view), askZones(view), askSmoke(view)]);
 }
 
 /** Shows the lists. */
-export function show([hosts, common, changes, incidents, zones], view, { topology }) {
+export function show([hosts, common, changes, incidents, zones, smoke], view, { topology }) {
     showHeadlines(incidents);
     showArrangements(topology, view);
     if (zones) {
         showMap(zones, view);
     }
+    update(graph, [[smokeSignature(smoke), () => smokeSection(smoke, counts.clientWidth)]]);
     showHosts(hosts, view);
     showCommon(common);
     showChanges(changes);

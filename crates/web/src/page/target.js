@@ -4,6 +4,7 @@ import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { lastEvents } from './events.js';
 import { pings } from './pings.js';
+import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
 import { stateMark } from './states.js';
 import { list, table } from './table.js';
 import { duration, element, milliseconds, number, showParts, since } from './text.js';
@@ -21,13 +22,14 @@ const page = document.querySelector('#page');
 let missing = null;
 
 /** Asks for a target and its changes. One that was removed has only these. */
-export async function load({ group, target }, fleet) {
+export async function load(view, fleet) {
+    const { group, target } = view;
     const path = ['targets', group, target].map(encodeURIComponent).join('/');
-    const [found, changes] = await Promise.all([find(path, fleet), askChanges({ group, target })]);
+    const [found, changes, smoke] = await Promise.all([find(path, fleet), askChanges({ group, target }), askSmoke(view)]);
     if (!found && !changes.length) {
         throw missing.problem;
     }
-    return { found, changes };
+    return { found, changes, smoke };
 }
 
 /** Returns the target with this path, or `null` if the monitor does not have it. */
@@ -45,14 +47,15 @@ async function find(path, fleet) {
 }
 
 /** Shows what was answered. */
-export function show({ found, changes }, { group, target }, monitor) {
+export function show({ found, changes, smoke }, { group, target }, monitor) {
     const name = [
         [group, () => element('nav', { ariaLabel: 'Group' }, element('a', { href: addressOf({ group }) }, group))],
         [target, () => element('h1', {}, target)],
     ];
     const past = [changes, () => history(changes.slice(0, LISTED))];
+    const graph = [smokeSignature(smoke), () => smokeSection(smoke, Math.min(1000, page.clientWidth))];
     if (found === null) {
-        showParts(page, [...name, [null, () => element('p', { className: 'verdict' }, 'This host is no longer monitored.')], past]);
+        showParts(page, [...name, [null, () => element('p', { className: 'verdict' }, 'This host is no longer monitored.')], graph, past]);
         return;
     }
     const { state, since: begin, cause, flapping, maintenance } = found;
@@ -60,8 +63,9 @@ export function show({ found, changes }, { group, target }, monitor) {
     const moment = monitor.age_seconds < 3600 ? Date.now() : Math.floor(Date.now() / 60_000);
     showParts(page, [
         ...name,
-        [[state, begin, cause, flapping, maintenance], () => verdict(found)],
+        [[state, begin, cause, flapping, maintenance, found.lossy && found.loss, found.mtu_limit], () => verdict(found)],
         [found.recent_rtt_seconds, () => pings(found)],
+        graph,
         [[changes, state, moment], () => timeline(found, changes, monitor.age_seconds)],
         [[found.pings, found.rtt_seconds, found.labels, found.cpu_load], () => properties(found)],
         // The age of the last beat is news, too.
@@ -74,6 +78,8 @@ export function show({ found, changes }, { group, target }, monitor) {
 function verdict(found) {
     const maintenance = found.maintenance === null ? '' : ` In maintenance: ${found.maintenance}.`;
     const flapping = found.flapping ? ' It goes down again and again.' : '';
+    const lossy = found.lossy ? ` It is lossy: ${Math.round(100 * found.loss)} % of its last pings were lost.` : '';
+    const mtu = found.mtu_limit ? ` Packets above ${found.mtu_limit} bytes are lost.` : '';
     const elsewhere = found.elsewhere ? ' Only other monitors observe it. Their pages tell more.' : '';
     return element(
         'p',
@@ -81,7 +87,7 @@ function verdict(found) {
         stateMark(found.state),
         ' since ',
         since(found),
-        `: ${found.cause}.${flapping}${maintenance}${elsewhere}`,
+        `: ${found.cause}.${lossy}${mtu}${flapping}${maintenance}${elsewhere}`,
     );
 }
 
@@ -98,6 +104,7 @@ function properties(found) {
     return list([
         ['address', found.address ?? 'not known'],
         ['last round trip', found.rtt_seconds !== null && milliseconds(found.rtt_seconds)],
+        ['usual round trip', found.usual_rtt_seconds !== null && milliseconds(found.usual_rtt_seconds)],
         ['round trips', rtt && Object.entries(rtt).map(within).join(', ')],
         ['pings', pings && `${number(pings.sent)} sent, ${number(pings.answered)} answered, ${number(pings.late)} of these late`],
         ['paths', path && `from port ${path.source_port} ${percent(path.loss)} are lost, more than from others`],

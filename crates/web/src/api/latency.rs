@@ -1,0 +1,287 @@
+//! The history of delay and loss of a host, a group or a zone, as JSON or CSV.
+
+mod subject;
+
+use std::{fmt::Write as _, io, ops::Range, path::Path, sync::Arc, time::SystemTime};
+
+use axum::{
+    extract::{Query, State as Shared},
+    http::{StatusCode, header},
+    response::{IntoResponse as _, Response},
+};
+use heartprobe_http::problem::Problem;
+use heartprobe_latency::{PERCENTILES, Point, Summary, TIERS, Tier, read};
+use heartprobe_state::incidents::report::{IncidentReport, rfc3339};
+use heartprobe_sys::threads;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use self::subject::Subject;
+use super::{answer, incidents, matchers::LabelMatchers, parameters::TimeParameter, read_history};
+use crate::WebState;
+
+/// An answer has at most so many steps, unless it asks for their length.
+const POINTS: u64 = 1_500;
+
+/// The most incidents in an answer.
+const INCIDENTS: usize = 200;
+
+const DAY: u64 = 86_400;
+
+/// What is asked for.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct LatencyQuery {
+    /// This group, or the group of `target`
+    group: Option<String>,
+    /// This host
+    target: Option<String>,
+    /// The zone of `topology` with these labels, such as `rack=r7`
+    #[param(inline)]
+    label: Option<LabelMatchers>,
+    /// From this time on, usually a day before `until`
+    #[param(inline)]
+    since: Option<TimeParameter>,
+    /// Until this time, usually now
+    #[param(inline)]
+    until: Option<TimeParameter>,
+    /// The length of a step, usually the shortest that gives at most 1,500
+    #[param(inline)]
+    step: Option<StepLength>,
+    /// `csv` returns only the steps
+    #[param(inline)]
+    format: Option<LatencyFormat>,
+}
+
+/// In the order of [`TIERS`].
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+enum StepLength {
+    #[serde(rename = "1m")]
+    Minute,
+    #[serde(rename = "15m")]
+    Quarter,
+    #[serde(rename = "1h")]
+    Hour,
+    #[serde(rename = "12h")]
+    HalfDay,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum LatencyFormat {
+    Json,
+    Csv,
+}
+
+/// Delay and loss over a time.
+#[derive(Debug, Serialize, ToSchema)]
+struct LatencyReport {
+    /// Whose they are, such as `site=fra,rack=r7`; `null` if that is no host, group or zone.
+    scope: Option<String>,
+    /// Why nothing is recorded for it; `null`: something is.
+    missing: Option<String>,
+    /// When the time began.
+    #[schema(format = DateTime)]
+    since: String,
+    /// When it ended.
+    #[schema(format = DateTime)]
+    until: String,
+    /// The length of a step, s.
+    step_seconds: u64,
+    /// The steps that were recorded, the oldest first.
+    steps: Vec<LatencyStep>,
+    /// Its incidents in that time: at most 200, the open and the latest ones.
+    incidents: Vec<IncidentReport>,
+    /// Its availability in the last day, 30 days and 365 days, whatever time was asked for.
+    availability: Vec<PeriodAvailability>,
+}
+
+/// One step.
+#[derive(Debug, Serialize, ToSchema)]
+struct LatencyStep {
+    /// When it began.
+    #[schema(format = DateTime)]
+    time: String,
+    /// The 5th, 25th, 50th, 75th and 95th percentile of the round-trip times, s; `null`: there was no reply.
+    rtt_seconds: Option<Vec<f64>>,
+    /// The fraction of pings that live hosts lost; `null`: there was no reply.
+    loss: Option<f64>,
+    /// The fraction of the observed time in which its hosts were down.
+    down: f64,
+    /// The fraction of the step in which its hosts were judged, and not in maintenance.
+    observed: f64,
+    /// Whether most of its hosts were in maintenance at some time.
+    maintenance: bool,
+}
+
+/// The availability of the last days.
+#[derive(Debug, Serialize, ToSchema)]
+struct PeriodAvailability {
+    /// How many.
+    days: u64,
+    /// The fraction of the observed time in which its hosts were not down; `null` if none was observed.
+    availability: Option<f64>,
+    /// The observed time, s.
+    observed_seconds: u64,
+}
+
+fn rounded(ratio: f64) -> f64 {
+    (ratio * 1e6).round() / 1e6
+}
+
+impl From<Point> for LatencyStep {
+    fn from(Point { time, summary }: Point) -> Self {
+        Self {
+            time: rfc3339(time * 1_000),
+            rtt_seconds: summary
+                .rtts
+                .map(|rtts| rtts.map(|rtt| rounded(f64::from(rtt) / 1e9)).into()),
+            loss: summary.loss.map(rounded),
+            down: rounded(summary.down),
+            observed: (summary.observed * 1e3).round() / 1e3,
+            maintenance: summary.is_maintenance,
+        }
+    }
+}
+
+pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
+    OpenApiRouter::new().routes(routes!(get_latency))
+}
+
+impl LatencyQuery {
+    /// Returns the time that is asked for, s since the Unix epoch, without the future.
+    fn times(&self, now: u64) -> Result<Range<u64>, Problem> {
+        let until = self
+            .until
+            .map_or(now, |until| until.0.div_ceil(1_000).min(now));
+        let since = self
+            .since
+            .map_or(until.saturating_sub(DAY), |since| since.0 / 1_000);
+        if since >= until {
+            return Err(Problem::bad_request(
+                "since: expected a time before until and before now",
+            ));
+        }
+        Ok(since..until)
+    }
+}
+
+/// Returns the median, spread and loss of a host, a group or a zone over time
+#[utoipa::path(get, path = "/latency", params(LatencyQuery), responses((status = 200, content((LatencyReport = "application/json"), (String = "text/csv")))))]
+async fn get_latency(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(query): Query<LatencyQuery>,
+) -> Result<Response, Problem> {
+    let now = TimeParameter::from(SystemTime::now()).0.div_ceil(1_000);
+    let times = query.times(now)?;
+    let fitting = Tier::fitting([times.start, times.end], now, POINTS);
+    let tier = query.step.map_or(fitting, |step| TIERS[step as usize]);
+    let is_csv = query.format == Some(LatencyFormat::Csv);
+    let live = shared.web.exporter.live.clone();
+    let folder = live.latency.folder.get().cloned();
+    let found =
+        threads::run_in_turn(&threads::SEARCHES, move || Subject::find(&live, &query)).await;
+    let subject =
+        found.map_err(|error| Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))??;
+    let mut report = LatencyReport {
+        scope: subject.series.as_ref().map(ToString::to_string),
+        missing: subject.missing.clone(),
+        since: rfc3339(times.start * 1_000),
+        until: rfc3339(times.end * 1_000),
+        step_seconds: tier.step,
+        steps: Vec::new(),
+        incidents: Vec::new(),
+        availability: Vec::new(),
+    };
+    if let Some((folder, series)) = folder.zip(subject.series.clone()) {
+        let wanted = times.clone();
+        let read = move |_: &Path| {
+            Ok((
+                read(&folder, series.key(), tier, wanted)?,
+                availability(&folder, series.key(), now)?,
+            ))
+        };
+        let (points, availability) = read_history(&shared, read).await?;
+        (report.steps, report.availability) =
+            (points.into_iter().map(Into::into).collect(), availability);
+    }
+    if is_csv {
+        return match report.missing.filter(|_| report.steps.is_empty()) {
+            Some(why) => Err(Problem(StatusCode::NOT_FOUND, why)),
+            None => Ok((
+                [(header::CONTENT_TYPE, "text/csv; charset=utf-8")],
+                csv(&report.steps),
+            )
+                .into_response()),
+        };
+    }
+    if subject.series.is_some() {
+        let [since, until] = [times.start, times.end].map(|time| time * 1_000);
+        let found = incidents::find(&shared, Some(since), INCIDENTS, move |incident| {
+            incident.headline.since < until
+                && incident
+                    .recovered
+                    .is_none_or(|recovered| recovered >= since)
+                && subject.has(incident)
+        });
+        report.incidents = found
+            .await?
+            .iter()
+            .take(INCIDENTS)
+            .map(|incident| (&**incident).into())
+            .collect();
+    }
+    Ok(answer(&report))
+}
+
+fn availability(folder: &Path, key: u64, now: u64) -> io::Result<Vec<PeriodAvailability>> {
+    let period = |days| {
+        let since = now.saturating_sub(days * DAY);
+        let tier = Tier::fitting([since, now], now, POINTS / 2);
+        let points = read(folder, key, tier, since.next_multiple_of(tier.step)..now)?;
+        let parts: Vec<_> = points
+            .iter()
+            .map(|point| {
+                (
+                    Summary {
+                        rtts: None,
+                        ..point.summary
+                    },
+                    tier.step as f64,
+                )
+            })
+            .collect();
+        let all = Summary::merge(&parts);
+        Ok(PeriodAvailability {
+            days,
+            availability: (all.observed > 0.0).then(|| rounded(1.0 - all.down)),
+            observed_seconds: all.observed.round() as u64,
+        })
+    };
+    [1, 30, 365].into_iter().map(period).collect()
+}
+
+fn csv(steps: &[LatencyStep]) -> String {
+    let percentiles = PERCENTILES.map(|percentile| format!("rtt_p{percentile}_seconds"));
+    let mut text = format!(
+        "time,{},loss,down,observed,maintenance\r\n",
+        percentiles.join(",")
+    );
+    for step in steps {
+        let rtts = (0..PERCENTILES.len()).map(|at| Some(step.rtt_seconds.as_ref()?[at]));
+        let numbers = rtts.chain([step.loss, Some(step.down), Some(step.observed)]);
+        let cells: Vec<_> = numbers
+            .map(|number| number.map_or_else(String::new, |number| number.to_string()))
+            .collect();
+        let _ = write!(
+            text,
+            "{},{},{}\r\n",
+            step.time,
+            cells.join(","),
+            step.maintenance
+        );
+    }
+    text
+}

@@ -1,0 +1,134 @@
+// The smoke graph of a host, a group or a zone: its range, its availability, and the link to its numbers.
+
+import { go } from './address.js';
+import { Problem, ask } from './api.js';
+import { plot } from './smoke-plot.js';
+import { duration, element } from './text.js';
+
+/** The ranges that are offered. */
+const RANGES = { '1h': 'hour', '3h': '3 hours', '24h': 'day', '7d': 'week', '30d': 'month', '365d': 'year' };
+const USUAL_RANGE = '3h';
+
+const PERIODS = { 1: 'day', 30: 'month', 365: 'year' };
+
+/** A graph is loaded again after so many ms. */
+const FRESH = 20_000;
+
+/** @typedef {{ group?: string, target?: string, label?: string, since?: string, until?: string }} View */
+/** @typedef {{ parameters: object, at: number, report?: object, problem?: string }} Smoke */
+
+/** @type {?Smoke} */
+let last = null;
+
+/**
+ * Asks for the history of a view, unless the last answer is still fresh; `null` if the view is about no host, group or zone.
+ * @param {View} view
+ * @returns {Promise<?Smoke>}
+ */
+export async function askSmoke({ group, target, label, since, until }) {
+    if (Boolean(group) === Boolean(label)) {
+        return null;
+    }
+    const all = Object.entries({ group, target, label, since: since || (until ? '' : USUAL_RANGE), until });
+    const parameters = Object.fromEntries(all.filter(([, value]) => value));
+    if (JSON.stringify(last?.parameters) !== JSON.stringify(parameters) || Date.now() - last.at > FRESH) {
+        const answer = await ask('latency', parameters).then(
+            (report) => ({ report }),
+            (problem) => {
+                // The rest of the page works without the disk.
+                if (!(problem instanceof Problem)) {
+                    throw problem;
+                }
+                return { problem: problem.message };
+            },
+        );
+        last = { parameters, at: Date.now(), ...answer };
+    }
+    return last;
+}
+
+/**
+ * Returns what changes whenever the section of a graph does.
+ * @param {?Smoke} smoke
+ * @returns {string}
+ */
+export function smokeSignature(smoke) {
+    return JSON.stringify([smoke?.parameters, smoke?.report?.steps.at(-1), smoke?.report?.incidents, smoke?.problem, innerWidth]);
+}
+
+/**
+ * Returns the section with a graph, for a parent of this width.
+ * @param {?Smoke} smoke
+ * @param {number} width
+ * @returns {HTMLElement}
+ */
+export function smokeSection(smoke, width) {
+    const { parameters, report, problem } = smoke ?? {};
+    if (!smoke || report?.scope === null) {
+        return element('div', { hidden: true });
+    }
+    const title = element('h2', {}, report && !parameters.target ? `Delay and loss of ${report.scope}` : 'Delay and loss');
+    const section = (...children) => element('section', { className: 'smoke' }, ...children);
+    if (report?.missing && !report.availability.some((period) => period.observed_seconds > 0)) {
+        return section(title, element('p', { className: 'note' }, `No graph: ${report.missing}.`));
+    }
+    const head = element('div', { className: 'smoke-head' }, title, ranges(parameters));
+    if (problem || report.steps.length === 0) {
+        return section(head, element('p', { className: 'note' }, problem ?? 'Nothing was recorded in this time. A step is added each minute.'));
+    }
+    const zoom = (since, until) => go(withRange(since.toISOString(), until.toISOString()));
+    return section(head, plot(report, width, zoom), availability(report.availability));
+}
+
+/**
+ * Returns the address of this view with another range.
+ * @param {string} since
+ * @param {string} [until]
+ * @returns {URL}
+ */
+function withRange(since, until) {
+    const address = new URL(location);
+    address.searchParams.set('since', since);
+    address.searchParams.delete('until');
+    if (until) {
+        address.searchParams.set('until', until);
+    }
+    return address;
+}
+
+/**
+ * @param {Record<string, string>} parameters
+ * @returns {HTMLElement}
+ */
+function ranges(parameters) {
+    const link = ([since, name]) => {
+        const isShown = since === parameters.since && !parameters.until;
+        const created = element('a', { href: withRange(since), ariaCurrent: String(isShown) }, name);
+        // Other links of the page lead to its top.
+        created.addEventListener('click', (event) => {
+            if (!(event.ctrlKey || event.metaKey || event.shiftKey)) {
+                event.preventDefault();
+                event.stopPropagation();
+                go(created.href);
+            }
+        });
+        return created;
+    };
+    const numbers = new URL(`api/v1/latency?${new URLSearchParams({ ...parameters, format: 'csv' })}`, document.baseURI);
+    const csv = element('a', { href: numbers, download: 'latency.csv' }, 'CSV');
+    return element('nav', { className: 'choices', ariaLabel: 'Range of the graph' }, ...Object.entries(RANGES).map(link), csv);
+}
+
+/**
+ * @param {{ days: number, availability: ?number, observed_seconds: number }[]} periods
+ * @returns {HTMLElement}
+ */
+function availability(periods) {
+    const text = ({ days, availability: fraction, observed_seconds: observed }) => {
+        const scale = fraction > 0.999 ? 1e3 : 1e2;
+        const percent = fraction === null ? 'unknown' : `${Math.floor(100 * fraction * scale) / scale} %`;
+        const isPartial = fraction !== null && observed < 0.9 * days * 86_400;
+        return element('span', {}, `${PERIODS[days]} `, element('b', {}, percent), isPartial ? ` (${duration(observed)} observed)` : '');
+    };
+    return element('p', { className: 'choices' }, 'Available in the last', ...periods.map(text));
+}
