@@ -29,6 +29,8 @@ pub struct JudgeRules {
     pub delay: u64,
     /// Missed pings for each verdict.
     pub policy: Policy,
+    /// The most retries that a silent host gets.
+    pub retries: u32,
 }
 
 impl JudgeRules {
@@ -89,6 +91,29 @@ pub struct Detections {
     pub dead: Vec<u64>,
 }
 
+/// Deaths of lossy hosts: correct by the policy, but the hosts lived.
+#[derive(Clone, Debug, Default)]
+pub struct Mistakes {
+    /// How many there were.
+    pub count: u32,
+    /// For how long they lasted together.
+    pub duration: u64,
+    /// The hosts that are dead now, and when they were last seen so.
+    open: HashMap<u32, u64>,
+}
+
+impl Mistakes {
+    fn see(&mut self, number: u32, is_dead: bool, now: u64) {
+        let before = if is_dead {
+            self.open.insert(number, now)
+        } else {
+            self.open.remove(&number)
+        };
+        self.count += u32::from(is_dead && before.is_none());
+        self.duration += before.map_or(0, |before| now - before);
+    }
+}
+
 /// A host that is silent.
 #[derive(Clone, Copy, Debug)]
 struct HostSilence {
@@ -109,6 +134,8 @@ pub struct Judge {
     pub unknown: BTreeMap<u32, u64>,
     /// Detected deaths.
     pub detections: Detections,
+    /// Deaths by loss.
+    pub mistakes: Mistakes,
     silent: HashMap<u32, HostSilence>,
     /// When the monitor was started again.
     restarted: Option<u64>,
@@ -123,6 +150,7 @@ impl Judge {
             wrong: BTreeMap::new(),
             unknown: BTreeMap::new(),
             detections: Detections::default(),
+            mistakes: Mistakes::default(),
             silent: HashMap::new(),
             restarted: None,
         }
@@ -161,6 +189,9 @@ impl Judge {
             }
             let phase = fleet.phase(role, number, until);
             self.detect(settled, number, phase, held, until);
+            if role == HostRole::Lossy {
+                self.mistakes.see(number, held == State::Dead, until);
+            }
             let pings = scrape.pings[number as usize];
             let is_true = |at| self.is_true(fleet, number, held, pings, at);
             if held == State::Unknown {
@@ -212,7 +243,8 @@ impl Judge {
     /// Returns whether this many pings, of which the last may not be judged yet, can lead to this verdict on a lossy host.
     fn follows(&self, fleet: &Simulation, number: u32, held: State, pings: u32) -> bool {
         let open = (self.rules.timeout + GRACE).div_ceil(self.rules.interval) as u32 + 1;
-        let judged = pings.saturating_sub(open);
+        // Which pings were retries is not known. Any of them may be in flight, and an unanswered one changes no verdict.
+        let judged = pings.saturating_sub(open + self.rules.retries);
         let mut ping_state = PingState::default();
         for seq in judged.saturating_sub(MEMORY) + 1..=pings {
             let outcome = if fleet.loses(number, seq) {

@@ -17,6 +17,7 @@ use std::{process::ExitCode, str::FromStr, time::Duration};
 use clap::builder::PossibleValuesParser;
 use heartprobe_cluster::MOST_MONITORS;
 use heartprobe_core::{
+    fleet::Class,
     parse::duration::{parse as parse_duration, show as show_duration},
     verdict::Policy,
 };
@@ -119,6 +120,10 @@ pub struct SimulateArgs {
     /// When to kill the monitor (once every host has been judged) and start it again; of several monitors the first one
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     restart: Option<Duration>,
+
+    /// Send silent hosts no retries, to see the mistakes that they prevent
+    #[arg(long)]
+    no_retries: bool,
 
     /// Give the hosts IPv6 addresses
     #[arg(long)]
@@ -250,8 +255,13 @@ impl SimulateArgs {
         let [interval, timeout, late_after] = [rules.interval, rules.timeout, rules.late_after]
             .map(|nanos| show_duration(Duration::from_nanos(nanos)));
         let probe = &self.probe;
+        let retries = if self.no_retries {
+            ", retries: off"
+        } else {
+            ""
+        };
         top.push(format!(
-            "defaults: {{interval: {interval}, timeout: {timeout}, late_after: {late_after}, probe: {probe}}}"
+            "defaults: {{interval: {interval}, timeout: {timeout}, late_after: {late_after}, probe: {probe}{retries}}}"
         ));
         let outage = self.outage;
         let mut kinds = ProbeKind::WORDS.into_iter();
@@ -296,7 +306,15 @@ impl SimulateArgs {
             delay < timeout,
             "--delay must be shorter than the timeout: hosts that answer later are dead"
         );
+        let class = Class {
+            interval: self.interval,
+            timeout,
+            late_after,
+            retries: !self.no_retries,
+            ..Class::default()
+        };
         Ok(JudgeRules {
+            retries: class.retry_plan(1.0).count,
             interval: ns(self.interval),
             timeout: ns(timeout),
             late_after: ns(late_after),

@@ -9,7 +9,7 @@ use heartprobe_core::verdict::State;
 use probe_common::simulation::{HostRole, Reply, Simulation};
 
 use super::{
-    judge::{Judge, JudgeRules},
+    judge::{Judge, JudgeRules, Mistakes},
     scrape::Scrape,
     usage::Usage,
 };
@@ -239,6 +239,21 @@ impl SimulationReport<'_> {
         }
     }
 
+    fn mistakes(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Mistakes {
+            count, duration, ..
+        } = self.judge.mistakes;
+        if count == 0 {
+            return writeln!(f, "mistakes   no lossy host was seen dead");
+        }
+        let mean = short(duration as f64 / 1e9 / f64::from(count));
+        let every = short(self.seconds() / f64::from(count));
+        writeln!(
+            f,
+            "mistakes   {count} deaths of lossy hosts, one every {every}, for {mean} on average"
+        )
+    }
+
     fn detection(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let found = &self.judge.detections;
         if found.deaths == 0 {
@@ -349,6 +364,7 @@ impl fmt::Display for SimulationReport<'_> {
         self.traffic(f)?;
         self.cost(f)?;
         self.detection(f)?;
+        self.mistakes(f)?;
         self.verdicts(f)?;
         f.write_str(if self.is_good() {
             "good: nothing lost, nothing unsent, no false verdict"

@@ -195,6 +195,7 @@ impl TestArgs {
         let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
         let ended = self.end.then(|| now.clone());
         let report = IncidentReport {
+            measurement: None,
             id: "test".to_owned(),
             kind: IncidentKind::Down,
             scope: "rack=test".to_owned(),
@@ -229,11 +230,11 @@ impl TestArgs {
     }
 
     fn event(&self, rule: &ActionRule, fleet: &Fleet, target: &Target) -> ActionEvent {
-        let wrong = rule.states.first().copied().unwrap_or(State::Dead);
+        let wrong = rule.states.first().copied().unwrap_or(State::Dead.into());
         let (action, from, to) = if self.end {
-            (ActionPhase::End, wrong, State::Up)
+            (ActionPhase::End, wrong, State::Up.into())
         } else {
-            (ActionPhase::Start, State::Up, wrong)
+            (ActionPhase::Start, State::Up.into(), wrong)
         };
         let id = fleet.id_of(target);
         let subject = match rule.scope.services.first() {
@@ -244,7 +245,7 @@ impl TestArgs {
             }),
         };
         let mut event = ActionEvent::new(&rule.name, action, &subject, SystemTime::now());
-        (event.from, event.to) = (Some(from.into()), to.into());
+        (event.from, event.to) = (Some(from), to);
         "a test".clone_into(&mut event.cause);
         event = event.about(fleet, target);
         // The monitor knows it already.

@@ -2,6 +2,7 @@
 
 mod actions;
 mod cluster;
+mod false_deaths;
 mod incidents;
 mod limits;
 mod names;
@@ -45,7 +46,7 @@ const BEATS_A_SESSION: u64 = 3;
 
 /// Check a configuration file and print what it would do
 ///
-/// Prints how soon each group's dead hosts are detected, and how much traffic and how many series that takes. Lists of targets
+/// Prints how soon each group's dead hosts are detected, how many false deaths loss would cause, and how much traffic and how many series that takes. Lists of targets
 /// are checked too. Errors are printed one per line, with their place in the file, and the exit code is 2. It is also 2 if
 /// the monitor would skip an entry of a list.
 #[derive(Debug, clap::Args)]
@@ -155,6 +156,7 @@ impl fmt::Display for ConfigReport<'_> {
             names += usize::from(matches!(target.host, TargetHost::Name(_)));
         }
         self.detection(f, &hosts)?;
+        false_deaths::write(f, config, &hosts)?;
         self.services(f, &hosts)?;
         self.unwatched(f, &hosts)?;
         writeln!(f)?;
@@ -360,6 +362,24 @@ impl ConfigReport<'_> {
                 f,
                 "confirmation: nothing as long as hosts answer; up to {most} more, when all that have it fall silent at once"
             )?;
+        }
+        let retries = classes()
+            .filter(|(class, _)| class.pinged)
+            .map(|(class, _)| class.retry_plan(0.0).count);
+        if let Some(retries @ 1..) = retries.max() {
+            writeln!(
+                f,
+                "retries: nothing as long as hosts answer; up to {retries} pings for each host that falls silent, more if it is lossy"
+            )?;
+        }
+        let large: Traffic = classes()
+            .filter_map(|(class, hosts)| {
+                let packets = 2.0 * self::pings(class, hosts).packets / f64::from(class.mtu_every);
+                Some(Traffic::of_size(class.mtu?) * packets)
+            })
+            .sum();
+        if large.packets > 0.0 {
+            writeln!(f, "mtu: {large} more, of large pings and their replies")?;
         }
         let witnesses = classes().filter(|(class, _)| class.pinged);
         let witnesses = witnesses.map(|(class, _)| class.witnesses).max();

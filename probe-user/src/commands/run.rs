@@ -16,7 +16,7 @@ use heartprobe_config::{self as config, Config};
 use heartprobe_core::{parse::size, verdict::State};
 use heartprobe_daemon::Daemon;
 use heartprobe_incidents::text::Locale;
-use heartprobe_monitor::{self as monitor, SavedState, StateSaver};
+use heartprobe_monitor::{self as monitor, LatencyRecorder, SavedState, StateSaver};
 use heartprobe_state::{
     history::{self, History, HistoryFolder},
     metrics::Exporter,
@@ -94,6 +94,10 @@ pub struct RunArgs {
     #[arg(long = "storage.retention.size", value_name = "SIZE", default_value = "100MB", value_parser = size::parse)]
     retention: u64,
 
+    /// Maximum size of the history of delay and loss; a year takes 200KB for each host. 0 records none
+    #[arg(long = "storage.latency.size", value_name = "SIZE", default_value = "2GB", value_parser = parse_latency_size)]
+    latency_size: u64,
+
     /// Options for the log.
     #[command(flatten)]
     pub log: log::LogOptions,
@@ -166,6 +170,7 @@ impl RunArgs {
         let history = Some(folder.path.clone());
         let recorder = History::start(live.clone(), &exporter.metrics, folder);
         let recorder = recorder.context("starting the thread that records events")?;
+        let latency = self.record_latency(&live, &storage.path)?;
         let (reload, mut reloads) = mpsc::channel(1);
         let (end, ended) = oneshot::channel::<()>();
         let cluster = daemon.cluster();
@@ -197,10 +202,29 @@ impl RunArgs {
         let _earlier = saver.earlier.upgrade();
         let stopped = daemon.stop();
         recorder.close();
+        drop(latency);
         saver.save_last().await;
         server.await.context("serving the metrics")?;
         // The error that ended the prober says more than that it has ended.
         stopped.and(followed).map(|()| ExitCode::SUCCESS)
+    }
+
+    fn record_latency(
+        &self,
+        live: &Arc<Live>,
+        storage: &Path,
+    ) -> anyhow::Result<Option<LatencyRecorder>> {
+        let start = || {
+            LatencyRecorder::start(
+                live.clone(),
+                storage.join(heartprobe_latency::FOLDER),
+                self.latency_size,
+            )
+        };
+        (self.latency_size > 0)
+            .then(start)
+            .transpose()
+            .context("starting the thread that records delay and loss")
     }
 
     /// Starts the tasks that read verdicts: for systemd, for the log, and for the next start.
@@ -221,6 +245,14 @@ impl RunArgs {
         let membership = membership.transpose()?;
         let saved = SavedState::read(storage).await;
         Daemon::start(config, self.config.clone(), membership, saved, storage).await
+    }
+}
+
+fn parse_latency_size(text: &str) -> Result<u64, String> {
+    if text == "0" {
+        Ok(0)
+    } else {
+        size::parse(text)
     }
 }
 

@@ -191,7 +191,10 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
             ("services", &group.services, &group.service_maintenance),
         ] {
             if !counts.is_empty() {
-                let counts = show(counts, in_maintenance);
+                let mut counts = show(counts, in_maintenance);
+                if what == "targets" && group.lossy > 0 {
+                    counts = format!("{counts}; {} lossy", group.lossy);
+                }
                 rows.push([group.group.clone(), what.to_owned(), counts]);
             }
         }
@@ -206,7 +209,12 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
         groups.any(|group| group.without_maintenance(*state)[0] > 0)
     };
     let states = TROUBLE.into_iter().filter(is_present).map(State::name);
-    let states = states.collect::<Vec<_>>().join(",");
+    let lossy = fleet
+        .groups
+        .iter()
+        .any(|group| group.lossy > 0)
+        .then_some("lossy");
+    let states = states.chain(lossy).collect::<Vec<_>>().join(",");
     if !states.is_empty() {
         let why = "why: heartprobe targets --state ";
         text.extend([why, &states, selected, monitor, "\n"]);

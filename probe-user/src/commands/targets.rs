@@ -33,7 +33,7 @@ pub struct TargetsArgs {
     #[arg(long, value_name = "NAME=VALUE")]
     label: Option<String>,
 
-    /// Only targets in these states, comma-separated
+    /// Only targets in these states, comma-separated; lossy counts as one
     #[arg(long, value_name = "STATES")]
     state: Option<String>,
 
@@ -147,6 +147,15 @@ pub fn why(target: &TargetSummary) -> String {
     let maintenance = maintenance.map(|why| format!("in maintenance: {why}"));
     let flapping = target.flapping.then(|| "flapping".to_owned());
     let cause = Some(target.verdict.cause.clone());
-    let parts = [maintenance, flapping, cause].into_iter().flatten();
+    let loss = target
+        .loss
+        .filter(|_| target.lossy)
+        .map(|loss| format!("loses {:.0} % of pings", 100.0 * loss));
+    let mtu = target
+        .mtu_limit
+        .map(|size| format!("packets above {size} bytes are lost"));
+    let parts = [maintenance, loss, mtu, flapping, cause]
+        .into_iter()
+        .flatten();
     parts.collect::<Vec<_>>().join("; ")
 }

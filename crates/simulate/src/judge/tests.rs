@@ -18,6 +18,7 @@ fn rules() -> JudgeRules {
         late_after: SECOND / 4,
         delay: SECOND / 2,
         policy: Policy::default(),
+        retries: 0,
     }
 }
 

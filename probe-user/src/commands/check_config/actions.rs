@@ -35,8 +35,7 @@ impl fmt::Display for ActionReport<'_> {
                 .groups
                 .values()
                 .map(|group| rule.limits.limit(group.members));
-            let mut states: Vec<_> = rule.states.iter().map(|state| state.name()).collect();
-            states.extend(rule.in_maintenance.then_some("maintenance"));
+            let states: Vec<_> = rule.states.iter().map(|state| state.name()).collect();
             let (on, at_most) = match &rule.trigger {
                 Trigger::Verdicts => (states.join(", "), limits.sum::<usize>().to_string()),
                 Trigger::Incidents(severities) => {

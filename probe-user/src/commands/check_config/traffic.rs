@@ -26,6 +26,14 @@ impl Traffic {
         }
     }
 
+    /// Returns one IP packet of this size a second.
+    pub fn of_size(bytes: u16) -> Self {
+        Self {
+            packets: 1.0,
+            bits: (8 * (usize::from(bytes) + ETHERNET)) as f64,
+        }
+    }
+
     /// Returns what each of these hosts has of it in a month of 30 days, as text.
     pub fn month(self, hosts: u64) -> String {
         const MONTH: f64 = 30.0 * 86_400.0;

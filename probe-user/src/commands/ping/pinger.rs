@@ -226,7 +226,7 @@ impl<W: Write> Pinger<W> {
                 self.print(&line)?;
             } else {
                 host.sent += 1;
-                let flight = PingInFlight { target, seq, at };
+                let flight = PingInFlight::new(target, seq, at);
                 self.flights.push(self.class.timeout_ns.into(), flight);
             }
         }

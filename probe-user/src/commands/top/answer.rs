@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const LISTED: usize = 200;
 
 /// The states of targets that are worth a line.
-const TROUBLE: &str = "dead,zombie,critical,unknown,overloaded";
+const TROUBLE: &str = "dead,zombie,critical,unknown,overloaded,lossy";
 
 /// New events are asked for from this long before the last question on, so that none is left out.
 const OVERLAP: Duration = Duration::from_secs(2);

@@ -77,12 +77,20 @@ fn draw_groups(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAn
     // Hosts in maintenance have a column of their own while there are any.
     let maintenance = groups.iter().any(|group| !group.maintenance.is_empty());
     let maintenance = maintenance.then_some(MAINTENANCE);
+    let lossy = groups
+        .iter()
+        .any(|group| group.lossy > 0)
+        .then_some("lossy");
     let number = |text: String| Line::from(text).right_aligned();
     let count = |count: u64, style: Style| match count {
         0 => Cell::from(number("-".to_owned()).dim()),
         _ => Cell::from(number(count.to_string()).style(style)),
     };
-    let names = COLUMNS.map(State::name).into_iter().chain(maintenance);
+    let names = COLUMNS
+        .map(State::name)
+        .into_iter()
+        .chain(lossy)
+        .chain(maintenance);
     let head = names
         .clone()
         .map(|name| Cell::from(number(name.to_owned())));
@@ -96,7 +104,14 @@ fn draw_groups(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAn
         let all = all.fold(0, u64::saturating_add);
         let maintenance = maintenance.map(|_| count(all, Style::new()));
         let name = Cell::from(format!(" {}", group.group));
-        Row::new([name].into_iter().chain(states).chain(maintenance))
+        let lossy = lossy.map(|_| count(group.lossy, style(State::Critical)));
+        Row::new(
+            [name]
+                .into_iter()
+                .chain(states)
+                .chain(lossy)
+                .chain(maintenance),
+        )
     });
     let widths = names.map(|name| Constraint::Length(name.len().max(7) as u16));
     let widths = [Constraint::Min(GROUP)].into_iter().chain(widths);
