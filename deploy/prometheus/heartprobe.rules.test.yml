@@ -1,9 +1,9 @@
 # promtool test rules heartprobe.rules.test.yml
 #
 # The tests take each alert through its life. Whatever else fires is a failure.
-rule_files: [heartprobe.rules.yml, heartprobe.trends.yml]
+rule_files: [heartprobe.rules.yml]
 evaluation_interval: 30s
-group_eval_order: [heartprobe-outages, heartprobe-troubles, heartprobe-hours, heartprobe-monitors]
+group_eval_order: [heartprobe-outages, heartprobe-monitors]
 tests:
   - name: 'HeartprobeHostsDown'
     interval: 30s
@@ -70,6 +70,96 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobeTargetZombie"}', value: 1}]}
       - {expr: *firing, eval_time: 3m}
+
+  - name: HeartprobeGroupLoss
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="loss", severity="critical", id="a1", since="22:05 UTC", url="http://a:9862/incidents/a1", scope="rack=r20", total="80", cause="loses 30 % of pings"}', values: '80x24 0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="HeartprobeGroupLoss"}', value: 1}]}
+      - {expr: *firing, eval_time: 13m}
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: HeartprobeGroupLoss
+        exp_alerts:
+          - exp_labels: {kind: 'loss', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'rack=r20', total: '80', cause: 'loses 30 % of pings'}
+            exp_annotations:
+              summary: 'rack=r20 loses 30 % of pings, since 22:05 UTC (80 of 80 hosts)'
+              description: 'Hosts that have something in common are alive, but lose pings. http://a:9862/incidents/a1'
+              runbook_url: 'http://a:9862/incidents/a1'
+
+  - name: HeartprobeTargetLoss
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="loss", severity="warning", id="a1", since="22:05 UTC", url="http://a:9862/incidents/a1", scope="target=web/web-1", total="1", cause="loses 30 % of pings", group="web", target="web-1"}', values: '1x24 0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="HeartprobeTargetLoss"}', value: 1}]}
+      - {expr: *firing, eval_time: 13m}
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: HeartprobeTargetLoss
+        exp_alerts:
+          - exp_labels: {kind: 'loss', severity: 'warning', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'target=web/web-1', total: '1', cause: 'loses 30 % of pings', group: 'web', target: 'web-1'}
+            exp_annotations:
+              summary: 'target=web/web-1 loses 30 % of pings, since 22:05 UTC'
+              description: 'A host is alive, but loses pings. http://a:9862/incidents/a1'
+              runbook_url: 'http://a:9862/incidents/a1'
+
+  - name: HeartprobeMtuBlackHole
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="mtu", severity="warning", id="a1", since="22:05 UTC", url="http://a:9862/incidents/a1", scope="target=web/web-1", total="1", cause="packets of 1500 bytes are lost, at most 1400 pass", group="web", target="web-1"}', values: '1x24 0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="HeartprobeMtuBlackHole"}', value: 1}]}
+      - {expr: *firing, eval_time: 13m}
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: HeartprobeMtuBlackHole
+        exp_alerts:
+          - exp_labels: {kind: 'mtu', severity: 'warning', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'target=web/web-1', total: '1', cause: 'packets of 1500 bytes are lost, at most 1400 pass', group: 'web', target: 'web-1'}
+            exp_annotations:
+              summary: 'target=web/web-1: packets of 1500 bytes are lost, at most 1400 pass, since 22:05 UTC'
+              description: 'Hosts answer small pings, but not large ones. http://a:9862/incidents/a1'
+              runbook_url: 'http://a:9862/incidents/a1'
+
+  - name: HeartprobeGroupSlow
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="slow", severity="warning", id="a1", since="22:05 UTC", url="http://a:9862/incidents/a1", scope="site=lon", total="80", cause="48 ms, usually 9 ms"}', values: '80x24 0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="HeartprobeGroupSlow"}', value: 1}]}
+      - {expr: *firing, eval_time: 13m}
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: HeartprobeGroupSlow
+        exp_alerts:
+          - exp_labels: {kind: 'slow', severity: 'warning', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'site=lon', total: '80', cause: '48 ms, usually 9 ms'}
+            exp_annotations:
+              summary: 'site=lon: 48 ms, usually 9 ms, since 22:05 UTC (80 of 80 hosts)'
+              description: 'Hosts that have something in common reply much more slowly than usual. http://a:9862/incidents/a1'
+              runbook_url: 'http://a:9862/incidents/a1'
+
+  - name: HeartprobeTargetSlow
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="slow", severity="warning", id="a1", since="22:05 UTC", url="http://a:9862/incidents/a1", scope="target=web/web-1", total="1", cause="48 ms, usually 9 ms", group="web", target="web-1"}', values: '1x24 0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="HeartprobeTargetSlow"}', value: 1}]}
+      - {expr: *firing, eval_time: 13m}
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: HeartprobeTargetSlow
+        exp_alerts:
+          - exp_labels: {kind: 'slow', severity: 'warning', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'target=web/web-1', total: '1', cause: '48 ms, usually 9 ms', group: 'web', target: 'web-1'}
+            exp_annotations:
+              summary: 'target=web/web-1: 48 ms, usually 9 ms, since 22:05 UTC'
+              description: 'A host replies much more slowly than usual. http://a:9862/incidents/a1'
+              runbook_url: 'http://a:9862/incidents/a1'
 
   - name: 'HeartprobeTargetFlapping'
     interval: 30s

@@ -39,6 +39,30 @@ groups:
           description: 'A service sends no heartbeats or reported a failure. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
+      - alert: HeartprobeGroupLoss
+        expr: |
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d])) > 0
+        annotations:
+          summary: '{{ $labels.scope }} {{ or $labels.cause "loses pings" }}, since {{ $labels.since }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts)'
+          description: 'Hosts that have something in common are alive, but lose pings. {{ $labels.url }}'
+          runbook_url: '{{ $labels.url }}'
+
+      - alert: HeartprobeTargetLoss
+        expr: |
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target!=""}[1d])) > 0
+        annotations:
+          summary: '{{ $labels.scope }} {{ or $labels.cause "loses pings" }}, since {{ $labels.since }}'
+          description: 'A host is alive, but loses pings. {{ $labels.url }}'
+          runbook_url: '{{ $labels.url }}'
+
+      - alert: HeartprobeMtuBlackHole
+        expr: |
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="mtu", scope!="other"}[1d])) > 0
+        annotations:
+          summary: '{{ $labels.scope }}: {{ or $labels.cause "large packets are lost" }}, since {{ $labels.since }}{{ if not $labels.target }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ end }}'
+          description: 'Hosts answer small pings, but not large ones. {{ $labels.url }}'
+          runbook_url: '{{ $labels.url }}'
+
       - alert: HeartprobeTargetFlapping
         expr: |
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="flapping", scope!="other"}[1d])) > 0
@@ -47,10 +71,26 @@ groups:
           description: 'Hosts go down repeatedly. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
+      - alert: HeartprobeGroupSlow
+        expr: |
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", cause=~".* ms, usually .*", target="", scope!="other"}[1d])) > 0
+        annotations:
+          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts)'
+          description: 'Hosts that have something in common reply much more slowly than usual. {{ $labels.url }}'
+          runbook_url: '{{ $labels.url }}'
+
+      - alert: HeartprobeTargetSlow
+        expr: |
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", cause=~".* ms, usually .*", target!=""}[1d])) > 0
+        annotations:
+          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }}'
+          description: 'A host replies much more slowly than usual. {{ $labels.url }}'
+          runbook_url: '{{ $labels.url }}'
+
       # for: longer than resolve_after, so that a short peak raises no alert
       - alert: HeartprobeTargetOverloaded
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", scope!="other"}[1d])) > 0
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", cause!~".* ms, usually .*", scope!="other"}[1d])) > 0
         for: 10m
         annotations:
           summary: '{{ $labels.scope }}: {{ if $labels.target }}overloaded{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts overloaded{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
@@ -77,6 +117,21 @@ groups:
           summary: 'other: {{ $value | printf "%.0f" }} more hosts with the symptom {{ $labels.kind }} since {{ $labels.since }}'
           description: 'These hosts are too many to have an incident each. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
+
+      # One broken path of so many that the host is not lossy. At most ten hosts of a group are reported
+      - alert: HeartprobeTargetPathBroken
+        expr: |
+          topk by (group) (10,
+            max without (instance, job) (heartprobe_target_path_loss_ratio) > 0.5
+            unless on (group, target) (heartprobe_target_maintenance or heartprobe_target_loss_ratio)
+          )
+        for: 5m
+        keep_firing_for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: One of several paths to a host is broken.
+          description: 'One path to {{ $labels.target }} of group {{ $labels.group }} loses {{ $value | humanizePercentage }} of the pings.'
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobetargetpathbroken
 
   - name: heartprobe-monitors
     rules:

@@ -10,6 +10,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 mod types;
+mod zone;
 
 use std::{fs, path::Path};
 
@@ -67,19 +68,18 @@ fn files(root: &Path) -> Result<Vec<(String, Value)>> {
             )
         })
         .collect();
-    for (source, name) in rules::FILES {
-        files.push((
-            format!("alerting/{name}"),
-            rules::for_grafana(root, source)?,
-        ));
-    }
+    files.push((
+        "alerting/heartprobe.json".to_owned(),
+        rules::for_grafana(root)?,
+    ));
     Ok(files)
 }
 
-fn dashboards() -> [model::Dashboard; 5] {
+fn dashboards() -> [model::Dashboard; 6] {
     [
         fleet::dashboard(),
         group::dashboard(),
+        zone::dashboard(),
         target::dashboard(),
         agents::dashboard(),
         monitor::dashboard(),

@@ -6,11 +6,7 @@ use anyhow::{Context as _, Result};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// Each file of rules in `deploy/prometheus`, and its counterpart in `deploy/grafana/alerting`.
-pub const FILES: [(&str, &str); 2] = [
-    ("heartprobe.rules.yml", "heartprobe.json"),
-    ("heartprobe.trends.yml", "heartprobe-trends.json"),
-];
+const FILE: &str = "deploy/prometheus/heartprobe.rules.yml";
 
 /// How often Grafana evaluates rules that do not ask for another interval: a multiple of its scheduler's 10 s.
 const INTERVAL: &str = "20s";
@@ -31,7 +27,13 @@ const DELETED: [&str; 8] = [
 const ABOUT_SCRAPES: [&str; 2] = ["HeartprobeMonitorAbsent", "HeartprobeMonitorDown"];
 
 /// The kinds of incidents that do not page by default.
-const WARNINGS: [&str; 3] = [r#"kind="flapping""#, r#"kind="slow""#, r#"kind="disputed""#];
+const WARNINGS: [&str; 5] = [
+    r#"kind="loss", target!="""#,
+    r#"kind="mtu""#,
+    r#"kind="flapping""#,
+    r#"kind="slow""#,
+    r#"kind="disputed""#,
+];
 
 #[derive(Deserialize)]
 struct RuleFile {
@@ -60,15 +62,12 @@ struct Alert {
 }
 
 /// Returns the file that Grafana provisions these alert rules from.
-pub fn for_grafana(root: &Path, name: &str) -> Result<Value> {
-    let text = fs::read_to_string(root.join("deploy/prometheus").join(name))
-        .with_context(|| format!("read {name}"))?;
-    let mut file = convert(&text).with_context(|| format!("convert {name}"))?;
-    if name == FILES[0].0 {
-        file["deleteRules"] = DELETED
-            .map(|name| json!({"orgId": 1, "uid": name.to_lowercase()}))
-            .into();
-    }
+pub fn for_grafana(root: &Path) -> Result<Value> {
+    let text = fs::read_to_string(root.join(FILE)).with_context(|| format!("read {FILE}"))?;
+    let mut file = convert(&text).with_context(|| format!("convert {FILE}"))?;
+    file["deleteRules"] = DELETED
+        .map(|name| json!({"orgId": 1, "uid": name.to_lowercase()}))
+        .into();
     Ok(file)
 }
 
@@ -172,7 +171,7 @@ mod tests {
 
     fn shipped() -> Vec<Value> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let file = for_grafana(&root, FILES[0].0).unwrap();
+        let file = for_grafana(&root).unwrap();
         file["groups"]
             .as_array()
             .unwrap()
@@ -193,7 +192,7 @@ mod tests {
         let of_incidents: Vec<_> = expressions
             .filter(|expression| expression.contains("heartprobe_incident"))
             .collect();
-        assert_eq!(of_incidents.len(), 8);
+        assert_eq!(of_incidents.len(), 13);
         for expression in of_incidents {
             assert!(expression.len() <= 400, "{expression}");
             assert!(

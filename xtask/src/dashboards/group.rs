@@ -3,6 +3,7 @@
 use super::{
     model::Dashboard,
     panel::{Panel, alarm, heatmap, incidents, lines, ranking, stat, states, table},
+    zone::smoke,
 };
 
 /// Returns the dashboard.
@@ -18,6 +19,7 @@ pub fn dashboard() -> Dashboard {
     .row("Now", now())
     .row("Hosts and services", members())
     .row("The ten worst", worst())
+    .row("Delay and loss", smoke("group=$group"))
     .row("Network", network())
 }
 
@@ -112,10 +114,7 @@ fn worst() -> [Panel; 3] {
     ]
 }
 
-fn network() -> [Panel; 3] {
-    let rate = |metric| format!(r#"rate({metric}{{group="$group"}}[$__rate_interval])"#);
-    let missed = rate("heartprobe_group_pings_missed_total");
-    let answered = rate("heartprobe_rtt_seconds_count");
+fn network() -> [Panel; 2] {
     [
         heatmap("Round-trip times", "Number of pongs by round-trip time.")
             .buckets(r#"sum by (le) (increase(heartprobe_rtt_seconds_bucket{group="$group"}[$__rate_interval]))"#),
@@ -123,8 +122,5 @@ fn network() -> [Panel; 3] {
             .unit("s")
             .query("median", &quantile("0.5"))
             .query("99 %", &quantile("0.99")),
-        lines("Loss", "The share of pings that were lost by hosts that were not dead.")
-            .unit("percentunit")
-            .query("lost", &format!("sum({missed}) / (sum({missed}) + sum({answered}))")),
     ]
 }

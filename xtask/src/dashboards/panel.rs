@@ -195,6 +195,37 @@ impl Panel {
             .default("color", json!({"mode": "thresholds"}))
     }
 
+    /// Draws all series in one colour, and each of these pairs as the area between them.
+    pub fn bands(self, colour: &str, pairs: &[[&str; 2]]) -> Self {
+        let mut panel = self
+            .coloured(colour)
+            .custom("fillOpacity", 0)
+            .custom("lineWidth", 2);
+        let band = |[upper, lower]: &[&str; 2]| {
+            let thin = ("custom.lineWidth", json!(0));
+            let fill = [
+                ("custom.fillBelowTo", json!(lower)),
+                ("custom.fillOpacity", json!(20)),
+                thin.clone(),
+            ];
+            [by_name(upper, &fill), by_name(lower, &[thin])]
+        };
+        panel.json["fieldConfig"]["overrides"] = pairs.iter().flat_map(band).collect();
+        panel
+    }
+
+    /// Draws bars of one colour.
+    pub fn bars(self, colour: &str) -> Self {
+        self.coloured(colour)
+            .custom("drawStyle", "bars")
+            .custom("fillOpacity", 80)
+    }
+
+    fn coloured(self, colour: &str) -> Self {
+        self.default("color", json!({"mode": "fixed", "fixedColor": colour}))
+            .default("min", 0)
+    }
+
     /// Its values are numbers of states.
     pub fn of_states(self) -> Self {
         self.default("mappings", state_names())
