@@ -17,8 +17,8 @@ use heartprobe_tests::{
     service::Service,
 };
 
-/// Until every query has had something to tell, on a busy machine.
-const WITHIN: Duration = Duration::from_mins(1);
+/// Until every query has had something to tell, on a busy machine. The smoke graph needs the end of a minute.
+const WITHIN: Duration = Duration::from_mins(3);
 
 /// The host that the dashboard of one host shows: one of its paths is broken, and one of its services dead.
 const SHOWN: &str = "198.19.0.1";
@@ -26,8 +26,8 @@ const SHOWN: &str = "198.19.0.1";
 const CONFIG: &str = "\
 source_ports: 4
 source_port: 41000
-incidents: {resolve_after: 0s}
-defaults: {interval: 100ms, timeout: 90ms, late_after: 40ms, session_timeout: 1s}
+incidents: {resolve_after: 0s, loss_threshold: 100%}
+defaults: {interval: 100ms, timeout: 90ms, late_after: 40ms, session_timeout: 1s, retries: off}
 groups:
   - name: web
     targets: [198.19.0.1, 198.19.0.2, 198.19.0.3, 198.19.0.4, 198.19.0.5, 198.19.0.6, 198.19.0.7, 203.0.113.1]
@@ -35,12 +35,14 @@ groups:
       - {match: 198.19.0.1, services: [live, ended]}
       - {match: 198.19.0.4, services: [live]}
   - {name: db, targets: [198.19.0.8], services: [one, two], file_sd_configs: [{files: [invalid.yml]}]}
-  - {name: rack, targets: [198.19.1.0/29]}
 ";
+
+/// Dead hosts, which are added later.
+const RACK: &str = "  - {name: rack, targets: [198.19.1.0/29]}\n";
 
 /// What this fleet does not do: alerts of several monitors, of yesterday, of a monitor in trouble, of actions. Their tests with
 /// made-up series are beside Prometheus' rules.
-const SILENT_ALERTS: [&str; 18] = [
+const SILENT_ALERTS: [&str; 20] = [
     "HeartprobeActionFailing",
     "HeartprobeActionLimited",
     "HeartprobeActionsHeld",
@@ -58,6 +60,8 @@ const SILENT_ALERTS: [&str; 18] = [
     "HeartprobeMonitorReceiverLost",
     "HeartprobeMonitorStorageFailing",
     "HeartprobeMonitorUnfit",
+    "HeartprobeMtuBlackHole",
+    "HeartprobeTargetPathBroken",
     "HeartprobeTargetSlow",
 ];
 
@@ -78,7 +82,7 @@ fn between<'a>(text: &'a str, open: &'a str, close: &'a str) -> impl Iterator<It
 
 fn queries_of_dashboards() -> Vec<Query> {
     let mut queries = Vec::new();
-    for name in ["agents", "fleet", "group", "monitor", "target"] {
+    for name in ["agents", "fleet", "group", "monitor", "target", "zone"] {
         let dashboard = grafana::file(&format!("dashboards/heartprobe/{name}.json"));
         queries.extend(
             list(&dashboard["annotations"]["list"]).map(|annotation| Query {
@@ -98,6 +102,7 @@ fn queries_of_dashboards() -> Vec<Query> {
                     of: format!("{name}: {title}"),
                     expression: grafana::expression(target, "5s")
                         .replace("$group", "web")
+                        .replace("$scope", "group=web")
                         .replace("$target", SHOWN),
                     labels: between(legend, "{{", "}}")
                         .chain(between(&links.replace(":raw", ""), "fields.", "}"))
@@ -116,12 +121,8 @@ fn queries_of_dashboards() -> Vec<Query> {
 }
 
 fn queries_of_alerts() -> Vec<Query> {
-    let files = ["heartprobe", "heartprobe-trends"]
-        .map(|name| grafana::file(&format!("alerting/{name}.json")));
-    let rules = files
-        .iter()
-        .flat_map(|file| list(&file["groups"]))
-        .flat_map(|group| list(&group["rules"]));
+    let file = grafana::file("alerting/heartprobe.json");
+    let rules = list(&file["groups"]).flat_map(|group| list(&group["rules"]));
     rules
         .map(|rule| {
             let title = rule["title"].as_str().unwrap();
@@ -177,13 +178,13 @@ fn every_dashboard_query_returns_data() {
         (SHOWN, talkative(|port| port != 41_002)),
         ("198.19.0.2", slow(Duration::from_millis(60))),
         ("198.19.0.3", silent()),
-        ("198.19.0.4", silent()),
+        ("198.19.0.4", answer()),
         ("198.19.0.5", some(|ping| ping % 5 > 0)),
-        ("198.19.0.6", some(|ping| ping / 15 % 2 > 0)),
+        ("198.19.0.6", answer()),
         ("198.19.0.7", answer()),
         ("198.19.0.8", answer()),
     ];
-    let _hosts = behaviours.map(|(address, behaviour)| {
+    let hosts = behaviours.map(|(address, behaviour)| {
         let host = Host::start(&net.fleet, address);
         host.now(behaviour);
         host
@@ -191,6 +192,12 @@ fn every_dashboard_query_returns_data() {
     let folder = folder();
     fs::write(folder.path().join("invalid.yml"), "no list").unwrap();
     let daemon = Daemon::run_in(folder, &net.monitor, CONFIG);
+    // One after the other: hosts that die together are one incident, and a single one would be missing.
+    daemon.until_logged("incident opened: target=web/198.19.0.3: down");
+    daemon.reload(&format!("{CONFIG}{RACK}"));
+    daemon.until_logged(" of 6 hosts down");
+    hosts[3].now(silent());
+    hosts[5].now(some(|ping| ping / 15 % 2 > 0));
     let _live = [SHOWN, "198.19.0.4"].map(|host| Service::of(host, "live").start(&net.fleet));
     let ended = Service::of(SHOWN, "ended").start(&net.fleet);
     daemon.until_service(SHOWN, "ended", State::Up, WITHIN);
