@@ -13,6 +13,7 @@ mod counts;
 mod fleet;
 mod flood;
 mod histogram;
+mod history;
 mod incidents;
 mod janitor;
 mod kinds;
@@ -56,7 +57,7 @@ struct Plan {
     reliability: bool,
 }
 
-const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|incidents|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|incidents|history|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability";
 
@@ -150,12 +151,13 @@ fn progress(what: &str, targets: u32) {
     eprintln!("measuring {what}: {targets} targets");
 }
 
-const PARTS: [&str; 15] = [
+const PARTS: [&str; 16] = [
     "rate",
     "probers",
     "peers",
     "outage",
     "incidents",
+    "history",
     "rtt",
     "scrape",
     "beats",
@@ -229,6 +231,9 @@ fn main() -> ExitCode {
     }
     if plan.has("incidents") && plan.is_full() {
         incidents::run(&plan);
+    }
+    if plan.has("history") && plan.is_full() {
+        history::run();
     }
     if plan.has("rtt") {
         rtt::run(&plan);
