@@ -17,7 +17,6 @@ fn read(name: &str) -> String {
 
 fn rules() -> String {
     read("deploy/prometheus/heartprobe.rules.yml")
-        + &read("deploy/prometheus/heartprobe.trends.yml")
 }
 
 /// Returns what follows this mark in a text, as far as it may be part of a name.
@@ -49,27 +48,12 @@ fn alerts_fire_only_when_they_should() {
     check(
         "promtool",
         "prometheus",
-        &[
-            "check",
-            "rules",
-            "heartprobe.rules.yml",
-            "heartprobe.trends.yml",
-        ],
+        &["check", "rules", "heartprobe.rules.yml"],
     );
     check(
         "promtool",
         "prometheus",
         &["test", "rules", "heartprobe.rules.test.yml"],
-    );
-}
-
-#[test]
-fn alerts_that_compare_days_fire_only_when_they_should() {
-    require_root!("promtool");
-    check(
-        "promtool",
-        "prometheus",
-        &["test", "rules", "heartprobe.hours.test.yml"],
     );
 }
 
@@ -89,8 +73,7 @@ fn every_alert_has_a_test_and_a_runbook() {
     let alerts: Vec<_> = names_after(&rules, "- alert: ").collect();
     assert!(alerts.len() > 20, "{alerts:?}");
 
-    let tests = read("deploy/prometheus/heartprobe.rules.test.yml")
-        + &read("deploy/prometheus/heartprobe.hours.test.yml");
+    let tests = read("deploy/prometheus/heartprobe.rules.test.yml");
     let tested: BTreeSet<_> = names_after(&tests, "alertname=\"")
         .chain(names_after(&tests, "alertname: "))
         .collect();

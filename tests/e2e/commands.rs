@@ -397,9 +397,9 @@ fn check_config_and_run_accept_the_same_files() {
         said.contains("257") || said.contains("255"),
         "it counts the targets: {said}"
     );
-    // Four frames of 110 bytes and as many back, each second of 30 days; thirteen series for each target.
+    // Four frames of 110 bytes and as many back, each second of 30 days; fourteen series for each target.
     assert!(said.contains("2.3 GB"), "a host's month: {said}");
-    assert!(said.contains("3315, and 42 for each of 1 groups"), "{said}");
+    assert!(said.contains("3570, and 42 for each of 1 groups"), "{said}");
     assert!(!said.contains("confirmation"), "{said}");
     let beating = "groups: [{name: a, pings: off, session_timeout: 15s, services: [agent, {name: backup, session_timeout: 26h, beat_interval: 1h}], targets: [laptop-1, laptop-2]}]";
     let said = String::from_utf8_lossy(&check(beating).stdout).into_owned();

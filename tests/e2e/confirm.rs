@@ -25,11 +25,11 @@ const BOUND: Duration = Duration::from_millis(2_000 + 80 + 100 + 200);
 /// What confirmation takes away from this must be more than what a busy machine may add.
 const _: () = assert!(INTERVAL.as_millis() * 2 > BOUND.as_millis() + 1_000);
 
-/// Without traces: their pings would be counted, too.
+/// Without traces and retries: their pings would be counted, too.
 fn config(dead_after: u32) -> String {
     format!(
         "trace: off\n\
-         defaults: {{interval: 2s, timeout: 200ms, late_after: 80ms, confirm_interval: 100ms, dead_after: {dead_after}}}\n\
+         defaults: {{interval: 2s, timeout: 200ms, late_after: 80ms, confirm_interval: 100ms, retries: off, dead_after: {dead_after}}}\n\
          groups:\n\
          - {{name: test, targets: [{HOST}]}}\n"
     )

@@ -23,13 +23,13 @@ const WITHIN: Duration = Duration::from_secs(40);
 
 const FAST: &str = "defaults: {interval: 1s, timeout: 800ms, late_after: 800ms, witnesses: off}\nincidents: {resolve_after: 2s}\n";
 
-fn json(daemon: &Daemon<'_>, path: &str) -> Value {
+pub fn json(daemon: &Daemon<'_>, path: &str) -> Value {
     serde_json::from_str(&daemon.get(&format!("/api/v1/{path}")).unwrap().body).unwrap()
 }
 
 /// Waits until exactly these incidents are open, each written as `KIND SCOPE`, and returns them in that order.
 #[track_caller]
-fn until_open(daemon: &Daemon<'_>, expected: &[&str]) -> Vec<Value> {
+pub fn until_open(daemon: &Daemon<'_>, expected: &[&str]) -> Vec<Value> {
     let name = |incident: &Value| {
         format!(
             "{} {}",
@@ -54,7 +54,7 @@ fn until_open(daemon: &Daemon<'_>, expected: &[&str]) -> Vec<Value> {
     })
 }
 
-fn until_all_up(daemon: &Daemon<'_>, fleet: &Racks<'_>) {
+pub fn until_all_up(daemon: &Daemon<'_>, fleet: &Racks<'_>) {
     daemon.until("all are up", WITHIN, |scrape| {
         scrape.sum("heartprobe_targets", &[("state", "up")]) == u64::from(fleet.targets())
     });
@@ -65,7 +65,7 @@ fn until_state(daemon: &Daemon<'_>, target: &str, state: State) {
     daemon.until(target, WITHIN, |scrape| scrape.state(target) == Some(state));
 }
 
-fn printed(namespace: &Namespace, arguments: &str) -> String {
+pub fn printed(namespace: &Namespace, arguments: &str) -> String {
     let output = namespace.enter(|| heartprobe().args(arguments.split(' ')).output().unwrap());
     String::from_utf8(output.stdout).unwrap()
 }
@@ -82,7 +82,7 @@ fn recording(file: &Path) -> String {
 }
 
 #[track_caller]
-fn until_recorded(file: &Path, expected: &[&str]) {
+pub fn until_recorded(file: &Path, expected: &[&str]) {
     let lines = || fs::read_to_string(file).unwrap_or_default();
     poll(WITHIN, || {
         (lines().lines().count() >= expected.len()).then_some(())

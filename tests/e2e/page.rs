@@ -34,7 +34,7 @@ fn map_shows(state: &str) -> String {
 }
 
 /// Asserts that the page has run without an error, and has asked nobody but the monitor.
-fn assert_quiet(browser: &Browser<'_>) {
+pub fn assert_quiet(browser: &Browser<'_>) {
     let mut errors = browser.log("browser");
     // The addresses of a new network settle late, and the page recovers from that.
     errors.retain(|error| !error.contains("net::ERR_NETWORK_CHANGED"));

@@ -3,6 +3,7 @@
 
 mod draw;
 mod page;
+mod smoke;
 
 use std::{env, fs, path::Path, process::ExitCode, time::Duration};
 
@@ -44,6 +45,7 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     let folder = Path::new(&folder);
+    smoke::draw(&folder.join("smoke.png"));
     let net = Net::new();
     let _fleet = Process::start(&net.monitor, heartprobe().arg("demo"));
     let prometheus = Prometheus::start(&net.monitor, "");

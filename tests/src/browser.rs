@@ -122,7 +122,16 @@ impl<'net> Browser<'net> {
 
     /// Draws what the window shows into a PNG file.
     pub fn draw(&self, file: &Path) {
-        let picture = self.ask("GET", &format!("{}/screenshot", self.session), &json!({}));
+        self.save_picture("/screenshot", file);
+    }
+
+    /// Draws only the element that this CSS selector finds.
+    pub fn draw_element(&self, selector: &str, file: &Path) {
+        self.save_picture(&self.element(selector, "screenshot"), file);
+    }
+
+    fn save_picture(&self, path: &str, file: &Path) {
+        let picture = self.ask("GET", &format!("{}{path}", self.session), &json!({}));
         let picture = BASE64_STANDARD.decode(text(&picture.expect("a picture")));
         let written = fs::write(file, picture.expect("it is written in base64"));
         written.unwrap_or_else(|error| panic!("{}: {error}", file.display()));

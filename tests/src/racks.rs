@@ -91,6 +91,21 @@ impl<'net> Racks<'net> {
             .ip(&format!("route add blackhole {hosts} table local"));
     }
 
+    /// Drops at random so many percent of the packets from the monitor that match, such as `ip daddr 198.19.0.0/24`. Needs `nft`.
+    pub fn lose(&self, matching: &str, percent: u8) {
+        let rules = format!(
+            "add table inet loss; add chain inet loss in {{ type filter hook input priority 0; }}; \
+             add rule inet loss in {matching} numgen random mod 100 <= {} drop",
+            percent - 1
+        );
+        self.net.fleet.run("nft", &[&rules]);
+    }
+
+    /// Undoes every [`Racks::lose`].
+    pub fn stop_losing(&self) {
+        self.net.fleet.run("nft", &["delete table inet loss"]);
+    }
+
     /// Undoes [`Racks::kill`].
     pub fn revive(&self, hosts: &str) {
         self.net
