@@ -284,6 +284,7 @@ fn one_outage_sends_one_page() {
     receivers.expect("firing", &[SITE]);
     fleet.kill(&host(0, 2));
     receivers.expect("firing", &[BESIDE]);
+    daemon.until_action_is_saved("chat", "198.19.16.2");
 
     // Nothing resolves with the monitor, and nothing pages again when it is back.
     let _daemon = daemon.restart_unready(Signal::KILL, || receivers.expect("firing", &[ABSENT]));

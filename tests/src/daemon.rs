@@ -384,6 +384,21 @@ impl<'net> Daemon<'net> {
         self.write("heartprobe.yml", &config::with_engine(config));
     }
 
+    /// Waits until a rule has saved that it carried out its action on this subject. Until then a kill makes it repeat the action.
+    pub fn until_action_is_saved(&self, rule: &str, subject: &str) {
+        let file = self.folder.path().join(format!("actions/{rule}.json"));
+        let saved = || {
+            let all: Vec<serde_json::Value> =
+                serde_json::from_slice(&fs::read(&file).ok()?).ok()?;
+            all.into_iter().find(|orders| {
+                orders["newest"].to_string().contains(subject)
+                    && orders["waiting"].as_array().is_some_and(Vec::is_empty)
+            })
+        };
+        poll(after(20), saved)
+            .unwrap_or_else(|| panic!("{rule} has not saved {subject}\n{}", self.log()));
+    }
+
     /// Writes a file beside its configuration.
     pub fn write(&self, name: &str, text: &str) {
         fs::write(self.folder.path().join(name), text).expect("the folder is ours");
