@@ -218,8 +218,11 @@ fn host_that_loses_only_pings_is_critical() {
     until_up(&daemon, HOST, "web");
     host.now(silent());
     daemon.until_state(HOST, State::Critical);
-    let scrape = daemon.holds(HOST, State::Critical, 8);
-    assert!(scrape.missed(HOST) >= Some(8));
+    // Retries count as pings, but not as missed ones.
+    let scrape = daemon.until("8 pings are missed", after(10), |scrape| {
+        assert_eq!(scrape.state(HOST), Some(State::Critical));
+        scrape.missed(HOST) >= Some(8)
+    });
     let arrive = scrape.metric("heartprobe_target_beats_arrive", &[("target", HOST)]);
     assert_eq!(arrive, Some(1.0));
     let said = daemon.until_logged("critical");
