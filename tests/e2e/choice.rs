@@ -32,8 +32,9 @@ fn transmits(scrape: &Scrape, by: &str) -> bool {
 fn with_crowd(rate: u32) -> String {
     let targets = (rate / 100 + 2).next_power_of_two();
     let length = 32 - targets.ilog2();
-    let crowd =
-        format!("interval: 10ms, timeout: 10ms, late_after: 9ms, targets: [198.18.64.0/{length}]");
+    // Retries would only add load to an emulator that is already behind.
+    let timing = "interval: 10ms, timeout: 10ms, late_after: 9ms, retries: off";
+    let crowd = format!("{timing}, targets: [198.18.64.0/{length}]");
     format!("{}  - {{name: crowd, {crowd}}}\n", fleet(&[HOST]))
 }
 
