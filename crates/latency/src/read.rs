@@ -27,12 +27,8 @@ pub fn read(folder: &Path, key: u64, tier: Tier, times: Range<u64>) -> io::Resul
         .filter(|source| source.step <= tier.step)
     {
         let mut steps = BTreeMap::new();
-        for name in segment::list(folder, source)? {
-            if name.first < times.end
-                && name.times(source).end > times.start
-                && let Some(segment) = name.open(source, false)
-                && let Some(column) = segment.keys().iter().position(|&known| known == key)
-            {
+        for segment in segment::overlapping(folder, source, &times)? {
+            if let Some(column) = segment.keys().iter().position(|&known| known == key) {
                 segment.prefetch(column, &times);
                 let record = |time| Some((time, segment.read(time, column, &[key]).pop()?.1));
                 steps.extend(segment.steps(&times).filter_map(record));

@@ -61,6 +61,18 @@ pub(crate) fn list(folder: &Path, tier: Tier) -> io::Result<Vec<SegmentName>> {
     Ok(names)
 }
 
+/// Opens the readable segments of a tier that overlap `times`, one at a time and in the order of [`list`].
+pub(crate) fn overlapping(
+    folder: &Path,
+    tier: Tier,
+    times: &Range<u64>,
+) -> io::Result<impl Iterator<Item = Segment>> {
+    let names = list(folder, tier)?.into_iter();
+    let names =
+        names.filter(move |name| name.first < times.end && name.times(tier).end > times.start);
+    Ok(names.filter_map(move |name| name.open(tier, false)))
+}
+
 /// An open segment.
 pub(crate) struct Segment {
     file: File,

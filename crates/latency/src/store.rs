@@ -71,17 +71,12 @@ impl Store {
     fn merge(&self, finer: Tier, tier: Tier, time: u64) -> io::Result<Vec<(u64, Summary)>> {
         let times = time..time + tier.step;
         let mut steps = HashMap::new();
-        for name in segment::list(&self.folder, finer)? {
-            if name.first < times.end
-                && name.times(finer).end > time
-                && let Some(segment) = name.open(finer, false)
-            {
-                let keys = segment.keys();
-                let rows = segment
-                    .steps(&times)
-                    .map(|step| (step, segment.read(step, 0, &keys)));
-                steps.extend(rows.filter(|(_, row)| !row.is_empty()));
-            }
+        for segment in segment::overlapping(&self.folder, finer, &times)? {
+            let keys = segment.keys();
+            let rows = segment
+                .steps(&times)
+                .map(|step| (step, segment.read(step, 0, &keys)));
+            steps.extend(rows.filter(|(_, row)| !row.is_empty()));
         }
         let mut parts: HashMap<u64, Vec<_>> = HashMap::new();
         for (key, summary) in steps.into_values().flatten() {
