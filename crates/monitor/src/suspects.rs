@@ -249,5 +249,5 @@ fn group(number: u32, fleet: &Fleet) -> String {
 
 fn reach(live: &Live, target: TargetIndex) -> Reach {
     let verdict = live.published.verdicts.get(target);
-    Reach::of(verdict.state(), &verdict.cause(|_| Arc::default()))
+    Reach::of(verdict.state(), &verdict.bare_cause())
 }

@@ -97,7 +97,7 @@ pub fn cause_with_service(
     });
     let dead = reason.filter(|service| service.state() == State::Dead);
     let has_failed = dead.map(|service| {
-        let cause = service.cause(|_| Arc::default());
+        let cause = service.bare_cause();
         matches!(cause, Cause::FailureReported(_))
     });
     match (cause, has_failed) {

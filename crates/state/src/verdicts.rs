@@ -48,6 +48,11 @@ impl Verdict {
     pub fn cause(self, service: impl FnOnce(bool) -> Arc<str>) -> Cause {
         Cause::from_bits(self.0 >> 3 & ((1 << Cause::BITS) - 1), service)
     }
+
+    /// Returns the cause without the name of a service.
+    pub fn bare_cause(self) -> Cause {
+        self.cause(|_| Arc::default())
+    }
 }
 
 impl fmt::Debug for Verdict {

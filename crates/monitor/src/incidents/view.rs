@@ -48,11 +48,6 @@ enum Cut {
     Maintenance,
 }
 
-/// Returns the cause of a verdict without the names in it.
-fn bare_cause(verdict: Verdict) -> Cause {
-    verdict.cause(|_| Arc::default())
-}
-
 impl<'a> LiveView<'a> {
     pub fn new(
         overview: Overview<'a>,
@@ -115,7 +110,7 @@ impl<'a> LiveView<'a> {
         };
         let mut dead = services().filter(|(verdict, _)| verdict.state() == State::Dead);
         let (verdict, service) = dead.next()?;
-        let is_overdue = services().any(|(other, _)| bare_cause(other) == Cause::BeatsOverdue);
+        let is_overdue = services().any(|(other, _)| other.bare_cause() == Cause::BeatsOverdue);
         Some(if dead.next().is_some() {
             HostCondition::Symptom(self.symptom(IncidentKind::Zombie, Some(verdict)))
         } else if is_overdue && self.overview.own.age(verdict.since()) < SIBLING_WAIT {
@@ -149,12 +144,12 @@ impl<'a> LiveView<'a> {
     }
 
     fn of_critical(&self, host: TargetIndex, class: &Class, verdict: Verdict) -> HostCondition {
-        let cause = bare_cause(verdict);
+        let cause = verdict.bare_cause();
         let mut services = self
             .overview
             .fleet
             .services_of(host)
-            .map(|(number, _)| bare_cause(self.overview.service_verdict(number)));
+            .map(|(number, _)| self.overview.service_verdict(number).bare_cause());
         if cause == Cause::RestartAnnounced
             || services.any(|cause| cause == Cause::RestartAnnounced)
         {
@@ -212,7 +207,7 @@ impl FleetView for LiveView<'_> {
         let of = |kind, verdict| HostCondition::Symptom(self.symptom(kind, verdict));
         match verdict.state() {
             State::Dead => of(IncidentKind::Down, Some(verdict)),
-            State::Unknown => match (self.cut(host), bare_cause(verdict)) {
+            State::Unknown => match (self.cut(host), verdict.bare_cause()) {
                 (Cut::Maintenance, _) => HostCondition::Maintenance,
                 (Cut::Outage, _) | (_, Cause::MassFailure(_)) => {
                     of(IncidentKind::Down, Some(verdict))
@@ -222,7 +217,7 @@ impl FleetView for LiveView<'_> {
             State::Zombie => {
                 let services = self
                     .of_services(host)
-                    .filter(|_| bare_cause(verdict) != Cause::PortClosed);
+                    .filter(|_| verdict.bare_cause() != Cause::PortClosed);
                 services.unwrap_or_else(|| of(IncidentKind::Zombie, Some(verdict)))
             }
             State::Critical => self.of_critical(host, fleet.class_of(target), verdict),

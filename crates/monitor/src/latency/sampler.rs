@@ -52,7 +52,7 @@ fn host_state(verdict: Verdict) -> HostState {
         State::Dead | State::Zombie => HostState::Down,
         State::Unknown
             if matches!(
-                verdict.cause(|_| Arc::default()),
+                verdict.bare_cause(),
                 Cause::Behind(_) | Cause::MassFailure(_)
             ) =>
         {

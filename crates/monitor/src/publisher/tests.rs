@@ -63,7 +63,7 @@ fn publisher(room: u32) -> Publisher {
 fn picture(snapshot: &Snapshot<'_>) -> Picture {
     let readings = snapshot.readings(None);
     let targets = readings.map(|reading| {
-        let cause = reading.verdict.cause(|_| Arc::default());
+        let cause = reading.verdict.bare_cause();
         let id = snapshot.fleet.id_of(reading.target);
         (Subject::Target(id), (reading.verdict.state(), cause))
     });

@@ -375,11 +375,7 @@ impl TargetFinder<'_> {
 /// Has a service continue.
 fn restore_session(live: &Live, index: ServiceIndex, service: &Service, mut session: SavedSession) {
     // The verdict is newer than this: what it tells of a failure counts.
-    let cause = live
-        .published
-        .service_verdicts
-        .get(index)
-        .cause(|_| Arc::default());
+    let cause = live.published.service_verdicts.get(index).bare_cause();
     let has_failed = matches!(cause, Cause::FailureReported(_));
     session.memory.failed = if has_failed { session.seq } else { 0 };
     let rows = live.table.rows();

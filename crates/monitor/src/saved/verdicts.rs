@@ -246,7 +246,7 @@ fn is_down(verdict: Verdict) -> bool {
     match verdict.state() {
         State::Up | State::Pending => false,
         // A death that waits for the end of a mass failure.
-        State::Unknown => matches!(verdict.cause(|_| Arc::default()), Cause::MassFailure(_)),
+        State::Unknown => matches!(verdict.bare_cause(), Cause::MassFailure(_)),
         _ => true,
     }
 }
