@@ -33,7 +33,7 @@ pub struct PingInFlight {
 }
 
 impl PingInFlight {
-    /// Returns a ping that is no retry.
+    /// Returns a scheduled or confirming ping.
     pub const fn new(target: TargetIndex, seq: u32, at: Moment) -> Self {
         Self {
             target,

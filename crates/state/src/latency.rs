@@ -1,7 +1,6 @@
 //! What readers need of the history of delay and loss. The monitor's recorder writes it.
 
 use std::{
-    fmt,
     path::PathBuf,
     sync::{
         Arc, OnceLock,
@@ -66,11 +65,5 @@ impl Series {
     /// Returns its key in the files.
     pub fn key(&self) -> u64 {
         identity(&self.0).max(1)
-    }
-}
-
-impl fmt::Display for Series {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }

@@ -78,7 +78,7 @@ enum LatencyFormat {
 /// Delay and loss over a time.
 #[derive(Debug, Serialize, ToSchema)]
 struct LatencyReport {
-    /// Whose they are, such as `site=fra,rack=r7`; `null` if that is no host, group or zone.
+    /// The host, group or zone, such as `site=fra,rack=r7`; `null` if the labels select no single zone.
     scope: Option<String>,
     /// Why nothing is recorded for it; `null`: something is.
     missing: Option<String>,
@@ -186,7 +186,10 @@ async fn get_latency(
     let subject =
         found.map_err(|error| Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))??;
     let mut report = LatencyReport {
-        scope: subject.series.as_ref().map(ToString::to_string),
+        scope: subject
+            .series
+            .as_ref()
+            .map(|series| series.name().to_owned()),
         missing: subject.missing.clone(),
         since: rfc3339(times.start * 1_000),
         until: rfc3339(times.end * 1_000),
