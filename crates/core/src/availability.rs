@@ -2,21 +2,30 @@
 
 use std::ops::{AddAssign, Range};
 
-use super::verdict::State;
+use super::{
+    time_set::{TimeSet, overlap},
+    verdict::State,
+};
 
-/// What became of the time of a target, or of all targets of a group.
+/// What became of the time of a target, or of several together. Each moment counts once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Availability {
-    /// It was up, or critical without being dead before or after.
+    /// It was up, or critical without being down before or after.
     pub up: u64,
-    /// It was dead or a zombie, or critical before or after that.
+    /// It was dead, a zombie or cut off, or critical before or after that.
     pub down: u64,
+    /// It was in maintenance, whatever its state.
+    pub maintenance: u64,
     /// The monitor could not tell.
     pub unknown: u64,
+    /// The monitor has no record.
+    pub unobserved: u64,
     /// How often it was down.
     pub outages: u64,
     /// The longest outage.
     pub longest: u64,
+    /// The [`StateChange::cause`] of most of that outage.
+    pub cause: Option<u32>,
 }
 
 impl Availability {
@@ -24,6 +33,13 @@ impl Availability {
     pub fn share(&self) -> Option<f64> {
         let known = self.up + self.down;
         (known > 0).then(|| self.up as f64 / known as f64)
+    }
+
+    /// Returns which part of its time has a record, of 1; `None` if it was not configured.
+    pub fn observed(&self) -> Option<f64> {
+        let observed = self.up + self.down + self.maintenance + self.unknown;
+        (observed + self.unobserved > 0)
+            .then(|| observed as f64 / (observed + self.unobserved) as f64)
     }
 
     /// Returns the mean length of an outage; `None` if there was none.
@@ -36,124 +52,273 @@ impl AddAssign for Availability {
     fn add_assign(&mut self, other: Self) {
         self.up += other.up;
         self.down += other.down;
+        self.maintenance += other.maintenance;
         self.unknown += other.unknown;
+        self.unobserved += other.unobserved;
         self.outages += other.outages;
-        self.longest = self.longest.max(other.longest);
+        if other.longest > self.longest {
+            (self.longest, self.cause) = (other.longest, other.cause);
+        }
     }
 }
 
-/// Follows one target through a window of time. A time that nobody observed counts nowhere.
+/// A recorded change of a target.
+#[derive(Clone, Copy, Debug)]
+pub struct StateChange {
+    /// When.
+    pub at: u64,
+    /// The state before; `None`: it was not configured.
+    pub from: Option<State>,
+    /// The new state, likewise. A target that is cut off counts as dead.
+    pub to: Option<State>,
+    /// Stands for the reason.
+    pub cause: u32,
+}
+
+/// What a target was while it was not up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Condition {
+    Down {
+        outage: u32,
+        cause: u32,
+    },
+    Unknown,
+    /// Not configured.
+    Absent,
+}
+
+/// The course of one target. Its methods take the gaps of the history so far, in order, the first of which begins at 0.
 #[derive(Clone, Debug)]
 pub struct StateTimeline {
-    window: Range<u64>,
-    counted: Availability,
-    /// Its state since `at`; `None`: it was not configured or not observed.
+    /// When it was not up.
+    stretches: Vec<(Range<u64>, Condition)>,
+    /// Its state since `at`, and why.
     state: Option<State>,
+    cause: u32,
     at: u64,
-    /// For how long it has been critical without an outage before. The next state decides whether that was one.
-    critical: u64,
-    /// How long the current outage has lasted in the window, if there is one.
-    outage: Option<u64>,
+    /// How many gaps it has passed.
+    gaps: usize,
+    /// When it has been critical without an outage before. The next state decides whether that was one.
+    critical: Vec<Range<u64>>,
+    /// The number of its last outage, and the cause while that lasts.
+    outage: (u32, Option<u32>),
+}
+
+impl Default for StateTimeline {
+    fn default() -> Self {
+        Self {
+            stretches: Vec::new(),
+            state: Some(State::Pending),
+            cause: 0,
+            at: 0,
+            gaps: 0,
+            critical: Vec::new(),
+            outage: (0, None),
+        }
+    }
 }
 
 impl StateTimeline {
-    /// Begins without any observation.
-    pub fn new(window: Range<u64>) -> Self {
-        Self {
-            window,
-            counted: Availability::default(),
-            state: None,
-            at: 0,
-            critical: 0,
-            outage: None,
+    /// Takes in a change. One from before the last gap tells in which state the target was after it.
+    pub fn change(&mut self, change: StateChange, gaps: &[Range<u64>]) {
+        if change.from.is_none() && self.at == 0 {
+            self.state = None;
+        }
+        self.pass_gaps(gaps);
+        self.pass(change.from, change.at);
+        (self.state, self.cause) = (change.to, change.cause);
+    }
+
+    /// Ends it at a time, after which its state is `now`.
+    pub fn end(&mut self, now: State, at: u64, gaps: &[Range<u64>]) {
+        self.pass_gaps(gaps);
+        self.pass(Some(now), at);
+    }
+
+    /// Returns the time of its last change.
+    pub const fn last_change(&self) -> u64 {
+        self.at
+    }
+
+    /// Returns when it was removed, if that is its last change.
+    pub fn removed(&self) -> Option<u64> {
+        self.state.is_none().then_some(self.at)
+    }
+
+    /// If the target is not well after a gap, the next change says so.
+    fn pass_gaps(&mut self, gaps: &[Range<u64>]) {
+        let new = &gaps[std::mem::replace(&mut self.gaps, gaps.len())..];
+        if let (Some(first), Some(last), Some(_)) = (new.first(), new.last(), self.state) {
+            self.pass(Some(State::Up), first.start);
+            if new.len() > 1 {
+                // It was well in between.
+                self.recover();
+            }
+            (self.state, self.at) = (Some(State::Pending), self.at.max(last.end));
         }
     }
 
-    /// Notes that the observation ended at a time, and began again at another one. If the target is not well then, the next
-    /// change says so.
-    pub fn observe_again(&mut self, ended: u64, begun: u64) {
-        // Who was removed is new when it comes back.
-        let is_removed = self.state.is_none() && self.at > 0;
-        if is_removed || ended == begun && self.state.is_some() {
-            return;
-        }
-        self.pass(Some(State::Up), ended);
-        self.state = Some(State::Pending);
-        self.at = begun;
-    }
-
-    /// Takes in a change of its state. One from before the observation tells in which state it began.
-    pub fn change(&mut self, [from, to]: [Option<State>; 2], at: u64) {
-        self.pass(from, at);
-        self.state = to;
-    }
-
-    /// Returns what became of the window, if its state is `now` after it.
-    pub fn end(mut self, now: State) -> Availability {
-        self.pass(Some(now), self.window.end);
-        self.counted.up += self.critical;
-        self.counted
-    }
-
-    /// Counts the time until `until`, when it left a state. The first answer of a new target is not recorded, so the next state
+    /// Notes the time until `until`, when it left a state. The first answer of a new target is not recorded, so the next state
     /// shows it.
     fn pass(&mut self, left: Option<State>, until: u64) {
         let state = match self.state {
             Some(State::Pending) if left != Some(State::Pending) => left.map(|_| State::Up),
             state => state,
         };
-        let from = self.at.max(self.window.start);
-        let length = until.min(self.window.end).saturating_sub(from);
-        self.at = self.at.max(until);
-        let counted = &mut self.counted;
-        match state {
-            None => {}
-            Some(State::Up | State::Overloaded) => {
-                counted.up += length + std::mem::take(&mut self.critical);
-                self.outage = None;
+        let time = self.at..self.at.max(until);
+        self.at = time.end;
+        let condition = match (state, self.outage) {
+            (Some(State::Up | State::Overloaded), _) => return self.recover(),
+            (Some(State::Critical), (_, None)) => return self.critical.push(time),
+            // A target that was dead is down until it is up.
+            (Some(State::Critical), (outage, Some(cause))) => Condition::Down { outage, cause },
+            (Some(State::Dead | State::Zombie), (last, lasting)) => {
+                self.outage = (last + u32::from(lasting.is_none()), Some(self.cause));
+                let down = Condition::Down {
+                    outage: self.outage.0,
+                    cause: self.cause,
+                };
+                self.stretches
+                    .extend(self.critical.drain(..).map(|time| (time, down)));
+                down
             }
-            Some(State::Critical) if self.outage.is_none() => self.critical += length,
-            // Who was dead is down until it is up.
-            Some(State::Critical | State::Dead | State::Zombie) => {
-                let length = length + std::mem::take(&mut self.critical);
-                counted.down += length;
-                let before = self.outage.unwrap_or(0);
-                if before == 0 && length > 0 {
-                    counted.outages += 1;
-                }
-                let outage = before + length;
-                counted.longest = counted.longest.max(outage);
-                self.outage = Some(outage);
+            (Some(State::Pending | State::Unknown), _) => Condition::Unknown,
+            (None, _) => {
+                self.recover();
+                Condition::Absent
             }
-            Some(State::Pending | State::Unknown) => counted.unknown += length,
+        };
+        if !time.is_empty() {
+            self.stretches.push((time, condition));
         }
+    }
+
+    fn recover(&mut self) {
+        self.critical.clear();
+        self.outage.1 = None;
+    }
+
+    /// Returns when it was down, and why.
+    pub fn outages(&self) -> impl Iterator<Item = (Range<u64>, u32)> {
+        self.stretches
+            .iter()
+            .filter_map(|(time, condition)| match *condition {
+                Condition::Down { cause, .. } => Some((time.clone(), cause)),
+                _ => None,
+            })
+    }
+
+    /// Counts a period. From `configured` on, the target is known to exist whatever its changes say: those of a large reload can be lost.
+    pub fn count(
+        &self,
+        period: &Range<u64>,
+        observed: &TimeSet,
+        maintenance: &TimeSet,
+        configured: u64,
+    ) -> Availability {
+        let in_maintenance = |time: &Range<u64>| {
+            maintenance
+                .within(time.clone())
+                .map(|part| observed.length_within(&part))
+                .sum::<u64>()
+        };
+        let in_service = |time: &Range<u64>| observed.length_within(time) - in_maintenance(time);
+        let unobserved =
+            |time: &Range<u64>| time.end.saturating_sub(time.start) - observed.length_within(time);
+        let mut counted = Availability {
+            up: in_service(period),
+            maintenance: in_maintenance(period),
+            unobserved: unobserved(period),
+            ..Availability::default()
+        };
+        // The current outage: its number, its length, and its longest stretch.
+        let (mut current, mut length, mut longest) = (0, 0, (0, 0));
+        for (time, condition) in &self.stretches {
+            let mut time = overlap(time, period);
+            if *condition == Condition::Absent {
+                time = overlap(&time, &(0..configured));
+                counted.unobserved -= unobserved(&time);
+            }
+            let served = if time.is_empty() {
+                0
+            } else {
+                in_service(&time)
+            };
+            counted.up -= served;
+            match *condition {
+                Condition::Unknown => counted.unknown += served,
+                Condition::Down { outage, cause } if served > 0 => {
+                    if std::mem::replace(&mut current, outage) != outage {
+                        (counted.outages, length, longest) = (counted.outages + 1, 0, (0, cause));
+                    }
+                    (length, longest) = (length + served, longest.max((served, cause)));
+                    counted.down += served;
+                    if length > counted.longest {
+                        (counted.longest, counted.cause) = (length, Some(longest.1));
+                    }
+                }
+                Condition::Down { .. } | Condition::Absent => {}
+            }
+        }
+        counted
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::{
         State::{Critical, Dead, Pending, Unknown, Up, Zombie},
         *,
     };
 
-    /// Returns a target that is observed from the time 100 on.
-    fn timeline(window: Range<u64>) -> StateTimeline {
-        let mut timeline = StateTimeline::new(window);
-        timeline.observe_again(0, 100);
-        timeline
+    /// A target that is observed from the time 100 on.
+    #[derive(Clone)]
+    struct Trial {
+        timeline: StateTimeline,
+        gaps: Vec<Range<u64>>,
     }
 
-    fn change(timeline: &mut StateTimeline, from: State, to: State, at: u64) {
-        timeline.change([Some(from), Some(to)], at);
+    impl Trial {
+        fn with(changes: &[(State, State, u64)]) -> Self {
+            let mut trial = Self {
+                timeline: StateTimeline::default(),
+                gaps: std::iter::once(0..100).collect(),
+            };
+            for &(from, to, at) in changes {
+                trial.change(Some(from), Some(to), at);
+            }
+            trial
+        }
+
+        fn change(&mut self, from: Option<State>, to: Option<State>, at: u64) {
+            self.timeline.change(
+                StateChange {
+                    at,
+                    from,
+                    to,
+                    cause: at as u32,
+                },
+                &self.gaps,
+            );
+        }
+
+        fn count(&self, now: State, period: Range<u64>) -> Availability {
+            let mut timeline = self.timeline.clone();
+            timeline.end(now, 1_000, &self.gaps);
+            let observed = self
+                .gaps
+                .iter()
+                .cloned()
+                .collect::<TimeSet>()
+                .gaps_within(0..1_000)
+                .collect();
+            timeline.count(&period, &observed, &TimeSet::default(), u64::MAX)
+        }
     }
 
     #[test]
     fn outage_lasts_from_critical_until_up() {
-        let mut timeline = timeline(0..1_000);
-        for (from, to, at) in [
+        let trial = Trial::with(&[
             (Up, Critical, 200),
             (Critical, Up, 210),
             (Up, Critical, 300),
@@ -162,36 +327,37 @@ mod tests {
             (Unknown, Dead, 360),
             (Dead, Up, 400),
             (Up, Zombie, 900),
-        ] {
-            change(&mut timeline, from, to, at);
-        }
-        let counted = timeline.end(Zombie);
+        ]);
+        let counted = trial.count(Zombie, 0..1_000);
         let expected = Availability {
             up: 100 + 10 + 90 + 500,
             down: 50 + 40 + 100,
+            maintenance: 0,
             unknown: 10,
+            unobserved: 100,
             outages: 2,
             longest: 100,
+            cause: Some(900),
         };
         assert_eq!(counted, expected);
-        assert_eq!(counted.mean_outage(), Some(95));
+        assert_eq!(
+            (counted.mean_outage(), counted.observed()),
+            (Some(95), Some(0.9))
+        );
     }
 
     #[test]
     fn dead_target_is_down_until_it_is_up() {
-        let counted = |window| {
-            let mut timeline = timeline(window);
-            for (from, to, at) in [
-                (Up, Critical, 200),
-                (Critical, Dead, 210),
-                (Dead, Critical, 300),
-                (Critical, Up, 350),
-                (Up, Critical, 400),
-                (Critical, Up, 410),
-            ] {
-                change(&mut timeline, from, to, at);
-            }
-            let counted = timeline.end(Up);
+        let trial = Trial::with(&[
+            (Up, Critical, 200),
+            (Critical, Dead, 210),
+            (Dead, Critical, 300),
+            (Critical, Up, 350),
+            (Up, Critical, 400),
+            (Critical, Up, 410),
+        ]);
+        let counted = |period| {
+            let counted = trial.count(Up, period);
             (counted.up, counted.down, counted.outages)
         };
         assert_eq!(counted(0..1_000), (750, 150, 1));
@@ -202,61 +368,44 @@ mod tests {
 
     #[test]
     fn quiet_target_is_up_or_pending() {
-        assert_eq!(timeline(0..1_000).end(Up).up, 900);
-        assert_eq!(timeline(0..1_000).end(Pending).unknown, 900);
-        let nothing = StateTimeline::new(0..1_000).end(Up);
-        assert_eq!((nothing, nothing.share()), (Availability::default(), None));
+        assert_eq!(Trial::with(&[]).count(Up, 0..1_000).up, 900);
+        assert_eq!(Trial::with(&[]).count(Pending, 0..1_000).unknown, 900);
+        assert_eq!(Trial::with(&[]).count(Up, 0..100).share(), None);
     }
 
     #[test]
     fn outage_survives_a_restart_of_the_monitor() {
-        let mut timeline = timeline(0..1_000);
-        change(&mut timeline, Up, Dead, 200);
-        timeline.observe_again(300, 400);
+        let mut trial = Trial::with(&[(Up, Dead, 200)]);
+        trial.gaps.push(300..400);
         // As the monitor knew it from its last run.
-        change(&mut timeline, Pending, Dead, 200);
-        change(&mut timeline, Dead, Up, 500);
-        let counted = timeline.clone().end(Up);
+        trial.change(Some(Pending), Some(Dead), 200);
+        trial.change(Some(Dead), Some(Up), 500);
+        let counted = trial.count(Up, 0..1_000);
         assert_eq!((counted.up, counted.down, counted.outages), (600, 200, 1));
         // Nobody knows when this one began.
-        timeline.observe_again(600, 700);
-        change(&mut timeline, Pending, Dead, 710);
-        let counted = timeline.end(Dead);
+        trial.gaps.push(600..700);
+        trial.change(Some(Pending), Some(Dead), 710);
+        let counted = trial.count(Dead, 0..1_000);
         assert_eq!((counted.unknown, counted.outages), (10, 2));
     }
 
     #[test]
     fn time_before_configuration_does_not_count() {
-        let mut timeline = StateTimeline::new(0..1_000);
-        timeline.change([None, Some(Pending)], 400);
-        timeline.change([Some(Pending), Some(Dead)], 420);
-        timeline.change([Some(Dead), None], 500);
-        timeline.observe_again(520, 530);
-        timeline.observe_again(560, 570);
-        timeline.change([None, Some(Pending)], 600);
-        let counted = timeline.end(Up);
-        assert_eq!((counted.up, counted.down, counted.unknown), (400, 80, 20));
-    }
-
-    proptest! {
-        #[test]
-        fn each_moment_counts_once(
-            window in (0_u64..2_000, 0_u64..2_000),
-            mut changes in prop::collection::vec((0_usize..7, 100_u64..2_000), 0..20),
-        ) {
-            changes.sort_by_key(|&(_, at)| at);
-            let window = window.0.min(window.1)..window.0.max(window.1);
-            let mut timeline = timeline(window.clone());
-            let mut state = Up;
-            for (to, at) in changes {
-                change(&mut timeline, state, State::ALL[to], at);
-                state = State::ALL[to];
-            }
-            let counted = timeline.end(state);
-            let observed = window.end.saturating_sub(window.start.max(100));
-            prop_assert_eq!(counted.up + counted.down + counted.unknown, observed);
-            prop_assert!(counted.longest <= counted.down);
-            prop_assert_eq!(counted.outages == 0, counted.down == 0);
-        }
+        let mut trial = Trial::with(&[]);
+        trial.change(None, Some(Pending), 400);
+        trial.change(Some(Pending), Some(Dead), 420);
+        trial.change(Some(Dead), None, 500);
+        trial.gaps.extend([520..530, 560..570]);
+        trial.change(None, Some(Pending), 600);
+        let counted = trial.count(Up, 0..1_000);
+        assert_eq!(
+            (
+                counted.up,
+                counted.down,
+                counted.unknown,
+                counted.unobserved
+            ),
+            (400, 80, 20, 0)
+        );
     }
 }

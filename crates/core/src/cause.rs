@@ -65,6 +65,8 @@ pub enum Cause {
     MassFailure(Arc<str>),
     /// It is no longer configured.
     Removed,
+    /// Maintenance begins or ends, in a sentence. No verdict has this cause.
+    Maintenance(Arc<str>),
     /// Another cause, and where the path to the host ends.
     Traced(Arc<(Self, PathEnd)>),
 }
@@ -96,7 +98,7 @@ impl Cause {
         let two = |some: u8, all: u8| u32::from(some) << 8 | u32::from(all);
         let (cause, figure) = match *self {
             // Nothing is known any more of what was removed.
-            Self::NoResult | Self::Removed => (0, 0),
+            Self::NoResult | Self::Removed | Self::Maintenance(_) => (0, 0),
             Self::Answers => (1, 0),
             Self::Late(figure) => (2, figure),
             Self::CpuLoad(figure) => (3, figure),
@@ -241,7 +243,7 @@ impl fmt::Display for Cause {
             Self::MassFailure(failure) if failure.is_empty() => {
                 f.write_str("silent together with many others")
             }
-            Self::MassFailure(failure) => f.write_str(failure),
+            Self::MassFailure(text) | Self::Maintenance(text) => f.write_str(text),
             Self::Removed => f.write_str("no longer configured"),
             Self::Traced(traced) => write!(f, "{}; {}", traced.0, traced.1),
         }

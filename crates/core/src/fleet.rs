@@ -14,6 +14,7 @@ mod plan;
 mod probe;
 pub mod relabel;
 mod renumber;
+mod search;
 mod services;
 mod target;
 mod unknown_services;
@@ -40,6 +41,7 @@ pub use self::{
     part::{GroupDigest, Part},
     plan::{Stage, plan},
     probe::Probe,
+    search::{TargetSearch, TargetSet},
     services::{AUTO_GROUP, Adopted, ExpectedService, Service},
     target::{Alias, Label, Name, Origin, Target},
     unknown_services::UnknownServices,

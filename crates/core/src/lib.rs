@@ -8,6 +8,7 @@
 pub mod availability;
 pub mod baseline;
 pub mod beat_sequence;
+pub mod calendar;
 pub mod cause;
 pub mod confirm;
 pub mod flapping;
@@ -27,6 +28,7 @@ pub mod schedule;
 pub mod session;
 pub mod shares;
 pub mod time;
+pub mod time_set;
 pub mod trace;
 pub mod verdict;
 pub mod witness;

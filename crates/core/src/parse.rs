@@ -3,6 +3,7 @@
 
 pub mod address;
 pub mod duration;
+pub mod matchers;
 pub mod moment;
 pub mod sample;
 pub mod selector;

@@ -13,6 +13,8 @@
 //! Beats that this machine could not receive are not missed: silence counts from the end of a receive outage. A short one
 //! long before the next beat of a job is due hides nothing, and changes nothing.
 //!
+//! A restart of the monitor excuses one beat; further ones only pause the count, see [`CarriedSilence`].
+//!
 //! A beat can announce a restart. Then its service is `critical` until its next beat, and `dead` only after the time that it
 //! announced.
 
@@ -127,6 +129,35 @@ pub struct Silence {
     pub outage: bool,
     /// Whether the last beat announced a restart.
     pub restarts: bool,
+}
+
+/// The silence of a service that earlier runs of the monitor have observed. Without it, a monitor that restarts once in each session
+/// would never find a stopped service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CarriedSilence(pub u64);
+
+impl CarriedSilence {
+    /// Adds itself to the silence that this run has counted, and returns what the next run has to carry. `age` is the time since the
+    /// last beat, or `None` if that is not known.
+    pub fn add_to(
+        self,
+        counted: u64,
+        age: Option<u64>,
+        limits: SilenceLimits,
+    ) -> (u64, Option<Self>) {
+        let total = counted + self.0;
+        match age {
+            // Nobody knows which restart has hidden a beat, so one whole session is excused.
+            None => (
+                counted + self.0.saturating_sub(limits.timeout),
+                Some(Self(total)),
+            ),
+            Some(age) => {
+                let is_excused = self.0 > 0 || age.saturating_sub(counted) >= limits.interval;
+                (total.min(age), is_excused.then_some(Self(total.min(age))))
+            }
+        }
+    }
 }
 
 /// Restarts that were announced for a service. 0: none was.

@@ -43,6 +43,11 @@ pub fn realtime() -> u64 {
     read(ClockId::Realtime)
 }
 
+/// Returns the real time, ms since the Unix epoch.
+pub fn unix_millis() -> u64 {
+    realtime() / 1_000_000
+}
+
 /// Returns the difference that leads from the monotonic to the real-time clock, ns (modulo 2^64).
 ///
 /// The clocks are read one after the other, and the thread may lose its CPU in between. So the closest of a few readings counts;

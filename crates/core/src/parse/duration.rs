@@ -16,6 +16,22 @@ pub fn show(duration: Duration) -> String {
         .replace(' ', "")
 }
 
+/// Shows a duration of so many ms in its largest units, for sentences: `20 min`, `3 h 5 min`.
+pub fn rounded(millis: u64) -> String {
+    let seconds = millis / 1_000;
+    let two = |large: u64, unit: &str, small: u64, smaller: &str| match small {
+        0 => format!("{large} {unit}"),
+        _ => format!("{large} {unit} {small} {smaller}"),
+    };
+    match seconds {
+        0 => format!("{millis} ms"),
+        1..120 => format!("{seconds} s"),
+        120..3_600 => format!("{} min", seconds / 60),
+        3_600..172_800 => two(seconds / 3_600, "h", seconds / 60 % 60, "min"),
+        _ => two(seconds / 86_400, "days", seconds / 3_600 % 24, "h"),
+    }
+}
+
 /// Returns what this text says, or what is wrong with it.
 pub fn parse(text: &str) -> Result<Duration, String> {
     use humantime::DurationError as Error;

@@ -39,6 +39,21 @@ pub fn parse(text: &str, now: SystemTime) -> Result<SystemTime, String> {
     moment.ok_or_else(|| format!("{text:?} ago is too long ago"))
 }
 
+/// Returns the same, but a duration counts forwards.
+///
+/// # Errors
+/// What is wrong with it.
+pub fn parse_future(text: &str, now: SystemTime) -> Result<SystemTime, String> {
+    let moment = parse(text, now)?;
+    let ahead = now
+        .duration_since(moment)
+        .ok()
+        .filter(|_| parse_date(text) == Ok(None));
+    ahead
+        .map_or(Some(moment), |ahead| now.checked_add(ahead))
+        .ok_or_else(|| format!("{text:?} is too far ahead"))
+}
+
 /// Checks a moment from the command line, and adds the local offset to a date without one: the monitor may be in another time
 /// zone. An age stays an age, so that the clocks need not agree.
 ///
@@ -56,6 +71,17 @@ pub fn with_local_offset(text: &str) -> Result<String, String> {
             )),
         }
     })
+}
+
+/// The same in the zone with this name, if there is one.
+///
+/// # Errors
+/// What is wrong with the moment or the zone.
+pub fn in_zone(text: &str, zone: Option<&str>) -> Result<String, String> {
+    match zone {
+        Some(_) => with_offset(text, || crate::calendar::time_zone(zone)),
+        None => with_local_offset(text),
+    }
 }
 
 fn with_offset(

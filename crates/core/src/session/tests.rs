@@ -359,3 +359,36 @@ proptest! {
         }
     }
 }
+
+/// Returns after how many seconds a service is dead that fell silent at 0, if its monitor restarts at these seconds.
+fn death_despite_restarts(restarts: impl Fn(u64) -> bool, is_age_known: bool) -> Option<u64> {
+    const SECOND: u64 = 1_000_000_000;
+    let policy = SessionPolicy {
+        timeout: 8 * SECOND,
+        interval: 5 * SECOND,
+        critical_after: 2,
+    };
+    let (mut started, mut carried, mut saved) = (0, CarriedSilence::default(), None);
+    (1..100).find(|&now| {
+        let (counted, next) = carried.add_to(
+            (now - started) * SECOND,
+            is_age_known.then_some(now * SECOND),
+            policy.limits(0),
+        );
+        saved = next;
+        if restarts(now) {
+            (started, carried) = (now, saved.unwrap_or_default());
+        }
+        counted >= policy.timeout
+    })
+}
+
+#[test]
+fn restarts_of_the_monitor_excuse_one_beat() {
+    assert_eq!(death_despite_restarts(|_| false, true), Some(8));
+    assert_eq!(death_despite_restarts(|now| now == 5, true), Some(13));
+    assert_eq!(death_despite_restarts(|now| now % 5 == 0, true), Some(13));
+    // The beat that was due at 5 s may be hidden by the second restart.
+    assert_eq!(death_despite_restarts(|now| now % 3 == 0, true), Some(14));
+    assert_eq!(death_despite_restarts(|now| now % 5 == 0, false), Some(16));
+}

@@ -9,6 +9,7 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse as _, Response},
 };
+use heartprobe_core::parse::matchers::LabelMatchers;
 use heartprobe_http::problem::Problem;
 use heartprobe_latency::{PERCENTILES, Point, Summary, TIERS, Tier, read};
 use heartprobe_state::incidents::report::{IncidentReport, rfc3339};
@@ -18,7 +19,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use self::subject::Subject;
-use super::{answer, incidents, matchers::LabelMatchers, parameters::TimeParameter, read_history};
+use super::{answer, incidents, parameters::TimeParameter, read_history};
 use crate::WebState;
 
 /// An answer has at most so many steps, unless it asks for their length.

@@ -1,9 +1,12 @@
 //! Which targets are asked for, and in which order.
 
-use std::{borrow::Cow, cmp::Reverse, net::IpAddr, ops::Range};
+use std::{cmp::Reverse, net::IpAddr, ops::Range};
 
 use axum::http::StatusCode;
-use heartprobe_core::fleet::{Fleet, Target};
+use heartprobe_core::{
+    fleet::{Fleet, Target},
+    parse::matchers::LabelMatchers,
+};
 use heartprobe_http::problem::Problem;
 use heartprobe_state::overview::Overview;
 use probe_common::index::TargetIndex;
@@ -11,7 +14,7 @@ use regex::{Regex, RegexBuilder};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::{matchers::LabelMatchers, parameters::StateList};
+use super::parameters::StateList;
 
 /// What wanted targets have.
 #[derive(Default)]
@@ -41,12 +44,7 @@ impl TargetMatcher<'_> {
                         .is_some_and(|reading| reading.is_lossy())
         };
         let is_maintained = |wanted| overview.maintenance.contains_key(&index) == wanted;
-        let has_labels = |labels: &LabelMatchers| {
-            labels.matches(|name| match name {
-                "target" => Some(target.label().to_string().into()),
-                name => fleet.label_of(target, name).map(Cow::from),
-            })
-        };
+        let has_labels = |labels: &LabelMatchers| labels.matches_target(fleet, target);
         self.group.is_none_or(is_group)
             && self.states.is_none_or(is_state)
             && self.maintenance.is_none_or(is_maintained)

@@ -6,6 +6,7 @@ use axum::{
     extract::{Query, State as Shared},
     response::Response,
 };
+use heartprobe_core::parse::matchers::LabelMatchers;
 use heartprobe_core::{fleet::Group, verdict::State};
 use heartprobe_http::problem::Problem;
 use heartprobe_incidents::Incident;
@@ -20,7 +21,6 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
-    matchers::LabelMatchers,
     monitor::mass_failures,
     selection::{TargetMatcher, find_group},
 };

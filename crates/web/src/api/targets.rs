@@ -6,6 +6,7 @@ use axum::{
     extract::{Query, State as Shared},
     response::Response,
 };
+use heartprobe_core::parse::matchers::LabelMatchers;
 use heartprobe_core::{
     cause::Cause,
     fleet::{Fleet, Probe, Target, TargetId, label_texts},
@@ -25,7 +26,6 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
-    matchers::LabelMatchers,
     parameters::{PageSize, Position, StateList},
     selection::{Order, TargetMatcher, TextMatcher, find_group},
 };

@@ -3,15 +3,13 @@
 use std::collections::BTreeMap;
 
 use heartprobe_core::fleet::{TargetId, label_texts};
+use heartprobe_core::parse::matchers::LabelMatchers;
 use heartprobe_http::problem::Problem;
 use heartprobe_incidents::Incident;
 use heartprobe_state::{latency::Series, overview::Overview, snapshot::Live};
 
 use super::LatencyQuery;
-use crate::api::{
-    matchers::LabelMatchers,
-    selection::{TargetMatcher, find_group},
-};
+use crate::api::selection::{TargetMatcher, find_group};
 
 /// A host, a group or a zone.
 #[derive(Debug, Default)]

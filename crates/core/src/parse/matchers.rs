@@ -1,14 +1,20 @@
-//! Compares the labels of targets with a [selector](heartprobe_core::parse::selector).
+//! Compares the labels of targets with a [selector](super::selector).
 
-use std::borrow::Cow;
+use std::{borrow::Cow, fmt, net::IpAddr};
 
-use heartprobe_core::{
-    fleet::relabel::from_go,
-    parse::selector::{self, Condition},
-};
+use ipnet::IpNet;
 use regex::{Regex, RegexBuilder};
-use serde::Deserialize;
-use utoipa::ToSchema;
+use serde::{Deserialize, Serialize};
+use utoipa::{
+    PartialSchema, ToSchema,
+    openapi::{ObjectBuilder, RefOr, Schema, Type},
+};
+
+use super::selector::{self, Condition};
+use crate::fleet::{Fleet, Target, relabel::from_go};
+
+/// Selects by address, for targets without a label of this name.
+pub(crate) const NETWORK: &str = "network";
 
 /// The longest selector, bytes. Parsing a regular expression can take a thousand times its length in memory.
 const MAX_LENGTH: usize = 16 << 10;
@@ -20,37 +26,119 @@ const MAX_CONDITIONS: usize = 32;
 const MAX_COMPILED: usize = 4 << 20;
 
 /// All of these conditions.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(try_from = "String")]
-#[schema(value_type = String, pattern = "^[A-Za-z_][A-Za-z0-9_]*=[A-Za-z0-9_]*$")]
-pub struct LabelMatchers(Vec<LabelMatcher>);
-
-#[derive(Clone, Debug)]
-struct LabelMatcher {
-    name: String,
-    value: MatchedValue,
-    /// Whether only other values match.
-    is_negated: bool,
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct LabelMatchers {
+    text: String,
+    pub(crate) conditions: Vec<LabelMatcher>,
 }
 
 #[derive(Clone, Debug)]
-enum MatchedValue {
+pub(crate) struct LabelMatcher {
+    pub name: String,
+    pub value: MatchedValue,
+    /// Whether only other values match.
+    pub is_negated: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum MatchedValue {
     Text(String),
     /// Matches from start to end.
     Pattern(Regex),
+    /// With the text, for targets that have a label [`NETWORK`].
+    Network(IpNet, String),
+}
+
+impl MatchedValue {
+    pub fn matches(&self, value: &str) -> bool {
+        match self {
+            Self::Text(text) | Self::Network(_, text) => text == value,
+            Self::Pattern(pattern) => pattern.is_match(value),
+        }
+    }
+}
+
+/// Returns a label of a target, `group` and `target` among them.
+pub(crate) fn label_of<'a>(
+    fleet: &'a Fleet,
+    target: &'a Target,
+    name: &str,
+) -> Option<Cow<'a, str>> {
+    match name {
+        "target" => Some(target.label().to_string().into()),
+        name => fleet.label_of(target, name).map(Cow::from),
+    }
 }
 
 impl LabelMatchers {
-    /// Returns whether all conditions hold. A label that does not exist is empty.
-    pub fn matches<'a>(&self, value: impl Fn(&str) -> Option<Cow<'a, str>>) -> bool {
-        self.0.iter().all(|matcher| {
-            let value = value(&matcher.name).unwrap_or_default();
-            let is_same = match &matcher.value {
-                MatchedValue::Text(text) => *text == value,
-                MatchedValue::Pattern(pattern) => pattern.is_match(&value),
+    /// Returns whether all conditions hold for a host with this address and these labels. A label that does not exist is empty.
+    pub fn matches<'a>(
+        &self,
+        address: Option<IpAddr>,
+        value: impl Fn(&str) -> Option<Cow<'a, str>>,
+    ) -> bool {
+        self.conditions.iter().all(|matcher| {
+            let is_same = match (&matcher.value, value(&matcher.name)) {
+                (MatchedValue::Network(network, _), None) => {
+                    address.is_some_and(|ip| network.contains(&ip))
+                }
+                (wanted, value) => wanted.matches(&value.unwrap_or_default()),
             };
             is_same != matcher.is_negated
         })
+    }
+
+    /// Returns whether all conditions hold for a target.
+    pub fn matches_target(&self, fleet: &Fleet, target: &Target) -> bool {
+        self.matches(target.address.map(|at| at.ip()), |name| {
+            label_of(fleet, target, name)
+        })
+    }
+
+    /// Returns the selector for all of these labels.
+    ///
+    /// # Errors
+    /// If there are none, or too many.
+    pub fn of_labels<'a>(
+        labels: impl IntoIterator<Item = (&'a String, &'a String)>,
+    ) -> Result<Self, String> {
+        let conditions = labels
+            .into_iter()
+            .map(|(name, value)| format!("{name}={}", serde_json::Value::from(&**value)));
+        conditions.collect::<Vec<_>>().join(",").try_into()
+    }
+}
+
+impl PartialSchema for LabelMatchers {
+    fn schema() -> RefOr<Schema> {
+        let text = ObjectBuilder::new()
+            .schema_type(Type::String)
+            .description(Some("All of these conditions."));
+        text.pattern(Some("^[A-Za-z_][A-Za-z0-9_]*=[A-Za-z0-9_]*$"))
+            .into()
+    }
+}
+
+impl ToSchema for LabelMatchers {}
+
+impl PartialEq for LabelMatchers {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for LabelMatchers {}
+
+impl fmt::Display for LabelMatchers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl From<LabelMatchers> for String {
+    fn from(matchers: LabelMatchers) -> Self {
+        matchers.text
     }
 }
 
@@ -64,6 +152,11 @@ impl TryFrom<String> for LabelMatchers {
                 "the selector has {length} bytes; at most {MAX_LENGTH} are allowed"
             ));
         }
+        let text = if text.trim().parse::<IpNet>().is_ok() {
+            format!("{NETWORK}={}", text.trim())
+        } else {
+            text
+        };
         let conditions = selector::parse(&text)?;
         if conditions.len() > MAX_CONDITIONS {
             let count = conditions.len();
@@ -83,6 +176,10 @@ impl TryFrom<String> for LabelMatchers {
         let matcher = |condition: &Condition<'_>| {
             let value = if is_pattern(&condition) {
                 MatchedValue::Pattern(compile(&condition.value, memory)?)
+            } else if let (NETWORK, Ok(network)) =
+                (condition.name, condition.value.parse::<IpNet>())
+            {
+                MatchedValue::Network(network.trunc(), condition.value.to_string())
             } else {
                 MatchedValue::Text(condition.value.to_string())
             };
@@ -92,11 +189,11 @@ impl TryFrom<String> for LabelMatchers {
                 is_negated: condition.operator.starts_with('!'),
             })
         };
-        conditions
+        let conditions = conditions
             .iter()
             .map(matcher)
-            .collect::<Result<_, _>>()
-            .map(Self)
+            .collect::<Result<_, String>>()?;
+        Ok(Self { text, conditions })
     }
 }
 
@@ -147,9 +244,16 @@ mod tests {
             ("note='a,b=c'", true),
             ("rack!=r7, os=debian 12", false),
             ("rack!=r8,rack!=r9", true),
+            ("10.1.0.0/16", true),
+            ("rack=r7,network=10.2.0.0/16", false),
+            ("network!=2001:db8::/32", true),
         ] {
             let matchers = LabelMatchers::try_from(text.to_owned()).unwrap();
-            assert_eq!(matchers.matches(value), matches, "{text}");
+            assert_eq!(
+                matchers.matches("10.1.2.3".parse().ok(), value),
+                matches,
+                "{text}"
+            );
         }
         for text in ["", "rack", "=r7", "rack=~("] {
             assert!(LabelMatchers::try_from(text.to_owned()).is_err(), "{text}");

@@ -1,0 +1,212 @@
+//! Finds the targets of many selectors without comparing each selector with each target.
+
+use std::{borrow::Cow, collections::HashMap, net::IpAddr};
+
+use ipnet::IpNet;
+use regex::Regex;
+use regex_syntax::hir::literal::Extractor;
+
+use super::Fleet;
+use crate::parse::matchers::{LabelMatchers, MatchedValue, NETWORK, label_of};
+
+/// Numbers of targets.
+pub type TargetSet = roaring::RoaringBitmap;
+
+/// The values of a label in order, each with its target. A missing label is empty.
+type Column<'a> = Vec<(Cow<'a, str>, u32)>;
+
+/// Indexes a fleet by the labels that selectors ask for.
+#[derive(Debug)]
+pub struct TargetSearch<'a> {
+    fleet: &'a Fleet,
+    columns: HashMap<String, Column<'a>>,
+    /// The addresses of targets without a label [`NETWORK`], in order.
+    addresses: Option<Vec<(IpAddr, u32)>>,
+    /// The targets of each condition so far: selectors often share a broad one.
+    known: HashMap<String, TargetSet>,
+    all: Option<TargetSet>,
+}
+
+impl<'a> TargetSearch<'a> {
+    /// Creates it without an index.
+    pub fn new(fleet: &'a Fleet) -> Self {
+        Self {
+            fleet,
+            columns: HashMap::new(),
+            addresses: None,
+            known: HashMap::new(),
+            all: None,
+        }
+    }
+
+    /// Returns the targets of a selector.
+    pub fn find(&mut self, selector: &LabelMatchers) -> TargetSet {
+        let mut found = self.all().clone();
+        for condition in &selector.conditions {
+            if condition.is_negated {
+                found -= self.having(&condition.name, &condition.value);
+            } else {
+                found &= self.having(&condition.name, &condition.value);
+            }
+        }
+        found
+    }
+
+    /// Returns the targets that have all of these labels.
+    pub fn with_labels<'b>(
+        &mut self,
+        labels: impl IntoIterator<Item = (&'b String, &'b String)>,
+    ) -> TargetSet {
+        let mut found = self.all().clone();
+        for (name, value) in labels {
+            found &= self.having(name, &MatchedValue::Text(value.clone()));
+        }
+        found
+    }
+
+    fn all(&mut self) -> &TargetSet {
+        self.all
+            .get_or_insert_with(|| self.fleet.iter().map(|(index, _)| index.0).collect())
+    }
+
+    fn having(&mut self, name: &str, value: &MatchedValue) -> &TargetSet {
+        let key = format!("{name} {value:?}");
+        if !self.known.contains_key(&key) {
+            let mut found = match value {
+                MatchedValue::Text(text) if name == "target" => {
+                    // `named` also takes GROUP/TARGET.
+                    let mut named = self.fleet.named(text);
+                    named.retain(|&index| {
+                        self.fleet
+                            .target(index)
+                            .is_some_and(|target| target.label().to_string() == *text)
+                    });
+                    named.iter().map(|index| index.0).collect()
+                }
+                MatchedValue::Text(text) | MatchedValue::Network(_, text) => {
+                    self.scan(name, &[text.as_bytes().to_vec()], value)
+                }
+                MatchedValue::Pattern(pattern) => self.scan(name, &prefixes(pattern), value),
+            };
+            if let MatchedValue::Network(network, _) = value {
+                found |= self.inside(*network);
+            }
+            self.known.insert(key.clone(), found);
+        }
+        &self.known[&key]
+    }
+
+    /// Compares the values of a label that have one of these prefixes, each once.
+    fn scan(&mut self, name: &str, prefixes: &[Vec<u8>], wanted: &MatchedValue) -> TargetSet {
+        let fleet = self.fleet;
+        let column = self.columns.entry(name.to_owned()).or_insert_with(|| {
+            let values = fleet.iter().map(|(index, target)| {
+                (label_of(fleet, target, name).unwrap_or_default(), index.0)
+            });
+            let mut column: Column<'a> = values.collect();
+            column.sort_unstable();
+            column
+        });
+        let mut found = TargetSet::new();
+        for prefix in prefixes {
+            let mut rest =
+                &column[column.partition_point(|(value, _)| value.as_bytes() < prefix)..];
+            while let Some((value, _)) = rest
+                .first()
+                .filter(|(value, _)| value.as_bytes().starts_with(prefix))
+            {
+                let is_unique = rest.get(1).is_none_or(|(next, _)| next != value);
+                let count = if is_unique {
+                    1
+                } else {
+                    rest.partition_point(|(other, _)| other == value)
+                };
+                if wanted.matches(value) {
+                    found.extend(rest[..count].iter().map(|&(_, index)| index));
+                }
+                rest = &rest[count..];
+            }
+        }
+        found
+    }
+
+    fn inside(&mut self, network: IpNet) -> TargetSet {
+        let fleet = self.fleet;
+        let addresses = self.addresses.get_or_insert_with(|| {
+            let unlabelled = fleet
+                .iter()
+                .filter(|(_, target)| fleet.label_of(target, NETWORK).is_none());
+            let mut addresses: Vec<_> = unlabelled
+                .filter_map(|(index, target)| Some((target.address?.ip(), index.0)))
+                .collect();
+            addresses.sort_unstable();
+            addresses
+        });
+        let rest = addresses[addresses.partition_point(|(ip, _)| *ip < network.network())..].iter();
+        rest.take_while(|(ip, _)| network.contains(ip))
+            .map(|&(_, index)| index)
+            .collect()
+    }
+}
+
+/// Returns texts of which each match begins with one; the empty one if nothing is known.
+fn prefixes(pattern: &Regex) -> Vec<Vec<u8>> {
+    let known = regex_syntax::parse(pattern.as_str())
+        .ok()
+        .and_then(|syntax| {
+            let prefixes = Extractor::new().extract(&syntax);
+            Some(
+                prefixes
+                    .literals()?
+                    .iter()
+                    .map(|literal| literal.as_bytes().to_vec())
+                    .collect(),
+            )
+        });
+    known.unwrap_or_else(|| vec![Vec::new()])
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::fleet::{LabelSet, LabelSets, Name, Target};
+
+    fn fleet() -> Fleet {
+        let mut labels = LabelSets::default();
+        let target = |number: u8| {
+            let set: LabelSet = match number % 7 {
+                0 => [].into(),
+                1 => [("network".into(), "10.0.1.0/24".into())].into(),
+                _ => [("rack".into(), format!("r{}", number % 12).into())].into(),
+            };
+            Some(Target {
+                name: Name::Given(format!("web-{number}").into()),
+                address: (number > 2).then(|| ([10, 0, number % 3, number], 4862).into()),
+                labels: labels.number(&set),
+                ..Target::default()
+            })
+        };
+        let targets = (0..60).map(target).collect();
+        Fleet {
+            labels: labels.into_sets(),
+            ..Fleet::of_group("web", targets)
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn index_finds_what_comparing_finds(selectors in prop::collection::vec(
+            r"((rack|target|group|network|dc)(=|!=|=~|!~)(|r1|r1\.\*|r[2-5]|r\[2-5\]|\(\?i\)R1\|r3|\.\*1|web|web-1|web/web-1|web-1\.\?|10\.0\.[01]\.0/2[34]),){1,3}",
+            1..8,
+        )) {
+            let fleet = fleet();
+            let mut search = TargetSearch::new(&fleet);
+            for selector in selectors.into_iter().filter_map(|text| LabelMatchers::try_from(text).ok()) {
+                let expected = fleet.iter().filter(|(_, target)| selector.matches_target(&fleet, target));
+                prop_assert_eq!(search.find(&selector), expected.map(|(index, _)| index.0).collect::<TargetSet>(), "{}", selector);
+            }
+        }
+    }
+}
