@@ -221,6 +221,9 @@ impl Prober {
         let live = self.live.clone();
         let (rows, classes) = (live.table.rows(), self.classes.clone());
         let progress = engine.receive(&live.table, &classes, &mut |beat, arrival| {
+            if heartprobe_jobs::is_job_message(beat.message()) {
+                return live.jobs.receive_beat(beat);
+            }
             self.services
                 .receive(beat, arrival, rows, &live.observed.sessions)
         })?;

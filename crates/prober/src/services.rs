@@ -145,6 +145,13 @@ impl Services {
             Some(memory) => known.resume(memory, row, sessions.lost(number), now),
             None => row.assign_service(service.identity),
         }
+        // No time is added: the silence of this run counts from now.
+        known.carried = (
+            sessions
+                .silence(rows, number, Moment(0))
+                .unwrap_or_default(),
+            Moment(row.newest_beat().at),
+        );
         self.known[number.get()] = Some(known);
         self.hosts.add(service.target, number);
         if let Some(&other) = self.aliases.get(&service.identity) {

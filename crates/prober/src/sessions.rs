@@ -6,7 +6,7 @@ use heartprobe_core::{
     cause::Cause,
     heard_beat::HeardBeat,
     outages::Port,
-    session::{Silence, SilenceLimits, judge},
+    session::{CarriedSilence, Silence, SilenceLimits, judge},
     time::Moment,
     verdict::{Outcome, State},
 };
@@ -60,15 +60,16 @@ impl Prober {
         let has_failed = known.has_failed(newest);
         let is_planned = known.memory.restart.until(newest.seq) > now;
         let interface = self.beat_interface(known);
-        let silence = Silence {
-            restarts: known.memory.restart.is_announced_by(newest.seq),
-            ..self.silence(known, interface, Moment(newest.at), limits, now)
-        };
+        let (mut silence, carried) = self.silence(known, interface, Moment(newest.at), limits, now);
+        silence.restarts = known.memory.restart.is_announced_by(newest.seq);
         if silence.outage {
             self.fitness.need(interface);
         }
         let timeout = self.fatal_silence(target, silence, limits, now);
         let is_hidden = timeout.is_none();
+        live.observed
+            .sessions
+            .set_silence(service, carried.filter(|_| !is_hidden), now);
         let (mut after, again) = if has_failed {
             (State::Dead, None)
         } else {
@@ -158,7 +159,7 @@ impl Prober {
     }
 
     /// Returns how long a service has been silent at `now`, whose last beat came at `last_beat`, and for how much of that time
-    /// the monitor could have received a beat by this interface.
+    /// the monitor could have received a beat by this interface. Also returns what the next run has to carry.
     fn silence(
         &self,
         known: &ServiceSession,
@@ -166,7 +167,7 @@ impl Prober {
         last_beat: Moment,
         limits: SilenceLimits,
         now: Moment,
-    ) -> Silence {
+    ) -> (Silence, Option<CarriedSilence>) {
         let host = &self.live.table.rows()[known.target];
         // XDP receives later beats, except those that ask for acks.
         let needs_socket = known.arrival.is_none_or(|arrival| arrival.at >= last_beat);
@@ -196,13 +197,27 @@ impl Prober {
         };
         // The limits already contain what earlier terms allowed.
         let hidden = hidden.since(last.max(known.stricter_since));
-        Silence {
-            // A beat may have waited in a socket while its service was configured.
-            beat: (last_beat != Moment(0)).then(|| now.since(last)),
-            counted: now.since(last + hidden),
+        // A beat may have waited in a socket while its service was configured.
+        let age = (last_beat != Moment(0)).then(|| now.since(last));
+        let (carried, after) = known.carried;
+        let carried = if after == last_beat {
+            carried
+        } else {
+            CarriedSilence::default()
+        };
+        // A beat from before this machine was started has the time 1.
+        let (counted, carried) = carried.add_to(
+            now.since(last + hidden),
+            age.filter(|_| last_beat > Moment(1)),
+            limits,
+        );
+        let silence = Silence {
+            beat: age.map(|age| age.max(counted)),
+            counted,
             outage: receives_since.is_none(),
             restarts: false,
-        }
+        };
+        (silence, carried)
     }
 
     /// Returns the interface by which the beats of a service arrive. A pong shows by which interface messages of its host return;

@@ -2,11 +2,15 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicU8, AtomicU32, Ordering::Relaxed},
+    atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed},
 };
 
 use arc_swap::ArcSwapOption;
-use heartprobe_core::{session::SessionMemory, time::Moment, verdict::State};
+use heartprobe_core::{
+    session::{CarriedSilence, SessionMemory},
+    time::Moment,
+    verdict::State,
+};
 use probe_common::{
     index::{RowIndex, ServiceIndex},
     row::{
@@ -36,6 +40,9 @@ struct SessionEntry {
     lost: AtomicU32,
     /// How often its sender has restarted.
     restarts: AtomicU32,
+    /// The silence that the next run has to carry, ns, and when it was counted; 0: never.
+    silence: AtomicU64,
+    silence_at: AtomicU64,
 }
 
 /// What outlives the monitor of a service that has sent beats.
@@ -150,6 +157,28 @@ impl Sessions {
         self.remember(service, &Arc::new(memory));
     }
 
+    /// Notes the silence that the next run has to carry, as counted at `now`; or before the first look, what this run carries.
+    pub fn set_silence(&self, service: ServiceIndex, silence: Option<CarriedSilence>, now: Moment) {
+        let entry = &self.entries[service];
+        entry.silence.store(silence.unwrap_or_default().0, Relaxed);
+        entry
+            .silence_at
+            .store(silence.map_or(0, |_| now.0), Relaxed);
+    }
+
+    /// Returns that silence at `now`, unless a beat has ended it.
+    pub fn silence(
+        &self,
+        rows: &[Row],
+        service: ServiceIndex,
+        now: Moment,
+    ) -> Option<CarriedSilence> {
+        let entry = &self.entries[service];
+        let at = entry.silence_at.load(Relaxed);
+        (at > self.row(rows, service).newest_beat().at)
+            .then(|| CarriedSilence(entry.silence.load(Relaxed) + now.since(Moment(at))))
+    }
+
     /// Returns what the prober remembers of a service; `None` before its first beat.
     pub fn memory(&self, service: ServiceIndex) -> Option<Arc<SessionMemory>> {
         self.memories.get(service.get())?.load_full()
@@ -193,6 +222,7 @@ impl Sessions {
     pub fn clear(&self, service: ServiceIndex) {
         let entry = &self.entries[service];
         entry.state.store(State::Pending as u8, Relaxed);
+        self.set_silence(service, None, Moment(0));
         for count in [&entry.lost, &entry.restarts] {
             count.store(0, Relaxed);
         }

@@ -19,7 +19,7 @@ use heartprobe_core::{
     cause::Cause,
     fleet::{Fleet, Service, TargetId},
     outages,
-    session::PlannedRestart,
+    session::{CarriedSilence, PlannedRestart},
     time::Moment,
 };
 use heartprobe_state::{
@@ -85,6 +85,8 @@ enum Record<'a> {
     TargetRtt(Vec<(u8, u32)>, u64),
     /// A service of the target before that has sent beats.
     Service(&'a str, SavedSession),
+    /// A silent service of the target before, and its [`CarriedSilence`].
+    Silence(&'a str, u64),
 }
 
 /// Packs records into a file.
@@ -203,7 +205,10 @@ impl SavedCounters {
                         sum.rtt[number as usize] = Histogram { buckets, sum_ns };
                     }
                 }
-                Record::Target(..) | Record::TargetRtt(..) | Record::Service(..) => break,
+                Record::Target(..)
+                | Record::TargetRtt(..)
+                | Record::Service(..)
+                | Record::Silence(..) => break,
             }
         }
         metrics.set_totals(groups.into_iter(), series);
@@ -253,6 +258,18 @@ impl SavedCounters {
                         restore_session(live, index, service, session);
                     }
                 }
+                Record::Silence(name, silence) => {
+                    if let Some((index, _)) = fleet
+                        .services_of(target)
+                        .find(|(_, known)| *known.name == *name)
+                    {
+                        live.observed.sessions.set_silence(
+                            index,
+                            Some(CarriedSilence(silence)),
+                            clock::monotonic(),
+                        );
+                    }
+                }
                 _ => {}
             }
         }
@@ -289,7 +306,7 @@ impl SavedCounters {
                     }
                 }
                 Record::TargetRtt(..) if !is_complete => return None,
-                Record::TargetRtt(..) => {}
+                Record::TargetRtt(..) | Record::Silence(..) => {}
                 Record::Service(
                     _,
                     SavedSession {
@@ -432,6 +449,13 @@ fn write(
         for (service, known) in fleet.services_of(index) {
             if let Some(session) = live.observed.sessions.save(rows, service) {
                 records.write(&Record::Service(&known.name, session))?;
+            }
+            if let Some(silence) = live
+                .observed
+                .sessions
+                .silence(rows, service, clock::monotonic())
+            {
+                records.write(&Record::Silence(&known.name, silence.0))?;
             }
         }
     }

@@ -231,7 +231,7 @@ async fn changes_are_known_even_if_the_monitor_was_killed_before_it_saved() {
     let event = |id: u64, target: &str, service: Option<&str>, to| {
         let event = PastEvent {
             id,
-            time: clock::realtime() / 1_000_000 + id,
+            time: clock::unix_millis() + id,
             group: "a".into(),
             target: target.into(),
             service: service.map(Into::into),

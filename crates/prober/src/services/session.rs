@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use heartprobe_core::{
     fleet::Service,
-    session::{SETTLED, Senders, SessionMemory, SessionPolicy, SilenceLimits},
+    session::{CarriedSilence, SETTLED, Senders, SessionMemory, SessionPolicy, SilenceLimits},
     time::Moment,
     verdict::State,
 };
@@ -29,6 +29,8 @@ pub(crate) struct ServiceSession {
     pub(crate) stricter_since: Moment,
     /// Until when its beats may have been missed: no monitor ran, or all parents of its host were dead while it was silent.
     pub(crate) hidden: Moment,
+    /// The silence of earlier runs, and the time of the beat that it followed.
+    pub(crate) carried: (CarriedSilence, Moment),
     /// When the last beat arrived that was looked at.
     pub(crate) checked: Moment,
     /// How the last beat arrived that came to a socket.
@@ -78,6 +80,7 @@ impl ServiceSession {
             begun: now,
             stricter_since: now,
             hidden: Moment(0),
+            carried: Default::default(),
             checked: Moment(0),
             arrival: None,
             name: service.identity,
