@@ -4,7 +4,8 @@ use std::{fs, path::Path, time::Duration};
 
 use heartprobe_tests::{
     behaviour::silent,
-    cluster::{ALIVE, Cluster, HOST, until_live},
+    cluster::{ALIVE, Cluster, HOST, configure, until_live},
+    config::fleet,
     daemon::{Daemon, State, folder, heartprobe},
     net::{Namespace, Net},
     peer::Host,
@@ -15,6 +16,8 @@ use rustix::{
     fs::{CWD, Mode, mkfifoat},
     process::Signal,
 };
+
+use crate::incidents::{json, printed};
 
 /// Until everybody knows, on a busy machine.
 const WITHIN: Duration = Duration::from_secs(20);
@@ -171,4 +174,87 @@ fn hanging_disk_delays_neither_start_nor_stop() {
     daemon.until_logged("still reading");
     daemon.signal(Signal::TERM);
     assert_eq!(daemon.exit(WITHIN).code(), Some(0));
+}
+
+#[test]
+fn planned_maintenance_begins_by_itself_on_every_monitor() {
+    require_root!();
+    let cluster = Cluster::new(2);
+    let _hosts = cluster.start_hosts();
+    let weekly =
+        "maintenance: [{name: patches, hosts: 198.20.0.0/16, cron: '0 2 * * sun', duration: 2h}]";
+    let [first, second] = [0, 1].map(|number| {
+        let config = configure(
+            number,
+            &cluster.addresses(),
+            &format!("{}\n{weekly}", fleet(&[HOST, ALIVE])),
+        );
+        cluster.start_by(heartprobe(), number, &config)
+    });
+    until_live(&second, 2);
+    let tell = |arguments: &[&str]| maintenance(cluster.namespace(0), arguments);
+    assert_eq!(
+        tell(&[
+            "add", ALIVE, "--start", "2d", "--for", "1h", "--reason", "later"
+        ])
+        .0,
+        Some(0)
+    );
+    let (code, told) = tell(&[
+        "add",
+        r"target=~.*\.1",
+        "--cron",
+        "*/6 * * * * *",
+        "--for",
+        "3s",
+        "--reason",
+        "again",
+    ]);
+    assert_eq!(code, Some(0), "{told}");
+    let planned = |daemon: &Daemon<'_>| {
+        json(daemon, "maintenance?planned=true")
+            .as_array()
+            .unwrap()
+            .len()
+    };
+    assert!(poll(WITHIN, || (planned(&second) == 3).then_some(())).is_some());
+    drop(first);
+    let second = second.restart(Signal::TERM);
+    let in_maintenance = |target| {
+        second
+            .scrape()
+            .count("heartprobe_target_maintenance", &[("target", target)])
+            .is_some()
+    };
+    for expected in [false, true, false] {
+        assert!(poll(WITHIN, || (in_maintenance(HOST) == expected).then_some(())).is_some());
+        assert!(!in_maintenance(ALIVE));
+    }
+    let events = || printed(cluster.namespace(1), "events");
+    let has_both = || {
+        Some(events()).filter(|events| {
+            events.contains("maintenance begins") && events.contains("maintenance has ended: again")
+        })
+    };
+    assert!(poll(WITHIN, has_both).is_some(), "{}", events());
+    assert!(
+        !json(&second, "events").to_string().contains("maintenance"),
+        "programs get them only if they ask"
+    );
+
+    let tell = |arguments: &[&str]| maintenance(cluster.namespace(1), arguments);
+    assert!(tell(&["end", ALIVE]).1.contains("maintenance cancel"));
+    assert!(
+        tell(&["cancel", "patches"])
+            .1
+            .contains("is in the configuration")
+    );
+    assert_eq!(
+        [
+            tell(&["cancel", ALIVE]).0,
+            tell(&["cancel", r"target=~.*\.1"]).0
+        ],
+        [Some(0); 2]
+    );
+    assert_eq!(planned(&second), 1);
 }

@@ -8,7 +8,9 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use heartprobe_state::maintenance::{Hold, Maintenance, MaintenanceWindow, MaintenanceWindows};
+use heartprobe_state::maintenance::{
+    Hold, LAST_SECOND, Maintenance, MaintenanceWindow, MaintenanceWindows,
+};
 use serde::{Deserialize, Serialize};
 
 use super::json_message;
@@ -21,9 +23,6 @@ const CLOCK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A smaller offset may be the delay of the message, and counts as none, ms.
 const LEAST_OFFSET: u64 = 2_000;
-
-/// The last second that RFC 3339 can express.
-const LAST_SECOND: u64 = 253_402_300_799;
 
 #[derive(Serialize, Deserialize)]
 pub struct MaintenanceMessage {
@@ -65,7 +64,8 @@ impl AnnouncedMaintenance {
     pub fn news(&mut self, maintenance: &Maintenance, now: SystemTime) -> Vec<Vec<u8>> {
         let (windows, hold) = (maintenance.windows(), maintenance.hold());
         let is_new = |window: &&Arc<MaintenanceWindow>| {
-            !self.windows.iter().any(|old| Arc::ptr_eq(old, window))
+            !Arc::ptr_eq(&windows, &self.windows)
+                && !self.windows.iter().any(|old| Arc::ptr_eq(old, window))
         };
         let new = windows.iter().filter(is_new);
         let mut news: Vec<_> = new
@@ -102,8 +102,10 @@ pub fn hear(
         let offset = clock.map(|clock| whole_seconds(clock.saturating_sub(millis(now))));
         match decision {
             Decision::Maintenance(mut window) => {
+                // A window that recurs follows the calendar of each monitor.
+                let shift = offset.filter(|_| window.repeat().is_none());
                 for time in [&mut window.since, &mut window.until] {
-                    let own = (millis(*time) / 1000 - offset.unwrap_or(0)).max(0) as u64;
+                    let own = (millis(*time) / 1000 - shift.unwrap_or(0)).max(0) as u64;
                     *time = UNIX_EPOCH + Duration::from_secs(own.min(LAST_SECOND));
                 }
                 maintenance.add(window);

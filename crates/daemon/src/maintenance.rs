@@ -176,6 +176,7 @@ mod tests {
             since,
             until: since + Duration::from_hours(1),
             ended: false,
+            plan: None,
         };
         let mut windows = maintenance.follow();
         fs::write(&file, serde_json::to_vec(&[window]).unwrap()).unwrap();
@@ -199,6 +200,7 @@ mod tests {
             since: SystemTime::now(),
             until: SystemTime::now() + Duration::from_hours(1),
             ended: false,
+            plan: None,
         };
         fs::write(&storage, "not a folder").unwrap();
         maintenance.add(window("a"));

@@ -6,6 +6,7 @@ mod deferred;
 mod flapping;
 mod fleet;
 mod last_run;
+mod maintenance;
 mod number;
 mod shared;
 
@@ -37,7 +38,10 @@ use heartprobe_sys::{clock, network::Network};
 use probe_common::index::TargetIndex;
 use tokio::sync::oneshot;
 
-use self::{deferred::DeferredDeaths, last_run::LastRun, number::Number, shared::SharedVerdicts};
+use self::{
+    deferred::DeferredDeaths, last_run::LastRun, maintenance::MaintenanceEvents, number::Number,
+    shared::SharedVerdicts,
+};
 use super::{cluster_verdicts::ClusterVerdicts, restored::outweighs, suspects::Suspects};
 
 /// Messages for the publisher.
@@ -126,8 +130,10 @@ impl Publisher {
     }
 
     fn run(mut self, messages: &mpsc::Receiver<PublisherMessage>) {
+        let mut maintenance = MaintenanceEvents::new();
         loop {
             self.live.probers.turn_publisher();
+            maintenance.publish(&self.live);
             let patience = if self.shared.is_due() {
                 Duration::ZERO
             } else {

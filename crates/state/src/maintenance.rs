@@ -1,43 +1,28 @@
 //! Maintenance: people work on these targets. They are judged and shown as always, but nobody is alerted, and actions wait.
 //! Operators can also hold the actions for all targets.
 
+mod hosts;
+mod window;
+
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-    time::{SystemTime, UNIX_EPOCH},
+    collections::{HashMap, HashSet, VecDeque},
+    ops::Range,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use heartprobe_core::{
-    fleet::{Fleet, Group, Target},
-    parse::selector,
-};
+use heartprobe_core::fleet::{Fleet, TargetSearch, TargetSet};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+pub use self::{
+    hosts::Hosts,
+    window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat},
+};
+
 /// How many there can be at a time.
 pub const MOST_WINDOWS: usize = 1_000;
-
-/// The time in which people work on some targets.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MaintenanceWindow {
-    /// Tells it from others, on all monitors of a cluster.
-    pub id: String,
-    /// The labels that its targets have, `group` and `target` among them.
-    pub labels: BTreeMap<String, String>,
-    /// Why, for people.
-    pub reason: String,
-    /// When it began.
-    #[serde(with = "rfc3339")]
-    pub since: SystemTime,
-    /// When it ends by itself.
-    #[serde(with = "rfc3339")]
-    pub until: SystemTime,
-    /// Whether somebody has ended it before.
-    #[serde(default)]
-    pub ended: bool,
-}
 
 /// All windows that are not over. One that was ended early is kept until then, so that no other monitor brings it back.
 pub type MaintenanceWindows = Arc<[Arc<MaintenanceWindow>]>;
@@ -73,70 +58,24 @@ pub struct Maintenance {
     saved: watch::Sender<Option<(MaintenanceWindows, Option<String>)>>,
     /// Those of the last two fleets: where monitors share one, readers ask for the whole and for this monitor's part.
     found: Mutex<VecDeque<FoundTargets>>,
+    calendar: Mutex<Calendar>,
+}
+
+/// The windows that hold, which are worked out again only when one begins or ends.
+#[derive(Debug, Default)]
+struct Calendar {
+    configured: MaintenanceWindows,
+    current: MaintenanceWindows,
+    /// The added windows and the time for which `current` is right.
+    valid: Option<(MaintenanceWindows, Range<SystemTime>)>,
 }
 
 /// Targets that were found, in which fleet and by which windows.
 #[derive(Debug)]
 struct FoundTargets {
     fleet: Arc<Fleet>,
-    windows: Vec<Arc<MaintenanceWindow>>,
+    windows: MaintenanceWindows,
     targets: Arc<TargetsInMaintenance>,
-}
-
-impl MaintenanceWindow {
-    /// Returns the numbers of its targets.
-    pub fn targets(&self, fleet: &Fleet) -> Vec<TargetIndex> {
-        let Some(target) = self.labels.get("target") else {
-            let targets = fleet.iter().filter(|(_, target)| self.has(fleet, target));
-            return targets.map(|(index, _)| index).collect();
-        };
-        let mut found = fleet.named(target);
-        found.retain(|&index| {
-            let target = fleet.target(index);
-            target.is_some_and(|target| self.has(fleet, target))
-        });
-        found
-    }
-
-    /// Returns whether people call its target so: `TARGET` or `GROUP/TARGET`. They may do so after it was removed, too.
-    pub fn is_called(&self, name: &str) -> bool {
-        self.labels.get("target").is_some_and(|target| {
-            let group = self.labels.get("group");
-            name == target || group.is_some_and(|group| name == format!("{group}/{target}"))
-        })
-    }
-
-    /// Returns whether a target has its labels. Its name has been compared already.
-    fn has(&self, fleet: &Fleet, target: &Target) -> bool {
-        let group = fleet.group_of(target);
-        self.labels.iter().all(|(name, value)| match &**name {
-            "target" => true,
-            "group" => *group.name == **value,
-            _ => {
-                let mut labels = fleet.all_labels_of(target);
-                labels.any(|label| *label.0 == **name && *label.1 == **value)
-            }
-        })
-    }
-
-    fn lasts(&self, now: SystemTime) -> bool {
-        !self.ended && now < self.until
-    }
-}
-
-/// Shows its targets as [`parse`] reads them.
-impl fmt::Display for MaintenanceWindow {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = ["group", "target"].map(|name| self.labels.get(name));
-        if let ([Some(group), Some(target)], 2) = (names, self.labels.len()) {
-            return write!(f, "{group}/{target}");
-        }
-        let labels = self.labels.iter();
-        let labels: Vec<_> = labels
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
-        f.write_str(&labels.join(","))
-    }
 }
 
 impl Maintenance {
@@ -161,15 +100,13 @@ impl Maintenance {
     /// Takes in a window, or that it was ended early. Returns whether that is new and there was room for it.
     pub fn add(&self, window: MaintenanceWindow) -> bool {
         let now = SystemTime::now();
-        let (began, text) = (!window.ended, window.to_string());
-        let mut was_known = false;
-        let until = humantime::format_rfc3339_seconds(window.until);
-        let reason = window.reason.clone();
-        let is_new = self.windows.send_if_modified(|windows| {
+        if window.has_lost_its_plan() && !window.ended {
+            return false;
+        }
+        self.windows.send_if_modified(|windows| {
             let kept = windows.iter().filter(|window| now < window.until);
             let mut kept: Vec<_> = kept.cloned().collect();
             let known = kept.iter_mut().find(|known| known.id == window.id);
-            was_known = known.is_some();
             match known {
                 Some(known) if window.ended && !known.ended => *known = Arc::new(window),
                 None if now < window.until => {
@@ -188,14 +125,7 @@ impl Maintenance {
             }
             *windows = kept.into();
             true
-        });
-        if is_new && began {
-            tracing::info!("maintenance of {text} until {until}: {reason}");
-        } else if is_new && was_known {
-            // Else it ended before this monitor was started.
-            tracing::info!("maintenance of {text} has ended: {reason}");
-        }
-        is_new
+        })
     }
 
     /// Returns all windows, as they are to be kept and told.
@@ -225,34 +155,95 @@ impl Maintenance {
         saved.as_ref()?.1.clone()
     }
 
-    /// Returns the windows that last.
-    pub fn current(&self) -> Vec<Arc<MaintenanceWindow>> {
-        let now = SystemTime::now();
-        let windows = self.windows.borrow();
-        let current = windows.iter().filter(|window| window.lasts(now));
-        current.cloned().collect()
+    /// Sets the windows of the configuration. They are neither saved nor sent to other monitors.
+    pub fn configure(&self, windows: MaintenanceWindows) {
+        let mut calendar = self.calendar();
+        (calendar.configured, calendar.valid) = (windows, None);
+    }
+
+    /// Returns whether the configuration has a window with this id.
+    pub fn is_configured(&self, id: &str) -> bool {
+        self.calendar()
+            .configured
+            .iter()
+            .any(|window| window.id == id)
+    }
+
+    fn calendar(&self) -> MutexGuard<'_, Calendar> {
+        self.calendar.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the occurrence of each window that holds at `now`, or else the next one, in the order of their beginning.
+    pub fn upcoming(&self, now: SystemTime) -> Vec<MaintenanceWindow> {
+        let configured = self.calendar().configured.clone();
+        upcoming(&self.windows(), &configured, now)
+    }
+
+    /// Returns the windows that hold now. It is the same allocation until they change.
+    pub fn current(&self) -> MaintenanceWindows {
+        self.current_at(SystemTime::now())
+    }
+
+    fn current_at(&self, now: SystemTime) -> MaintenanceWindows {
+        let mut calendar = self.calendar();
+        let windows = self.windows();
+        if !calendar
+            .valid
+            .as_ref()
+            .is_some_and(|(known, time)| Arc::ptr_eq(known, &windows) && time.contains(&now))
+        {
+            let upcoming = upcoming(&windows, &calendar.configured, now);
+            let changes = upcoming.iter().map(|window| {
+                if window.has_begun(now) {
+                    window.until
+                } else {
+                    window.since
+                }
+            });
+            calendar.valid = Some((
+                windows,
+                now..changes.min().unwrap_or(now + Duration::from_hours(24)),
+            ));
+            let current: MaintenanceWindows = upcoming
+                .into_iter()
+                .filter(|window| window.has_begun(now))
+                .map(Arc::new)
+                .collect();
+            if current != calendar.current {
+                calendar.current = current;
+            }
+        }
+        calendar.current.clone()
     }
 
     /// Returns the targets of a fleet that are in maintenance now.
     pub fn targets(&self, fleet: &Arc<Fleet>) -> Arc<TargetsInMaintenance> {
-        let mut windows = self.current();
-        windows.sort_by_key(|window| window.until);
+        let windows = self.current();
         let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
         if windows.is_empty() {
             // Nor are former fleets kept in memory.
             found.clear();
             return Arc::default();
         }
-        let is_same =
-            |known: &&FoundTargets| Arc::ptr_eq(&known.fleet, fleet) && known.windows == windows;
+        let is_same = |known: &&FoundTargets| {
+            Arc::ptr_eq(&known.fleet, fleet) && Arc::ptr_eq(&known.windows, &windows)
+        };
         if let Some(known) = found.iter().find(is_same) {
             return known.targets.clone();
         }
-        let targets = windows.iter().flat_map(|window| {
-            let targets = window.targets(fleet).into_iter();
-            targets.map(|target| (target, window.clone()))
-        });
-        let targets = Arc::new(targets.collect());
+        let mut longest_first: Vec<_> = windows.iter().collect();
+        longest_first.sort_by_key(|window| std::cmp::Reverse(window.until));
+        let (mut search, mut taken, mut targets) =
+            (TargetSearch::new(fleet), TargetSet::new(), HashMap::new());
+        for window in longest_first {
+            let new = window.targets(&mut search) - &taken;
+            targets.extend(
+                new.iter()
+                    .map(|target| (TargetIndex(target), window.clone())),
+            );
+            taken |= new;
+        }
+        let targets = Arc::new(targets);
         found.truncate(1);
         found.push_front(FoundTargets {
             targets: Arc::clone(&targets),
@@ -263,77 +254,28 @@ impl Maintenance {
     }
 }
 
-/// Reads which targets people mean: by a name as [`Fleet::named`] does, a group, or all with labels such as `rack=r7,dc=ams`. A name
-/// that exists comes first, because it can look like labels.
-///
-/// # Errors
-/// If there are none, or the labels are invalid.
-pub fn parse(text: &str, fleet: &Fleet) -> Result<BTreeMap<String, String>, String> {
-    let labels = |labels: &[(&str, &str)]| {
-        let labels = labels.iter();
-        labels
-            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-            .collect()
+fn upcoming(
+    added: &MaintenanceWindows,
+    configured: &MaintenanceWindows,
+    now: SystemTime,
+) -> Vec<MaintenanceWindow> {
+    let ended: HashSet<_> = added
+        .iter()
+        .filter(|window| window.ended)
+        .map(|window| &window.id)
+        .collect();
+    let next = |window: &Arc<MaintenanceWindow>| {
+        std::iter::successors(window.occurrence(now), |one| window.occurrence(one.until))
+            .find(|one| !ended.contains(&one.id))
     };
-    let named = fleet.named(text).into_iter();
-    let named: Vec<_> = named.filter_map(|index| fleet.target(index)).collect();
-    match *named {
-        [] => {}
-        // With its group, however it was called: so it is found again.
-        [target] => {
-            let id = fleet.id_of(target);
-            return Ok(labels(&[("group", &*id.group), ("target", &*id.target)]));
-        }
-        _ => return Ok(labels(&[("target", text)])),
-    }
-    let is_meant = |group: &Group| !group.gone && *group.name == *text;
-    if fleet.groups.iter().any(is_meant) {
-        return Ok(labels(&[("group", text)]));
-    }
-    if text.contains('=') {
-        return parse_labels(text);
-    }
-    Err(format!(
-        "no target and no group is called {text:?}; for labels write NAME=VALUE"
-    ))
-}
-
-/// Reads a selector that a window can store: one value for each label.
-fn parse_labels(text: &str) -> Result<BTreeMap<String, String>, String> {
-    let invalid = |_| format!("invalid labels {text:?}: expected NAME=VALUE,NAME=VALUE");
-    let conditions = selector::parse(text).map_err(invalid)?;
-    if let Some(other) = conditions.iter().find(|one| one.operator != "=") {
-        return Err(format!(
-            "maintenance cannot select by {}{}: expected NAME=VALUE,NAME=VALUE",
-            other.name, other.operator
-        ));
-    }
-    if let Some([first, second]) = selector::contradiction(&conditions) {
-        return Err(format!(
-            "{} is given twice, but a target has only one value; add one maintenance for {:?} and one for {:?}",
-            first.name, first.value, second.value
-        ));
-    }
-    let labels = conditions.into_iter();
-    Ok(labels
-        .map(|one| (one.name.to_owned(), one.value.into_owned()))
-        .collect())
-}
-
-/// Times as texts.
-mod rfc3339 {
-    use std::time::SystemTime;
-
-    use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
-
-    pub fn serialize<S: Serializer>(time: &SystemTime, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(&humantime::format_rfc3339_seconds(*time))
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<SystemTime, D::Error> {
-        let text = String::deserialize(from)?;
-        humantime::parse_rfc3339(&text).map_err(D::Error::custom)
-    }
+    let mut all: Vec<_> = added
+        .iter()
+        .chain(&**configured)
+        .filter(|window| !window.ended)
+        .filter_map(next)
+        .collect();
+    all.sort_by_key(|window| window.since);
+    all
 }
 
 #[cfg(test)]

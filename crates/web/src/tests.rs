@@ -55,6 +55,7 @@ fn maintenance_of(target: &str) -> MaintenanceWindow {
         since,
         until: since + Duration::from_hours(1),
         ended: false,
+        plan: None,
     }
 }
 

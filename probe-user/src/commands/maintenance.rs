@@ -3,6 +3,8 @@
 use std::{fmt, process::ExitCode};
 
 use clap::{Args, Subcommand};
+use heartprobe_core::{calendar::local_zone, parse::moment::in_zone};
+use heartprobe_sys::program::refuse;
 use heartprobe_web::api::maintenance::{MaintenanceReport, MaintenanceRequest};
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -20,6 +22,8 @@ use super::{
 #[command(after_help = "Examples:
   heartprobe maintenance add web-3 --for 2h --reason 'a new disk'
   heartprobe maintenance add rack=r7,dc=ams --for 30m --reason 'a new switch'
+  heartprobe maintenance add 10.1.0.0/16 --start '2026-01-31 22:00' --for 4h --reason 'power work'
+  heartprobe maintenance add 'rack=~r7|r8' --cron '0 2 * * sun' --for 2h --reason patches
   heartprobe maintenance end web-3")]
 pub struct MaintenanceArgs {
     #[command(subcommand)]
@@ -28,9 +32,9 @@ pub struct MaintenanceArgs {
 
 #[derive(Debug, Subcommand)]
 enum MaintenanceCommand {
-    /// Begin maintenance, which ends by itself
+    /// Begin or plan maintenance, which ends by itself
     Add {
-        /// A target (in all groups that have one of this name), GROUP/TARGET, a group, or labels as NAME=VALUE,NAME=VALUE
+        /// A target (in all groups that have one of this name), GROUP/TARGET, a group, a network, or a selector as for `targets --label`
         hosts: String,
         /// How long it lasts, up to 30 days
         #[arg(long = "for", value_name = "DURATION")]
@@ -38,18 +42,45 @@ enum MaintenanceCommand {
         /// What is done, for those who see it
         #[arg(long, value_name = "TEXT")]
         reason: String,
+        /// When it begins: 2h for in two hours, '2026-01-31 22:00', or as in RFC 3339 [default: now]
+        #[arg(long, value_name = "TIME")]
+        start: Option<String>,
+        /// Repeat it whenever this cron expression matches, such as '0 2 * * sun'
+        #[arg(long, value_name = "EXPRESSION")]
+        cron: Option<String>,
+        /// The zone of --start and --cron, such as Europe/Berlin [default: the local one]
+        #[arg(long, value_name = "ZONE")]
+        time_zone: Option<String>,
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Show the hosts in maintenance
+    /// Show current and planned maintenance
     List(ApiArgs),
-    /// End maintenance now
-    End {
-        /// The hosts as for `add`, or the id that `list` shows
-        hosts: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    /// End maintenance now; a recurring one begins again at its next time
+    End(EndArgs),
+    /// Remove planned or recurring maintenance for good
+    Cancel(EndArgs),
+}
+
+#[derive(Debug, Args)]
+struct EndArgs {
+    /// The hosts as for `add`, or the id that `list` shows
+    hosts: String,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+impl EndArgs {
+    fn run(self, query: &str) -> anyhow::Result<ExitCode> {
+        let path = format!(
+            "maintenance/{}{query}",
+            utf8_percent_encode(&self.hosts, NON_ALPHANUMERIC)
+        );
+        let show =
+            |ended: &Vec<_>| with_warning(format!("ended:\n{}", table(ended)), ended.first());
+        self.api
+            .send(Method::DELETE, &path, Vec::new().into(), show)
+    }
 }
 
 impl MaintenanceArgs {
@@ -60,12 +91,26 @@ impl MaintenanceArgs {
                 hosts,
                 duration,
                 reason,
+                start,
+                cron,
+                time_zone,
                 api,
             } => {
+                let start = match start
+                    .map(|start| in_zone(&start, time_zone.as_deref()))
+                    .transpose()
+                {
+                    Ok(start) => start,
+                    Err(error) => return Ok(refuse(&anyhow::anyhow!("--start: {error}"))),
+                };
+                let time_zone = time_zone.or_else(|| cron.as_ref().and_then(|_| local_zone()));
                 let request = MaintenanceRequest {
                     hosts,
                     r#for: duration,
                     reason,
+                    start,
+                    cron,
+                    time_zone,
                 };
                 let body = serde_json::to_vec(&request)?;
                 let show = |added: &MaintenanceReport| {
@@ -74,17 +119,11 @@ impl MaintenanceArgs {
                 };
                 api.send(Method::POST, "maintenance", body.into(), show)
             }
-            MaintenanceCommand::List(api) => {
-                api.get("maintenance", |all: &Vec<_>| (table(all), true))
-            }
-            MaintenanceCommand::End { hosts, api } => {
-                let hosts = utf8_percent_encode(&hosts, NON_ALPHANUMERIC);
-                let path = format!("maintenance/{hosts}");
-                let show = |ended: &Vec<_>| {
-                    with_warning(format!("ended:\n{}", table(ended)), ended.first())
-                };
-                api.send(Method::DELETE, &path, Vec::new().into(), show)
-            }
+            MaintenanceCommand::List(api) => api.get("maintenance?planned=true", |all: &Vec<_>| {
+                (table(all), true)
+            }),
+            MaintenanceCommand::End(args) => args.run(""),
+            MaintenanceCommand::Cancel(args) => args.run("?planned=true"),
         }
     }
 }
@@ -113,22 +152,26 @@ fn table(windows: &[MaintenanceReport]) -> String {
     if windows.is_empty() {
         return "no host is in maintenance\n".to_owned();
     }
-    let mut rows = vec![["id", "hosts", "targets", "until", "reason"].map(str::to_owned)];
-    rows.extend(windows.iter().map(|window| {
-        let MaintenanceReport {
-            id,
-            hosts,
-            until,
-            reason,
-            ..
-        } = window;
-        let targets = window.targets.to_string();
+    let mut rows = vec![
         [
-            id.clone(),
-            hosts.clone(),
-            targets,
-            until.clone(),
-            reason.clone(),
+            "id", "hosts", "targets", "until", "reason", "begins", "repeats",
+        ]
+        .map(str::to_owned),
+    ];
+    rows.extend(windows.iter().map(|window| {
+        let repeats = window.cron.as_ref().zip(window.time_zone.as_ref());
+        [
+            window.id.clone(),
+            window.hosts.clone(),
+            window.targets.to_string(),
+            window.until.clone(),
+            window.reason.clone(),
+            if window.planned {
+                window.since.clone()
+            } else {
+                "has begun".to_owned()
+            },
+            repeats.map_or_else(|| "-".to_owned(), |(cron, zone)| format!("{cron} ({zone})")),
         ]
     }));
     fmt::from_fn(|f| write_table(f, &rows, Alignment::Left)).to_string()

@@ -16,6 +16,7 @@ fn window(since: SystemTime) -> MaintenanceWindow {
         since,
         until: since + HOUR / 2,
         ended: false,
+        plan: None,
     }
 }
 
@@ -62,7 +63,7 @@ fn maintenance_keeps_its_remaining_time_on_another_clock() {
         let arrived = now + Duration::from_millis(300);
         let (offset, maintenance) = heard(window(theirs), Some(millis(theirs)), arrived);
         assert_eq!(offset, Some(expected));
-        assert_eq!(maintenance.current(), [Arc::new(window(now))]);
+        assert_eq!(*maintenance.current(), [Arc::new(window(now))]);
     }
     for absurd in [i64::MIN, i64::MAX] {
         heard(window(now), Some(absurd), now);

@@ -407,6 +407,7 @@ fn maintenance(ended: bool) -> MaintenanceWindow {
         since,
         until: since + Duration::from_hours(1),
         ended,
+        plan: None,
     }
 }
 

@@ -1,6 +1,9 @@
 use std::time::Duration;
 
-use heartprobe_core::fleet::{Class, LabelSets, Name};
+use heartprobe_core::{
+    calendar::{Recurrence, TimeZone},
+    fleet::{Class, Group, LabelSets, Name, Target},
+};
 
 use super::*;
 
@@ -45,13 +48,20 @@ fn fleet() -> Arc<Fleet> {
 
 fn window(id: &str, hosts: &str, ends_in: Duration) -> MaintenanceWindow {
     let since = SystemTime::now();
-    MaintenanceWindow {
-        id: id.to_owned(),
-        labels: parse(hosts, &fleet()).unwrap(),
-        reason: "a new disk".to_owned(),
-        since,
-        until: since + ends_in,
-        ended: false,
+    let (id, reason, until) = (id.to_owned(), "a new disk".to_owned(), since + ends_in);
+    match Hosts::parse(hosts, &fleet()).unwrap() {
+        Hosts::Labels(labels) => MaintenanceWindow {
+            id,
+            labels,
+            reason,
+            since,
+            until,
+            ended: false,
+            plan: None,
+        },
+        hosts @ Hosts::Selector(_) => {
+            MaintenanceWindow::planned(id, hosts.plan(None).unwrap(), reason, since, Some(until))
+        }
     }
 }
 
@@ -67,34 +77,96 @@ fn target_group_or_labels_select_targets() {
         ("rack=r1, group=web", vec![0, 2]),
         ("dc=ams,target=web-2", vec![1]),
         ("dc=fra", vec![]),
+        ("rack!=r1,group=web", vec![1]),
+        ("target=~web-.*", vec![0, 1]),
         (r#"{rack = "r2"}"#, vec![1]),
         ("rack=r2,rack=r2", vec![1]),
         ("spare ", vec![5]),
         ("rack=r1,b", vec![4]),
         ("db/rack=r1,b", vec![4]),
     ] {
-        let targets = window("a", hosts, HOUR).targets(&fleet);
-        let targets: Vec<_> = targets.into_iter().map(|target| target.0).collect();
-        assert_eq!(targets, expected, "{hosts}");
+        let plan = Hosts::parse(hosts, &fleet).unwrap().plan(None).unwrap();
+        let planned =
+            MaintenanceWindow::planned(String::new(), plan, String::new(), UNIX_EPOCH, None);
+        for window in [window("a", hosts, HOUR), planned] {
+            let targets: Vec<_> = window
+                .targets(&mut TargetSearch::new(&fleet))
+                .into_iter()
+                .collect();
+            assert_eq!(targets, expected, "{hosts}");
+        }
     }
-    for wrong in ["web-3", "db/web-1", "rack=r1 dc=ams", ""] {
-        assert!(parse(wrong, &fleet).is_err(), "{wrong}");
+    for wrong in ["web-3", "db/web-1", "rack=r1 dc=ams", "rack=r1,rack=r2", ""] {
+        assert!(Hosts::parse(wrong, &fleet).is_err(), "{wrong}");
     }
 }
 
+/// Returns a window from 02:00 to 04:00 UTC of each day.
+fn nightly() -> MaintenanceWindow {
+    let repeat = Repeat {
+        cron: Recurrence::parse("0 2 * * *", TimeZone::UTC).unwrap(),
+        duration: 2 * HOUR,
+    };
+    let plan = Hosts::parse("web", &fleet())
+        .unwrap()
+        .plan(Some(repeat))
+        .unwrap();
+    MaintenanceWindow::planned("nightly".into(), plan, "patches".into(), UNIX_EPOCH, None)
+}
+
 #[test]
-fn selectors_that_a_window_cannot_store_are_refused() {
-    for (hosts, said) in [
-        (
-            "rack=r1,rack=r2",
-            r#"one maintenance for "r1" and one for "r2""#,
-        ),
-        ("rack!=r1", "cannot select by rack!="),
-        ("dc=ams,rack=~r.*", "cannot select by rack=~"),
-    ] {
-        let error = parse(hosts, &fleet()).unwrap_err();
-        assert!(error.contains(said), "{hosts}: {error}");
-    }
+fn recurring_window_holds_each_night_and_one_night_can_be_ended() {
+    let maintenance = Maintenance::default();
+    maintenance.configure([nightly().into()].into());
+    let midnight = UNIX_EPOCH + 24 * HOUR * 50_000;
+    let hours = || {
+        (0..48)
+            .filter(|&hour| !maintenance.current_at(midnight + HOUR * hour).is_empty())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(hours(), [2, 3, 26, 27]);
+    let tonight = maintenance.upcoming(midnight).remove(0);
+    assert_eq!(
+        (tonight.series(), tonight.since),
+        ("nightly", midnight + 2 * HOUR)
+    );
+    assert!(maintenance.add(MaintenanceWindow {
+        ended: true,
+        ..tonight
+    }));
+    assert_eq!(hours(), [26, 27]);
+}
+
+#[test]
+fn later_window_waits_for_its_time() {
+    let (maintenance, now) = (Maintenance::default(), SystemTime::now());
+    maintenance.add(MaintenanceWindow {
+        since: now + HOUR,
+        ..window("a", "rack!=r1", 2 * HOUR)
+    });
+    assert_eq!(
+        [0, 3, 5].map(|halves| maintenance.current_at(now + HOUR / 2 * halves).len()),
+        [0, 1, 0]
+    );
+}
+
+#[test]
+fn older_monitors_silence_no_host_for_a_plan_and_cannot_spoil_it() {
+    let written = serde_json::to_string(&nightly()).unwrap();
+    assert_eq!(
+        serde_json::from_str::<MaintenanceWindow>(&written).unwrap(),
+        nightly()
+    );
+    let as_they_read_it = MaintenanceWindow {
+        plan: None,
+        ..nightly()
+    };
+    assert!(
+        as_they_read_it
+            .targets(&mut TargetSearch::new(&fleet()))
+            .is_empty()
+    );
+    assert!(!Maintenance::default().add(as_they_read_it));
 }
 
 #[test]

@@ -37,6 +37,9 @@ pub struct EventFilter {
     /// With one of these new states
     #[param(inline, style = Form, explode = false)]
     pub state: Option<StateList>,
+    /// Also the beginning and the end of maintenance
+    #[serde(default)]
+    pub maintenance: bool,
 }
 
 pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
@@ -46,6 +49,25 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
 impl EventFilter {
     /// Returns whether an event is one of these.
     pub fn has(&self, event: &PastEvent) -> bool {
+        if event.is_maintenance() {
+            // Its hosts are `GROUP/TARGET` or a selector.
+            let hosts = &*event.target;
+            let names = |label: &str, wanted: &str| {
+                hosts
+                    .split(',')
+                    .any(|one| one.split_once('=') == Some((label, wanted)))
+            };
+            let (group, target) = hosts.split_once('/').unzip();
+            return self.maintenance
+                && self.state.is_none()
+                && self
+                    .group
+                    .as_deref()
+                    .is_none_or(|wanted| group == Some(wanted) || names("group", wanted))
+                && self.target.as_deref().is_none_or(|wanted| {
+                    hosts == wanted || target == Some(wanted) || names("target", wanted)
+                });
+        }
         let is_group = |wanted: &String| **wanted == *event.group;
         let is_target = |wanted: &String| {
             let in_group = wanted.strip_prefix(&*event.group);

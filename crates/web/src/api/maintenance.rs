@@ -1,59 +1,54 @@
 //! Maintenance: who is in it, and how it begins and ends.
 
+mod request;
+
 use std::{
-    ops::RangeInclusive,
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
 use axum::{
     body::Bytes,
-    extract::{Path, State},
+    extract::{Path, Query, State},
     http::{HeaderMap, StatusCode},
     middleware::from_fn,
     response::Response,
 };
 use heartprobe_core::{
-    fleet::{Fleet, TargetId},
-    parse::{duration, is_invisible},
+    calendar::zone_name,
+    fleet::{Fleet, TargetId, TargetSearch, TargetSet},
 };
 use heartprobe_http::{is_json, problem::Problem};
-use heartprobe_state::maintenance::{MOST_WINDOWS, Maintenance, MaintenanceWindow, parse};
-use heartprobe_sys::random;
+use heartprobe_state::maintenance::{Hosts, MOST_WINDOWS, Maintenance, MaintenanceWindow};
 use humantime::format_rfc3339_seconds;
+use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{
     router::{OpenApiRouter, UtoipaMethodRouterExt as _},
     routes,
 };
 
+pub use self::request::MaintenanceRequest;
 use super::{answer, search};
 use crate::WebState;
 
-/// How long it can last.
-const LASTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(30 * 24);
 /// How long an answer waits for the disk.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many of its targets are named.
 const NAMED: usize = 10;
-/// The most that the hosts and the reason take, bytes.
-const MOST_TEXT: usize = 1_000;
 
-/// What is asked for.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct MaintenanceRequest {
-    /// The targets: by their name, one as `GROUP/TARGET`, a group, or all with labels such as `rack=r7,dc=ams`.
-    pub hosts: String,
-    /// How long it lasts.
-    pub r#for: String,
-    /// Why, for people.
-    pub reason: String,
+/// Which windows are meant.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct PlannedQuery {
+    /// Also windows that have not begun. A recurring one is listed with its next occurrence, and is ended for good
+    #[serde(default)]
+    planned: bool,
 }
 
-/// A window that lasts, or that was just ended.
+/// A window, or one occurrence of it.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct MaintenanceReport {
     /// By which it can be ended.
@@ -65,7 +60,7 @@ pub struct MaintenanceReport {
     /// The first ten of them.
     #[serde(default)]
     pub first: Vec<TargetId>,
-    /// When it began.
+    /// When it begins.
     #[schema(format = DateTime)]
     pub since: String,
     /// When it ends by itself.
@@ -73,22 +68,35 @@ pub struct MaintenanceReport {
     pub until: String,
     /// Why, for people.
     pub reason: String,
+    /// Whether it has not begun yet.
+    #[serde(default)]
+    pub planned: bool,
+    /// When it recurs; `null`: it does not.
+    #[serde(default)]
+    pub cron: Option<String>,
+    /// The zone of `cron`.
+    #[serde(default)]
+    pub time_zone: Option<String>,
     /// Set if the change holds now, but could not be saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }
 
 impl MaintenanceReport {
-    fn new(window: &MaintenanceWindow, fleet: &Fleet) -> Self {
-        let targets = window.targets(fleet);
+    fn new(window: &MaintenanceWindow, fleet: &Fleet, search: &mut TargetSearch<'_>) -> Self {
+        let targets = window.targets(search);
         let first = targets.iter().take(NAMED);
+        let cron = window.repeat().map(|repeat| &repeat.cron);
         Self {
-            id: window.id.clone(),
+            id: window.series().to_owned(),
             hosts: window.to_string(),
-            targets: targets.len(),
+            targets: targets.len() as usize,
             first: first
-                .filter_map(|&index| Some(fleet.id_of(fleet.target(index)?)))
+                .filter_map(|index| Some(fleet.id_of(fleet.target(TargetIndex(index))?)))
                 .collect(),
+            planned: !window.has_begun(SystemTime::now()),
+            cron: cron.map(|cron| cron.expression().to_owned()),
+            time_zone: cron.map(|cron| zone_name(cron.zone()).to_owned()),
             since: format_rfc3339_seconds(window.since).to_string(),
             until: format_rfc3339_seconds(window.until).to_string(),
             reason: window.reason.clone(),
@@ -105,17 +113,32 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
 }
 
 /// Lists who is in maintenance
-#[utoipa::path(get, path = "/maintenance", responses((status = 200, body = Vec<MaintenanceReport>)))]
-async fn list_maintenance(State(shared): State<Arc<WebState>>) -> Response {
+#[utoipa::path(get, path = "/maintenance", params(PlannedQuery), responses((status = 200, body = Vec<MaintenanceReport>)))]
+async fn list_maintenance(
+    State(shared): State<Arc<WebState>>,
+    Query(query): Query<PlannedQuery>,
+) -> Response {
     let live = &shared.web.exporter.live;
-    let (windows, fleet) = (live.maintenance.current(), live.whole_fleet());
-    let reports = windows
-        .iter()
-        .map(|window| MaintenanceReport::new(window, &fleet));
-    answer(&reports.collect::<Vec<_>>())
+    let (windows, fleet) = (query.windows(&live.maintenance), live.whole_fleet());
+    let mut search = TargetSearch::new(&fleet);
+    answer(
+        &windows
+            .iter()
+            .map(|window| MaintenanceReport::new(window, &fleet, &mut search))
+            .collect::<Vec<_>>(),
+    )
 }
 
-/// Begins maintenance
+impl PlannedQuery {
+    fn windows(&self, maintenance: &Maintenance) -> Vec<MaintenanceWindow> {
+        let now = SystemTime::now();
+        let mut windows = maintenance.upcoming(now);
+        windows.retain(|window| self.planned || window.has_begun(now));
+        windows
+    }
+}
+
+/// Begins or plans maintenance
 #[utoipa::path(
     post,
     path = "/maintenance",
@@ -142,8 +165,12 @@ async fn begin_maintenance(
     })?;
     let live = &shared.web.exporter.live;
     let fleet = live.whole_fleet();
-    let window = window(&request, &fleet).map_err(Problem::bad_request)?;
-    let report = MaintenanceReport::new(&window, &fleet);
+    let now = SystemTime::now();
+    let window = request.window(&fleet, now).map_err(Problem::bad_request)?;
+    let first = window
+        .occurrence(now)
+        .ok_or_else(|| Problem::bad_request("it would be over already; choose a later start"))?;
+    let report = MaintenanceReport::new(&first, &fleet, &mut TargetSearch::new(&fleet));
     if report.targets == 0 {
         return Err(Problem::bad_request(format!(
             "no target has the labels {window}"
@@ -168,115 +195,117 @@ async fn save_warning(maintenance: &Maintenance) -> Option<String> {
     ))
 }
 
-fn window(request: &MaintenanceRequest, fleet: &Fleet) -> Result<MaintenanceWindow, String> {
-    let lasts = duration::parse(&request.r#for)?;
-    if !LASTS.contains(&lasts) {
-        return Err(format!(
-            "invalid duration {:?}: expected 1s to 30days",
-            request.r#for
-        ));
-    }
-    if request.hosts.len() + request.reason.len() > MOST_TEXT {
-        return Err(format!(
-            "hosts and reason are too long: expected at most {MOST_TEXT} bytes"
-        ));
-    }
-    if [&request.hosts, &request.reason]
-        .iter()
-        .any(|text| text.contains(is_invisible))
-    {
-        return Err("hosts and reason must be one line without invisible characters".to_owned());
-    }
-    let id: [u8; 4] = random::bytes().map_err(|error| format!("no random number: {error}"))?;
-    let since = SystemTime::now();
-    Ok(MaintenanceWindow {
-        id: format!("{:08x}", u32::from_be_bytes(id)),
-        labels: parse(&request.hosts, fleet)?,
-        reason: request.reason.clone(),
-        since,
-        until: since + lasts,
-        ended: false,
-    })
-}
-
 /// Ends the maintenance with this id, or of these hosts
+///
+/// Of a recurring window only the current occurrence ends, unless `planned` is set.
 #[utoipa::path(
     delete,
     path = "/maintenance/{which}",
-    params(("which" = String, Path, description = "An id, or its hosts")),
+    params(("which" = String, Path, description = "An id, or its hosts"), PlannedQuery),
     responses((status = 200, body = Vec<MaintenanceReport>))
 )]
 async fn end_maintenance(
     State(shared): State<Arc<WebState>>,
     Path(which): Path<String>,
+    Query(query): Query<PlannedQuery>,
 ) -> Result<Response, Problem> {
     let live = &shared.web.exporter.live;
     let fleet = live.whole_fleet();
-    let labels = parse(&which, &fleet).ok();
-    let mut windows = live.maintenance.current();
-    windows.retain(|window| {
-        // The second is what `list` shows.
-        window.id == which
-            || window.to_string() == which
-            || window.is_called(&which)
-            || Some(&window.labels) == labels.as_ref()
-    });
-    let named = fleet.named(&which);
-    if windows.is_empty() && !named.is_empty() {
-        // It may have been added by a group or by labels that only this host has.
-        windows = live.maintenance.current();
-        windows.retain(|window| {
-            let targets = window.targets(&fleet);
-            !targets.is_empty() && targets.iter().all(|target| named.contains(target))
-        });
-    }
+    let mut search = TargetSearch::new(&fleet);
+    let candidates = query.windows(&live.maintenance);
+    let windows = meant(&which, &candidates, &fleet, &mut search);
     if windows.is_empty() {
         let maintained = live.maintenance.targets(&fleet);
-        let detail = match named.iter().find_map(|target| maintained.get(target)) {
-            Some(window) => format!(
+        let all = live.maintenance.upcoming(SystemTime::now());
+        let planned = meant(&which, &all, &fleet, &mut search)
+            .first()
+            .map(|window| window.series());
+        let detail = match (
+            fleet
+                .named(&which)
+                .iter()
+                .find_map(|target| maintained.get(target)),
+            planned,
+        ) {
+            (Some(window), _) => format!(
                 "{which} is in maintenance together with others; end that of all by its id: {}",
-                window.id
+                window.series()
             ),
-            None => format!("no maintenance with this id or these hosts: {which:?}"),
+            (None, Some(id)) => format!(
+                "that maintenance has not begun; to remove it, run: heartprobe maintenance cancel {id}"
+            ),
+            (None, None) => format!("no maintenance with this id or these hosts: {which:?}"),
         };
         return Err(Problem(StatusCode::NOT_FOUND, detail));
     }
-    for window in &windows {
-        live.maintenance.add(MaintenanceWindow {
+    if let Some(window) = windows
+        .iter()
+        .find(|window| query.planned && live.maintenance.is_configured(window.series()))
+    {
+        let detail = format!(
+            "{} is in the configuration; remove it there and reload",
+            window.series()
+        );
+        return Err(Problem(StatusCode::CONFLICT, detail));
+    }
+    let added = live.maintenance.windows();
+    for &window in &windows {
+        let series = added
+            .iter()
+            .find(|series| query.planned && series.id == window.series());
+        let ended = MaintenanceWindow {
             ended: true,
-            ..(**window).clone()
-        });
+            ..series.map_or(window, |series| series).clone()
+        };
+        if !live.maintenance.add(ended)
+            && live
+                .maintenance
+                .current()
+                .iter()
+                .any(|current| current.id == window.id)
+        {
+            return Err(Problem(
+                StatusCode::CONFLICT,
+                format!(
+                    "there are {MOST_WINDOWS} entries already, and ending one occurrence takes another"
+                ),
+            ));
+        }
     }
     let warning = save_warning(&live.maintenance).await;
     let reports = windows.iter().map(|window| MaintenanceReport {
         warning: warning.clone(),
-        ..MaintenanceReport::new(window, &fleet)
+        ..MaintenanceReport::new(window, &fleet, &mut search)
     });
     Ok(answer(&reports.collect::<Vec<_>>()))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn invisible_characters_are_refused() {
-        let ask = |hosts: &str, reason: &str| {
-            let request = MaintenanceRequest {
-                hosts: hosts.to_owned(),
-                r#for: "1h".to_owned(),
-                reason: reason.to_owned(),
-            };
-            window(&request, &Fleet::default())
-        };
-        assert_eq!(ask("rack=r1", "größer").unwrap().reason, "größer");
-        for (hosts, reason) in [
-            ("rack=r1", "a\nb"),
-            ("rack=r1", "\x1b[2J"),
-            ("rack=\x07", "a"),
-        ] {
-            let error = ask(hosts, reason).unwrap_err();
-            assert!(error.contains("invisible characters"), "{error}");
-        }
+/// Returns the windows that people mean by an id or by hosts.
+fn meant<'a>(
+    which: &str,
+    windows: &'a [MaintenanceWindow],
+    fleet: &Fleet,
+    search: &mut TargetSearch<'_>,
+) -> Vec<&'a MaintenanceWindow> {
+    let plan = Hosts::parse(which, fleet).and_then(|hosts| hosts.plan(None));
+    let names = [Some(which), plan.as_ref().ok().map(|plan| &*plan.hosts)];
+    let is_named = |window: &&MaintenanceWindow| {
+        window.series() == which
+            || window.is_called(which)
+            || names.contains(&Some(&window.to_string()))
+    };
+    if windows.iter().any(|window| is_named(&window)) {
+        return windows.iter().filter(is_named).collect();
     }
+    // It may have been added by a group or by labels that only this host has.
+    let named: TargetSet = fleet.named(which).iter().map(|index| index.0).collect();
+    let is_only = |window: &&MaintenanceWindow| {
+        let targets = window.targets(search);
+        !targets.is_empty() && targets.is_subset(&named)
+    };
+    windows
+        .iter()
+        .filter(|_| !named.is_empty())
+        .filter(is_only)
+        .collect()
 }

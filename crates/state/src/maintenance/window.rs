@@ -1,0 +1,216 @@
+//! One entry of maintenance. These types are saved on disk and sent to other monitors: add fields with a default, and rename none.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use heartprobe_core::{
+    calendar::{self, Recurrence},
+    fleet::{TargetSearch, TargetSet},
+    parse::matchers::LabelMatchers,
+};
+use serde::{Deserialize, Serialize};
+
+/// The only label of a window with a [`Plan`]. Older versions ignore the plan, and no target has this label, so they silence no host.
+const PLANNED: (&str, &str) = ("__planned__", "needs a newer monitor");
+
+/// The last second that RFC 3339 can express: the end of a window that recurs for ever.
+pub const LAST_SECOND: u64 = 253_402_300_799;
+
+/// The time in which people work on some targets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MaintenanceWindow {
+    /// Tells it from others, on all monitors of a cluster.
+    pub id: String,
+    /// The labels that its targets have, `group` and `target` among them.
+    pub labels: BTreeMap<String, String>,
+    /// Why, for people.
+    pub reason: String,
+    /// When it begins.
+    #[serde(with = "rfc3339")]
+    pub since: SystemTime,
+    /// When it ends by itself.
+    #[serde(with = "rfc3339")]
+    pub until: SystemTime,
+    /// Whether somebody has ended it before.
+    #[serde(default)]
+    pub ended: bool,
+    /// Set if it begins later, recurs, or selects by more than equal labels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<Box<Plan>>,
+}
+
+/// What a window has beyond labels that hold from now on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plan {
+    /// Its targets, for people.
+    pub hosts: String,
+    /// Its targets.
+    pub selector: LabelMatchers,
+    /// When it holds between `since` and `until`; `None`: all the time.
+    pub repeat: Option<Repeat>,
+}
+
+/// How a window recurs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "WrittenRepeat", into = "WrittenRepeat")]
+pub struct Repeat {
+    /// When it begins.
+    pub cron: Recurrence,
+    /// How long it lasts each time.
+    pub duration: Duration,
+}
+
+#[derive(Serialize, Deserialize)]
+struct WrittenRepeat {
+    cron: String,
+    time_zone: Option<String>,
+    seconds: u32,
+}
+
+impl From<Repeat> for WrittenRepeat {
+    fn from(Repeat { cron, duration }: Repeat) -> Self {
+        Self {
+            cron: cron.expression().to_owned(),
+            time_zone: cron.zone().iana_name().map(str::to_owned),
+            seconds: duration.as_secs() as u32,
+        }
+    }
+}
+
+impl TryFrom<WrittenRepeat> for Repeat {
+    type Error = String;
+
+    fn try_from(written: WrittenRepeat) -> Result<Self, String> {
+        let cron = Recurrence::parse(
+            &written.cron,
+            calendar::time_zone(written.time_zone.as_deref())?,
+        )?;
+        Ok(Self {
+            cron,
+            duration: Duration::from_secs(written.seconds.into()),
+        })
+    }
+}
+
+impl MaintenanceWindow {
+    /// How long a window can last at a time.
+    pub const DURATIONS: std::ops::RangeInclusive<Duration> =
+        Duration::from_secs(1)..=Duration::from_hours(30 * 24);
+
+    /// Creates a window with a plan. Without `until` it has no end.
+    pub fn planned(
+        id: String,
+        plan: Plan,
+        reason: String,
+        since: SystemTime,
+        until: Option<SystemTime>,
+    ) -> Self {
+        Self {
+            id,
+            labels: [(PLANNED.0.to_owned(), PLANNED.1.to_owned())].into(),
+            reason,
+            since,
+            until: until.unwrap_or(UNIX_EPOCH + Duration::from_secs(LAST_SECOND)),
+            ended: false,
+            plan: Some(plan.into()),
+        }
+    }
+
+    /// Returns whether an older monitor has passed it on without its plan.
+    pub(super) fn has_lost_its_plan(&self) -> bool {
+        self.plan.is_none() && self.labels.contains_key(PLANNED.0)
+    }
+
+    /// Returns whether an occurrence has begun at `now`. One without a plan begins when it is added, whatever the clocks say.
+    pub fn has_begun(&self, now: SystemTime) -> bool {
+        self.plan.is_none() || self.since <= now
+    }
+
+    /// Returns how it recurs.
+    pub fn repeat(&self) -> Option<&Repeat> {
+        self.plan.as_ref()?.repeat.as_ref()
+    }
+
+    /// Returns the id without the suffix of an occurrence.
+    pub fn series(&self) -> &str {
+        self.id
+            .rsplit_once('@')
+            .map_or(&self.id, |(series, _)| series)
+    }
+
+    /// Returns the occurrence that holds at `now`, or else the next one. Those of a recurring window have ids of their own, so each can be
+    /// ended alone.
+    pub fn occurrence(&self, now: SystemTime) -> Option<Self> {
+        let Some(Repeat { cron, duration }) = self.repeat() else {
+            return (now < self.until).then(|| self.clone());
+        };
+        let millis = |time: SystemTime| {
+            time.duration_since(UNIX_EPOCH)
+                .unwrap_or_default()
+                .as_millis() as u64
+        };
+        let after = millis(now)
+            .saturating_sub(duration.as_millis() as u64)
+            .max(millis(self.since).saturating_sub(1));
+        let begins = cron.after(after)?;
+        let since = UNIX_EPOCH + Duration::from_millis(begins);
+        let until = (since + *duration).min(self.until);
+        (since.max(now) < until).then(|| Self {
+            id: format!("{}@{}", self.id, begins / 1_000),
+            since,
+            until,
+            ..self.clone()
+        })
+    }
+
+    /// Returns the numbers of its targets.
+    pub fn targets(&self, search: &mut TargetSearch<'_>) -> TargetSet {
+        match &self.plan {
+            Some(plan) => search.find(&plan.selector),
+            None => search.with_labels(&self.labels),
+        }
+    }
+
+    /// Returns whether people call its target so: `TARGET` or `GROUP/TARGET`. They may do so after it was removed, too.
+    pub fn is_called(&self, name: &str) -> bool {
+        if let Some(plan) = &self.plan {
+            return plan
+                .hosts
+                .split_once('/')
+                .is_some_and(|(_, target)| target == name && !plan.hosts.contains('='));
+        }
+        self.labels.get("target").is_some_and(|target| {
+            let group = self.labels.get("group");
+            name == target || group.is_some_and(|group| name == format!("{group}/{target}"))
+        })
+    }
+}
+
+/// Shows its targets as [`Hosts::parse`](super::Hosts::parse) reads them.
+impl fmt::Display for MaintenanceWindow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.plan {
+            Some(plan) => f.write_str(&plan.hosts),
+            None => f.write_str(&super::hosts::describe(&self.labels)),
+        }
+    }
+}
+
+/// Times as texts.
+mod rfc3339 {
+    use std::time::SystemTime;
+
+    use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
+
+    pub fn serialize<S: Serializer>(time: &SystemTime, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(&humantime::format_rfc3339_seconds(*time))
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<SystemTime, D::Error> {
+        let text = String::deserialize(from)?;
+        humantime::parse_rfc3339(&text).map_err(D::Error::custom)
+    }
+}
