@@ -26,6 +26,7 @@ mod plot;
 mod probers;
 mod rate;
 mod reliability;
+mod report;
 mod restart;
 mod rtt;
 mod scrape;
@@ -57,7 +58,7 @@ struct Plan {
     reliability: bool,
 }
 
-const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|incidents|history|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|incidents|history|report|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability";
 
@@ -151,13 +152,14 @@ fn progress(what: &str, targets: u32) {
     eprintln!("measuring {what}: {targets} targets");
 }
 
-const PARTS: [&str; 16] = [
+const PARTS: [&str; 17] = [
     "rate",
     "probers",
     "peers",
     "outage",
     "incidents",
     "history",
+    "report",
     "rtt",
     "scrape",
     "beats",
@@ -231,6 +233,9 @@ fn main() -> ExitCode {
     }
     if plan.has("incidents") && plan.is_full() {
         incidents::run(&plan);
+    }
+    if plan.has("report") && plan.is_full() {
+        report::run();
     }
     if plan.has("history") && plan.is_full() {
         history::run();

@@ -21,7 +21,7 @@ use serde_json::Value;
 /// Until an incident opens or ends, on a busy machine.
 const WITHIN: Duration = Duration::from_secs(40);
 
-const FAST: &str = "defaults: {interval: 1s, timeout: 800ms, late_after: 800ms, witnesses: off}\nincidents: {resolve_after: 2s}\n";
+pub const FAST: &str = "defaults: {interval: 1s, timeout: 800ms, late_after: 800ms, witnesses: off}\nincidents: {resolve_after: 2s}\n";
 
 pub fn json(daemon: &Daemon<'_>, path: &str) -> Value {
     serde_json::from_str(&daemon.get(&format!("/api/v1/{path}")).unwrap().body).unwrap()

@@ -107,6 +107,14 @@ impl HttpClient {
         request: Request<Bytes>,
         limit: usize,
     ) -> Result<Response<Bytes>, HttpError> {
+        self.open(request).await?.read(limit).await
+    }
+
+    /// Sends a request likewise, and returns the answer before its body has arrived.
+    ///
+    /// # Errors
+    /// If no answer comes.
+    pub async fn open(&self, request: Request<Bytes>) -> Result<OpenAnswer, HttpError> {
         let (mut head, mut body) = request.into_parts();
         let mut url = Url::parse(&head.uri.to_string()).context("invalid URL")?;
         if let Some(credentials) = &self.options.credentials {
@@ -123,7 +131,11 @@ impl HttpClient {
             let answer = request.body(body.clone()).send().await.map_err(failed)?;
             let Some(next) = redirection(&url, &answer).filter(|_| self.options.follows_redirects)
             else {
-                return read(answer, limit).await.map_err(failed);
+                return Ok(OpenAnswer {
+                    answer,
+                    url,
+                    proxy_name,
+                });
             };
             if answer.status() == StatusCode::SEE_OTHER {
                 (head.method, body) = (Method::GET, Bytes::new());
@@ -204,15 +216,44 @@ fn redirection(url: &Url, answer: &reqwest::Response) -> Option<Url> {
     (is_redirect && matches!(next.scheme(), "http" | "https")).then_some(next)
 }
 
-async fn read(mut answer: reqwest::Response, limit: usize) -> reqwest::Result<Response<Bytes>> {
-    let mut body = Vec::new();
-    while body.len() < limit
-        && let Some(chunk) = answer.chunk().await?
-    {
-        body.extend_from_slice(&chunk[..chunk.len().min(limit - body.len())]);
+/// An answer whose body is still to be read.
+pub struct OpenAnswer {
+    answer: reqwest::Response,
+    url: Url,
+    proxy_name: Option<String>,
+}
+
+impl OpenAnswer {
+    /// Returns its status and headers.
+    pub fn head(&self) -> (StatusCode, &HeaderMap) {
+        (self.answer.status(), self.answer.headers())
     }
-    let mut read = Response::new(Bytes::from(body));
-    *read.status_mut() = answer.status();
-    *read.headers_mut() = std::mem::take(answer.headers_mut());
-    Ok(read)
+
+    /// Returns the next part of its body; `None` at the end.
+    ///
+    /// # Errors
+    /// If the body is broken off.
+    pub async fn part(&mut self) -> Result<Option<Bytes>, HttpError> {
+        self.answer
+            .chunk()
+            .await
+            .map_err(|error| HttpError::of(&self.url, self.proxy_name.as_deref(), error))
+    }
+
+    /// Reads at most `limit` bytes of its body.
+    ///
+    /// # Errors
+    /// If the body is broken off.
+    pub async fn read(mut self, limit: usize) -> Result<Response<Bytes>, HttpError> {
+        let mut body = Vec::new();
+        while body.len() < limit
+            && let Some(part) = self.part().await?
+        {
+            body.extend_from_slice(&part[..part.len().min(limit - body.len())]);
+        }
+        let mut read = Response::new(Bytes::from(body));
+        *read.status_mut() = self.answer.status();
+        *read.headers_mut() = std::mem::take(self.answer.headers_mut());
+        Ok(read)
+    }
 }

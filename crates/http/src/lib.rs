@@ -27,7 +27,7 @@ use hyper::{
 use ring::digest::{SHA256, digest};
 
 pub use self::{
-    client::{ClientOptions, HttpClient},
+    client::{ClientOptions, HttpClient, OpenAnswer},
     credentials::Credentials,
     error::HttpError,
     proxy::Proxy,

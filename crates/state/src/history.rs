@@ -4,6 +4,7 @@
 mod availability;
 mod files;
 pub mod record;
+mod roster;
 
 use std::{
     collections::HashMap,
@@ -35,7 +36,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-pub use self::{availability::FleetAvailability, record::PastEvent};
+pub use self::{
+    availability::{FleetHistory, TargetPeriod},
+    record::PastEvent,
+    roster::keep_roster,
+};
 use self::{
     files::{HistoryFile, HistoryWriter, files},
     record::Record,

@@ -10,6 +10,7 @@ use heartprobe_sys::{
     program::{refuse, runtime},
     stdout,
 };
+use heartprobe_web::api::csv;
 use hyper::{
     Method, Request, Response, StatusCode, Uri,
     body::Bytes,
@@ -186,6 +187,13 @@ impl ApiClient {
             gzipped.take(MAX_ANSWER as u64).read_to_end(&mut plain)?;
             *answer.body_mut() = plain.into();
         }
+        self.check(&answer)?;
+        Ok(answer)
+    }
+
+    /// Fails with what the monitor says, if it refuses.
+    fn check(&self, answer: &Response<Bytes>) -> anyhow::Result<()> {
+        let url = &self.url;
         let status = answer.status();
         if !matches!(status, StatusCode::OK | StatusCode::NOT_MODIFIED) {
             let problem = serde_json::from_slice(answer.body());
@@ -202,7 +210,43 @@ impl ApiClient {
             });
             anyhow::bail!("{url} answered {status}: {detail}");
         }
-        Ok(answer)
+        Ok(())
+    }
+
+    /// Prints an answer in CSV as it arrives. The inner error is the monitor's.
+    async fn print_csv(&self, path: &str) -> anyhow::Result<anyhow::Result<()>> {
+        let url = &self.url;
+        let request = Request::get(format!("{url}/api/v1/{path}&format=csv")).body(Bytes::new())?;
+        let opened = async { Ok(timeout(ANSWER_TIMEOUT, self.http.open(request)).await??) };
+        let mut answer = match opened.await {
+            Ok(answer) => answer,
+            Err(error) => return Ok(Err(unanswered(url, &error))),
+        };
+        let (status, headers) = answer.head();
+        if status != StatusCode::OK {
+            return Ok(self.check(&timeout(ANSWER_TIMEOUT, answer.read(MAX_ANSWER)).await??));
+        }
+        if let Some(missing) = headers.get(csv::MISSING) {
+            tracing::warn!("{}", String::from_utf8_lossy(missing.as_bytes()));
+        }
+        // A part can end within a character.
+        let mut rest = Vec::new();
+        loop {
+            match timeout(ANSWER_TIMEOUT, answer.part()).await {
+                Ok(Ok(Some(part))) => rest.extend(part),
+                Ok(Ok(None)) => return Ok(Ok(())),
+                _ => {
+                    return Ok(Err(anyhow::anyhow!(
+                        "the answer of {url} broke off, so rows are missing; see the monitor's log, and ask again"
+                    )));
+                }
+            }
+            let lines = rest
+                .iter()
+                .rposition(|&byte| byte == b'\n')
+                .map_or(0, |end| end + 1);
+            stdout::print(String::from_utf8_lossy(rest.drain(..lines).as_slice()))?;
+        }
     }
 }
 
@@ -307,6 +351,15 @@ impl ApiArgs {
     ) -> anyhow::Result<Result<Bytes, ExitCode>> {
         let answer = self.client()?.ask(method, path, body).await;
         Ok(answer.map_err(|error| refuse(&error)))
+    }
+
+    /// Asks the monitor for CSV by a path with a query, and prints that. The exit code is 2 if it is incomplete.
+    ///
+    /// # Errors
+    /// If the answer cannot be printed.
+    pub fn print_csv(&self, path: &str) -> anyhow::Result<ExitCode> {
+        let printed = runtime()?.block_on(self.client()?.print_csv(path))?;
+        Ok(printed.map_or_else(|error| refuse(&error), |()| ExitCode::SUCCESS))
     }
 
     /// Returns whether the answer is printed as it came.

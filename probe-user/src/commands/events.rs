@@ -11,13 +11,13 @@ use tokio::time::sleep;
 
 use super::{
     api::{ApiArgs, query, read},
-    table::{self, Alignment, write_table},
+    table::{Alignment, write_table},
 };
 
 /// How often new events are asked for.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Show the state changes of targets and services
+/// Show the state changes of targets and services, and maintenance
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe events --since 2h --group web
@@ -44,9 +44,9 @@ pub struct EventsArgs {
     #[arg(long, value_name = "STATES")]
     state: Option<String>,
 
-    /// Show at most this many: the newest
-    #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
-    limit: u16,
+    /// Show at most this many: the newest [default: 100; with --csv all]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    limit: Option<u16>,
 
     /// Also show new events as they happen. With `--output json` each is a line
     #[arg(long, conflicts_with = "until")]
@@ -63,9 +63,10 @@ pub struct EventsArgs {
 impl EventsArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        let path = |limit: u16, since: Option<&str>| {
+        let path = |limit: Option<u16>, since: Option<&str>| {
             let filters = [
-                ("limit", Some(limit.to_string())),
+                ("limit", limit.map(|limit| limit.to_string())),
+                ("maintenance", Some("true".to_owned())),
                 ("since", since.map(str::to_owned)),
                 ("until", self.until.clone()),
                 ("group", self.group.clone()),
@@ -77,11 +78,14 @@ impl EventsArgs {
         let first = path(self.limit, self.since.as_deref());
         if self.follow {
             // The monitor need not search its whole history each time.
-            let next = path(1_000, Some("1h"));
+            let next = path(Some(1_000), Some("1h"));
             return runtime()?.block_on(follow(&self.api, &first, &next));
         }
-        let show = if self.csv { csv } else { list };
-        self.api.get(&first, show)
+        if self.csv {
+            self.api.print_csv(&first)
+        } else {
+            self.api.get(&first, list)
+        }
     }
 }
 
@@ -117,29 +121,11 @@ fn list(page: &EventPage) -> (String, bool) {
         return (format!("no such events\n{missing}"), true);
     }
     let more = if page.next.is_some() {
-        "there are earlier ones; --limit shows up to 1000\n"
+        "there are earlier ones; --limit shows up to 1000, --csv all\n"
     } else {
         ""
     };
     (format!("{missing}{more}{}", text(&page.events)), true)
-}
-
-fn csv(page: &EventPage) -> (String, bool) {
-    let head = ["time", "group", "target", "service", "from", "to", "cause"];
-    let name = |state: Option<State>| state.map_or("", State::name).to_owned();
-    let mut rows = vec![head.map(str::to_owned)];
-    rows.extend(page.events.iter().map(|event| {
-        [
-            humantime::format_rfc3339_millis(event.happened()).to_string(),
-            event.group.to_string(),
-            event.target.to_string(),
-            event.service.as_deref().unwrap_or_default().to_owned(),
-            name(event.from),
-            name(event.to),
-            event.cause.to_string(),
-        ]
-    }));
-    (table::csv(&rows), true)
 }
 
 /// Returns them as people read them: the newest last.
@@ -152,7 +138,9 @@ fn text(events: &[PastEvent]) -> String {
             event.group.to_string(),
             format!("{}{}", event.target, service.collect::<String>()),
             // The same state again is a trace, not another death.
-            if event.from == event.to {
+            if event.is_maintenance() {
+                "maintenance".to_owned()
+            } else if event.from == event.to {
                 format!("still {}", name(event.to))
             } else {
                 format!("{} -> {}", name(event.from), name(event.to))

@@ -2,40 +2,65 @@
 
 use std::{fmt, process::ExitCode, time::Duration};
 
-use heartprobe_core::parse::moment::with_local_offset;
+use heartprobe_core::{
+    calendar::{self, TimeZone},
+    parse::{duration::rounded, moment::in_zone},
+};
+use heartprobe_sys::program::refuse;
 use heartprobe_web::api::report::{AvailabilityReport, FleetReport};
 
 use super::{
     api::{ApiArgs, query},
-    table::{self, Alignment, write_table},
+    table::{Alignment, write_table},
 };
 
-/// Report the availability of groups and targets
+/// Report the availability of groups, zones and targets
 ///
-/// An outage is the time in which a target was dead or a zombie. It begins when the target became critical before that, and ends
-/// when it is up or overloaded. Time that the monitor did not observe, or could not judge, does not count.
+/// An outage is the time in which a target was dead, a zombie or cut off. It begins when the target became critical before that, and
+/// ends when it is up or overloaded. Maintenance, and time that the monitor did not observe or could not judge, do not count.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe report --since 30d
-  heartprobe report --since 2026-01-01 --until 2026-02-01 --group web --csv")]
+  heartprobe report --month 2026-11 --time-zone Europe/Berlin --by site --objective 99.9
+  heartprobe report --since 2026-01-01 --until 2026-02-01 --label 'rack=~r7|r8' --csv")]
 pub struct ReportArgs {
-    /// Begin at this time: 2h for two hours ago, 2026-01-31 or '2026-01-31 03:00' in local time, or as in RFC 3339
-    #[arg(long, value_name = "TIME", value_parser = with_local_offset, default_value = "30d")]
-    since: String,
+    /// Begin at this time: 2h for two hours ago, 2026-01-31 or '2026-01-31 03:00', or as in RFC 3339 [default: 30d]
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
 
     /// End at this time, in the same format [default: now]
-    #[arg(long, value_name = "TIME", value_parser = with_local_offset)]
+    #[arg(long, value_name = "TIME")]
     until: Option<String>,
+
+    /// Report this month, such as 2026-11
+    #[arg(long, value_name = "YYYY-MM", conflicts_with_all = ["since", "until"])]
+    month: Option<String>,
+
+    /// The zone of the month and of dates, such as Europe/Berlin; also of the output [default: the local one]
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
 
     /// Only targets of this group
     #[arg(long)]
     group: Option<String>,
 
-    /// Show at most this many targets: those that were down for longest
-    #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
-    limit: u16,
+    /// Only targets while they had these labels, as for `targets`; can be repeated
+    #[arg(long, value_name = "SELECTOR")]
+    label: Vec<String>,
 
-    /// Print comma-separated values (RFC 4180): a line for each group, without a target, then for each target
+    /// Also sum by this label, such as site
+    #[arg(long, value_name = "LABEL")]
+    by: Option<String>,
+
+    /// The availability that is aimed at, such as 99.9; shows how much of the downtime that it allows is left
+    #[arg(long, value_name = "PERCENT")]
+    objective: Option<String>,
+
+    /// Show at most this many targets: those that were down for longest [default: 100; with --csv all]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    limit: Option<u16>,
+
+    /// Print comma-separated values (RFC 4180): a line for each zone and group, without a target, then for each target
     #[arg(long, conflicts_with = "output")]
     csv: bool,
 
@@ -46,95 +71,198 @@ pub struct ReportArgs {
 impl ReportArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
+        let time = |name: &str, time: Option<String>| {
+            time.map(|time| in_zone(&time, self.time_zone.as_deref()))
+                .transpose()
+                .map_err(|error| anyhow::anyhow!("--{name}: {error}"))
+        };
+        let (since, until) = match (time("since", self.since), time("until", self.until)) {
+            (Ok(since), Ok(until)) => (since, until),
+            (Err(error), _) | (_, Err(error)) => return Ok(refuse(&error)),
+        };
         let filters = [
-            ("since", Some(self.since)),
-            ("until", self.until),
+            (
+                "since",
+                since.or_else(|| self.month.is_none().then(|| "30d".to_owned())),
+            ),
+            ("until", until),
+            (
+                "time_zone",
+                self.time_zone
+                    .or_else(|| self.month.as_ref().and_then(|_| calendar::local_zone())),
+            ),
+            ("month", self.month),
             ("group", self.group),
-            ("limit", Some(self.limit.to_string())),
+            (
+                "label",
+                Some(self.label.join(",")).filter(|label| !label.is_empty()),
+            ),
+            ("by", self.by),
+            (
+                "objective",
+                self.objective
+                    .map(|percent| percent.trim_end_matches(['%', ' ']).to_owned()),
+            ),
+            ("limit", self.limit.map(|limit| limit.to_string())),
         ];
-        let show = if self.csv { csv } else { text };
-        self.api.get(&format!("report?{}", query(filters)), show)
+        let path = format!("report?{}", query(filters));
+        if self.csv {
+            self.api.print_csv(&path)
+        } else {
+            self.api.get(&path, |report| {
+                (fmt::from_fn(|f| write(f, report)).to_string(), true)
+            })
+        }
     }
 }
 
-fn rows(report: &FleetReport) -> impl Iterator<Item = (&str, &str, &AvailabilityReport)> {
-    let groups = report
-        .groups
-        .iter()
-        .map(|group| (&*group.group, "", &group.availability));
-    let targets = report.targets.iter();
-    groups
-        .chain(targets.map(|target| (&*target.id.group, &*target.id.target, &target.availability)))
+fn lasted(seconds: f64) -> String {
+    humantime::format_duration(Duration::from_secs(seconds as u64)).to_string()
 }
 
-fn text(report: &FleetReport) -> (String, bool) {
-    let lasted =
-        |seconds: f64| humantime::format_duration(Duration::from_secs(seconds as u64)).to_string();
-    let head = [
-        "group",
-        "target",
-        "available",
-        "outages",
-        "down",
-        "mean outage",
-        "longest",
-        "unknown",
-    ];
-    let mut rows = vec![head.map(str::to_owned)];
-    rows.extend(self::rows(report).map(|(group, target, of)| {
-        [
-            group.to_owned(),
-            if target.is_empty() {
-                "all".to_owned()
+/// Returns a fraction as a percentage that is 100 only if nothing is missing.
+fn percent(fraction: Option<f64>) -> String {
+    fraction.map_or_else(
+        || "-".to_owned(),
+        |fraction| format!("{:.3} %", (fraction * 100_000.0).floor() / 1_000.0),
+    )
+}
+
+fn row(names: [&str; 2], of: &AvailabilityReport) -> [String; 12] {
+    let budget = of
+        .budget_left
+        .zip(of.budget_left_seconds)
+        .map(|(left, seconds)| {
+            if left < 0.0 {
+                format!("exceeded by {}", lasted(-seconds))
             } else {
-                target.to_owned()
-            },
-            of.availability.map_or("-".to_owned(), percent),
-            of.outages.to_string(),
-            lasted(of.down_seconds),
-            of.mean_outage_seconds.map_or("-".to_owned(), lasted),
-            lasted(of.longest_outage_seconds),
-            lasted(of.unknown_seconds),
-        ]
-    }));
-    let rows = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left));
-    let missing = report.missing.as_ref();
-    let missing = missing.map_or_else(String::new, |missing| format!("{missing}\n"));
-    let text = format!("{} to {}\n{missing}{rows}", report.since, report.until);
-    (text, true)
+                format!("{:.0} % ({})", (left * 100.0).floor(), lasted(seconds))
+            }
+        });
+    [
+        names[0].to_owned(),
+        names[1].to_owned(),
+        percent(of.availability),
+        of.outages.to_string(),
+        lasted(of.down_seconds),
+        of.mean_outage_seconds.map_or("-".to_owned(), lasted),
+        lasted(of.longest_outage_seconds),
+        lasted(of.unknown_seconds),
+        lasted(of.maintenance_seconds),
+        percent(of.observed),
+        budget.unwrap_or_default(),
+        of.cause.clone().unwrap_or_default(),
+    ]
 }
 
-/// Returns a share as a percentage that is 100 only if nothing is missing.
-fn percent(share: f64) -> String {
-    format!("{:.3} %", (share * 100_000.0).floor() / 1_000.0)
-}
-
-fn csv(report: &FleetReport) -> (String, bool) {
-    let head = [
-        "group",
-        "target",
-        "availability",
-        "outages",
-        "down_seconds",
-        "mean_outage_seconds",
-        "longest_outage_seconds",
-        "up_seconds",
-        "unknown_seconds",
-    ];
-    let optional = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
-    let mut rows = vec![head.map(str::to_owned)];
-    rows.extend(self::rows(report).map(|(group, target, of)| {
+fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
+    let zone = calendar::time_zone(Some(&report.time_zone))
+        .ok()
+        .filter(|zone| *zone != TimeZone::UTC);
+    let [since, until] = [&report.since, &report.until].map(|text| {
+        let time = text.parse::<jiff::Timestamp>().ok().zip(zone.as_ref());
+        time.map_or_else(
+            || text.clone(),
+            |(time, zone)| calendar::format(time.as_millisecond() as u64, zone, "%F %T %Z"),
+        )
+    });
+    writeln!(f, "{since} to {until}")?;
+    report
+        .missing
+        .iter()
+        .try_for_each(|missing| writeln!(f, "{missing}"))?;
+    let budget = report
+        .objective
+        .map(|objective| format!("budget left of {objective} %"))
+        .unwrap_or_default();
+    let head = |first| {
         [
-            group.to_owned(),
-            target.to_owned(),
-            optional(of.availability),
-            of.outages.to_string(),
-            of.down_seconds.to_string(),
-            optional(of.mean_outage_seconds),
-            of.longest_outage_seconds.to_string(),
-            of.up_seconds.to_string(),
-            of.unknown_seconds.to_string(),
+            first,
+            "target",
+            "available",
+            "outages",
+            "down",
+            "mean outage",
+            "longest",
+            "unknown",
+            "maintenance",
+            "observed",
+            &budget,
+            "cause of the longest",
+        ]
+        .map(str::to_owned)
+    };
+    if !report.zones.is_empty() {
+        let zones = report.zones.iter().map(|one| {
+            row(
+                [
+                    if one.zone.is_empty() {
+                        "(none)"
+                    } else {
+                        &one.zone
+                    },
+                    "all",
+                ],
+                &one.availability,
+            )
+        });
+        write_table(
+            f,
+            &std::iter::once(head("zone"))
+                .chain(zones)
+                .collect::<Vec<_>>(),
+            Alignment::Left,
+        )?;
+        writeln!(f)?;
+    }
+    let mut rows = vec![head("group")];
+    rows.extend((report.groups.len() > 1).then(|| row(["all", "all"], &report.total)));
+    rows.extend(
+        report
+            .groups
+            .iter()
+            .map(|one| row([&one.group, "all"], &one.availability)),
+    );
+    rows.extend(
+        report
+            .targets
+            .iter()
+            .map(|one| row([&one.id.group, &one.id.target], &one.availability)),
+    );
+    write_table(f, &rows, Alignment::Left)?;
+    if report.targets.len() < report.target_count {
+        writeln!(
+            f,
+            "these are {} of {} targets; --csv prints all",
+            report.targets.len(),
+            report.target_count
+        )?;
+    }
+    write_incidents(f, report, zone.as_ref())
+}
+
+fn write_incidents(
+    f: &mut fmt::Formatter<'_>,
+    report: &FleetReport,
+    zone: Option<&TimeZone>,
+) -> fmt::Result {
+    if report.incidents.is_empty() {
+        return Ok(());
+    }
+    let mut rows = vec![["host time", "began", "incident"].map(str::to_owned)];
+    rows.extend(report.incidents.iter().map(|one| {
+        let began = one
+            .incident
+            .since
+            .parse::<jiff::Timestamp>()
+            .unwrap_or_default()
+            .as_millisecond() as u64;
+        [
+            rounded((one.host_seconds * 1e3) as u64),
+            calendar::format(began, zone.unwrap_or(&TimeZone::UTC), "%F"),
+            one.incident.summary.clone(),
         ]
     }));
-    (table::csv(&rows), true)
+    writeln!(f)?;
+    write_table(f, &rows, Alignment::Left)
 }

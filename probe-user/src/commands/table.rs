@@ -1,4 +1,4 @@
-//! Tables as text, for people and for programs.
+//! Tables as text, for people.
 
 use std::fmt;
 
@@ -36,25 +36,6 @@ pub fn write_table<const N: usize>(
     Ok(())
 }
 
-/// Returns rows as comma-separated values (RFC 4180). A cell that a spreadsheet would run gets an apostrophe in front: names
-/// and causes come from discovery sources and from other hosts.
-pub fn csv<const N: usize>(rows: &[[String; N]]) -> String {
-    let quoted = |cell: &String| {
-        let guard = if is_formula(cell) { "'" } else { "" };
-        if cell.contains(['"', ',', '\n', '\r']) {
-            format!("\"{guard}{}\"", cell.replace('"', "\"\""))
-        } else {
-            format!("{guard}{cell}")
-        }
-    };
-    let line = |row: &[String; N]| row.each_ref().map(quoted).join(",") + "\n";
-    rows.iter().map(line).collect()
-}
-
-fn is_formula(cell: &str) -> bool {
-    cell.trim_start().starts_with(['=', '+', '-', '@']) && !cell.parse().is_ok_and(f64::is_finite)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -68,21 +49,6 @@ mod tests {
             let (first, second) = table.split_once('\n').unwrap();
             assert!(first.starts_with("a  ") && first.ends_with("up") && first.len() < 300);
             assert_eq!(second, format!("{long}  dead\n"));
-        }
-    }
-
-    #[test]
-    fn no_cell_is_a_formula() {
-        for (cell, written) in [
-            ("=cmd()", "'=cmd()"),
-            ("+a", "'+a"),
-            ("-1+A1", "'-1+A1"),
-            ("\t@SUM(A1)", "'\t@SUM(A1)"),
-            ("=IF(A1,\"b\")", "\"'=IF(A1,\"\"b\"\")\""),
-            ("-0.5", "-0.5"),
-            ("web-1", "web-1"),
-        ] {
-            assert_eq!(csv(&[[cell.to_owned()]]), format!("{written}\n"));
         }
     }
 }

@@ -6,11 +6,12 @@ use heartprobe_sys::{
     program::{refuse, runtime},
     stdout,
 };
+use heartprobe_web::api::csv::csv;
 use heartprobe_web::api::targets::{TargetPage, TargetSummary};
 
 use super::{
     api::{ApiArgs, ApiClient, query},
-    table::{Alignment, csv, write_table},
+    table::{Alignment, write_table},
 };
 
 /// The most targets that one answer has.

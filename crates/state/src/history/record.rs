@@ -39,7 +39,7 @@ pub struct PastEvent {
     #[serde(with = "rfc3339")]
     #[schema(value_type = String, format = DateTime)]
     pub time: u64,
-    /// The group of the target.
+    /// The group of the target; empty for maintenance, whose hosts are in `target`.
     pub group: Box<str>,
     /// The target, or the one that the service is on.
     pub target: Box<str>,
@@ -107,10 +107,16 @@ impl PastEvent {
         UNIX_EPOCH + Duration::from_millis(self.time)
     }
 
+    /// Returns whether it is the beginning or the end of maintenance. Then `target` says which hosts that is for.
+    pub fn is_maintenance(&self) -> bool {
+        self.group.is_empty()
+    }
+
     /// Returns whether people look for it later. That a new target is configured and answers is what everyone expects.
     pub fn is_news(&self) -> bool {
         let change = (self.from, self.to);
-        self.from.is_some() && change != (Some(State::Pending), Some(State::Up))
+        self.is_maintenance()
+            || self.from.is_some() && change != (Some(State::Pending), Some(State::Up))
     }
 }
 
@@ -134,19 +140,27 @@ impl Record {
     /// # Errors
     /// None that is known: memory has room.
     pub fn encode(&self) -> io::Result<Vec<u8>> {
-        let encode = || {
-            let record = &postcard::to_allocvec(self)?;
-            let checksum = crc32fast::hash(record);
-            postcard::to_allocvec_cobs(&RecordFrame { checksum, record })
-        };
-        encode().map_err(|error| io::Error::other(error.to_string()))
+        frame(&postcard::to_allocvec(self).map_err(|error| io::Error::other(error.to_string()))?)
     }
 
     fn decode(frame: &mut [u8]) -> Option<Self> {
-        let RecordFrame { checksum, record } = postcard::from_bytes_cobs(frame).ok()?;
-        let is_whole = crc32fast::hash(record) == checksum;
-        is_whole.then(|| postcard::from_bytes(record).ok())?
+        postcard::from_bytes(unframe(frame)?).ok()
     }
+}
+
+/// Returns bytes with their checksum, ended by the only zero byte.
+pub(super) fn frame(record: &[u8]) -> io::Result<Vec<u8>> {
+    let framed = postcard::to_allocvec_cobs(&RecordFrame {
+        checksum: crc32fast::hash(record),
+        record,
+    });
+    framed.map_err(|error| io::Error::other(error.to_string()))
+}
+
+/// Returns the bytes of a [`frame`], unless it is damaged.
+pub(super) fn unframe(frame: &mut [u8]) -> Option<&[u8]> {
+    let RecordFrame { checksum, record } = postcard::from_bytes_cobs(frame).ok()?;
+    (crc32fast::hash(record) == checksum).then_some(record)
 }
 
 /// Returns the records that these bytes hold, and how many are damaged. The last one may not be complete yet.

@@ -4,7 +4,10 @@ use std::{
     time::Instant,
 };
 
-use heartprobe_core::fleet::{Fleet, Name, Target, TargetId};
+use heartprobe_core::{
+    availability::Availability,
+    fleet::{Fleet, Name, Target, TargetId},
+};
 use heartprobe_sys::clock;
 use probe_common::index::TargetIndex;
 
@@ -86,6 +89,21 @@ fn until(folder: &Path, count: usize) -> Vec<(String, Option<State>)> {
         assert!(start.elapsed() < Duration::from_secs(20), "{found:?}");
         thread::yield_now();
     }
+}
+
+/// Returns the availability of each target in a window that ends now.
+fn availability(
+    live: &Live,
+    folder: &Path,
+    window: Range<u64>,
+    began: u64,
+) -> io::Result<HashMap<String, Availability>> {
+    let (snapshot, now, mut all) = (live.snapshot(), window.end, HashMap::new());
+    let history = FleetHistory::read(folder, &snapshot, window, began, now)?;
+    history.visit(&snapshot, now, |period| {
+        *all.entry(period.id.target.to_string()).or_default() += period.availability;
+    });
+    Ok(all)
 }
 
 /// Waits until the newest event is on disk.
@@ -190,7 +208,7 @@ fn removed_history_is_noticed_and_a_new_one_starts() {
         writer.note(now()).unwrap();
         vanish(&path, &elsewhere).unwrap();
         assert!(writer.note(now()).is_err());
-        let report = FleetAvailability::read(&path, &Fleet::default(), 0..now(), 0);
+        let report = availability(&live(&["a"]), &path, 0..now(), 0);
         assert_eq!(report.unwrap_err().to_string(), "there is none");
         let next = open();
         next.note(now()).unwrap();
@@ -219,12 +237,11 @@ fn ongoing_outages_are_known_after_old_files_are_deleted() {
     let sizes = sizes.map(|file| file.unwrap().metadata().unwrap().len());
     assert!(sizes.sum::<u64>() <= MOST);
 
-    let snapshot = live.snapshot();
     let window = files(path).unwrap()[0].begun..now();
     let length = window.end - window.start;
-    let read = |began| FleetAvailability::read(path, &snapshot.fleet, window.clone(), began);
+    let read = |began| availability(&live, path, window.clone(), began);
     let known = read(0).unwrap();
-    let [a, b, c] = [0, 1, 2].map(|index| known.of(&snapshot, TargetIndex(index)));
+    let [a, b, c] = ["a", "b", "c"].map(|name| known[name]);
     assert!(
         a.up == 0 && a.down.abs_diff(length) <= 100 && a.outages == 1,
         "{a:?}"
@@ -234,7 +251,7 @@ fn ongoing_outages_are_known_after_old_files_are_deleted() {
         c.unknown.abs_diff(length) <= 100,
         "nobody has ever heard of it: {c:?}"
     );
-    let c = read(now()).unwrap().of(&snapshot, TargetIndex(2));
+    let c = read(now()).unwrap()["c"];
     assert!(
         c.unknown == 0 && c.up > 0,
         "who is pending after a restart was well before: {c:?}"
@@ -294,11 +311,10 @@ fn target_counts_since_it_is_configured_and_only_while_the_monitor_runs() {
     until(path, 2);
     history.close();
 
-    let snapshot = next.snapshot();
     let window = now - 90 * minute..super::now();
-    let known = FleetAvailability::read(path, &snapshot.fleet, window, now).unwrap();
-    let minutes = [0, 1, 2, 3].map(|target| {
-        let of = known.of(&snapshot, TargetIndex(target));
+    let known = availability(&next, path, window, now).unwrap();
+    let minutes = ["well", "dead", "new", "new and dead"].map(|target| {
+        let of = known.get(target).copied().unwrap_or_default();
         [of.up, of.down, of.unknown].map(|time| (time as f64 / minute as f64).round())
     });
     assert_eq!(

@@ -1,11 +1,14 @@
 //! The events of the past, in pages.
 
-use std::{fmt, path::Path, sync::Arc};
+use std::{fmt, io, path::Path, sync::Arc};
 
 use axum::{
     extract::{Query, State as Shared},
     response::Response,
 };
+use futures_util::{StreamExt as _, stream};
+use heartprobe_core::verdict::State;
+use heartprobe_http::problem::Problem;
 use heartprobe_state::history::{self, PastEvent};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -13,11 +16,15 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
+    csv::{self, AnswerFormat},
     event_stream::EventFilter,
     parameters::{PageSize, StateList, TimeParameter},
     read_history,
 };
 use crate::WebState;
+
+/// How many events are read at once for CSV: about those of one file.
+const CSV_PART: usize = 50_000;
 
 /// Some of the events, newest first.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -32,7 +39,7 @@ pub struct EventPage {
 }
 
 /// Which events of the past are asked for.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Clone, Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 struct PastQuery {
@@ -49,10 +56,16 @@ struct PastQuery {
     /// With one of these new states
     #[param(inline, style = Form, explode = false)]
     state: Option<StateList>,
-    /// At most this many
+    /// Also the beginning and the end of maintenance
+    #[serde(default)]
+    maintenance: bool,
+    /// At most this many; as CSV usually all
+    #[param(inline)]
+    limit: Option<PageSize>,
+    /// As JSON or CSV
     #[serde(default)]
     #[param(inline)]
-    limit: PageSize,
+    format: AnswerFormat,
     /// The next page: `next` of the answer before
     #[param(value_type = Option<String>, pattern = "^[0-9]{1,18}(-[0-9]{1,18})?$")]
     after: Option<EventCursor>,
@@ -95,18 +108,73 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
 }
 
 /// Lists changes of verdicts, newest first
-#[utoipa::path(get, path = "/events", params(PastQuery), responses((status = 200, body = EventPage)))]
+#[utoipa::path(get, path = "/events", params(PastQuery), responses((status = 200, content((EventPage = "application/json"), (String = "text/csv")))))]
 async fn list_events(
     Shared(shared): Shared<Arc<WebState>>,
     Query(query): Query<PastQuery>,
 ) -> Response {
-    let PageSize(limit) = query.limit;
+    let missing = shared.web.exporter.live.describe_share();
+    if query.format == AnswerFormat::Json {
+        let PageSize(limit) = query.limit.unwrap_or_default();
+        // While the disk fails, those in memory are better than none.
+        let (events, next) = find(&shared, query, limit).await;
+        return answer(&EventPage {
+            events,
+            next: next.ok().flatten().map(|next| next.to_string()),
+            missing,
+        });
+    }
+    let parts = stream::try_unfold(Some((shared, query)), async |asked| {
+        let Some((shared, query)) = asked else {
+            return Ok(None);
+        };
+        let (events, next) = find(
+            &shared,
+            query.clone(),
+            query.limit.map_or(CSV_PART, |limit| limit.0),
+        )
+        .await;
+        let after = next
+            .map_err(|problem| io::Error::other(problem.1))?
+            .filter(|_| query.limit.is_none());
+        let rows: Vec<_> = events.iter().map(row).collect();
+        Ok(Some((
+            csv::csv(&rows),
+            after.map(|_| (shared, PastQuery { after, ..query })),
+        )))
+    });
+    let head = csv::csv(&[
+        ["time", "group", "target", "service", "from", "to", "cause"].map(str::to_owned),
+    ]);
+    csv::stream(stream::iter([Ok(head)]).chain(parts), missing.as_deref())
+}
+
+fn row(event: &PastEvent) -> [String; 7] {
+    let name = |state: Option<State>| state.map_or("", State::name).to_owned();
+    [
+        humantime::format_rfc3339_millis(event.happened()).to_string(),
+        event.group.to_string(),
+        event.target.to_string(),
+        event.service.as_deref().unwrap_or_default().to_owned(),
+        name(event.from),
+        name(event.to),
+        event.cause.to_string(),
+    ]
+}
+
+/// Returns up to `limit` events, and where the next ones begin, or why only those in memory could be read.
+async fn find(
+    shared: &WebState,
+    query: PastQuery,
+    limit: usize,
+) -> (Vec<PastEvent>, Result<Option<EventCursor>, Problem>) {
     let since = query.since.map_or(0, |since| since.0);
     let until = query.until.map_or(u64::MAX, |until| until.0);
     let filter = EventFilter {
         group: query.group,
         target: query.target,
         state: query.state,
+        maintenance: query.maintenance,
     };
     let is_wanted = move |event: &PastEvent| {
         (since..until).contains(&event.time)
@@ -124,6 +192,7 @@ async fn list_events(
     let mut file = None;
     if let missing @ 1.. = limit + 1 - events.len()
         && !is_in_memory
+        && shared.web.history.is_some()
     {
         let newest_file = query.after.and_then(|after| after.file);
         let newest_file = newest_file.unwrap_or(u64::MAX);
@@ -131,17 +200,18 @@ async fn list_events(
         let find = move |folder: &Path| {
             history::find(folder, newest_file, since..until, missing, is_older)
         };
-        // While the disk fails, those in memory are better than none.
-        let found = read_history(&shared, find).await.unwrap_or_default();
+        let found = match read_history(shared, find).await {
+            Ok(found) => found,
+            Err(problem) => return (events, Err(problem)),
+        };
         file = found.file;
         events.extend(found.events);
     }
     let has_more = events.len() > limit;
     events.truncate(limit);
-    let next = events.last().filter(|_| has_more);
-    answer(&EventPage {
-        next: next.map(|&PastEvent { id, .. }| EventCursor { id, file }.to_string()),
-        missing: shared.web.exporter.live.describe_share(),
-        events,
-    })
+    let next = events
+        .last()
+        .filter(|_| has_more)
+        .map(|&PastEvent { id, .. }| EventCursor { id, file });
+    (events, Ok(next))
 }

@@ -1,245 +1,195 @@
 //! How available the fleet was.
 
-use std::{
-    cmp::Reverse,
-    io,
-    ops::Range,
-    path::Path,
-    sync::Arc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+mod query;
+mod sums;
+mod types;
+
+use std::{collections::HashSet, ops::Range, path::Path, sync::Arc};
 
 use axum::{
     extract::{Query, State as Shared},
     http::StatusCode,
     response::Response,
 };
-use heartprobe_core::{
-    availability::Availability,
-    fleet::{Group, TargetId},
-};
+use futures_util::{StreamExt as _, stream};
+use heartprobe_core::{fleet::TargetId, time_set::overlap};
 use heartprobe_http::problem::Problem;
-use heartprobe_state::{history::FleetAvailability, snapshot::Live};
-use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
+use heartprobe_incidents::{Incident, IncidentKind};
+use heartprobe_sys::clock;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
+use self::query::ReportQuery;
+pub use self::types::{
+    AvailabilityReport, FleetReport, GroupAvailability, IncidentCost, TargetAvailability,
+    ZoneAvailability,
+};
 use super::{
     answer,
-    parameters::{PageSize, TimeParameter},
-    read_history,
+    csv::{self, AnswerFormat},
+    incidents, read_history,
 };
 use crate::WebState;
 
-/// How long the time is that a report is about, unless the question says it.
-const USUAL_LENGTH: Duration = Duration::from_hours(30 * 24);
+/// How many incidents a report names.
+const COSTLIEST: usize = 10;
 
-/// What became of a window of time.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-pub struct FleetReport {
-    /// When it began.
-    #[schema(format = DateTime)]
-    pub since: String,
-    /// When it ended.
-    #[schema(format = DateTime)]
-    pub until: String,
-    /// Each group, in the order of the configuration.
-    pub groups: Vec<GroupAvailability>,
-    /// The targets that were down for longest, and then the others.
-    pub targets: Vec<TargetAvailability>,
-    /// Why other targets are missing; `null`: none are.
-    #[serde(default)]
-    pub missing: Option<String>,
-}
-
-/// What became of a group.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-pub struct GroupAvailability {
-    /// Its name.
-    pub group: String,
-    /// How many targets it has now.
-    pub targets: usize,
-    /// The sum of them.
-    #[serde(flatten)]
-    pub availability: AvailabilityReport,
-}
-
-/// What became of a target.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-pub struct TargetAvailability {
-    /// Its group and its name.
-    #[serde(flatten)]
-    pub id: TargetId,
-    /// Its times.
-    #[serde(flatten)]
-    pub availability: AvailabilityReport,
-}
-
-/// The times of a target, or of all targets of a group together.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-pub struct AvailabilityReport {
-    /// Which part of the known time it was up, of 1; `null` if nothing is known.
-    pub availability: Option<f64>,
-    /// How often it was down.
-    pub outages: u64,
-    /// For how long it was up, s.
-    pub up_seconds: f64,
-    /// For how long it was down, s.
-    pub down_seconds: f64,
-    /// For how long the monitor could not tell, s.
-    pub unknown_seconds: f64,
-    /// The mean length of an outage (MTTR), s.
-    pub mean_outage_seconds: Option<f64>,
-    /// The longest outage, s.
-    pub longest_outage_seconds: f64,
-}
-
-/// What is asked for.
-#[derive(Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct ReportQuery {
-    /// From this time on, usually 30 days ago
-    #[param(inline)]
-    since: Option<TimeParameter>,
-    /// Until this time, usually now and never later
-    #[param(inline)]
-    until: Option<TimeParameter>,
-    /// Only this group
-    group: Option<String>,
-    /// At most this many targets
-    #[serde(default)]
-    #[param(inline)]
-    limit: PageSize,
-}
-
-impl ReportQuery {
-    /// Returns the time that is asked for, ms since the Unix epoch, without the future: nothing is known of it.
-    fn window(&self, now: SystemTime) -> Result<Range<u64>, Problem> {
-        let since = self.since.unwrap_or((now - USUAL_LENGTH).into()).0;
-        let now = TimeParameter::from(now).0;
-        let until = self.until.map_or(now, |until| until.0.min(now));
-        if since >= until {
-            let detail = "since: expected a time before until and before now";
-            return Err(Problem::bad_request(detail));
-        }
-        Ok(since..until)
-    }
-}
+/// How many rows of CSV are sent at once.
+const CSV_PART: usize = 1_000;
 
 pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
     OpenApiRouter::new().routes(routes!(get_report))
 }
 
-impl From<Availability> for AvailabilityReport {
-    fn from(of: Availability) -> Self {
-        let seconds = |ms: u64| ms as f64 / 1_000.0;
-        Self {
-            availability: of.share(),
-            outages: of.outages,
-            up_seconds: seconds(of.up),
-            down_seconds: seconds(of.down),
-            unknown_seconds: seconds(of.unknown),
-            mean_outage_seconds: of.mean_outage().map(seconds),
-            longest_outage_seconds: seconds(of.longest),
-        }
-    }
-}
-
 /// Tells how available groups and targets were
 ///
 /// The targets that were down for longest come first.
-#[utoipa::path(get, path = "/report", params(ReportQuery), responses((status = 200, body = FleetReport)))]
+#[utoipa::path(
+    get,
+    path = "/report",
+    params(ReportQuery),
+    responses((status = 200, content((FleetReport = "application/json"), (String = "text/csv"))))
+)]
 async fn get_report(
     Shared(shared): Shared<Arc<WebState>>,
     Query(query): Query<ReportQuery>,
 ) -> Result<Response, Problem> {
-    let window = query.window(SystemTime::now())?;
-    let live = shared.web.exporter.live.clone();
-    let make =
-        move |folder: &Path| make(folder, &live, window, query.group.as_deref(), query.limit);
-    let report = read_history(&shared, make).await?;
-    if report.groups.is_empty() {
-        return Err(Problem(
-            StatusCode::NOT_FOUND,
-            "there is no such group".to_owned(),
-        ));
-    }
-    Ok(answer(&report))
-}
-
-fn make(
-    folder: &Path,
-    live: &Live,
-    window: Range<u64>,
-    group: Option<&str>,
-    limit: PageSize,
-) -> io::Result<FleetReport> {
-    let snapshot = live.snapshot();
-    let fleet = &snapshot.fleet;
-    let began = SystemTime::now() - live.probers.age();
-    let began = began.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let history = FleetAvailability::read(folder, fleet, window.clone(), began.as_millis() as u64)?;
-    let is_wanted = |of: &Group| !of.gone && group.is_none_or(|name| *of.name == *name);
-    let mut sums = vec![(0, Availability::default()); fleet.groups.len()];
-    let mut targets = Vec::new();
-    for (index, target) in fleet
-        .iter()
-        .filter(|(_, target)| is_wanted(fleet.group_of(target)))
-    {
-        let availability = history.of(&snapshot, index);
-        let (count, sum) = &mut sums[fleet.class_of(target).group as usize];
-        *count += 1;
-        *sum += availability;
-        targets.push((availability, target));
-    }
-    targets.sort_by_key(|(availability, _)| Reverse(availability.down));
-    targets.truncate(limit.0);
-    let groups = fleet
-        .groups
-        .iter()
-        .zip(sums)
-        .filter(|(group, _)| is_wanted(group));
-    let time =
-        |ms| humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms)).to_string();
-    Ok(FleetReport {
-        missing: live.describe_share(),
-        since: time(window.start),
-        until: time(window.end),
-        groups: groups
-            .map(|(group, (targets, sum))| GroupAvailability {
-                group: group.name.to_string(),
-                targets,
-                availability: sum.into(),
-            })
-            .collect(),
-        targets: targets
-            .into_iter()
-            .map(|(availability, target)| TargetAvailability {
-                id: fleet.id_of(target),
-                availability: availability.into(),
-            })
-            .collect(),
+    let now = clock::unix_millis();
+    let period = query.period(now).map_err(Problem::bad_request)?;
+    let (time, format, limit, group) = (
+        period.time.clone(),
+        query.format,
+        query.limit,
+        query.group.clone(),
+    );
+    let (window, live) = (time.clone(), shared.web.exporter.live.clone());
+    let outages = incidents::find(&shared, Some(time.start), usize::MAX, move |incident| {
+        cost(incident, &window) > 0
     })
+    .await?;
+    let make = move |folder: &Path| {
+        let mut report = sums::make(folder, &live, &query, &period, now)?;
+        report.incidents = costliest(outages, &report.targets, &time);
+        if limit.is_some() || format == AnswerFormat::Json {
+            report.targets.truncate(limit.unwrap_or_default().0);
+        }
+        Ok(report)
+    };
+    let report = read_history(&shared, make).await?;
+    match (group, format) {
+        (Some(group), _) if report.groups.is_empty() => Err(Problem(
+            StatusCode::NOT_FOUND,
+            format!("there is no such group as {group:?}"),
+        )),
+        (_, AnswerFormat::Json) => Ok(answer(&report)),
+        (_, AnswerFormat::Csv) => Ok(as_csv(report)),
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn report_ends_now_at_the_latest() {
-        let window = |since, until| {
-            let query = ReportQuery {
-                since: Some(TimeParameter(since)),
-                until: Some(TimeParameter(until)),
-                group: None,
-                limit: PageSize::default(),
-            };
-            query.window(UNIX_EPOCH + Duration::from_mins(1)).ok()
-        };
-        assert_eq!(window(1, 2), Some(1..2));
-        assert_eq!(window(1, 70_000), Some(1..60_000));
-        assert_eq!(window(60_000, 70_000), None);
+/// Returns the time for which an outage has affected its hosts within a window, summed, ms.
+fn cost(incident: &Incident, window: &Range<u64>) -> u64 {
+    if incident.headline.kind > IncidentKind::Service {
+        return 0;
     }
+    let starts = std::iter::once(incident.headline.since)
+        .chain(incident.timeline.iter().skip(1).map(|step| step.time));
+    let ends = incident
+        .timeline
+        .iter()
+        .skip(1)
+        .map(|step| step.time)
+        .chain([incident
+            .recovered
+            .or(incident.headline.ended)
+            .unwrap_or(u64::MAX)]);
+    let steps = starts
+        .zip(ends)
+        .map(|(start, end)| overlap(&(start..end), window))
+        .zip(&incident.timeline);
+    steps
+        .map(|(time, step)| (time.end - time.start) * u64::from(step.affected))
+        .sum()
+}
+
+/// Returns the outages of these targets that cost the most.
+fn costliest(
+    mut outages: Vec<Arc<Incident>>,
+    targets: &[TargetAvailability],
+    window: &Range<u64>,
+) -> Vec<IncidentCost> {
+    let down = targets
+        .iter()
+        .filter(|target| target.availability.down_seconds > 0.0);
+    let down: HashSet<&TargetId> = down.map(|target| &target.id).collect();
+    outages.retain(|incident| incident.members.iter().any(|member| down.contains(member)));
+    outages.sort_by_cached_key(|incident| std::cmp::Reverse(cost(incident, window)));
+    let named = |incident: &Arc<Incident>| IncidentCost {
+        host_seconds: cost(incident, window) as f64 / 1e3,
+        incident: (&**incident).into(),
+    };
+    outages.iter().take(COSTLIEST).map(named).collect()
+}
+
+fn as_csv(report: FleetReport) -> Response {
+    let head = [
+        "group",
+        "target",
+        "availability",
+        "outages",
+        "down_seconds",
+        "mean_outage_seconds",
+        "longest_outage_seconds",
+        "up_seconds",
+        "unknown_seconds",
+        "maintenance_seconds",
+        "unobserved_seconds",
+        "observed",
+        "budget_left",
+        "zone",
+        "cause",
+    ];
+    let optional = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
+    let row = move |[group, target, zone]: [&str; 3], of: AvailabilityReport| {
+        [
+            group.to_owned(),
+            target.to_owned(),
+            optional(of.availability),
+            of.outages.to_string(),
+            of.down_seconds.to_string(),
+            optional(of.mean_outage_seconds),
+            of.longest_outage_seconds.to_string(),
+            of.up_seconds.to_string(),
+            of.unknown_seconds.to_string(),
+            of.maintenance_seconds.to_string(),
+            of.unobserved_seconds.to_string(),
+            optional(of.observed),
+            optional(of.budget_left),
+            zone.to_owned(),
+            of.cause.unwrap_or_default(),
+        ]
+    };
+    let rows = std::iter::once(head.map(str::to_owned))
+        .chain(
+            report
+                .zones
+                .into_iter()
+                .map(move |one| row(["", "", &one.zone], one.availability)),
+        )
+        .chain(
+            report
+                .groups
+                .into_iter()
+                .map(move |one| row([&one.group, "", ""], one.availability)),
+        )
+        .chain(
+            report
+                .targets
+                .into_iter()
+                .map(move |one| row([&one.id.group, &one.id.target, ""], one.availability)),
+        );
+    csv::stream(
+        stream::iter(rows)
+            .chunks(CSV_PART)
+            .map(|rows| Ok(csv::csv(&rows))),
+        report.missing.as_deref(),
+    )
 }

@@ -1,0 +1,291 @@
+//! Compares reports with the truth of a simulated fleet, which is counted second by second.
+
+use std::{
+    fs,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use heartprobe_core::{
+    cause::Cause,
+    fleet::{Fleet, LabelSet, LabelSets, Name},
+    time::Moment,
+};
+use proptest::prelude::*;
+
+use super::*;
+use crate::{
+    events::Subject,
+    maintenance::MaintenanceWindow,
+    mass_failures::{FailureScope, MassFailure},
+    snapshot::Live,
+    table::Table,
+    verdicts::Verdict,
+};
+
+const START: u64 = 1_767_225_600_000;
+
+/// Host 0 is the switch of the others.
+const HOSTS: usize = 4;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Host {
+    is_broken: bool,
+    is_in_maintenance: bool,
+    is_removed: bool,
+    rack: u8,
+}
+
+/// What is true for one second.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Truth {
+    hosts: [Host; HOSTS],
+    is_monitor_stopped: bool,
+}
+
+impl Truth {
+    fn after(mut self, (what, host): (u8, usize)) -> Self {
+        match what {
+            0..4 => self.hosts[host].is_broken ^= true,
+            4..6 => self.hosts[host].is_in_maintenance ^= true,
+            6 if host > 0 => self.hosts[host].is_removed ^= true,
+            7 => self.hosts[host].rack ^= 1,
+            8 => self.is_monitor_stopped ^= true,
+            _ => {}
+        }
+        self
+    }
+
+    fn verdict(&self, host: usize) -> Option<(State, Cause)> {
+        (!self.hosts[host].is_removed).then(|| {
+            match (
+                host > 0 && self.hosts[0].is_broken,
+                self.hosts[host].is_broken,
+            ) {
+                (true, _) => (State::Unknown, Cause::Behind("0".into())),
+                (_, true) => (State::Dead, Cause::Missed(3)),
+                _ => (State::Up, Cause::Answers),
+            }
+        })
+    }
+
+    /// Has a monitor show it.
+    fn show(&self, live: &Live) {
+        let mut labels = LabelSets::default();
+        let targets = self.hosts.iter().enumerate().map(|(number, host)| {
+            let labels = labels.number(&LabelSet::from([(
+                "rack".into(),
+                host.rack.to_string().into(),
+            )]));
+            (!host.is_removed).then(|| Target {
+                name: Name::Given(number.to_string().into()),
+                labels,
+                ..Target::default()
+            })
+        });
+        let fleet = Fleet::of_group("web", targets.collect());
+        let fleet = Arc::new(Fleet {
+            labels: labels.into_sets(),
+            ..fleet
+        });
+        for (index, _) in fleet.iter() {
+            let (state, cause) = self.verdict(index.get()).unwrap();
+            live.published
+                .verdicts
+                .set(index, Verdict::new(state, &cause, Moment(1)));
+        }
+        live.fleet.store(fleet);
+        let window = |number: usize| MaintenanceWindow {
+            id: number.to_string(),
+            labels: [("target".to_owned(), number.to_string())].into(),
+            reason: String::new(),
+            since: UNIX_EPOCH,
+            until: UNIX_EPOCH + Duration::from_secs(1 << 35),
+            ended: false,
+            plan: None,
+        };
+        live.maintenance.configure(
+            (0..HOSTS)
+                .filter(|&host| self.hosts[host].is_in_maintenance)
+                .map(|host| window(host).into())
+                .collect(),
+        );
+    }
+}
+
+/// Writes what a monitor would record, and returns that monitor.
+fn record(seconds: &[Truth], folder: &Path) -> Live {
+    let live = Live::new(Table::in_memory(HOSTS as u32).unwrap().into(), HOSTS, 1);
+    let (mut records, mut before, mut known_until) = (Vec::new(), None::<Truth>, 0);
+    for (truth, time) in seconds.iter().zip((START..).step_by(1_000)) {
+        if truth.is_monitor_stopped {
+            before = None;
+            continue;
+        }
+        if before.is_none() {
+            records.push(Record::Start {
+                at: time,
+                known_until,
+            });
+        }
+        for host in 0..HOSTS {
+            let (to, cause) = truth.verdict(host).unzip();
+            let from = before.map_or(to.map(|_| State::Pending), |before| {
+                before.verdict(host).map(|(state, _)| state)
+            });
+            if from != to && (from, to) != (Some(State::Pending), Some(State::Up)) {
+                let subject = Subject::Target(TargetId {
+                    group: "web".into(),
+                    target: host.to_string().into(),
+                });
+                records.push(Record::Event(PastEvent::new(
+                    1,
+                    time,
+                    &subject,
+                    [from, to],
+                    cause.unwrap_or(Cause::Removed).to_string(),
+                )));
+            }
+        }
+        truth.show(&live);
+        let snapshot = live.snapshot();
+        for present in Present::of(&snapshot.fleet, &snapshot.maintenance) {
+            present
+                .record(&roster::folder(folder), 1 << 20, time)
+                .unwrap();
+        }
+        (before, known_until) = (Some(*truth), time + 1_000);
+    }
+    fs::create_dir_all(folder).unwrap();
+    let file = folder.join(format!("{START}.events"));
+    fs::write(
+        &file,
+        records
+            .iter()
+            .flat_map(|record| record.encode().unwrap())
+            .collect::<Vec<_>>(),
+    )
+    .unwrap();
+    fs::File::open(file)
+        .unwrap()
+        .set_modified(UNIX_EPOCH + Duration::from_millis(known_until))
+        .unwrap();
+    live
+}
+
+/// The seconds up, down and in maintenance, by host and rack.
+type Counts = BTreeMap<(String, String), [u64; 3]>;
+
+fn report(live: &Live, folder: &Path, window: Range<usize>, seconds: usize) -> Counts {
+    let [since, until, now] =
+        [window.start, window.end, seconds].map(|second| START + 1_000 * second as u64);
+    let (snapshot, mut counts) = (live.snapshot(), Counts::new());
+    let history = FleetHistory::read(folder, &snapshot, since..until, 0, now).unwrap();
+    history.visit(&snapshot, now, |period| {
+        let Availability {
+            up,
+            down,
+            maintenance,
+            unknown,
+            ..
+        } = period.availability;
+        assert_eq!(unknown, 0);
+        let sums = counts
+            .entry((
+                period.id.target.to_string(),
+                period.labels.get("rack").cloned().unwrap_or_default(),
+            ))
+            .or_default();
+        *sums = [
+            sums[0] + up / 1_000,
+            sums[1] + down / 1_000,
+            sums[2] + maintenance / 1_000,
+        ];
+    });
+    counts.retain(|_, sums| *sums != [0; 3]);
+    counts
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn report_equals_the_truth(steps in prop::collection::vec((0_u8..10, 0..HOSTS), 40), since in 0_usize..20, until in 21_usize..=42) {
+        let mut seconds = vec![Truth::default()];
+        for step in steps {
+            seconds.push(seconds[seconds.len() - 1].after(step));
+        }
+        seconds.push(Truth { is_monitor_stopped: false, ..seconds[40] });
+        let mut expected = Counts::new();
+        for truth in seconds[since..until].iter().filter(|truth| !truth.is_monitor_stopped) {
+            let switch = truth.hosts[0];
+            for (number, host) in truth.hosts.iter().enumerate().filter(|(_, host)| !host.is_removed) {
+                let is_planned = host.is_in_maintenance || switch.is_broken && switch.is_in_maintenance;
+                let column = if is_planned { 2 } else { usize::from(host.is_broken || switch.is_broken) };
+                expected.entry((number.to_string(), host.rack.to_string())).or_default()[column] += 1;
+            }
+        }
+        let storage = tempfile::tempdir().unwrap();
+        let folder = storage.path().join("events");
+        let live = record(&seconds, &folder);
+        prop_assert_eq!(report(&live, &folder, since..until, seconds.len()), expected);
+    }
+}
+
+#[test]
+fn removed_host_keeps_its_outage_in_a_history_without_a_roster() {
+    let broken = Truth::default().after((0, 1));
+    for last in [broken.after((6, 1)), broken.after((8, 0))] {
+        let seconds = [Truth::default(), broken, broken, last, broken.after((6, 1))];
+        let storage = tempfile::tempdir().unwrap();
+        let folder = storage.path().join("events");
+        let live = record(&seconds, &folder);
+        fs::remove_dir_all(roster::folder(&folder)).unwrap();
+        assert_eq!(
+            report(&live, &folder, 0..5, 5)[&("1".to_owned(), String::new())],
+            [1, 2, 0]
+        );
+    }
+}
+
+#[test]
+fn causes_that_cut_hosts_off_are_recognised() {
+    let failures = [
+        FailureScope::Interface,
+        FailureScope::Gateway,
+        FailureScope::Group,
+    ]
+    .map(|scope| {
+        Cause::MassFailure(
+            MassFailure {
+                scope,
+                name: "a".into(),
+                hosts: 9,
+                silent: Vec::new(),
+                since: Moment(0),
+            }
+            .to_string()
+            .into(),
+        )
+    });
+    let others = [
+        Cause::Behind("tor-1".into()),
+        Cause::Behind("".into()),
+        Cause::MassFailure("".into()),
+    ];
+    assert!(
+        failures
+            .iter()
+            .chain(&others)
+            .all(|cause| is_cut_off(&cause.to_string()))
+    );
+    assert!(
+        [
+            Cause::PingsUnsent,
+            Cause::NameUnresolved,
+            Cause::TooFewHeard(1, 3)
+        ]
+        .iter()
+        .all(|cause| !is_cut_off(&cause.to_string()))
+    );
+}

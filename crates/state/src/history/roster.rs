@@ -1,0 +1,363 @@
+//! Which targets the monitor had at which time, with their labels, and which were in maintenance. Events cannot tell that: a healthy
+//! target has none. Times are in ms since the Unix epoch.
+//!
+//! Each of the two [`Book`]s has a file with its open spans, which is replaced. Spans that end are appended to a journal of two files.
+
+use std::{
+    collections::{BTreeMap, HashSet},
+    fmt::Write as _,
+    fs::{self, File},
+    io::{self, Read as _, Write as _},
+    os::unix::fs::OpenOptionsExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
+use heartprobe_core::fleet::{Fleet, TargetId, label_texts};
+use heartprobe_sys::{
+    clock,
+    files::{remove_unfinished, replace, set_aside},
+    threads,
+};
+use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use tokio::time::sleep;
+
+use super::{
+    HistoryFolder, millis,
+    record::{frame, unframe},
+};
+use crate::{maintenance::TargetsInMaintenance, snapshot::Live};
+
+/// The name of its folder, beside that of the events.
+const FOLDER: &str = "roster";
+
+/// The older file first. The number in a name is the format.
+const JOURNAL: [&str; 2] = ["older.1", "newer.1"];
+
+/// How often changes are looked for, and the pause after one as a multiple of the time that it took.
+const INTERVAL: Duration = Duration::from_millis(250);
+const PAUSE: u32 = 19;
+
+/// How long to wait for a disk that failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What a span says of its targets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Book {
+    /// They were probed, and had these labels.
+    Members,
+    /// They were in maintenance.
+    Maintenance,
+}
+
+/// Targets of one group, in a period.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Span {
+    pub book: Book,
+    /// 0: since before there was a roster.
+    pub since: u64,
+    /// `u64::MAX` while it is open.
+    pub until: u64,
+    pub group: String,
+    pub labels: BTreeMap<String, String>,
+    /// A name on each line.
+    pub targets: String,
+}
+
+/// The file of a book.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct OpenSpans {
+    /// When the book was begun.
+    pub begun: u64,
+    pub spans: Vec<Span>,
+}
+
+/// What a book should say now.
+#[derive(Clone)]
+pub(super) struct Present {
+    pub fleet: Arc<Fleet>,
+    /// Set for [`Book::Maintenance`].
+    pub maintenance: Option<Arc<TargetsInMaintenance>>,
+}
+
+impl Present {
+    /// Returns that of each book.
+    pub fn of(fleet: &Arc<Fleet>, maintenance: &Arc<TargetsInMaintenance>) -> [Self; 2] {
+        [None, Some(maintenance.clone())].map(|maintenance| Self {
+            fleet: fleet.clone(),
+            maintenance,
+        })
+    }
+
+    const fn book(&self) -> Book {
+        if self.maintenance.is_some() {
+            Book::Maintenance
+        } else {
+            Book::Members
+        }
+    }
+
+    fn file(&self, folder: &Path) -> PathBuf {
+        folder.join(if self.maintenance.is_some() {
+            "maintenance.1"
+        } else {
+            "members.1"
+        })
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        match (&self.maintenance, &other.maintenance) {
+            (Some(one), Some(other)) => {
+                Arc::ptr_eq(one, other) || one.is_empty() && other.is_empty()
+            }
+            _ => Arc::ptr_eq(&self.fleet, &other.fleet),
+        }
+    }
+
+    /// Returns the group and the set of labels of a target, if it belongs in the book.
+    fn class(&self, index: TargetIndex) -> Option<(u32, u32)> {
+        let target = self.fleet.target(index)?;
+        let group = self.fleet.class_of(target).group;
+        self.maintenance
+            .as_ref()
+            .map_or(Some((group, target.labels)), |all| {
+                all.contains_key(&index).then_some((group, 0))
+            })
+    }
+
+    fn labels(&self, index: TargetIndex) -> BTreeMap<String, String> {
+        let target = self
+            .fleet
+            .target(index)
+            .filter(|_| self.maintenance.is_none());
+        target
+            .map(|target| label_texts(self.fleet.all_labels_of(target)))
+            .unwrap_or_default()
+    }
+
+    /// Brings a book up to date at `now`. Returns it, the spans that have ended, and whether anything has changed.
+    pub fn update(&self, open: Option<OpenSpans>, now: u64) -> (OpenSpans, Vec<Span>, bool) {
+        let since = if open.is_none() && self.maintenance.is_none() {
+            0
+        } else {
+            now
+        };
+        let is_first = open.is_none();
+        let mut open = open.unwrap_or(OpenSpans {
+            begun: now,
+            spans: Vec::new(),
+        });
+        let (mut is_known, mut ended) = (vec![false; self.fleet.targets.len()], Vec::new());
+        for span in &mut open.spans {
+            let (group, mut same_labels, mut left): (Arc<str>, _, _) =
+                ((*span.group).into(), HashSet::new(), String::new());
+            for name in std::mem::take(&mut span.targets).lines() {
+                let index = self.fleet.find(&TargetId {
+                    group: group.clone(),
+                    target: name.into(),
+                });
+                let stays = index.filter(|&index| {
+                    let class = self.class(index);
+                    class.is_some()
+                        && (same_labels.contains(&class)
+                            || self.labels(index) == span.labels && same_labels.insert(class))
+                });
+                if let Some(index) = stays {
+                    is_known[index.get()] = true;
+                }
+                if stays.is_some() {
+                    &mut span.targets
+                } else {
+                    &mut left
+                }
+                .extend([name, "\n"]);
+            }
+            if !left.is_empty() {
+                ended.push(Span {
+                    until: now,
+                    group: span.group.clone(),
+                    labels: span.labels.clone(),
+                    targets: left,
+                    ..*span
+                });
+            }
+        }
+        open.spans.retain(|span| !span.targets.is_empty());
+        let mut new = BTreeMap::new();
+        for (index, target) in self
+            .fleet
+            .iter()
+            .filter(|(index, _)| !is_known[index.get()])
+        {
+            let Some(class) = self.class(index) else {
+                continue;
+            };
+            let span = new.entry(class).or_insert_with(|| Span {
+                book: self.book(),
+                since,
+                until: u64::MAX,
+                group: self.fleet.group_of(target).name.to_string(),
+                labels: self.labels(index),
+                targets: String::new(),
+            });
+            // Writing to a string cannot fail.
+            let _ = writeln!(span.targets, "{}", target.label());
+        }
+        let has_changed = is_first || !new.is_empty() || !ended.is_empty();
+        open.spans.extend(new.into_values());
+        (open, ended, has_changed)
+    }
+
+    /// Reads the file of its book; `None` if there is no usable one.
+    pub fn read(&self, folder: &Path) -> io::Result<Option<OpenSpans>> {
+        Ok(read_frames(&self.file(folder))?.pop())
+    }
+
+    /// Records the changes at `now`. The journal takes up to `most` bytes.
+    pub fn record(&self, folder: &Path, most: u64, now: u64) -> io::Result<()> {
+        let (file, open) = (self.file(folder), self.read(folder)?);
+        fs::create_dir_all(folder)?;
+        remove_unfinished(&file);
+        if open.is_none() && file.exists() {
+            tracing::warn!(
+                "{} is damaged: it is set aside as {}, and reports may lack removed hosts or maintenance",
+                file.display(),
+                set_aside(&file)?.display()
+            );
+        }
+        let (open, ended, has_changed) = self.update(open, now);
+        // After a crash in between, a span ends twice. Readers count each moment once.
+        if !ended.is_empty() {
+            append(folder, ended, most)?;
+        }
+        if has_changed {
+            replace(&file, &encode(&open)?, 0o600)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// An entry of the journal.
+#[derive(Serialize, Deserialize)]
+enum JournalEntry {
+    Ended(Vec<Span>),
+    /// The spans that ended until then were dropped.
+    Dropped(u64),
+}
+
+fn encode(content: &impl Serialize) -> io::Result<Vec<u8>> {
+    let mut packed = DeflateEncoder::new(Vec::new(), Compression::fast());
+    packed.write_all(
+        &postcard::to_allocvec(content).map_err(|error| io::Error::other(error.to_string()))?,
+    )?;
+    frame(&packed.finish()?)
+}
+
+/// Returns the entries of a file that are not damaged.
+fn read_frames<T: DeserializeOwned>(file: &Path) -> io::Result<Vec<T>> {
+    let mut bytes = match fs::read(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        bytes => bytes?,
+    };
+    let decode = |frame: &mut [u8]| {
+        let mut content = Vec::new();
+        DeflateDecoder::new(unframe(frame)?)
+            .read_to_end(&mut content)
+            .ok()?;
+        postcard::from_bytes(&content).ok()
+    };
+    Ok(bytes
+        .split_inclusive_mut(|&byte| byte == 0)
+        .filter_map(decode)
+        .collect())
+}
+
+fn append(folder: &Path, ended: Vec<Span>, most: u64) -> io::Result<()> {
+    let [older, newer] = JOURNAL.map(|name| folder.join(name));
+    // A zero first, so that an entry that a crash cut off does not spoil the next.
+    let mut bytes = vec![0];
+    if fs::metadata(&newer).is_ok_and(|file| file.len() >= most / 2) {
+        if let Ok(written) = fs::metadata(&older).and_then(|file| file.modified()) {
+            bytes.extend(encode(&JournalEntry::Dropped(millis(written)))?);
+        }
+        fs::rename(&newer, older)?;
+    }
+    bytes.extend(encode(&JournalEntry::Ended(ended))?);
+    File::options()
+        .create(true)
+        .append(true)
+        .mode(0o600)
+        .open(newer)?
+        .write_all(&bytes)
+}
+
+/// Returns the spans that have ended after `since`, the oldest first, and from when on none is missing.
+pub(super) fn read_journal(folder: &Path, since: u64) -> io::Result<(Vec<Span>, u64)> {
+    let (mut spans, mut complete) = (Vec::new(), 0);
+    for name in JOURNAL {
+        for entry in read_frames(&folder.join(name))? {
+            match entry {
+                JournalEntry::Ended(ended) => {
+                    spans.extend(ended.into_iter().filter(|span| span.until > since));
+                }
+                JournalEntry::Dropped(until) => complete = until.max(complete),
+            }
+        }
+    }
+    Ok((spans, complete))
+}
+
+/// Returns its folder, given that of the events.
+pub(super) fn folder(events: &Path) -> PathBuf {
+    events.with_file_name(FOLDER)
+}
+
+/// Records every change of the fleet and of maintenance until it is dropped. The journal takes up to half as much as the events.
+pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
+    let keep = async |book: usize| {
+        let (mut recorded, mut is_logged): (Option<Present>, _) = (None, false);
+        loop {
+            sleep(INTERVAL).await;
+            // Before the fleet is read, which may be empty until the monitor is ready.
+            if !live.probers.is_ready() {
+                continue;
+            }
+            let (events, began) = (events.clone(), Instant::now());
+            let fleet = live.fleet.load_full();
+            let present = Present::of(&fleet, &live.maintenance.targets(&fleet))[book].clone();
+            if recorded
+                .as_ref()
+                .is_some_and(|before| before.is_same(&present))
+            {
+                // An earlier fleet is not kept in memory.
+                recorded = Some(present);
+                continue;
+            }
+            let (own, now) = (present.clone(), clock::unix_millis());
+            let written =
+                threads::run(move || own.record(&folder(&events.path), events.most / 2, now))
+                    .await
+                    .flatten();
+            if let Err(error) = &written
+                && !is_logged
+            {
+                tracing::warn!(
+                    "cannot record the roster: {error}; reports may lack removed hosts and maintenance. Check --storage.path"
+                );
+            }
+            is_logged = written.is_err();
+            recorded = written.is_ok().then_some(present);
+            sleep(if is_logged {
+                RETRY_INTERVAL
+            } else {
+                began.elapsed() * PAUSE
+            })
+            .await;
+        }
+    };
+    tokio::join!(keep(0), keep(1));
+}

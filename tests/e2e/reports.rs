@@ -1,0 +1,163 @@
+//! Availability reports of a fleet with sites and racks.
+
+use std::time::Duration;
+
+use heartprobe_tests::{
+    browser::Browser,
+    daemon::{Daemon, folder, heartprobe},
+    net::Net,
+    process::{Process, poll},
+    racks::{Racks, host, rack},
+    require_root,
+};
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::incidents::{FAST, json, printed, until_all_up, until_open};
+
+const WITHIN: Duration = Duration::from_secs(40);
+
+#[track_caller]
+fn row<'a>(report: &'a Value, list: &str, key: &str, name: &str) -> &'a Value {
+    let mut rows = report[list].as_array().unwrap().iter();
+    rows.find(|row| row[key] == name)
+        .unwrap_or_else(|| panic!("no {name} in {report:#}"))
+}
+
+#[test]
+fn report_tells_outages_from_maintenance_and_keeps_the_past() {
+    require_root!("chromium", "chromedriver");
+    let (net, files) = (Net::new(), folder());
+    let fleet = Racks::start(&net, 6, 8);
+    let config = fleet.configure(files.path()) + FAST;
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    until_all_up(&daemon, &fleet);
+    printed(
+        &net.monitor,
+        "maintenance add tor-r01 --for 1h --reason firmware",
+    );
+    let is_recorded = || {
+        (json(&daemon, "report?group=switch")["total"]["maintenance_seconds"].as_f64()? > 0.0)
+            .then_some(())
+    };
+    poll(WITHIN, is_recorded).unwrap();
+    for number in [0, 1] {
+        fleet.kill(&rack(number));
+    }
+    until_open(&daemon, &["down rack=r00"]);
+    daemon.until("both racks are cut off", WITHIN, |scrape| {
+        scrape.sum("heartprobe_targets", &[("state", "unknown")]) == 16
+    });
+    for number in [0, 1] {
+        fleet.revive(&rack(number));
+    }
+    until_open(&daemon, &[]);
+    until_all_up(&daemon, &fleet);
+
+    let report = json(&daemon, "report?by=rack&objective=99.9");
+    let [broken, planned, well] =
+        ["r00", "r01", "r02"].map(|rack| row(&report, "zones", "zone", rack));
+    let behind = row(&report, "targets", "target", &host(0, 1));
+    assert_eq!(
+        [&behind["cause"], &behind["outages"]],
+        [&Value::from("behind tor-r00, which is dead"), &1.into()]
+    );
+    assert!(
+        broken["outages"] == 9 && broken["budget_left"].as_f64() < Some(0.0),
+        "{broken:#}"
+    );
+    assert!(
+        planned["maintenance_seconds"].as_f64() > Some(0.0)
+            && planned["down_seconds"].as_f64() < broken["down_seconds"].as_f64()
+    );
+    assert!(
+        well["availability"] == 1.0
+            && well["budget_left"] == 1.0
+            && well["observed"].as_f64() < Some(0.01),
+        "{well:#}"
+    );
+    assert!(
+        report["missing"]
+            .as_str()
+            .unwrap()
+            .contains(" of 30 days; it has no record from ")
+    );
+    assert_eq!(report["incidents"][0]["incident"]["scope"], "rack=r00");
+    assert_eq!(
+        json(&daemon, "report?label=site%3Dfra")["incidents"],
+        serde_json::json!([])
+    );
+
+    // The group of the host is renamed while the monitor is stopped.
+    daemon.configure(&config.replace("name: web", "name: www"));
+    let daemon = daemon.restart(Signal::TERM);
+    until_all_up(&daemon, &fleet);
+    let later = json(&daemon, "report?label=rack%3Dr00");
+    let [web, www] = ["web", "www"].map(|group| row(&later, "groups", "group", group));
+    assert_eq!(
+        [&web["targets"], &web["outages"], &www["outages"]],
+        [2, 2, 0]
+    );
+    assert_eq!(
+        row(&later, "targets", "target", &host(0, 1))["down_seconds"],
+        behind["down_seconds"]
+    );
+
+    let month = &report["until"].as_str().unwrap()[..7];
+    let text = printed(
+        &net.monitor,
+        &format!("report --month {month} --time-zone UTC --by site --objective 99.9%"),
+    );
+    assert!(
+        text.starts_with(&format!("{month}-01T00:00:00Z to "))
+            && text.contains("\nams ")
+            && text.contains("rack=r00: "),
+        "{text}"
+    );
+    let browser = Browser::start(&net.monitor);
+    browser.open(&format!("http://{}/report", Daemon::web()));
+    browser.until("document.body.innerText.includes('Incidents that cost the most')");
+    browser.write("input[name=by]", "site\u{E007}");
+    browser.until("location.search === '?by=site' && document.body.innerText.includes('By site')");
+}
+
+#[test]
+fn csv_has_all_rows() {
+    require_root!();
+    let net = Net::new();
+    let _reflector = Process::start(&net.fleet, heartprobe().arg("reflect"));
+    let config = format!(
+        "{FAST}groups: [{{name: web, targets: [198.19.0.0/21], mass_failure: off, retries: off}}]"
+    );
+    let daemon = Daemon::run(&net.monitor, &config);
+    let until = |state| {
+        daemon.until(state, WITHIN, |scrape| {
+            scrape.sum("heartprobe_targets", &[("state", state)]) == 2_046
+        })
+    };
+    until("up");
+    net.fleet
+        .ip("route add blackhole 198.19.0.0/21 table local");
+    until("dead");
+    assert_eq!(
+        printed(&net.monitor, "report --csv").lines().count(),
+        2 + 2_046
+    );
+    assert_eq!(
+        printed(&net.monitor, "report --csv --limit 5")
+            .lines()
+            .count(),
+        2 + 5
+    );
+    let deaths = || {
+        printed(&net.monitor, "events --csv --state dead")
+            .lines()
+            .filter(|line| line.contains(",critical,dead,"))
+            .count()
+    };
+    assert!(
+        poll(WITHIN, || (deaths() == 2_046).then_some(())).is_some(),
+        "{}",
+        deaths()
+    );
+}
