@@ -15,10 +15,13 @@ use serde_json::Value;
 const AXE: &str = "../target/tools/axe/node_modules/axe-core/axe.min.js";
 
 /// Each view, with a text that it has when all is there.
-const VIEWS: [(&str, &str); 6] = [
+const VIEWS: [(&str, &str); 9] = [
     ("", "target=test/198.19.0.9"),
     ("incidents", "target=test/198.19.0.9"),
     ("services", "postgres"),
+    ("jobs", "backup"),
+    ("maintenance", "patches"),
+    ("report", "By group"),
     ("monitor", "it can judge all hosts"),
     ("cluster", "mon-1"),
     ("targets/test/198.19.0.1", "Last pings"),
@@ -50,7 +53,7 @@ fn every_view_is_accessible() {
     let config = silent.replace(
         "late_after:",
         "services: [postgres], session_timeout: 1s, late_after:",
-    );
+    ) + "\njobs: [{name: backup, every: 1d}]\nmaintenance: [{name: patches, hosts: group=db, cron: '@weekly', duration: 1h}]";
     let [first, second] = [0, 1].map(|number| {
         let config = configure(number, &cluster.addresses(), &config);
         cluster.start_by(heartprobe(), number, &config)

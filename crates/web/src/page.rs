@@ -51,8 +51,10 @@ const FILES: &[(&str, &str)] = files![
     "icon.svg",
     "incident.js",
     "incidents.js",
+    "jobs.js",
     "layout.js",
     "main.js",
+    "maintenance.js",
     "map.js",
     "monitor.js",
     "navigation.js",
@@ -61,6 +63,7 @@ const FILES: &[(&str, &str)] = files![
     "paint.js",
     "pings.js",
     "refresh.js",
+    "report.js",
     "services.js",
     "smoke.js",
     "smoke-plot.js",
@@ -88,6 +91,9 @@ pub(super) fn router() -> Router<Arc<WebState>> {
         .route("/services", get(async || index("services", "./")))
         .route("/incidents", get(async || index("incidents", "./")))
         .route("/incidents/{id}", get(async || index("incident", "../")))
+        .route("/jobs", get(async || index("jobs", "./")))
+        .route("/maintenance", get(async || index("maintenance", "./")))
+        .route("/report", get(async || index("report", "./")))
         .route("/monitor", get(async || index("monitor", "./")))
         .route("/cluster", get(async || index("cluster", "./")))
         .route(

@@ -11,7 +11,7 @@ const ask = lastEvents(20);
 
 /** Asks for the last changes of all hosts or of a group. */
 export function askChanges({ group }) {
-    return ask({ group });
+    return ask({ group, maintenance: true });
 }
 
 /** Lists changes. */
@@ -23,6 +23,11 @@ export function showChanges(events) {
 }
 
 function row({ time, group, target, service, from, to, cause }) {
+    if (!group) {
+        const hosts = element('a', { href: addressOf({ page: 'maintenance' }) }, target);
+        const cells = [hosts, cause.split(/[,:]/)[0], since({ since: time })];
+        return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
+    }
     const name = element('a', { href: addressOf({ group, target }) }, service ? `${target} ${service}` : target);
     const cells = [name, from === to ? 'traced' : to ? stateMark(to) : 'removed', since({ since: time })];
     return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));

@@ -19,7 +19,7 @@ const TIME = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric'
 const [headlines, page] = ['#headlines', '#page'].map((selector) => document.querySelector(selector));
 
 /** @typedef {{ id: string, kind: string, scope: string, severity: string, affected: number, peak: number, total: number, cause: string,
- *     measurement: ?string, labels: Record<string, string>, since: string, until: ?string, ended: ?string }} Incident */
+ *     measurement: ?string, summary: string, labels: Record<string, string>, since: string, until: ?string, ended: ?string }} Incident */
 
 /**
  * Returns a mark with the severity of an incident, or that it is over.
@@ -36,7 +36,10 @@ export function severityMark({ severity, until, ended }) {
  * @param {Incident} incident
  * @returns {string}
  */
-export function symptom({ kind, scope, affected, peak, total, cause, measurement, labels, until }) {
+export function symptom({ kind, scope, affected, peak, total, cause, measurement, labels, until, summary }) {
+    if (kind === 'job') {
+        return summary.replace(/; resolved at .*/, '');
+    }
     const isSingle = /^(target|service)=/.test(scope) && peak <= 1;
     const words = {
         zombie: 'alive but not serving',
@@ -81,7 +84,7 @@ export function showHeadlines(incidents) {
     const lasting = [...incidents].sort((one, other) => Boolean(one.until) - Boolean(other.until));
     const item = (incident) =>
         element('li', {}, severityMark(incident), element('span', {}, incidentLink(incident), ' ', symptom(incident)), since(incident));
-    const items = lasting.slice(0, HEADLINES).map((incident) => [[incident.id, incident.affected].join(), () => item(incident)]);
+    const items = lasting.slice(0, HEADLINES).map((incident) => [[incident.id, incident.affected, incident.summary].join(), () => item(incident)]);
     const more = incidents.length - HEADLINES;
     if (more > 0) {
         const link = () => element('a', { href: addressOf({ page: 'incidents' }) }, `${number(more)} more open`);

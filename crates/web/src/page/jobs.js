@@ -1,0 +1,124 @@
+// The view of jobs: all with their state, or one with its last runs.
+
+import { addressOf } from './address.js';
+import { ask } from './api.js';
+import { list, table } from './table.js';
+import { duration, element, milliseconds, showParts } from './text.js';
+
+/** How many are listed. */
+const LISTED = 500;
+
+/** The state of a host whose colour each state has. */
+const COLOURS = { pending: 'pending', ok: 'up', running: 'pending', failed: 'dead', missed: 'dead', overrun: 'critical' };
+
+const TIME = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium', hourCycle: 'h23' });
+
+const page = document.querySelector('#page');
+
+/** @typedef {{ started: ?string, ended: ?string, duration_seconds: ?number, succeeded: ?boolean, exit_status: ?number }} Run */
+/** @typedef {{ id: string, state: string, fault: ?string, schedule: string, due: string, last_success: ?string,
+ *     usual_seconds: ?number, runs: Run[] }} Job */
+
+/**
+ * Asks for the jobs of a view.
+ * @param {{ job: string }} view
+ * @returns {Promise<{ jobs: Job[], next: ?string }>}
+ */
+export function load({ job }) {
+    return ask('jobs', { name: job, limit: LISTED });
+}
+
+/**
+ * Shows what was answered.
+ * @param {{ jobs: Job[], next: ?string }} answer
+ * @param {{ job: string }} view
+ */
+export function show({ jobs, next }, view) {
+    if (view.job && jobs.length === 1) {
+        showOne(jobs[0]);
+        return;
+    }
+    const columns = ['State', 'Job', 'Schedule', 'Last runs', 'Due', 'Fault'];
+    const row = (job) => [mark(job), link(job), job.schedule, strip(job.runs), time(job.due), job.fault ?? ''];
+    const none = view.job ? 'There is no such job.' : 'No job is configured.';
+    const note = jobs.length === 0 ? none : next ? `These are the first ${LISTED}, those with a fault first.` : '';
+    const faults = jobs.filter(({ fault }) => fault).length;
+    showParts(page, [
+        ['all', () => element('h1', {}, 'Jobs')],
+        [jobs, () => table(`${faults} of ${jobs.length} with a fault`, columns, jobs.map(row))],
+        [note, () => element('p', { className: 'note' }, note)],
+    ]);
+}
+
+/** @param {Job} job */
+function showOne(job) {
+    const facts = [
+        ['Schedule', job.schedule],
+        ['Due', time(job.due)],
+        ['Last success', time(job.last_success)],
+        ['Usually takes', took(job.usual_seconds)],
+    ];
+    const row = (run) => [result(run), time(run.started), time(run.ended), took(run.duration_seconds)];
+    showParts(page, [
+        [job.id, () => element('h1', {}, job.id, ' ', element('a', { href: addressOf({ page: 'jobs' }) }, 'show all'))],
+        [job, () => element('p', { className: 'verdict' }, mark(job), job.fault ? `: ${job.fault}` : '')],
+        [job, () => list(facts)],
+        [job.runs, () => table('Last runs', ['Result', 'Started', 'Ended', 'Took'], job.runs.map(row))],
+    ]);
+}
+
+/**
+ * @param {Job} job
+ * @returns {HTMLElement}
+ */
+function mark({ state }) {
+    return element('span', { className: `state ${COLOURS[state]}` }, state);
+}
+
+/**
+ * @param {Job} job
+ * @returns {HTMLElement}
+ */
+function link({ id }) {
+    return element('a', { href: addressOf({ page: 'jobs', job: id }) }, id);
+}
+
+/**
+ * @param {Run} run
+ * @returns {HTMLElement}
+ */
+function result({ succeeded, exit_status: status }) {
+    const failed = status ? `failed with status ${status}` : 'failed';
+    const [colour, text] = succeeded === null ? ['pending', 'no end yet'] : succeeded ? ['up', 'succeeded'] : ['dead', failed];
+    return element('span', { className: `state ${colour}` }, text);
+}
+
+/**
+ * Returns a square for each run, the newest last.
+ * @param {Run[]} runs
+ * @returns {HTMLElement}
+ */
+function strip(runs) {
+    const square = (run) => {
+        const { className, textContent } = result(run);
+        return element('span', { className, title: `${time(run.started ?? run.ended)}: ${textContent}` });
+    };
+    const ariaLabel = `${runs.filter(({ succeeded }) => succeeded).length} of ${runs.length} succeeded`;
+    return element('span', { className: 'runs', role: 'img', ariaLabel }, ...runs.map(square).reverse());
+}
+
+/**
+ * @param {?string} text
+ * @returns {string}
+ */
+function time(text) {
+    return text ? TIME.format(new Date(text)) : '';
+}
+
+/**
+ * @param {?number} seconds
+ * @returns {string}
+ */
+function took(seconds) {
+    return seconds === null ? '' : seconds < 1 ? milliseconds(seconds) : duration(seconds);
+}

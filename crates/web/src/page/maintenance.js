@@ -1,0 +1,55 @@
+// The view of maintenance: what holds now, and what is planned.
+
+import { addressOf } from './address.js';
+import { ask } from './api.js';
+import { table } from './table.js';
+import { element, number, showParts } from './text.js';
+
+const TIME = new Intl.DateTimeFormat(undefined, {
+    weekday: 'short',
+    month: 'short',
+    day: 'numeric',
+    hour: '2-digit',
+    minute: '2-digit',
+    hourCycle: 'h23',
+});
+
+const COLUMNS = ['Hosts', 'Targets', 'From', 'Until', 'Repeats', 'Reason', 'Id'];
+
+const page = document.querySelector('#page');
+
+/** @typedef {{ id: string, hosts: string, targets: number, first: { group: string, target: string }[], since: string, until: string,
+ *     reason: string, planned: boolean, cron: ?string, time_zone: ?string }} Window */
+
+/**
+ * Asks for all windows.
+ * @returns {Promise<Window[]>}
+ */
+export function load() {
+    return ask('maintenance', { planned: true });
+}
+
+/**
+ * Shows them.
+ * @param {Window[]} windows
+ */
+export function show(windows) {
+    const part = (title, wanted) => [wanted, () => table(title, COLUMNS, wanted.map(row))];
+    const note = windows.length === 0 ? 'No maintenance holds or is planned. To add some: heartprobe maintenance add --help' : '';
+    showParts(page, [
+        [0, () => element('h1', {}, 'Maintenance')],
+        part('Now', windows.filter(({ planned }) => !planned)),
+        part('Planned', windows.filter(({ planned }) => planned)),
+        [note, () => element('p', { className: 'note' }, note)],
+    ]);
+}
+
+/**
+ * @param {Window} window
+ * @returns {(string | HTMLElement)[]}
+ */
+function row({ id, hosts, targets, first, since, until, reason, cron, time_zone: zone }) {
+    const address = addressOf(targets === 1 ? first[0] : { label: hosts });
+    const times = [since, until].map((time) => element('time', { dateTime: time, title: time }, TIME.format(new Date(time))));
+    return [element('a', { href: address }, hosts), number(targets), ...times, cron ? `${cron} (${zone})` : '', reason, id];
+}

@@ -1,0 +1,167 @@
+// The availability report, as a view that prints well.
+
+import { addressOf, go } from './address.js';
+import { ask } from './api.js';
+import { incidentLink, symptom } from './incidents.js';
+import { list, table } from './table.js';
+import { duration, element, number, showParts } from './text.js';
+
+/** How many hosts are listed. */
+const LISTED = 20;
+
+/** A report reads the whole history, so it is asked for again only after this time, ms. */
+const FRESH = 60_000;
+
+/** The fields of the form: the parameter of the address, the label, and an example. */
+const FIELDS = [
+    ['month', 'Month', 'YYYY-MM'],
+    ['zone', 'Time zone', ''],
+    ['label', 'Hosts', 'site=fra'],
+    ['by', 'Sum by', 'site'],
+    ['objective', 'Objective in %', '99.9'],
+];
+
+const LOCAL_ZONE = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+
+const page = document.querySelector('#page');
+
+let last = { view: null, asked: 0, answer: null };
+
+/** @typedef {{ availability: ?number, outages: number, down_seconds: number, longest_outage_seconds: number, maintenance_seconds: number,
+ *     observed: ?number, budget_left: ?number, budget_left_seconds: ?number, cause: ?string }} Times */
+
+/**
+ * @param {Record<string, string>} view
+ * @returns {Record<string, string>}
+ */
+function parameters({ month, zone, group, label, by, objective, since, until }) {
+    const period = month ? { month } : { since, until };
+    return { ...period, time_zone: zone || LOCAL_ZONE, group, label, by, objective };
+}
+
+/**
+ * Asks for the report of a view. A mistake in the form is shown beside the form, so that it can be corrected.
+ * @param {Record<string, string>} view
+ * @returns {Promise<object>}
+ */
+export async function load(view) {
+    if (last.view !== view || Date.now() - last.asked > FRESH) {
+        const answer = await ask('report', { ...parameters(view), limit: LISTED }).catch((error) => {
+            if (error.cause !== 400) {
+                throw error;
+            }
+            return { mistake: error.message };
+        });
+        last = { view, asked: Date.now(), answer };
+    }
+    return last.answer;
+}
+
+/**
+ * Shows the report.
+ * @param {object} report
+ * @param {Record<string, string>} view
+ */
+export function show(report, view) {
+    showParts(page, [
+        [view.month, () => element('h1', {}, view.month ? `Availability in ${view.month}` : 'Availability')],
+        [location.href, () => form(view)],
+        [report, () => (report.mistake ? element('p', { role: 'alert' }, report.mistake) : content(report, view))],
+    ]);
+}
+
+/**
+ * @param {Record<string, string>} view
+ * @returns {HTMLElement}
+ */
+function form(view) {
+    const field = ([name, text, example]) =>
+        element('label', {}, text, element('input', { name, value: view[name], placeholder: example || LOCAL_ZONE, spellcheck: false }));
+    const csv = new URL('api/v1/report?format=csv', document.baseURI);
+    for (const [name, value] of Object.entries(parameters(view)).filter(([, value]) => value)) {
+        csv.searchParams.set(name, value);
+    }
+    const onsubmit = (event) => {
+        event.preventDefault();
+        const address = addressOf({ page: 'report', group: view.group });
+        for (const [name, value] of [...new FormData(event.target)].filter(([, value]) => value.trim())) {
+            address.searchParams.set(name, value.trim());
+        }
+        go(address);
+    };
+    const actions = [
+        element('button', {}, 'Show'),
+        element('button', { type: 'button', onclick: () => print() }, 'Print'),
+        element('a', { href: csv, download: 'availability.csv' }, 'All rows as CSV'),
+    ];
+    return element('form', { className: 'report-form', onsubmit }, ...FIELDS.map(field), ...actions);
+}
+
+/**
+ * @param {object} report
+ * @param {Record<string, string>} view
+ * @returns {HTMLElement}
+ */
+function content({ since, until, time_zone: timeZone, missing, objective, total, target_count: count, zones, groups, targets, incidents }, view) {
+    const time = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short', hourCycle: 'h23', timeZone });
+    const goal = objective ? `, against an objective of ${objective} %` : '';
+    const facts = [
+        ['Period', `${time.format(new Date(since))} to ${time.format(new Date(until))}, ${timeZone}`],
+        ['Hosts', [number(count), view.group && `in ${view.group}`, view.label && `with ${view.label}`].filter(Boolean).join(' ')],
+        ['Observed', percent(total.observed)],
+        ['Missing', missing],
+        ['Budget left', budget(total)],
+    ];
+    const columns = ['Available', 'Outages', 'Down', 'Maintenance', ...(objective ? ['Budget left'] : []), 'Longest outage'];
+    const row = (name, times) => [
+        name,
+        percent(times.availability),
+        number(times.outages),
+        lasted(times.down_seconds),
+        lasted(times.maintenance_seconds),
+        ...(objective ? [budget(times)] : []),
+        times.cause ? `${lasted(times.longest_outage_seconds)}: ${times.cause}` : '',
+    ];
+    const host = ({ group, target }) => element('a', { href: addressOf({ group, target }) }, target);
+    const cost = ({ incident, host_seconds: seconds }) => [incidentLink(incident), symptom(incident), time.format(new Date(incident.since)), lasted(seconds)];
+    const down = targets.filter((target) => target.down_seconds > 0);
+    return element(
+        'div',
+        { className: 'report' },
+        element('p', { className: 'verdict' }, element('b', {}, percent(total.availability)), ` available${goal}`),
+        list(facts),
+        table(`By ${view.by}`, [view.by, ...columns], zones.map((zone) => row(zone.zone || '(none)', zone))),
+        table('By group', ['Group', ...columns], groups.map((group) => row(group.group, group))),
+        table('Incidents that cost the most', ['Scope', 'What', 'Began', 'Host time'], incidents.map(cost)),
+        table('Hosts that were down for longest', ['Host', ...columns], down.map((target) => row(host(target), target))),
+        element('p', { className: 'note' }, 'Times are summed over hosts. Maintenance and time without a record do not count.'),
+    );
+}
+
+/**
+ * Returns a percentage that is 100 only if nothing is missing.
+ * @param {?number} fraction
+ * @returns {string}
+ */
+function percent(fraction) {
+    return fraction === null ? '–' : `${(Math.floor(fraction * 100_000) / 1_000).toFixed(3)} %`;
+}
+
+/**
+ * @param {number} seconds
+ * @returns {string}
+ */
+function lasted(seconds) {
+    return seconds > 0 ? duration(seconds) : '–';
+}
+
+/**
+ * @param {Times} times
+ * @returns {string}
+ */
+function budget({ budget_left: left, budget_left_seconds: seconds }) {
+    if (left === null) {
+        return '';
+    }
+    return left < 0 ? `exceeded by ${duration(-seconds)}` : `${Math.floor(left * 100)} % (${duration(seconds)})`;
+}
