@@ -52,5 +52,5 @@ services:
 #  - {name: postgres, check: {tcp: "127.0.0.1:5432"}}
 #  - {name: cron, check: {process: cron}}
 #  - {name: sshd, check: {pid_file: /run/sshd.pid}}
-#  - {name: backup, check: {file: {path: /var/lib/backup/stamp, fresh: 26h}}, interval: 1m}
+#  - {name: queue, check: {file: {path: /var/lib/queue/stamp, fresh: 5m}}, interval: 1m}
 #  - {name: shop, check: {command: [curl, -fsS, "https://shop.example.org/"]}, interval: 30s, timeout: 10s}

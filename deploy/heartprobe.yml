@@ -45,7 +45,7 @@ groups:
   - name: web
     interval: 1s          # any key of defaults
     labels: {dc: ams}     # further labels of its metrics
-#    services: [agent, {name: backup, session_timeout: 26h, beat_interval: 1h}]
+#    services: [agent, {name: queue, session_timeout: 5m, beat_interval: 1m}]
 #    session_timeout: 15s  # without a heartbeat for so long a service is dead, and its host a zombie
 #    pings: on             # off: judged only by heartbeats, for hosts that cannot be pinged
     targets:
@@ -64,3 +64,11 @@ groups:
     overrides:            # for some of its targets; the last match wins
       - {match: 198.51.100.128/25, late_after: 50ms}
       - {match: 198.51.100.200, dead_after: 10}
+
+# Backups and cron jobs: docs/jobs.md
+#jobs:
+#  - {name: backup, host: web-4, cron: "0 2 * * *", grace: 10m, max_duration: 3h}
+
+# Recurring maintenance: docs/operating.md
+#maintenance:
+#  - {name: patches, hosts: group=web, cron: "0 2 * * sun", duration: 2h}

@@ -71,6 +71,24 @@ tests:
       - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobeTargetZombie"}', value: 1}]}
       - {expr: *firing, eval_time: 3m}
 
+  - name: HeartprobeJobFailing
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="job", severity="critical", id="a1", since="02:20 UTC", url="http://a:9862/incidents/a1", scope="job=db-1/backup", total="1", cause="backup on db-1 failed with status 3", job_name="backup", target="db-1"}', values: '1x4 0x4'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobeJobFailing"}', value: 1}]}
+      - {expr: *firing, eval_time: 3m}
+    alert_rule_test:
+      - alertname: HeartprobeJobFailing
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {kind: 'job', severity: 'critical', id: 'a1', since: '02:20 UTC', url: 'http://a:9862/incidents/a1', scope: 'job=db-1/backup', total: '1', cause: 'backup on db-1 failed with status 3', job_name: 'backup', target: 'db-1'}
+            exp_annotations:
+              summary: 'backup on db-1 failed with status 3'
+              description: 'A job failed, did not start or runs too long. http://a:9862/incidents/a1'
+              runbook_url: 'http://a:9862/incidents/a1'
+
   - name: HeartprobeGroupLoss
     interval: 30s
     input_series:

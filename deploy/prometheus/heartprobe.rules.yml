@@ -39,6 +39,14 @@ groups:
           description: 'A service sends no heartbeats or reported a failure. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
+      - alert: HeartprobeJobFailing
+        expr: |
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="job"}[1d])) > 0
+        annotations:
+          summary: '{{ $labels.cause }}'
+          description: 'A job failed, did not start or runs too long. {{ $labels.url }}'
+          runbook_url: '{{ $labels.url }}'
+
       - alert: HeartprobeGroupLoss
         expr: |
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d])) > 0

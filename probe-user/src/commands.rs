@@ -5,6 +5,7 @@ mod agent;
 mod api;
 mod ask;
 mod beat;
+mod beat_urls;
 mod check_config;
 mod check_kernel;
 mod cluster;
@@ -14,6 +15,7 @@ mod generate;
 mod guard;
 mod incidents;
 mod init;
+mod jobs;
 mod keygen;
 mod maintenance;
 mod ping;
@@ -56,6 +58,7 @@ enum HeartprobeCommand {
     Reflect(reflect::ReflectArgs),
     Agent(agent::AgentArgs),
     Beat(beat::BeatArgs),
+    BeatUrls(beat_urls::BeatUrlsArgs),
     Guard(guard::GuardArgs),
     Demo(demo::DemoArgs),
     Simulate(heartprobe_simulate::SimulateArgs),
@@ -64,6 +67,7 @@ enum HeartprobeCommand {
     Status(status::StatusArgs),
     Incidents(incidents::IncidentsArgs),
     Targets(targets::TargetsArgs),
+    Jobs(jobs::JobsArgs),
     Events(events::EventsArgs),
     Report(report::ReportArgs),
     Ask(ask::AskArgs),
@@ -99,6 +103,8 @@ impl Cli {
             HeartprobeCommand::Reflect(args) => args.run(),
             HeartprobeCommand::Agent(args) => args.run(),
             HeartprobeCommand::Beat(args) => args.run(),
+            HeartprobeCommand::BeatUrls(args) => args.run(),
+            HeartprobeCommand::Jobs(args) => args.run(),
             HeartprobeCommand::Guard(args) => args.run(),
             HeartprobeCommand::Demo(args) => args.run(),
             HeartprobeCommand::Simulate(args) => args.run(),

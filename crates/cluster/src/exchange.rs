@@ -17,7 +17,7 @@ use std::{
 use anyhow::Context;
 use heartprobe_core::{heard_beat::HeardBeat, time::Moment};
 use heartprobe_state::{
-    incidents::IncidentBoard, maintenance::Maintenance, metrics::ClusterMetrics,
+    incidents::IncidentBoard, jobs::JobBoard, maintenance::Maintenance, metrics::ClusterMetrics,
     orders::SharedOrders,
 };
 use heartprobe_sys::{clock, threads};
@@ -36,6 +36,7 @@ use super::{
     discovery::Discovery,
     fleet_digest::FleetDigest,
     incidents::{self, AnnouncedIncidents},
+    jobs::{self, AnnouncedJobs},
     maintenance::{self, AnnouncedMaintenance},
     members::{MemberStatus, Members},
     orders,
@@ -101,6 +102,7 @@ impl Cluster {
         maintenance: Arc<Maintenance>,
         orders: Arc<SharedOrders>,
         incidents: Arc<IncidentBoard>,
+        jobs: Arc<JobBoard>,
         on_message: impl Fn(PeerMessage) + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let listener = listen(&membership)?;
@@ -134,6 +136,7 @@ impl Cluster {
             maintenance,
             orders,
             incidents,
+            jobs,
         };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -186,6 +189,7 @@ struct VoteExchange {
     maintenance: Arc<Maintenance>,
     orders: Arc<SharedOrders>,
     incidents: Arc<IncidentBoard>,
+    jobs: Arc<JobBoard>,
     broadcast: Mutex<Broadcast>,
     /// By monitor: there is something new to it.
     news: Vec<Notify>,
@@ -309,6 +313,7 @@ impl VoteExchange {
         let (mut told_orders, mut changed_orders) = (0, self.orders.follow());
         let (mut incidents, mut changed_incidents) =
             (AnnouncedIncidents::default(), self.incidents.follow());
+        let mut jobs = AnnouncedJobs::default();
         while keys.borrow_and_update()[0] == stream.key {
             let own = self.members.borrow()[self.membership.own].clone();
             if announced.as_ref() != Some(&own) {
@@ -318,6 +323,7 @@ impl VoteExchange {
                 announced = Some(own);
             }
             let mut news = maintenance.news(&self.maintenance, SystemTime::now());
+            news.extend(jobs.news(&self.jobs, &self.maintenance));
             changed_incidents.mark_unchanged();
             news.extend(incidents.news(&self.incidents, &self.maintenance));
             changed_orders.mark_unchanged();
@@ -452,6 +458,7 @@ impl VoteExchange {
             if let Some(heard) = maintenance::hear(message, &self.maintenance, SystemTime::now()) {
                 let offset = heard.context("invalid message")?;
                 incidents::hear(message, &self.incidents, clock::monotonic());
+                jobs::hear(message, &self.jobs, offset.unwrap_or(0));
                 if self.members.borrow()[from].clock_offset != offset {
                     self.update(from, |member| member.clock_offset = offset);
                 }

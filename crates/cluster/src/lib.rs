@@ -21,6 +21,7 @@ pub mod fleet_digest;
 pub mod gossip;
 mod handover;
 mod incidents;
+mod jobs;
 mod json_message;
 pub mod leader;
 mod maintenance;

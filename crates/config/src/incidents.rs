@@ -141,11 +141,16 @@ fn read_rule(
     let labels = get(entries, "labels").map_or_else(LabelSet::default, |node| {
         read_labels(node, &path.key("labels"), &[], problems)
     });
+    // A job has a severity of its own.
+    let of_hosts = IncidentKind::ALL
+        .into_iter()
+        .filter(|&kind| kind != IncidentKind::Job)
+        .map(|kind| (kind.name(), kind));
     let kinds = read_words(
         entries,
         "kinds",
         path,
-        &IncidentKind::ALL.map(|kind| (kind.name(), kind)),
+        &of_hosts.collect::<Vec<_>>(),
         problems,
     );
     let Some(severity) = get(entries, "severity") else {

@@ -7,6 +7,7 @@
 
 mod actions;
 mod budget;
+mod calendar;
 mod cluster;
 mod dns_sd;
 mod duplicates;
@@ -14,9 +15,11 @@ mod file_sd;
 mod groups;
 mod http_sd;
 mod incidents;
+mod jobs;
 pub mod labels;
 mod listed;
 mod listing;
+mod maintenance;
 mod overrides;
 mod parents;
 pub mod relabel;
@@ -26,6 +29,7 @@ mod settings;
 mod source;
 mod target;
 mod targets;
+mod tokens;
 mod transmit;
 
 use std::{mem, net::IpAddr, path, sync::Arc};
@@ -33,6 +37,7 @@ use std::{mem, net::IpAddr, path, sync::Arc};
 use heartprobe_actions::ActionRules;
 use heartprobe_core::fleet::{Class, Detail, Fleet, Group, LabelSet};
 use heartprobe_incidents::IncidentSettings;
+use heartprobe_state::{jobs::Job, maintenance::MaintenanceWindows};
 pub use heartprobe_yaml::problem::{Errors, Place};
 use heartprobe_yaml::{
     Entry, Node,
@@ -51,6 +56,7 @@ pub use self::{
     services::Beats,
     source::{TargetLists, TargetSource},
     target::{ConfiguredTarget, TargetHost},
+    tokens::BeatTokens,
     transmit::{EngineChoice, HookChoice, TransmitConfig},
 };
 use self::{groups::Groups, settings::ProbeSettings};
@@ -93,10 +99,16 @@ pub struct Config {
     pub actions: ActionRules,
     /// How verdicts become incidents.
     pub incidents: Arc<IncidentSettings>,
+    /// In the order of the file.
+    pub jobs: Vec<Arc<Job>>,
+    /// For heartbeats by HTTP.
+    pub tokens: BeatTokens,
+    /// Windows that recur.
+    pub maintenance: MaintenanceWindows,
 }
 
 /// The keys at the top of the file.
-const TOP_KEYS: [&str; 18] = [
+const TOP_KEYS: [&str; 21] = [
     "groups",
     "keys",
     "engine",
@@ -115,6 +127,9 @@ const TOP_KEYS: [&str; 18] = [
     "actions",
     "topology",
     "incidents",
+    "jobs",
+    "maintenance",
+    "url_secret_file",
 ];
 /// The keys of `metrics`.
 const METRICS_KEYS: [&str; 1] = ["detail"];
@@ -164,6 +179,9 @@ pub fn parse(text: &[u8], folder: &path::Path, problems: &mut Problems) -> Optio
         actions::read(node, folder, &groups.list, problems)
     });
     let incidents = incidents::read(entries, &groups.list, problems).into();
+    let (jobs, tokens) = jobs::read(entries, folder, problems);
+    let maintenance = get(entries, "maintenance")
+        .map_or_else(Arc::default, |node| maintenance::read(node, problems));
     duplicates::find_services(&groups.targets, &groups.classes, problems);
     let files = !groups.sources.is_empty();
     parents::check(
@@ -190,6 +208,9 @@ pub fn parse(text: &[u8], folder: &path::Path, problems: &mut Problems) -> Optio
         sources: groups.sources,
         actions,
         incidents,
+        jobs,
+        tokens,
+        maintenance,
     })
 }
 
@@ -209,6 +230,13 @@ fn read_groups(
     if let Some(node) = get(entries, "groups") {
         let path = Path::Top.key("groups");
         groups.read(node, &path, folder, &defaults, problems);
+    } else if get(entries, "jobs").is_some() {
+        // A fleet without any group counts as not loaded yet.
+        groups.list.push(Group {
+            name: "jobs".into(),
+            labels: LabelSet::default(),
+            gone: false,
+        });
     } else {
         let place = top.place.max(Place { line: 1, column: 1 });
         let what = "missing; a configuration needs at least one group of targets";

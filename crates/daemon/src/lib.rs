@@ -3,6 +3,7 @@
 
 #![forbid(unsafe_code)]
 
+mod beat_listener;
 mod changes;
 mod choice;
 mod discovery;
@@ -39,7 +40,7 @@ use heartprobe_state::{
     table::Table,
 };
 use heartprobe_sys::{
-    memory,
+    clock, memory,
     network::{self, NetworkFollower},
     resolve,
 };
@@ -47,7 +48,14 @@ use heartprobe_web::api::cluster::ClusterReader;
 use probe_common::siphash::Key;
 use tokio::sync::watch;
 
+pub use self::{
+    beat_listener::BeatListener,
+    choice::{FLOOD_FROM, NATIVE_FROM, RAW_FRAMES_FROM},
+    hops::Routing,
+    load::FleetLoad,
+};
 use self::{
+    beat_listener::BeatSecrets,
     changes::{Due, Progress},
     discovery::Discovery,
     hop_finder::{FleetRoutes, HopFinder},
@@ -58,11 +66,6 @@ use self::{
     restart_settings::RestartSettings,
     route::Router,
     scale::Scale,
-};
-pub use self::{
-    choice::{FLOOD_FROM, NATIVE_FROM, RAW_FRAMES_FROM},
-    hops::Routing,
-    load::FleetLoad,
 };
 use crate::sources::{Adoption, Listed};
 
@@ -79,6 +82,8 @@ pub struct Daemon {
     share: watch::Receiver<OwnShare>,
     /// The keys of the cluster, if this monitor belongs to one.
     cluster_keys: Option<watch::Sender<[Key; 2]>>,
+    /// For heartbeats by HTTP.
+    beat_secrets: watch::Sender<BeatSecrets>,
     due: Due,
     discovery: Discovery,
     detail: Option<Detail>,
@@ -163,18 +168,26 @@ impl Daemon {
         let (unknown_services, adoption) = Adoption::new(config.beats);
         let beats = BeatOptions {
             port: config.beats.port,
-            needed: services > 0 || config.beats.adopt > 0,
+            needed: services > 0 || config.beats.adopt > 0 || !config.jobs.is_empty(),
             kernel: pages.clone(),
             unknown_services,
         };
         let mut monitor =
             start_monitor(&config, &fleet, capacity, kernel.as_ref(), metrics, beats)?;
+        monitor
+            .live
+            .jobs
+            .configure(&config.jobs, clock::unix_millis());
         let cluster_keys = membership.as_ref().map(|cluster| cluster.keys.clone());
         let share = match membership {
             Some(membership) => monitor.join(&membership)?,
             None => watch::Sender::new(None).subscribe(),
         };
         monitor.set_trace(config.trace);
+        monitor
+            .live
+            .maintenance
+            .configure(config.maintenance.clone());
         monitor
             .live
             .incidents
@@ -210,6 +223,7 @@ impl Daemon {
             planner: Planner::start().context("starting the thread that plans the fleet")?,
             share,
             cluster_keys,
+            beat_secrets: watch::Sender::new(BeatSecrets::of(&config)),
             due: Due {
                 // The plan of the next fleet reports them.
                 sources: has_faults,
@@ -297,6 +311,15 @@ impl Daemon {
     /// Returns what scrapes read.
     pub fn exporter(&self) -> Exporter {
         self.monitor.exporter(self.kernel.clone())
+    }
+
+    /// Returns what receives heartbeats by HTTP.
+    pub fn beat_listener(&self) -> BeatListener {
+        BeatListener::new(
+            self.monitor.live.clone(),
+            self.beat_secrets.subscribe(),
+            self.monitor.members(),
+        )
     }
 
     /// Returns what is known of the cluster, if this monitor belongs to one.

@@ -11,7 +11,9 @@ use heartprobe_actions::ActionRules;
 use heartprobe_config::{self as config, Beats, ClusterConfig, Config, TargetSource};
 use heartprobe_core::fleet::{Adopted, Detail, Stage};
 use heartprobe_incidents::IncidentSettings;
+use heartprobe_state::{jobs::Job, maintenance::MaintenanceWindows};
 use heartprobe_sys::{
+    clock,
     systemd::{self, notify},
     threads,
 };
@@ -21,7 +23,8 @@ use sd_notify::NotifyState;
 use tokio::{sync::Semaphore, task::JoinHandle, time::timeout};
 
 use super::{
-    Daemon, changes::Progress, hop_finder::FleetRoutes, restart_settings::RestartSettings,
+    Daemon, beat_listener::BeatSecrets, changes::Progress, hop_finder::FleetRoutes,
+    restart_settings::RestartSettings,
 };
 
 /// The longest time for reading a configuration. With a million targets it takes seconds.
@@ -87,6 +90,9 @@ pub(super) struct NewSettings {
     sources: Vec<Arc<TargetSource>>,
     actions: ActionRules,
     incidents: Arc<IncidentSettings>,
+    jobs: Vec<Arc<Job>>,
+    beat_secrets: BeatSecrets,
+    maintenance: MaintenanceWindows,
     /// Who waits for the result.
     pub(super) answer: Option<ReloadRequest>,
 }
@@ -110,6 +116,9 @@ impl NewSettings {
             sources: config.sources.clone(),
             actions: config.actions.clone(),
             incidents: config.incidents.clone(),
+            jobs: config.jobs.clone(),
+            beat_secrets: BeatSecrets::of(config),
+            maintenance: config.maintenance.clone(),
             answer,
         }
     }
@@ -143,6 +152,12 @@ impl Daemon {
         // The kernel's receiver must know a key before pings are signed with it.
         self.monitor.settings.keys = new.keys;
         self.monitor.live.incidents.settings.store(new.incidents);
+        self.monitor.live.maintenance.configure(new.maintenance);
+        self.monitor
+            .live
+            .jobs
+            .configure(&new.jobs, clock::unix_millis());
+        self.beat_secrets.send_replace(new.beat_secrets);
         self.apply_stage(stage, routes).await?;
         self.names.follow(self.fleet.whole().host_names());
         self.names.retry_failed();

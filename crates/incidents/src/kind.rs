@@ -23,11 +23,13 @@ pub enum IncidentKind {
     Slow,
     /// Alive, but some or all monitors do not reach it.
     Disputed,
+    /// A job failed, did not start or runs too long. No host has this symptom.
+    Job,
 }
 
 impl IncidentKind {
     /// All kinds, the worst first.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Down,
         Self::Zombie,
         Self::Service,
@@ -36,6 +38,7 @@ impl IncidentKind {
         Self::Flapping,
         Self::Slow,
         Self::Disputed,
+        Self::Job,
     ];
 
     /// Returns the value of the `kind` label.
@@ -49,13 +52,14 @@ impl IncidentKind {
             Self::Flapping => "flapping",
             Self::Slow => "slow",
             Self::Disputed => "disputed",
+            Self::Job => "job",
         }
     }
 
     /// Returns its severity unless the configuration sets another.
     pub const fn default_severity(self) -> Severity {
         match self {
-            Self::Down | Self::Zombie | Self::Service => Severity::Critical,
+            Self::Down | Self::Zombie | Self::Service | Self::Job => Severity::Critical,
             Self::Loss | Self::Mtu | Self::Flapping | Self::Slow | Self::Disputed => {
                 Severity::Warning
             }

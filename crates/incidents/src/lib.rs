@@ -25,7 +25,7 @@ pub use self::{
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},
     tracker::{Changes, Role, SavedIncident, Step, Tracker},
-    view::{FleetView, HostCondition, Symptom},
+    view::{FailingJob, FleetView, HostCondition, Symptom},
 };
 
 #[cfg(test)]

@@ -23,6 +23,8 @@ pub enum IncidentScope {
     Fleet,
     /// Hosts that exceed the limit of open incidents.
     Other,
+    /// A job: `NAME` or `HOST/NAME`.
+    Job(String),
 }
 
 impl IncidentScope {
@@ -45,6 +47,7 @@ impl fmt::Display for IncidentScope {
             Self::Parent(id) => write!(f, "parent={}/{}", id.group, id.target),
             Self::Network(prefix) => write!(f, "network={prefix}"),
             Self::Gateway(address) => write!(f, "gateway={address}"),
+            Self::Job(job) => write!(f, "job={job}"),
             Self::Fleet => f.write_str("fleet"),
             Self::Other => f.write_str("other"),
         }

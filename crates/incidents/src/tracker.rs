@@ -4,6 +4,7 @@
 //! these, and ends the incidents that have no members left. So a host that stays down has its next incident before its last one ends.
 
 mod assign;
+mod jobs;
 mod open;
 mod wave;
 
@@ -16,7 +17,7 @@ use heartprobe_core::{fleet::Fleet, time::Moment};
 use probe_common::index::TargetIndex;
 
 pub use self::open::SavedIncident;
-use self::{assign::Assignment, open::OpenIncident, wave::Waiting};
+use self::{assign::Assignment, jobs::JobIncidents, open::OpenIncident, wave::Waiting};
 use crate::{FleetView, Headline, Incident, IncidentSettings, text::Locale};
 
 /// A longer time between two steps is a pause of the monitor, and counts only this much, ms.
@@ -80,6 +81,7 @@ pub struct Tracker {
     fleet: Arc<Fleet>,
     /// The oldest first.
     open: Vec<OpenIncident>,
+    jobs: JobIncidents,
     ended: VecDeque<String>,
     waiting: Waiting,
     /// For how long the monitor has been able to judge, ms.
@@ -100,6 +102,7 @@ impl Tracker {
             open: open
                 .filter(|open| !ended.contains(&open.headline().id))
                 .collect(),
+            jobs: JobIncidents::default(),
             ended,
             waiting: Waiting::default(),
             clock: 0,
@@ -108,9 +111,23 @@ impl Tracker {
         }
     }
 
+    /// Continues with the open incidents of jobs from the last run.
+    pub fn restore_jobs(&mut self, open: Vec<Incident>) {
+        let open = open
+            .into_iter()
+            .filter(|open| !self.ended.contains(&open.headline.id));
+        self.jobs.open = open.map(Arc::new).collect();
+    }
+
+    /// Returns the open incidents of jobs, for the next run.
+    pub fn save_jobs(&self) -> Vec<Incident> {
+        self.jobs.open.iter().map(|open| (**open).clone()).collect()
+    }
+
     /// Returns the open incidents, the oldest first. One that has not changed is the same allocation as before.
     pub fn open(&self) -> Vec<Arc<Incident>> {
-        self.open.iter().map(|open| open.incident.clone()).collect()
+        let of_hosts = self.open.iter().map(|open| &open.incident);
+        of_hosts.chain(&self.jobs.open).cloned().collect()
     }
 
     /// Returns the open incidents with their members, for the next run.
@@ -188,6 +205,15 @@ impl Tracker {
             .map(|open| open.incident.clone())
             .collect();
         self.end(step, &mut changes, OpenIncident::is_over);
+        let of_jobs = self
+            .jobs
+            .step(step, &self.locale, &self.ended, self.clock, delay);
+        changes.opened.extend(of_jobs.opened);
+        self.ended
+            .extend(of_jobs.ended.iter().map(|ended| ended.headline.id.clone()));
+        changes.ended.extend(of_jobs.ended);
+        self.ended
+            .drain(..self.ended.len().saturating_sub(REMEMBERED));
         changes
     }
 
@@ -208,9 +234,6 @@ impl Tracker {
         is_over: impl Fn(&OpenIncident) -> bool,
     ) {
         for open in self.open.extract_if(.., |open| is_over(open)) {
-            if self.ended.len() >= REMEMBERED {
-                self.ended.pop_front();
-            }
             self.ended.push_back(open.headline().id.clone());
             changes.ended.push(open.end(step.time, &self.locale));
         }

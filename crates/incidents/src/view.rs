@@ -1,11 +1,11 @@
 //! What the tracker needs to know about hosts.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use heartprobe_core::{cause::Cause, fleet::Fleet};
 use probe_common::index::TargetIndex;
 
-use crate::{Domains, IncidentKind, Measurement};
+use crate::{Domains, IncidentKind, Measurement, Severity};
 
 /// The whole fleet at one moment.
 pub trait FleetView {
@@ -26,6 +26,11 @@ pub trait FleetView {
 
     /// Returns how much these hosts suffer from a symptom, if it has a measure and they show it.
     fn measure(&self, kind: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement>;
+
+    /// Returns the jobs that have a fault.
+    fn failing_jobs(&self) -> Vec<FailingJob> {
+        Vec::new()
+    }
 }
 
 /// What a verdict means for incidents.
@@ -54,4 +59,21 @@ pub struct Symptom {
     pub service: Option<Arc<str>>,
     /// When it began, ms since the Unix epoch.
     pub since: u64,
+}
+
+/// A job that needs an incident.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailingJob {
+    /// `NAME` or `HOST/NAME`.
+    pub id: String,
+    /// What is wrong, in a sentence that names the job.
+    pub summary: String,
+    /// When that began, ms since the Unix epoch.
+    pub since: u64,
+    /// How urgent it is.
+    pub severity: Severity,
+    /// Its labels and those of its host, `group` among them.
+    pub labels: BTreeMap<String, String>,
+    /// Whether its host is down or in maintenance. Then no incident opens, but an open one stays.
+    pub is_explained: bool,
 }

@@ -17,7 +17,7 @@ use heartprobe_web::api::cluster::{
 /// A cluster as this monitor sees it.
 pub struct ClusterView {
     membership: Membership,
-    members: watch::Receiver<Members>,
+    pub members: watch::Receiver<Members>,
     leadership: watch::Receiver<Leadership>,
     live: Arc<Live>,
     publisher: mpsc::Sender<PublisherMessage>,

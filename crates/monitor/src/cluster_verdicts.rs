@@ -89,6 +89,7 @@ impl ClusterVerdicts {
             live.maintenance.clone(),
             live.orders.clone(),
             live.incidents.clone(),
+            live.jobs.clone(),
             on_message,
         )?;
         Ok(Self {

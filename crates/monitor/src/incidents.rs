@@ -3,6 +3,7 @@
 //! It reads the verdicts and not the events, of which a large outage has more than any reader is guaranteed to get.
 
 mod gray;
+mod jobs;
 mod saved_paths;
 mod storage;
 mod view;
@@ -59,7 +60,7 @@ impl IncidentThread {
             Some(folder) => storage::read(folder).await,
             None => Default::default(),
         };
-        let tracker = Tracker::new(
+        let mut tracker = Tracker::new(
             locale,
             saved.open,
             ended
@@ -67,11 +68,12 @@ impl IncidentThread {
                 .map(|incident| incident.headline.id.clone())
                 .collect(),
         );
+        tracker.restore_jobs(saved.jobs);
         live.incidents.publish(tracker.open(), ended);
         let storage = folder
             .map(|folder| IncidentStorage::start(folder, tracker.open()))
             .transpose()?;
-        let gray = GrayFailures::new(saved.paths, &live, clock::realtime() / 1_000_000);
+        let gray = GrayFailures::new(saved.paths, &live, clock::unix_millis());
         let driver = IncidentDriver {
             live,
             metrics,
@@ -160,8 +162,9 @@ impl IncidentDriver {
         let (board, now, time) = (
             &self.live.incidents,
             clock::monotonic(),
-            clock::realtime() / 1_000_000,
+            clock::unix_millis(),
         );
+        self.live.jobs.listen(time, role != Role::Unable);
         let (overview, settings) = (self.live.overview(), board.settings.load_full());
         self.gray.refresh(&self.live, &overview, &settings, time);
         let view = LiveView::new(overview, board, &self.gray, time, self.started.elapsed());

@@ -24,7 +24,7 @@ use std::{
 };
 
 use anyhow::Context;
-use heartprobe_cluster::{Membership, leader::Candidacy};
+use heartprobe_cluster::{Membership, leader::Candidacy, members::Members};
 use heartprobe_core::{
     fleet::{Fleet, FleetChange, Stage, UnknownServices},
     outages::{FrameLoss, Interface},
@@ -291,6 +291,11 @@ impl Monitor {
     pub fn cluster(&self) -> Option<Arc<dyn ClusterReader>> {
         let (view, _) = self.cluster.as_ref()?;
         Some(view.clone())
+    }
+
+    /// Follows the monitors of its cluster, if it belongs to one.
+    pub fn members(&self) -> Option<watch::Receiver<Members>> {
+        self.cluster.as_ref().map(|(view, _)| view.members.clone())
     }
 
     /// Returns whether this monitor leads, and follows it. Outside of a cluster it always does.

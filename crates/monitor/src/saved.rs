@@ -1,15 +1,17 @@
-//! What a monitor leaves for its next run, in two files of its folder:
+//! What a monitor leaves for its next run, in these files of its folder:
 //!
 //! | file | has | is written |
 //! | --- | --- | --- |
 //! | [`verdicts`] | targets and services that are not up, so that their alerts go on | within a second of a change |
 //! | [`counters`] | counters, histograms, and what replayed beats are told by | at the end. While services send beats every ten seconds |
+//! | [`jobs`] | the last runs of jobs | within a second of a report, and every ten seconds |
 //!
 //! Each is replaced at once and has a checksum, see [`file`]. The schedule needs no file: it depends only on the clock and on the
 //! order of the targets, so pings keep their rhythm.
 
 mod counters;
 pub(crate) mod file;
+mod jobs;
 mod lock;
 mod saver;
 mod verdicts;
@@ -21,7 +23,7 @@ use heartprobe_core::{
     time::Moment,
     verdict::State,
 };
-use heartprobe_state::{events::Subject, history, snapshot::Live};
+use heartprobe_state::{events::Subject, history, jobs::SavedJobs, snapshot::Live};
 use heartprobe_sys::{clock, threads};
 use probe_common::index::TargetIndex;
 use tokio::time::timeout;
@@ -37,6 +39,7 @@ use super::{Monitor, PublisherMessage};
 pub struct SavedState {
     verdicts: Option<SavedVerdicts>,
     counters: Option<SavedCounters>,
+    jobs: Option<SavedJobs>,
     /// Who was not well when its history ended. Not all of them have a verdict.
     unwell: HashMap<Subject, State>,
 }
@@ -46,9 +49,10 @@ impl SavedState {
     pub async fn read(folder: &Path) -> Self {
         let history = folder.join(history::FOLDER);
         let unwell = threads::run(move || history::unwell_at_end(&history));
-        let (verdicts, counters, unwell) = tokio::join!(
+        let (verdicts, counters, jobs, unwell) = tokio::join!(
             SavedVerdicts::read(folder),
             SavedCounters::read(folder),
+            jobs::read(folder),
             timeout(DISK_TIMEOUT, unwell)
         );
         // A history that cannot be read now cannot be continued either, and that is logged.
@@ -59,6 +63,7 @@ impl SavedState {
         Self {
             verdicts,
             counters,
+            jobs,
             unwell,
         }
     }
@@ -72,6 +77,9 @@ impl SavedState {
             .send(PublisherMessage::UnwellBefore(std::mem::take(
                 &mut self.unwell,
             )));
+        if let Some(jobs) = self.jobs.take() {
+            live.jobs.restore(jobs, clock::unix_millis());
+        }
         if let Some(verdicts) = &self.verdicts {
             verdicts.restore_mass_failures(live);
         }

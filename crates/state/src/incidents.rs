@@ -80,7 +80,7 @@ impl Incidents {
 
 /// Returns the time since an incident ended.
 fn time_since_end(incident: &Incident) -> Duration {
-    let now = clock::realtime() / 1_000_000;
+    let now = clock::unix_millis();
     Duration::from_millis(now.saturating_sub(incident.headline.ended.unwrap_or(now)))
 }
 
@@ -205,7 +205,7 @@ mod tests {
 
     fn ended(id: &str, ago: Duration) -> Arc<Incident> {
         let mut incident = incident(id);
-        incident.headline.ended = Some(clock::realtime() / 1_000_000 - ago.as_millis() as u64);
+        incident.headline.ended = Some(clock::unix_millis() - ago.as_millis() as u64);
         incident.into()
     }
 

@@ -12,6 +12,7 @@ pub mod flapping;
 pub mod histograms;
 pub mod history;
 pub mod incidents;
+pub mod jobs;
 pub mod latency;
 pub mod leadership;
 pub mod maintenance;

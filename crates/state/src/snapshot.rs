@@ -25,6 +25,7 @@ use crate::{
     flapping::Flapping,
     histograms::RttHistograms,
     incidents::IncidentBoard,
+    jobs::JobBoard,
     latency::LatencyBoard,
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
@@ -61,6 +62,8 @@ pub struct Live {
     pub orders: Arc<SharedOrders>,
     /// The incidents. Their tracker writes them, and other monitors announce theirs.
     pub incidents: Arc<IncidentBoard>,
+    /// The jobs. Their reports and other monitors change them.
+    pub jobs: Arc<JobBoard>,
     /// The history of delay and loss.
     pub latency: LatencyBoard,
     /// The monitor's ports, set when its sockets are open.
@@ -169,6 +172,7 @@ impl Live {
             maintenance: Arc::default(),
             orders: Arc::default(),
             incidents: Arc::default(),
+            jobs: Arc::default(),
             latency: LatencyBoard::default(),
             ports: OnceLock::new(),
             probers: ProberHealth::default(),
@@ -209,6 +213,11 @@ impl Snapshot<'_> {
     /// Returns the mass failures that last.
     pub fn mass_failures(&self) -> Arc<Vec<MassFailure>> {
         self.live.published.mass_failures.load_full()
+    }
+
+    /// Returns the jobs.
+    pub fn jobs(&self) -> &JobBoard {
+        &self.live.jobs
     }
 
     /// Returns the health of the probers.

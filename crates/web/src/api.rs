@@ -2,14 +2,15 @@
 
 pub mod cluster;
 mod common;
+pub mod csv;
 pub(super) mod description;
 mod event_stream;
 pub mod events;
 pub mod groups;
 pub mod incidents;
+pub mod jobs;
 mod latency;
 pub mod maintenance;
-mod matchers;
 mod monitor;
 mod parameters;
 pub mod report;
@@ -48,6 +49,7 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
     // Large answers are also compressed on the thread that searches.
     let searches = common::router()
         .merge(groups::router())
+        .merge(jobs::router())
         .merge(services::router())
         .merge(states::router())
         .merge(summary::router())

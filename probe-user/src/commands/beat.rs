@@ -1,5 +1,6 @@
 //! `heartprobe beat`.
 
+mod job;
 mod sender;
 mod textfile;
 
@@ -37,18 +38,19 @@ const ATTEMPTS: u32 = 3;
 /// The same for a beat that reports the end of a job: if it is lost, nobody may notice for a day.
 const REPORT_ATTEMPTS: u32 = 10;
 
-/// Tell monitors that a service is alive
+/// Tell monitors that a service is alive, or how a job ran
 ///
 /// Sends one beat, or beats at an interval, or beats for as long as a command runs. For a monitor, a service is dead when no
-/// beat has arrived for its session timeout, or at once when a beat reports that it has failed.
+/// beat has arrived for its session timeout, or at once when a beat reports that it has failed. With --job it reports the
+/// start, the exit status and the duration of a command.
 ///
 /// Exits with 0 if a beat was sent to every monitor (with --ack: if each acknowledged the last one), with 1 if not, with 2 if an
 /// argument is wrong. Around a command it exits with the command's code, 128 plus the signal's number if a signal killed it, 127
 /// if it was not found, 126 if it cannot be run.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
-  backup.sh && heartprobe beat --to mon-1 --service backup --key /etc/heartprobe/key --ack
-  heartprobe beat --to mon-1 --service backup --exit-status -- backup.sh
+  heartprobe beat --to mon-1 --job backup --key /etc/heartprobe/key -- backup.sh
+  heartprobe beat --to mon-1 --service queue --ack
   heartprobe beat --to mon-1 --service queue --bye 5m && systemctl restart queue
   heartprobe beat --to mon-1 --to mon-2:4863 --service queue --session-timeout 15s --interval 5s
   heartprobe beat --to mon-1 --service worker --session-timeout 30s -- /usr/bin/worker --verbose")]
@@ -58,8 +60,17 @@ pub struct BeatArgs {
     to: Vec<EndpointName>,
 
     /// Name of the service in the monitor's configuration
-    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    service: String,
+    #[arg(long, value_name = "NAME", required_unless_present = "job", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    service: Option<String>,
+
+    /// Name of a job in the monitor's configuration. Without a command, a run has ended: well, or as --failed says
+    #[arg(
+        long,
+        value_name = "NAME",
+        value_parser = clap::builder::NonEmptyStringValueParser::new(),
+        conflicts_with_all = ["service", "bye", "session_timeout", "interval", "textfile"]
+    )]
+    job: Option<String>,
 
     /// Name of this host in the monitor's configuration [default: its host name]
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -165,13 +176,19 @@ impl BeatArgs {
 
     async fn beat(self, key: Key) -> anyhow::Result<ExitCode> {
         let host = self.host();
-        let session = self.session_timeout.unwrap_or_default();
-        let sequence = BeatSequence::new(&host, &self.service, session, self.ack, random::epoch()?);
+        if let Some(job) = &self.job {
+            return job::report(&self, job, &host, key).await;
+        }
+        let (service, session) = (
+            self.service.as_deref().unwrap_or_default(),
+            self.session_timeout.unwrap_or_default(),
+        );
+        let sequence = BeatSequence::new(&host, service, session, self.ack, random::epoch()?);
         let names = self.to.iter().map(|name| &*name.text);
         let textfile = self
             .textfile
             .as_ref()
-            .map(|path| Textfile::new(path, &self.service, names));
+            .map(|path| Textfile::new(path, service, names));
         let socket = BeatSocket::open([key; 2]).await;
         let mut sender = Sender::new(sequence, socket, self.to.clone(), textfile);
 
@@ -215,7 +232,7 @@ impl BeatArgs {
                     let code = sender.beat_until(pace, None, command.end()).await;
                     if !self.exit_status && sender.has_sent_nothing() {
                         tracing::warn!(
-                            "the command ended before the first beat: for short jobs use --exit-status"
+                            "the command ended before the first beat: for short jobs use --job or --exit-status"
                         );
                     }
                     code.context("the beats ended before the command")??
@@ -223,7 +240,7 @@ impl BeatArgs {
             },
         };
         if self.exit_status {
-            let has_worked = code == ExitCode::SUCCESS;
+            let has_worked = code == 0;
             sender.report(if has_worked {
                 BeatReport::Works
             } else {
@@ -238,7 +255,7 @@ impl BeatArgs {
                 sender.log_failures(true, &self.host());
             }
         }
-        Ok(code)
+        Ok(code.into())
     }
 
     /// Sends one beat to each monitor. Returns whether that worked.

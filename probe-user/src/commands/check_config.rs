@@ -1,6 +1,7 @@
 //! `heartprobe check-config`.
 
 mod actions;
+mod calendar;
 mod cluster;
 mod false_deaths;
 mod incidents;
@@ -31,7 +32,7 @@ use heartprobe_state::{
         SERIES_PER_GROUP, SERIES_PER_HISTOGRAM, SERIES_PER_SERVICE, SERIES_PER_TARGET,
     },
 };
-use heartprobe_sys::{program::refuse, stdout};
+use heartprobe_sys::{clock, program::refuse, stdout};
 use probe_common::wire;
 
 use self::{
@@ -118,6 +119,9 @@ impl CheckConfigArgs {
         for warning in limits::warnings(&fleet, &config.transmit)? {
             stdout::line(format_args!("warning: {warning}"))?;
         }
+        stdout::print(fmt::from_fn(|f| {
+            calendar::write(f, &config, &fleet, clock::unix_millis())
+        }))?;
         if !rules.is_empty() {
             let report = ActionReport {
                 rules: &rules,

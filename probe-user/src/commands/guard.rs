@@ -76,17 +76,17 @@ impl GuardArgs {
         drop(runtime);
         let mut job = std::process::Command::new(program);
         let error = job.args(arguments).exec();
-        Ok(not_started(&job, &error))
+        Ok(not_started(&job, &error).into())
     }
 
     /// Runs the job until it or the service ends, which lives for at least this time.
     async fn watch(&self, job: &mut Command, lives_for: Duration) -> anyhow::Result<ExitCode> {
         let mut job = match Wrapped::spawn_group(job)? {
             Ok(job) => job,
-            Err(code) => return Ok(code),
+            Err(code) => return Ok(code.into()),
         };
         let why = tokio::select! {
-            code = job.end() => return code,
+            code = job.end() => return Ok(code?.into()),
             why = self.until_dead(lives_for) => why,
         };
         log::fatal(&format!("heartprobe: ending the job: {why}"));

@@ -15,6 +15,7 @@ use heartprobe_actions as actions;
 use heartprobe_config::{self as config, Config};
 use heartprobe_core::{parse::size, verdict::State};
 use heartprobe_daemon::Daemon;
+use heartprobe_http::access::CurrentAccess;
 use heartprobe_incidents::text::Locale;
 use heartprobe_monitor::{self as monitor, LatencyRecorder, SavedState, StateSaver};
 use heartprobe_state::{
@@ -32,6 +33,7 @@ use heartprobe_web::{self as web, ExternalLink, Web};
 use jiff::tz::TimeZone;
 use sd_notify::NotifyState;
 use tokio::{
+    net::TcpListener,
     signal::unix::{SignalKind, signal},
     sync::{mpsc, oneshot},
     task::JoinSet,
@@ -80,6 +82,18 @@ pub struct RunArgs {
     /// A link on the web page, with {group} and {target} for the host, see docs/operating.md; can be repeated
     #[arg(long = "web.external-links", value_name = "NAME=URL")]
     links: Vec<ExternalLink>,
+
+    /// Address for heartbeats by HTTP, such as :9863, see docs/jobs.md [default: none]
+    #[arg(long = "beats.listen-address", value_name = "ADDRESS:PORT")]
+    beats_listen: Option<String>,
+
+    /// TLS for heartbeats by HTTP, in the format of --web.config.file
+    #[arg(
+        long = "beats.config.file",
+        value_name = "FILE",
+        requires = "beats_listen"
+    )]
+    beats_config: Option<PathBuf>,
 
     /// The name of this monitor in cluster.monitors [default: the one with this host's name]
     #[arg(long = "cluster.name", value_name = "NAME")]
@@ -130,6 +144,7 @@ impl RunArgs {
         let access =
             heartprobe_http::server_config::follow(self.web_config.clone(), self.allows_changes)?;
         let listener = heartprobe_http::bind::bind(&self.listen).await?;
+        let beats = self.bind_beats().await?;
         let (starting, started) = oneshot::channel::<()>();
         let started = web::serve_start(&listener, access.clone(), async { drop(started.await) })?;
         tokio::spawn(started);
@@ -163,11 +178,15 @@ impl RunArgs {
             earlier: daemon.earlier_state(),
         };
         let mut readers = Self::start_readers(&saver);
+        if let Some((listener, access)) = beats {
+            readers.spawn(daemon.beat_listener().serve(listener, access));
+        }
         let folder = HistoryFolder {
             path: storage.path.join(history::FOLDER),
             most: self.retention,
         };
         let history = Some(folder.path.clone());
+        readers.spawn(history::keep_roster(live.clone(), folder.clone()));
         let recorder = History::start(live.clone(), &exporter.metrics, folder);
         let recorder = recorder.context("starting the thread that records events")?;
         let latency = self.record_latency(&live, &storage.path)?;
@@ -207,6 +226,24 @@ impl RunArgs {
         server.await.context("serving the metrics")?;
         // The error that ended the prober says more than that it has ended.
         stopped.and(followed).map(|()| ExitCode::SUCCESS)
+    }
+
+    /// Opens the port for heartbeats by HTTP. Clients wait in its queue while the monitor starts.
+    async fn bind_beats(&self) -> anyhow::Result<Option<(TcpListener, CurrentAccess)>> {
+        let Some(address) = &self.beats_listen else {
+            return Ok(None);
+        };
+        // A token is the permission for its POST requests.
+        let access = heartprobe_http::server_config::follow(self.beats_config.clone(), true)?;
+        let listener = heartprobe_http::bind::bind(address).await;
+        let listener = listener
+            .map_err(|error| anyhow::anyhow!(error.to_string().replace("--web.", "--beats.")))?;
+        tracing::info!(
+            "heartbeats by HTTP on {}://{}",
+            access.borrow().scheme(),
+            listener.local_addr()?
+        );
+        Ok(Some((listener, access)))
     }
 
     fn record_latency(

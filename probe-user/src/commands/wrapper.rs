@@ -3,7 +3,7 @@
 use std::{
     io::{self, IsTerminal as _},
     os::unix::process::ExitStatusExt as _,
-    process::{ExitCode, ExitStatus},
+    process::ExitStatus,
     time::Duration,
 };
 
@@ -31,7 +31,7 @@ pub struct Wrapped {
 
 impl Wrapped {
     /// Starts the command. If it cannot be started, the inner error is the exit code, as in shells.
-    pub fn spawn(command: &mut Command) -> io::Result<Result<Self, ExitCode>> {
+    pub fn spawn(command: &mut Command) -> io::Result<Result<Self, u8>> {
         // Before the start, because a signal right after it is already for the command.
         let [terminate, interrupt, hangup] = [
             unix::signal(SignalKind::terminate())?,
@@ -52,7 +52,7 @@ impl Wrapped {
     }
 
     /// The same in a process group of its own, which [`Wrapped::stop`] ends.
-    pub fn spawn_group(command: &mut Command) -> io::Result<Result<Self, ExitCode>> {
+    pub fn spawn_group(command: &mut Command) -> io::Result<Result<Self, u8>> {
         let started = Self::spawn(command.process_group(0))?;
         Ok(started.map(|started| Self {
             group: started.pid(),
@@ -61,10 +61,10 @@ impl Wrapped {
     }
 
     /// Waits for its end, and forwards signals until then. Returns the exit code.
-    pub async fn end(&mut self) -> anyhow::Result<ExitCode> {
+    pub async fn end(&mut self) -> anyhow::Result<u8> {
         loop {
             let signal = tokio::select! {
-                status = self.child.wait() => return Ok(ExitCode::from(code(status?))),
+                status = self.child.wait() => return Ok(code(status?)),
                 _ = self.terminate.recv() => Signal::TERM,
                 _ = self.interrupt.recv() => Signal::INT,
                 _ = self.hangup.recv() => Signal::HUP,
@@ -113,11 +113,11 @@ impl Wrapped {
 }
 
 /// Logs why a command cannot be started, and returns the exit code that shells have for that.
-pub fn not_started(command: &std::process::Command, error: &io::Error) -> ExitCode {
+pub fn not_started(command: &std::process::Command, error: &io::Error) -> u8 {
     let program = command.get_program().display();
     tracing::error!("cannot run {program}: {error}; check its name and permissions");
     let found = error.kind() != io::ErrorKind::NotFound;
-    ExitCode::from(if found { 126 } else { 127 })
+    if found { 126 } else { 127 }
 }
 
 /// Returns its exit code, or 128 plus the number of the signal that killed it.
@@ -147,13 +147,13 @@ mod tests {
     async fn exit_code_of_the_command_is_passed_on() {
         let run = |script: &str| Wrapped::spawn(&mut shell(script));
         let mut failing = run("exit 7").unwrap().unwrap();
-        assert_eq!(failing.end().await.unwrap(), ExitCode::from(7));
+        assert_eq!(failing.end().await.unwrap(), 7);
         let mut killed = run("kill -TERM $$").unwrap().unwrap();
-        assert_eq!(killed.end().await.unwrap(), ExitCode::from(143));
+        assert_eq!(killed.end().await.unwrap(), 143);
         let none = Wrapped::spawn(&mut Command::new("/nonexistent/command")).unwrap();
-        assert_eq!(none.err(), Some(ExitCode::from(127)));
+        assert_eq!(none.err(), Some(127));
         let no_program = Wrapped::spawn(&mut Command::new("/dev/null")).unwrap();
-        assert_eq!(no_program.err(), Some(ExitCode::from(126)));
+        assert_eq!(no_program.err(), Some(126));
     }
 
     #[tokio::test]

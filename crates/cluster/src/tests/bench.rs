@@ -74,6 +74,7 @@ impl BenchMonitor {
             Arc::default(),
             Arc::default(),
             Arc::default(),
+            Arc::default(),
             hear,
         )
         .unwrap();

@@ -69,7 +69,7 @@ impl GrayFailures {
             .keys()
             .filter_map(|&host| overview.reading(host));
         self.earlier
-            .with(&overview.own.fleet, readings, clock::realtime() / 1_000_000)
+            .with(&overview.own.fleet, readings, clock::unix_millis())
     }
 
     /// Searches again if that is due. `time` is in ms since the Unix epoch.

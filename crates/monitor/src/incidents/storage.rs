@@ -41,6 +41,8 @@ pub struct OpenIncidents {
     pub open: Vec<SavedIncident>,
     #[serde(default)]
     pub paths: SavedPaths,
+    #[serde(default)]
+    pub jobs: Vec<Incident>,
 }
 
 /// Returns the open incidents of the last run, and the last ones that ended, the oldest first.
@@ -156,6 +158,7 @@ impl IncidentStorage {
                     format: FORMAT,
                     open: tracker.save(),
                     paths,
+                    jobs: tracker.save_jobs(),
                 },
                 ended: std::mem::take(&mut self.unsaved),
             })

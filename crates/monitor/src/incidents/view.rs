@@ -11,7 +11,9 @@ use heartprobe_core::{
     fleet::{Class, Fleet},
     verdict::State,
 };
-use heartprobe_incidents::{Domains, FleetView, HostCondition, IncidentKind, Measurement, Symptom};
+use heartprobe_incidents::{
+    Domains, FailingJob, FleetView, HostCondition, IncidentKind, Measurement, Symptom,
+};
 use heartprobe_state::{incidents::IncidentBoard, overview::Overview, verdicts::Verdict};
 use probe_common::index::TargetIndex;
 
@@ -182,6 +184,10 @@ impl FleetView for LiveView<'_> {
 
     fn domains(&self) -> Arc<Domains> {
         self.board.domains(&self.overview.fleet)
+    }
+
+    fn failing_jobs(&self) -> Vec<FailingJob> {
+        super::jobs::failing(self.overview.own.jobs(), self, self.time)
     }
 
     fn unwell(&self) -> Vec<TargetIndex> {

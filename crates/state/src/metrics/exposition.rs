@@ -4,6 +4,7 @@
 //! memory for each target.
 
 mod incidents;
+mod jobs;
 mod latency;
 mod services;
 mod text;
@@ -260,6 +261,12 @@ pub fn write(
     beats(&mut text, received)?;
     mass_failures(&mut text, snapshot)?;
     incidents::write(&mut text, &snapshot.live.incidents.scrape())?;
+    jobs::write(
+        &mut text,
+        &snapshot
+            .jobs()
+            .readings(heartprobe_sys::clock::unix_millis()),
+    )?;
     latency::write(&mut text, &snapshot.live.latency.last_minute.load_full())?;
     state_changes(&mut text, metrics)?;
     group_pings_missed(&mut text, metrics)?;

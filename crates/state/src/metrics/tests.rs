@@ -24,7 +24,7 @@ fn incident_has_one_series_with_the_labels_of_its_scope() {
     let sample = sample();
     let [open, mut recovering, mut ended] = ["open", "recovering", "ended"].map(incident);
     recovering.affected = 0;
-    ended.headline.ended = Some(heartprobe_sys::clock::realtime() / 1_000_000);
+    ended.headline.ended = Some(heartprobe_sys::clock::unix_millis());
     sample
         .live
         .incidents

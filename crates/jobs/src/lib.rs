@@ -1,0 +1,23 @@
+//! Jobs that run on a schedule: what they report, and whether they ran as they should. `docs/jobs.md` describes them.
+//!
+//! A [`JobStatus`] follows from the [`JobSchedule`], the [`JobRecord`] of the last runs and the monitor's [`Coverage`]. The crate does
+//! no I/O and has no clock. Times are in ms since the Unix epoch.
+
+#![forbid(unsafe_code)]
+
+mod coverage;
+mod record;
+mod report;
+mod schedule;
+mod status;
+
+pub use self::{
+    coverage::Coverage,
+    record::{JobRecord, Run},
+    report::{Outcome, RunReport, is_job_message, job_identity},
+    schedule::{JobSchedule, Rhythm},
+    status::{JobFault, JobState, JobStatus},
+};
+
+#[cfg(test)]
+mod tests;

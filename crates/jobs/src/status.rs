@@ -1,0 +1,167 @@
+//! Judges a job. It needs no memory beside the runs and the outages, so no restart can reset it.
+
+use heartprobe_core::{calendar, parse::duration::rounded};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{Coverage, JobRecord, JobSchedule, Outcome, Run};
+
+/// A time that is longer ago, ms, is shown with its date.
+const SAME_DAY: u64 = 20 * 3_600_000;
+
+/// The state of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum JobState {
+    /// It has never reported, and is not overdue.
+    Pending,
+    /// Its last run succeeded, and the next one is not overdue.
+    Ok,
+    /// It has started.
+    Running,
+    /// Its last run failed.
+    Failed,
+    /// It did not start within the grace time.
+    Missed,
+    /// It has run for longer than it may.
+    Overrun,
+}
+
+impl JobState {
+    /// All states.
+    pub const ALL: [Self; 6] = [
+        Self::Pending,
+        Self::Ok,
+        Self::Running,
+        Self::Failed,
+        Self::Missed,
+        Self::Overrun,
+    ];
+
+    /// Returns the value of the `state` label.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Pending => "pending",
+            Self::Ok => "ok",
+            Self::Running => "running",
+            Self::Failed => "failed",
+            Self::Missed => "missed",
+            Self::Overrun => "overrun",
+        }
+    }
+}
+
+/// What is wrong with a job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobFault {
+    /// Since when.
+    pub since: u64,
+    /// The rest of a sentence about the job, such as `failed with status 3`.
+    pub text: String,
+}
+
+/// A job at one moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobStatus {
+    /// Its state.
+    pub state: JobState,
+    /// What is wrong. A failure lasts while the next run is running.
+    pub fault: Option<JobFault>,
+    /// When the first run is or was due that has not reported.
+    pub due: u64,
+}
+
+impl JobStatus {
+    /// Judges a job at `now`. Of the reports that are missing since its last end, one is excused if an outage may have hidden it.
+    pub fn of(schedule: &JobSchedule, record: &JobRecord, coverage: &Coverage, now: u64) -> Self {
+        let [grace, max_duration] =
+            [schedule.grace, schedule.max_duration].map(|time| time.as_millis() as u64);
+        let (last, mut open) = record.latest();
+        let mut is_excused = false;
+        if let [first, ..] = open
+            && let allowed = (first.first()..first.first().saturating_add(max_duration))
+            && now >= allowed.end
+            && coverage.outage_in(&allowed, 0).is_some()
+        {
+            (open, is_excused) = (&open[1..], true);
+        }
+        let mut due = match record
+            .runs()
+            .last()
+            .filter(|run| run.last() >= record.since)
+        {
+            Some(run) => schedule.after_run(run.first(), run.last()),
+            None => schedule.after(record.since),
+        };
+        let expected = due.saturating_sub(schedule.tolerance(due))..due.saturating_add(grace);
+        // To hide both the start and the end of a run, an outage must be about as long as the run.
+        let hiding = last
+            .and_then(Run::duration)
+            .and(record.usual_duration())
+            .unwrap_or(0)
+            / 2;
+        if let Some(end) = coverage
+            .outage_in(&expected, hiding)
+            .filter(|_| !is_excused && now >= expected.end)
+        {
+            due = schedule.after(due.max(end));
+        }
+        let failure = last.and_then(failure);
+        let (state, fault) = match open.first().map(Run::first) {
+            Some(started) if now.saturating_sub(started) >= max_duration => {
+                let usual = record
+                    .usual_duration()
+                    .map(|usual| format!(", usually {}", rounded(usual)));
+                let text = format!(
+                    "has run for {}{}",
+                    rounded(now - started),
+                    usual.unwrap_or_default()
+                );
+                (
+                    JobState::Overrun,
+                    Some(JobFault {
+                        since: started + max_duration,
+                        text,
+                    }),
+                )
+            }
+            Some(_) => (JobState::Running, failure),
+            None if now >= due.saturating_add(grace) => (
+                JobState::Missed,
+                Some(JobFault {
+                    since: due,
+                    text: missed(schedule, last, due, now),
+                }),
+            ),
+            None if failure.is_some() => (JobState::Failed, failure),
+            None if record.runs().is_empty() => (JobState::Pending, None),
+            None => (JobState::Ok, None),
+        };
+        Self { state, fault, due }
+    }
+}
+
+fn failure(run: &Run) -> Option<JobFault> {
+    let (since, outcome) = run.ended?;
+    let text = match outcome {
+        Outcome::SUCCESS => return None,
+        Outcome::Exit(status) => format!("failed with status {status}"),
+        Outcome::Failed => "reported a failure".to_owned(),
+    };
+    Some(JobFault { since, text })
+}
+
+fn missed(schedule: &JobSchedule, last: Option<&Run>, due: u64, now: u64) -> String {
+    let format = if now - due < SAME_DAY {
+        "at %H:%M %Z"
+    } else {
+        "on %Y-%m-%d at %H:%M %Z"
+    };
+    let time = calendar::format(due, &schedule.zone, format);
+    // A job that reports only its end may still be running.
+    if last.is_some_and(|run| run.started.is_none()) {
+        format!("did not report the run due {time}")
+    } else {
+        format!("did not start {time}")
+    }
+}

@@ -1,0 +1,83 @@
+//! `heartprobe beat-urls`.
+
+use std::{fmt, path::PathBuf, process::ExitCode};
+
+use heartprobe_config as config;
+use heartprobe_core::fleet::Fleet;
+use heartprobe_sys::{program::refuse, stdout};
+
+use super::table::{Alignment, write_table};
+
+/// Print the secret URLs at which jobs and services report by HTTP
+///
+/// The URLs follow from the configuration and its secret; a monitor never shows them.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  heartprobe beat-urls --base-url https://mon-1.example.org:9863
+  heartprobe beat-urls db-1/backup")]
+pub struct BeatUrlsArgs {
+    /// Print only the URL of this job or service: NAME or HOST/NAME
+    name: Option<String>,
+
+    /// The configuration
+    #[arg(long = "config.file", value_name = "FILE", default_value = config::DEFAULT_FILE)]
+    config_file: PathBuf,
+
+    /// Where senders reach --beats.listen-address [default: http://, this host's name and :9863]
+    #[arg(long, value_name = "URL", value_parser = |url: &str| heartprobe_http::parse_url(url).map(|_| url.to_owned()))]
+    base_url: Option<String>,
+}
+
+impl BeatUrlsArgs {
+    /// Runs the command.
+    pub fn run(self) -> anyhow::Result<ExitCode> {
+        let mut config = config::load(&self.config_file)?;
+        if config.tokens.is_empty() {
+            return Ok(refuse(&anyhow::anyhow!(
+                "there are no URLs; create a secret with: heartprobe keygen --out url-secret, and add to the configuration: url_secret_file: url-secret"
+            )));
+        }
+        let lists = config.read_lists(true)?;
+        config.add(&lists);
+        let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
+        let jobs = config
+            .jobs
+            .iter()
+            .map(|job| ("job", job.id(), job.identity()));
+        let services = fleet.services().filter_map(|(_, service)| {
+            Some((
+                "service",
+                format!("{}/{}", fleet.host_of(service)?.label(), service.name),
+                service.identity,
+            ))
+        });
+        let base = self
+            .base_url
+            .unwrap_or_else(|| format!("http://{}:9863", heartprobe_agent::status::host_name()));
+        let is_wanted = |id: &str| {
+            self.name
+                .as_deref()
+                .is_none_or(|name| id == name || id.ends_with(&format!("/{name}")))
+        };
+        let rows = jobs
+            .chain(services)
+            .filter(|(_, id, _)| is_wanted(id))
+            .filter_map(|(kind, id, subject)| {
+                Some([
+                    kind.to_owned(),
+                    id,
+                    format!(
+                        "{}/{}",
+                        base.trim_end_matches('/'),
+                        config.tokens.token(subject)?
+                    ),
+                ])
+            });
+        match (&*rows.collect::<Vec<_>>(), self.name.is_some()) {
+            ([], _) => return Ok(refuse(&anyhow::anyhow!("no such job or service has a URL"))),
+            ([[.., url]], true) => stdout::line(url)?,
+            (rows, _) => stdout::print(fmt::from_fn(|f| write_table(f, rows, Alignment::Left)))?,
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
