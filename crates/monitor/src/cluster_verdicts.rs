@@ -6,6 +6,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use heartprobe_cluster::{
     Cluster, Membership, PeerMessage,
     agreement::{Agreement, NOBODY},
+    broadcast::Announcement,
     by_number::ByNumber,
     fleet_digest::FleetDigest,
     members::{MemberSet, Members},
@@ -140,6 +141,10 @@ impl ClusterVerdicts {
             first_service: self.first_service as u32,
         };
         self.cluster.set_fleet(digest(fleet, &keys.targets));
+        if fleet.len() == 0 && fleet.unread.is_empty() && fleet.part.is_none() {
+            // Streams open with the first votes, and a monitor of jobs alone has none.
+            self.cluster.announce(Announcement::default());
+        }
         let classes = fleet.classes.iter();
         let pinged = classes.map(|class| class.interval * 2 + class.timeout);
         let patience = pinged.max().unwrap_or_default() + START_TIME;
