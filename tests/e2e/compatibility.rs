@@ -137,6 +137,11 @@ fn released_storage_is_opened_whole() {
     let first_cause = "2 missed in a row; 127.0.0.2 says port unreachable";
     assert_eq!(events[13]["cause"], first_cause, "{history}");
 
+    let report = json(&daemon, &format!("/api/v1/report?{time}"));
+    let groups = report["groups"].as_array().unwrap().iter();
+    let outages: Vec<_> = groups.map(|group| &group["outages"]).collect();
+    assert_eq!(outages, [2, 2, 1], "{report:#}");
+
     let delivered = until_webhook(&receiver, "85344b5f94eef840");
     assert!(delivered.is_some(), "{}", daemon.log());
     for complaint in ["cannot use", "set aside", "too old"] {

@@ -1,7 +1,11 @@
 //! Availability reports of a fleet with sites and racks.
 
-use std::time::Duration;
+use std::{
+    thread,
+    time::{Duration, SystemTime},
+};
 
+use heartprobe_state::incidents::report::rfc3339;
 use heartprobe_tests::{
     browser::Browser,
     daemon::{Daemon, folder, heartprobe},
@@ -83,6 +87,13 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
             .contains(" of 30 days; it has no record from ")
     );
     assert_eq!(report["incidents"][0]["incident"]["scope"], "rack=r00");
+    let [cost, down] = [
+        &report["incidents"][0]["host_seconds"],
+        &broken["down_seconds"],
+    ]
+    .map(|seconds| seconds.as_f64().unwrap());
+    assert!(0.0 < cost && cost <= down + 0.001, "{report:#}");
+    assert_eq!(daemon.get("/api/v1/report?by=stie").unwrap().status, 400);
     assert_eq!(
         json(&daemon, "report?label=site%3Dfra")["incidents"],
         serde_json::json!([])
@@ -159,5 +170,31 @@ fn csv_has_all_rows() {
         poll(WITHIN, || (deaths() == 2_046).then_some(())).is_some(),
         "{}",
         deaths()
+    );
+}
+
+#[test]
+fn paused_monitor_observes_nothing() {
+    require_root!();
+    let net = Net::new();
+    let _reflector = Process::start(&net.fleet, heartprobe().arg("reflect"));
+    let daemon = Daemon::run(
+        &net.monitor,
+        &format!("{FAST}groups: [{{name: web, targets: [198.19.0.1]}}]"),
+    );
+    daemon.until("the history is recorded", WITHIN, |scrape| {
+        scrape.sum("heartprobe_events_recorded_timestamp_seconds", &[]) > 0
+    });
+    daemon.signal(Signal::STOP);
+    let [since, until] = [1, 7].map(|seconds| {
+        thread::sleep(Duration::from_secs(seconds));
+        rfc3339(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64)
+    });
+    daemon.signal(Signal::CONT);
+    let total = || json(&daemon, &format!("report?since={since}&until={until}"))["total"].clone();
+    assert!(
+        poll(WITHIN, || (total()["observed"] == 0.0).then_some(())).is_some(),
+        "{}",
+        total()
     );
 }

@@ -9,7 +9,7 @@ mod roster;
 use std::{
     collections::HashMap,
     io,
-    ops::Range,
+    ops::{ControlFlow, Range},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -54,6 +54,10 @@ use crate::{
 
 /// How often it is noted that the history is complete while nothing happens.
 const NOTE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How often the recorder looks at the clock, and from which delay on the monitor was paused and has observed nothing.
+const TICK: Duration = Duration::from_secs(1);
+const PAUSED: Duration = Duration::from_secs(5);
 
 /// How long it waits for the first fleet, and for a disk that failed.
 const START_INTERVAL: Duration = Duration::from_millis(100);
@@ -181,17 +185,37 @@ impl Recorder {
             if self.closed.has_changed().is_err() {
                 return Ok(());
             }
-            records = self.next(&mut events).await?;
+            records = match self.next(&mut events).await? {
+                ControlFlow::Continue(records) => records,
+                ControlFlow::Break(paused) => {
+                    events = events.resubscribe();
+                    self.begin(paused)?
+                }
+            };
         }
     }
 
-    /// Waits for changes, and returns their records. There are none if nothing happens, or when the history is closed.
-    async fn next(&mut self, events: &mut Receiver<Arc<Event>>) -> io::Result<Vec<u8>> {
-        let first = tokio::select! {
-            event = events.recv() => Some(event.map_err(|_| too_many())?),
-            _ = self.closed.changed() => None,
-            () = sleep(NOTE_INTERVAL) => None,
-        };
+    /// Waits for changes, and returns their records. There are none if nothing happens, or when the history is closed. Breaks with the time
+    /// in which the monitor was paused, if it was.
+    async fn next(
+        &mut self,
+        events: &mut Receiver<Arc<Event>>,
+    ) -> io::Result<ControlFlow<Range<u64>, Vec<u8>>> {
+        let mut first = None;
+        for _ in 0..NOTE_INTERVAL.as_secs() / TICK.as_secs() {
+            let before = now();
+            let is_woken = tokio::select! {
+                event = events.recv() => first.replace(event.map_err(|_| too_many())?).is_none(),
+                _ = self.closed.changed() => true,
+                () = sleep(TICK) => false,
+            };
+            if now() > before + (TICK + PAUSED).as_millis() as u64 {
+                return Ok(ControlFlow::Break(before..now()));
+            }
+            if is_woken {
+                break;
+            }
+        }
         let mut records = Vec::new();
         let mut next = first.map_or_else(|| events.try_recv(), Ok);
         loop {
@@ -199,11 +223,13 @@ impl Recorder {
                 // A fleet of a million has as many of these whenever the monitor starts.
                 Ok(event) if (event.from, event.to) == (Some(State::Pending), Some(State::Up)) => {}
                 Ok(event) => records.extend(Record::Event((&*event).into()).encode()?),
-                Err(TryRecvError::Empty | TryRecvError::Closed) => return Ok(records),
+                Err(TryRecvError::Empty | TryRecvError::Closed) => {
+                    return Ok(ControlFlow::Continue(records));
+                }
                 Err(TryRecvError::Lagged(_)) => return Err(too_many()),
             }
             if records.len() >= BATCH {
-                return Ok(records);
+                return Ok(ControlFlow::Continue(records));
             }
             next = events.try_recv();
         }
@@ -389,14 +415,20 @@ pub fn find(
     Ok(found)
 }
 
-/// Reads a file. Damage is logged once.
 fn read(file: &HistoryFile) -> io::Result<Vec<Record>> {
+    let mut records = Vec::new();
+    visit(file, |record| records.push(record))?;
+    Ok(records)
+}
+
+/// Calls `take` for each record of a file. Damage is logged once.
+fn visit(file: &HistoryFile, take: impl FnMut(Record)) -> io::Result<()> {
     static IS_TOLD: AtomicBool = AtomicBool::new(false);
-    let (records, damaged) = file.read()?;
+    let damaged = file.visit(take)?;
     if damaged > 0 && !IS_TOLD.swap(true, Relaxed) {
         tracing::warn!("{damaged} damaged events in {file} are left out");
     }
-    Ok(records)
+    Ok(())
 }
 
 fn too_many() -> io::Error {

@@ -4,7 +4,7 @@ use std::{fmt, process::ExitCode, time::Duration};
 
 use heartprobe_core::{
     calendar::{self, TimeZone},
-    parse::{duration::rounded, moment::in_zone},
+    parse::moment::in_zone,
 };
 use heartprobe_sys::program::refuse;
 use heartprobe_web::api::report::{AvailabilityReport, FleetReport};
@@ -53,7 +53,7 @@ pub struct ReportArgs {
     by: Option<String>,
 
     /// The availability that is aimed at, such as 99.9; shows how much of the downtime that it allows is left
-    #[arg(long, value_name = "PERCENT")]
+    #[arg(long, value_name = "PERCENT", value_parser = parse_objective)]
     objective: Option<String>,
 
     /// Show at most this many targets: those that were down for longest [default: 100; with --csv all]
@@ -98,11 +98,7 @@ impl ReportArgs {
                 Some(self.label.join(",")).filter(|label| !label.is_empty()),
             ),
             ("by", self.by),
-            (
-                "objective",
-                self.objective
-                    .map(|percent| percent.trim_end_matches(['%', ' ']).to_owned()),
-            ),
+            ("objective", self.objective),
             ("limit", self.limit.map(|limit| limit.to_string())),
         ];
         let path = format!("report?{}", query(filters));
@@ -114,6 +110,14 @@ impl ReportArgs {
             })
         }
     }
+}
+
+fn parse_objective(text: &str) -> Result<String, String> {
+    let number = text.trim_end_matches(['%', ' ']);
+    number
+        .parse::<f64>()
+        .map(|_| number.to_owned())
+        .map_err(|_| "expected a percentage such as 99.9".to_owned())
 }
 
 fn lasted(seconds: f64) -> String {
@@ -258,8 +262,8 @@ fn write_incidents(
             .unwrap_or_default()
             .as_millisecond() as u64;
         [
-            rounded((one.host_seconds * 1e3) as u64),
-            calendar::format(began, zone.unwrap_or(&TimeZone::UTC), "%F"),
+            lasted(one.host_seconds),
+            calendar::format(began, zone.unwrap_or(&TimeZone::UTC), "%F %H:%M %Z"),
             one.incident.summary.clone(),
         ]
     }));

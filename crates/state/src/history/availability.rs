@@ -13,15 +13,19 @@ use heartprobe_core::{
     time_set::{TimeSet, overlap},
     verdict::State,
 };
+use probe_common::index::TargetIndex;
 
 use super::{
     NOTE_INTERVAL,
     files::files,
-    read,
     record::{PastEvent, Record},
     roster::{self, Book, Present, Span},
+    visit,
 };
 use crate::snapshot::Snapshot;
+
+/// How long before an incident the outage of one of its hosts counts for it, ms: the host was critical then.
+const LEAD: u64 = 60_000;
 
 /// A target in a period in which it had the same labels.
 #[derive(Debug)]
@@ -33,7 +37,7 @@ pub struct TargetPeriod<'a> {
     /// Its labels then.
     pub labels: &'a BTreeMap<String, String>,
     /// The target, if the period lasts until now.
-    pub current: Option<&'a Target>,
+    pub current: Option<(TargetIndex, &'a Target)>,
     /// What became of the period. [`FleetHistory::cause`] explains its cause.
     pub availability: Availability,
 }
@@ -119,23 +123,21 @@ impl FleetHistory {
         self.gaps.push(0..files[first].begun);
         let (mut is_recorded, mut is_first, mut follows_gap) = (false, true, true);
         for file in &files[first..] {
-            for record in read(file)? {
-                match record {
-                    Record::Start { at, known_until } => {
-                        is_recorded |= at >= began;
-                        follows_gap = is_first || known_until < at;
-                        if std::mem::take(&mut is_first) {
-                            self.gaps[0].end = at;
-                        } else if follows_gap {
-                            self.gaps.push(known_until..at);
-                        }
+            visit(file, |record| match record {
+                Record::Start { at, known_until } => {
+                    is_recorded |= at >= began;
+                    follows_gap = is_first || known_until < at;
+                    if std::mem::take(&mut is_first) {
+                        self.gaps[0].end = at;
+                    } else if follows_gap {
+                        self.gaps.push(known_until..at);
                     }
-                    Record::Event(event) if event.service.is_none() && !event.is_maintenance() => {
-                        self.add(event, follows_gap);
-                    }
-                    Record::Event(_) => {}
                 }
-            }
+                Record::Event(event) if event.service.is_none() && !event.is_maintenance() => {
+                    self.add(event, follows_gap);
+                }
+                Record::Event(_) => {}
+            })?;
         }
         let known_until = last.known_until()?;
         if !is_recorded || known_until + 3 * (NOTE_INTERVAL.as_millis() as u64) < now {
@@ -271,6 +273,9 @@ impl FleetHistory {
                 .collect()
         };
         let by_cause: Vec<_> = self.causes.iter().map(|cause| of_parent(cause)).collect();
+        if by_cause.iter().all(|time| *time == TimeSet::default()) {
+            return;
+        }
         for course in &mut self.courses {
             let mut timeline = course.timeline.clone();
             timeline.end(State::Up, now, &self.gaps);
@@ -290,6 +295,48 @@ impl FleetHistory {
     /// Returns the text of an [`Availability::cause`].
     pub fn cause(&self, number: u32) -> &str {
         &self.causes[number as usize]
+    }
+
+    /// Returns for how long a target was down in the period of an incident.
+    pub fn downtime(&self, id: &TargetId, period: &Range<u64>, now: u64) -> u64 {
+        let Some(&number) = self
+            .numbers
+            .get(&*id.group)
+            .and_then(|group| group.get(&*id.target))
+        else {
+            return 0;
+        };
+        let Course {
+            timeline,
+            maintenance,
+            member_until,
+        } = &self.courses[number];
+        let mut timeline = timeline.clone();
+        timeline.end(State::Up, now, &self.gaps);
+        let outages: TimeSet = timeline.outages().map(|(time, _)| time).collect();
+        let first = outages
+            .within(0..now)
+            .find(|outage| outage.end > period.start)
+            .filter(|outage| outage.start < period.end);
+        let end = if *member_until == 0 {
+            period.end
+        } else {
+            period.end.min(*member_until)
+        };
+        let period = overlap(
+            &(first.map_or(period.start, |outage| {
+                outage.start.max(period.start.saturating_sub(LEAD))
+            })..end),
+            &self.window,
+        );
+        timeline
+            .count(
+                &period,
+                &self.observed,
+                &maintenance.iter().cloned().collect(),
+                self.roster_begun,
+            )
+            .down
     }
 
     /// Calls `visit` for each period of each target in the window.
@@ -328,7 +375,8 @@ impl FleetHistory {
                 let availability =
                     timeline.count(&period, &self.observed, &maintenance, self.roster_begun);
                 if availability != Availability::default() {
-                    let current = index.and_then(|index| snapshot.fleet.target(index));
+                    let current =
+                        index.and_then(|index| Some((index, snapshot.fleet.target(index)?)));
                     visit(TargetPeriod {
                         number,
                         id,

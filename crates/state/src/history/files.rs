@@ -11,7 +11,7 @@ use std::{
 
 use heartprobe_sys::files::set_aside;
 
-use super::record::{Record, decode};
+use super::record::{Record, decode, visit};
 
 /// The ending of their names. Before it comes when the file was begun, ms since the Unix epoch.
 const ENDING: &str = "events";
@@ -62,14 +62,14 @@ impl HistoryFile {
         known_until(&fs::metadata(&self.path)?)
     }
 
-    /// Returns its records, and how many more are damaged. If it was just removed, there are none.
+    /// Calls `take` for each of its records, and returns how many more are damaged. If it was just removed, there are none.
     ///
     /// # Errors
     /// If it cannot be read.
-    pub fn read(&self) -> io::Result<(Vec<Record>, usize)> {
+    pub fn visit(&self, take: impl FnMut(Record)) -> io::Result<usize> {
         match fs::read(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok((Vec::new(), 0)),
-            bytes => Ok(decode(&mut bytes?)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+            bytes => Ok(visit(&mut bytes?, take)),
         }
     }
 

@@ -165,15 +165,19 @@ pub(super) fn unframe(frame: &mut [u8]) -> Option<&[u8]> {
 
 /// Returns the records that these bytes hold, and how many are damaged. The last one may not be complete yet.
 pub fn decode(bytes: &mut [u8]) -> (Vec<Record>, usize) {
-    let frames = bytes.split_inclusive_mut(|&byte| byte == 0);
-    let (mut records, mut damaged) = (Vec::new(), 0);
-    for frame in frames.filter(|frame| frame.ends_with(&[0])) {
-        match Record::decode(frame) {
-            Some(record) => records.push(record),
-            None => damaged += 1,
-        }
-    }
+    let mut records = Vec::new();
+    let damaged = visit(bytes, |record| records.push(record));
     (records, damaged)
+}
+
+/// Calls `take` for each of them, and returns how many are damaged.
+pub(super) fn visit(bytes: &mut [u8], mut take: impl FnMut(Record)) -> usize {
+    let frames = bytes
+        .split_inclusive_mut(|&byte| byte == 0)
+        .filter(|frame| frame.ends_with(&[0]));
+    frames
+        .map(|frame| usize::from(Record::decode(frame).map(&mut take).is_none()))
+        .sum()
 }
 
 /// Times as texts for people, and as numbers on disk.

@@ -1,10 +1,11 @@
 //! How available the fleet was.
 
+mod costs;
 mod query;
 mod sums;
 mod types;
 
-use std::{collections::HashSet, ops::Range, path::Path, sync::Arc};
+use std::{path::Path, sync::Arc};
 
 use axum::{
     extract::{Query, State as Shared},
@@ -12,9 +13,7 @@ use axum::{
     response::Response,
 };
 use futures_util::{StreamExt as _, stream};
-use heartprobe_core::{fleet::TargetId, time_set::overlap};
 use heartprobe_http::problem::Problem;
-use heartprobe_incidents::{Incident, IncidentKind};
 use heartprobe_sys::clock;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -29,9 +28,6 @@ use super::{
     incidents, read_history,
 };
 use crate::WebState;
-
-/// How many incidents a report names.
-const COSTLIEST: usize = 10;
 
 /// How many rows of CSV are sent at once.
 const CSV_PART: usize = 1_000;
@@ -61,20 +57,30 @@ async fn get_report(
         query.limit,
         query.group.clone(),
     );
+    let (label, by) = (query.label.clone(), query.by.clone());
     let (window, live) = (time.clone(), shared.web.exporter.live.clone());
     let outages = incidents::find(&shared, Some(time.start), usize::MAX, move |incident| {
-        cost(incident, &window) > 0
+        costs::is_outage_in(incident, &window)
     })
     .await?;
     let make = move |folder: &Path| {
-        let mut report = sums::make(folder, &live, &query, &period, now)?;
-        report.incidents = costliest(outages, &report.targets, &time);
+        let mut report = sums::make(folder, &live, &query, &period, &outages, now)?;
         if limit.is_some() || format == AnswerFormat::Json {
             report.targets.truncate(limit.unwrap_or_default().0);
         }
         Ok(report)
     };
     let report = read_history(&shared, make).await?;
+    if let Some(label) = label.filter(|_| report.target_count == 0 && group.is_none()) {
+        return Err(Problem::bad_request(format!(
+            "label: no target had {label} in this period"
+        )));
+    }
+    if let Some(by) = by.filter(|_| matches!(&*report.zones, [only] if only.zone.is_empty())) {
+        return Err(Problem::bad_request(format!(
+            "by: none of these targets has a label {by}"
+        )));
+    }
     match (group, format) {
         (Some(group), _) if report.groups.is_empty() => Err(Problem(
             StatusCode::NOT_FOUND,
@@ -83,50 +89,6 @@ async fn get_report(
         (_, AnswerFormat::Json) => Ok(answer(&report)),
         (_, AnswerFormat::Csv) => Ok(as_csv(report)),
     }
-}
-
-/// Returns the time for which an outage has affected its hosts within a window, summed, ms.
-fn cost(incident: &Incident, window: &Range<u64>) -> u64 {
-    if incident.headline.kind > IncidentKind::Service {
-        return 0;
-    }
-    let starts = std::iter::once(incident.headline.since)
-        .chain(incident.timeline.iter().skip(1).map(|step| step.time));
-    let ends = incident
-        .timeline
-        .iter()
-        .skip(1)
-        .map(|step| step.time)
-        .chain([incident
-            .recovered
-            .or(incident.headline.ended)
-            .unwrap_or(u64::MAX)]);
-    let steps = starts
-        .zip(ends)
-        .map(|(start, end)| overlap(&(start..end), window))
-        .zip(&incident.timeline);
-    steps
-        .map(|(time, step)| (time.end - time.start) * u64::from(step.affected))
-        .sum()
-}
-
-/// Returns the outages of these targets that cost the most.
-fn costliest(
-    mut outages: Vec<Arc<Incident>>,
-    targets: &[TargetAvailability],
-    window: &Range<u64>,
-) -> Vec<IncidentCost> {
-    let down = targets
-        .iter()
-        .filter(|target| target.availability.down_seconds > 0.0);
-    let down: HashSet<&TargetId> = down.map(|target| &target.id).collect();
-    outages.retain(|incident| incident.members.iter().any(|member| down.contains(member)));
-    outages.sort_by_cached_key(|incident| std::cmp::Reverse(cost(incident, window)));
-    let named = |incident: &Arc<Incident>| IncidentCost {
-        host_seconds: cost(incident, window) as f64 / 1e3,
-        incident: (&**incident).into(),
-    };
-    outages.iter().take(COSTLIEST).map(named).collect()
 }
 
 fn as_csv(report: FleetReport) -> Response {

@@ -110,6 +110,7 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
         ['Hosts', [number(count), view.group && `in ${view.group}`, view.label && `with ${view.label}`].filter(Boolean).join(' ')],
         ['Observed', percent(total.observed)],
         ['Missing', missing],
+        ['Not judged', total.unknown_seconds > 0 && `${duration(total.unknown_seconds)}, in which the monitor could not tell`],
         ['Budget left', budget(total)],
     ];
     const columns = ['Available', 'Outages', 'Down', 'Maintenance', ...(objective ? ['Budget left'] : []), 'Longest outage'];
@@ -134,7 +135,7 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
         table('By group', ['Group', ...columns], groups.map((group) => row(group.group, group))),
         table('Incidents that cost the most', ['Scope', 'What', 'Began', 'Host time'], incidents.map(cost)),
         table('Hosts that were down for longest', ['Host', ...columns], down.map((target) => row(host(target), target))),
-        element('p', { className: 'note' }, 'Times are summed over hosts. Maintenance and time without a record do not count.'),
+        element('p', { className: 'note' }, 'Times are summed over hosts. Maintenance and time without a verdict do not count.'),
     );
 }
 

@@ -43,7 +43,7 @@ pub(super) struct ReportQuery {
     #[param(pattern = "^[A-Za-z_][A-Za-z0-9_]*$")]
     pub by: Option<String>,
     /// The availability that is aimed at, in percent
-    #[param(exclusive_minimum = 0, exclusive_maximum = 100)]
+    #[param(exclusive_minimum = 1, exclusive_maximum = 100)]
     pub objective: Option<f64>,
     /// At most this many targets; as CSV usually all
     #[param(inline)]
@@ -69,10 +69,10 @@ impl ReportQuery {
     pub fn period(&self, now: u64) -> Result<Period, String> {
         if self
             .objective
-            .is_some_and(|percent| !(percent > 0.0 && percent < 100.0))
+            .is_some_and(|percent| !(percent > 1.0 && percent < 100.0))
         {
             return Err(
-                "objective: expected a percentage above 0 and below 100, such as 99.9".to_owned(),
+                "objective: expected a percentage above 1 and below 100, such as 99.9".to_owned(),
             );
         }
         if self.by.as_deref().is_some_and(|name| !is_label_name(name)) {

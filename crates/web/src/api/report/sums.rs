@@ -13,6 +13,7 @@ use std::{
 use heartprobe_core::{
     availability::Availability, calendar, fleet::TargetId, parse::duration::rounded,
 };
+use heartprobe_incidents::Incident;
 use heartprobe_state::{
     history::{FleetHistory, TargetPeriod},
     snapshot::Live,
@@ -20,6 +21,7 @@ use heartprobe_state::{
 use probe_common::index::TargetIndex;
 
 use super::{
+    costs::costliest,
     query::{Period, ReportQuery},
     types::{
         AvailabilityReport, FleetReport, GroupAvailability, TargetAvailability, ZoneAvailability,
@@ -52,8 +54,8 @@ struct Sums {
     total: Sum,
     groups: BTreeMap<Arc<str>, Sum>,
     zones: BTreeMap<String, Sum>,
-    /// By [`TargetPeriod::number`], each with whether it is still configured.
-    targets: HashMap<usize, (TargetId, Availability, bool)>,
+    /// By [`TargetPeriod::number`], each with its number in the fleet if it is still configured.
+    targets: HashMap<usize, (TargetId, Availability, Option<TargetIndex>)>,
 }
 
 impl Sums {
@@ -72,13 +74,12 @@ impl Sums {
                 .or_default()
                 .add(&period);
         }
-        let (_, availability, is_current) = self.targets.entry(period.number).or_insert((
-            period.id,
-            Availability::default(),
-            false,
-        ));
+        let (_, availability, index) =
+            self.targets
+                .entry(period.number)
+                .or_insert((period.id, Availability::default(), None));
         *availability += period.availability;
-        *is_current |= period.current.is_some();
+        *index = period.current.map(|(index, _)| index);
     }
 }
 
@@ -95,7 +96,7 @@ fn is_wanted(query: &ReportQuery, period: &TargetPeriod<'_>) -> bool {
     let address = || {
         period
             .current
-            .and_then(|target| Some(target.address?.ip()))
+            .and_then(|(_, target)| Some(target.address?.ip()))
             .or_else(|| period.id.target.parse().ok())
     };
     query
@@ -107,12 +108,13 @@ fn is_wanted(query: &ReportQuery, period: &TargetPeriod<'_>) -> bool {
         })
 }
 
-/// Returns the report with all of its targets, and without incidents.
+/// Returns the report with all of its targets, and the costliest of these `outages`.
 pub(super) fn make(
     folder: &Path,
     live: &Live,
     query: &ReportQuery,
     period: &Period,
+    outages: &[Arc<Incident>],
     now: u64,
 ) -> io::Result<FleetReport> {
     let snapshot = live.snapshot();
@@ -160,13 +162,16 @@ pub(super) fn make(
             .total_cmp(&other.availability.share().unwrap_or(1.0))
     });
     let mut targets: Vec<_> = targets.into_iter().collect();
-    targets.sort_by_cached_key(|(number, (id, of, _))| {
-        (
-            Reverse(of.down),
-            snapshot.fleet.find(id).map_or(usize::MAX, TargetIndex::get),
-            *number,
-        )
+    targets.sort_unstable_by_key(|&(number, (_, of, index))| {
+        (Reverse(of.down), index.is_none(), index, number)
     });
+    let targets = targets
+        .into_iter()
+        .map(|(_, (id, of, index))| TargetAvailability {
+            id,
+            availability: row(of, index.is_some().into()),
+        });
+    let targets: Vec<_> = targets.collect();
     let time = |time| calendar::format(time, &calendar::TimeZone::UTC, "%Y-%m-%dT%H:%M:%SZ");
     let missing: Vec<_> = [live.describe_share(), describe_gaps(&history, period)]
         .into_iter()
@@ -194,13 +199,8 @@ pub(super) fn make(
                 availability: row(sum.availability, sum.current),
             })
             .collect(),
-        targets: (targets.into_iter())
-            .map(|(_, (id, of, is_current))| TargetAvailability {
-                id,
-                availability: row(of, is_current.into()),
-            })
-            .collect(),
-        incidents: Vec::new(),
+        incidents: costliest(outages, &targets, &history, now),
+        targets,
     })
 }
 

@@ -56,7 +56,7 @@ pub struct ZoneAvailability {
 /// What an incident has cost.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct IncidentCost {
-    /// The time for which its hosts were affected within the window, summed, s.
+    /// The downtime of the report's hosts in it, s. Beyond 200 hosts it is extrapolated.
     pub host_seconds: f64,
     /// The incident.
     pub incident: IncidentReport,
