@@ -342,3 +342,39 @@ fn one_monitor_of_a_cluster_is_enough_to_tell() {
         }
     }
 }
+
+#[test]
+fn cluster_of_jobs_alone_alerts() {
+    require_root!();
+    let cluster = Cluster::new(2);
+    let monitors = [0, 1].map(|number| {
+        cluster.start_by(
+            heartprobe(),
+            number,
+            &configure(
+                number,
+                &cluster.addresses(),
+                "jobs: [{name: backup, every: 1d}]",
+            ),
+        )
+    });
+    until_heard(&monitors[1], 1);
+    let status = || printed(cluster.namespace(1), "status --nagios");
+    assert!(
+        poll(WITHIN, || status()
+            .starts_with("HEARTPROBE OK: jobs: 1 pending")
+            .then_some(()))
+        .is_some(),
+        "{}",
+        status()
+    );
+    run(&cluster.net, beat("any", "backup", &["false"]));
+    until_open(&monitors[1], &["job job=backup"]);
+    assert!(
+        status().starts_with(
+            "HEARTPROBE CRITICAL: jobs: 1 failed; critical backup failed with status 1"
+        ),
+        "{}",
+        status()
+    );
+}

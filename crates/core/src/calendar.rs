@@ -92,7 +92,14 @@ impl Recurrence {
             )
         };
         let cron = parser.parse(&text.replace("@midnight", "@daily"));
-        let cron = cron.map_err(|error| invalid(error.to_string().trim_end_matches('.')))?;
+        let is_whole = text.starts_with('@') || (5..=6).contains(&text.split(' ').count());
+        let cron = cron.map_err(|_| {
+            invalid(if is_whole {
+                "a field is unknown or out of range"
+            } else {
+                "wrong number of fields"
+            })
+        })?;
         let recurrence = Self {
             text: text.clone(),
             cron: cron.into(),

@@ -93,10 +93,14 @@ impl JobRecord {
     pub fn receive(&mut self, report: &RunReport, now: u64) -> BeatFate {
         // Reports keep their order, also after the clock was set back.
         let newest = self.runs.last().map_or(0, Run::last);
-        if newest > now + CLOCK_ERROR {
-            *self = self.shifted(now as i64 - newest as i64);
+        if newest.saturating_sub(now) > CLOCK_ERROR {
+            *self = self.shifted(now.checked_signed_diff(newest).unwrap_or(i64::MIN));
         }
-        let now = now.max(self.runs.last().map_or(0, |run| run.last() + 1));
+        let now = now.max(
+            self.runs
+                .last()
+                .map_or(0, |run| run.last().saturating_add(1)),
+        );
         let started = match report.outcome {
             None => Some(now),
             Some(_) => report

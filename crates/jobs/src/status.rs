@@ -13,7 +13,7 @@ const SAME_DAY: u64 = 20 * 3_600_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum JobState {
-    /// It has never reported, and is not overdue.
+    /// No run has ended yet, and none is overdue.
     Pending,
     /// Its last run succeeded, and the next one is not overdue.
     Ok,
@@ -134,7 +134,7 @@ impl JobStatus {
                 }),
             ),
             None if failure.is_some() => (JobState::Failed, failure),
-            None if record.runs().is_empty() => (JobState::Pending, None),
+            None if last.is_none() => (JobState::Pending, None),
             None => (JobState::Ok, None),
         };
         Self { state, fault, due }

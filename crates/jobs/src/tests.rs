@@ -175,7 +175,7 @@ fn hidden_end_is_excused_once() {
     let mut job = Trial::cron("0 2 * * *");
     job.start(2 * HOUR);
     job.outage(2 * HOUR + MINUTE, MINUTE);
-    assert_eq!(job.says(12 * HOUR), "ok");
+    assert_eq!(job.says(12 * HOUR), "pending");
     job.start(DAY + 2 * HOUR);
     job.outage(DAY + 2 * HOUR + MINUTE, MINUTE);
     assert_eq!(job.says(DAY + 5 * HOUR), "overrun: has run for 3 h");

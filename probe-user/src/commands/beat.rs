@@ -63,7 +63,7 @@ pub struct BeatArgs {
     #[arg(long, value_name = "NAME", required_unless_present = "job", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     service: Option<String>,
 
-    /// Name of a job in the monitor's configuration. Without a command, a run has ended: well, or as --failed says
+    /// A job in the monitor's configuration: NAME or HOST/NAME. Without a command, a run has ended: well, or as --failed says
     #[arg(
         long,
         value_name = "NAME",
@@ -165,6 +165,11 @@ impl BeatArgs {
     pub fn run(self) -> anyhow::Result<ExitCode> {
         let key = match self.key.as_deref().map(keys::read).transpose() {
             Ok(key) => key.unwrap_or_default(),
+            // A backup matters more than its report, and the monitors will miss the run.
+            Err(error) if self.job.is_some() && !self.command.is_empty() => {
+                tracing::error!("running the job without the key: {error}");
+                Key::default()
+            }
             Err(error) => return Ok(refuse(&error.into())),
         };
         let runtime = runtime()?;
@@ -177,7 +182,8 @@ impl BeatArgs {
     async fn beat(self, key: Key) -> anyhow::Result<ExitCode> {
         let host = self.host();
         if let Some(job) = &self.job {
-            return job::report(&self, job, &host, key).await;
+            let (host, job) = job.split_once('/').unwrap_or((&host, job));
+            return job::report(&self, job, host, key).await;
         }
         let (service, session) = (
             self.service.as_deref().unwrap_or_default(),

@@ -91,11 +91,11 @@ fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
             incident.severity.name().to_owned(),
             incident.kind.name().to_owned(),
             incident.scope.clone(),
-            hosts(if incident.until.is_some() {
-                incident.peak
-            } else {
-                incident.affected
-            }),
+            match (incident.kind, &incident.until) {
+                (IncidentKind::Job, _) => "1 job".to_owned(),
+                (_, Some(_)) => hosts(incident.peak),
+                (_, None) => hosts(incident.affected),
+            },
             incident.id.clone(),
             incident.cause.clone(),
         ]

@@ -76,8 +76,20 @@ impl EndArgs {
             "maintenance/{}{query}",
             utf8_percent_encode(&self.hosts, NON_ALPHANUMERIC)
         );
-        let show =
-            |ended: &Vec<_>| with_warning(format!("ended:\n{}", table(ended)), ended.first());
+        let show = |ended: &Vec<_>| {
+            with_warning(
+                format!(
+                    "{}:\n{}",
+                    if ended.iter().all(|one: &MaintenanceReport| one.planned) {
+                        "removed"
+                    } else {
+                        "ended"
+                    },
+                    table(ended)
+                ),
+                ended.first(),
+            )
+        };
         self.api
             .send(Method::DELETE, &path, Vec::new().into(), show)
     }

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, env, fmt, process::ExitCode};
 
 use heartprobe_core::verdict::State;
+use heartprobe_incidents::{IncidentKind, Severity};
 use heartprobe_sys::{
     program::{refuse, runtime},
     stdout,
@@ -31,7 +32,7 @@ type StateCounts = BTreeMap<String, u64>;
 ///
 /// The exit status is that of a Nagios plugin: 0 if all are well, 1 if some are critical, 2 if some are dead or zombies, and 3 if
 /// some are unknown, if the monitor cannot judge or read a list of targets, or if there is no answer. Those in maintenance do not
-/// count.
+/// count. A job counts by the severity of its incident.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe status
@@ -105,11 +106,18 @@ impl PluginStatus {
             let mut groups = fleet.groups.iter();
             groups.any(|group| group.without_maintenance(state) != [0; 2])
         };
-        let is_empty = fleet.groups.iter().all(|group| group.targets.is_empty());
+        let has_job = |severity| {
+            fleet
+                .incidents
+                .iter()
+                .any(|one| one.kind == IncidentKind::Job && one.severity == severity)
+        };
+        let is_empty =
+            fleet.jobs.is_empty() && fleet.groups.iter().all(|group| group.targets.is_empty());
         let is_blind = !fleet.fit || fleet.quorum == Some(false) || !fleet.failed_lists.is_empty();
-        if has(State::Dead) || has(State::Zombie) {
+        if has(State::Dead) || has(State::Zombie) || has_job(Severity::Critical) {
             Self::Critical
-        } else if has(State::Critical) {
+        } else if has(State::Critical) || has_job(Severity::Warning) {
             Self::Warning
         } else if has(State::Unknown) || is_blind || is_empty {
             Self::Unknown
@@ -150,6 +158,15 @@ fn show(all: &StateCounts, in_maintenance: &StateCounts) -> String {
     counts.collect::<Vec<_>>().join(", ")
 }
 
+fn jobs(fleet: &FleetSummary) -> String {
+    fleet
+        .jobs
+        .iter()
+        .map(|(state, count)| format!("{count} {state}"))
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
 /// Returns the line that Nagios shows, and after `|` the numbers of which it draws graphs. Commands in it have the options `monitor`.
 fn plugin_output(status: PluginStatus, fleet: &FleetSummary, monitor: &str) -> String {
     let sum = |of: fn(&GroupSummary) -> &StateCounts| {
@@ -165,7 +182,8 @@ fn plugin_output(status: PluginStatus, fleet: &FleetSummary, monitor: &str) -> S
         .values()
         .fold(0_u64, |all, count| all.saturating_add(*count));
     let text = match all {
-        0 => NOBODY.to_owned(),
+        0 if fleet.jobs.is_empty() => NOBODY.to_owned(),
+        0 => format!("jobs: {}", jobs(fleet)),
         _ => format!(
             "targets: {}",
             show(&targets, &sum(|group| &group.maintenance))
@@ -198,6 +216,9 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
                 rows.push([group.group.clone(), what.to_owned(), counts]);
             }
         }
+    }
+    if !fleet.jobs.is_empty() {
+        rows.push(["all".to_owned(), "jobs".to_owned(), jobs(fleet)]);
     }
     let mut text = match &*rows {
         [] => format!("{NOBODY}\n"),

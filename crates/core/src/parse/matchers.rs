@@ -152,11 +152,11 @@ impl TryFrom<String> for LabelMatchers {
                 "the selector has {length} bytes; at most {MAX_LENGTH} are allowed"
             ));
         }
-        let text = if text.trim().parse::<IpNet>().is_ok() {
-            format!("{NETWORK}={}", text.trim())
-        } else {
-            text
-        };
+        let network = text
+            .trim()
+            .parse()
+            .or_else(|_| text.trim().parse::<IpAddr>().map(IpNet::from));
+        let text = network.map_or(text, |network| format!("{NETWORK}={}", network.trunc()));
         let conditions = selector::parse(&text)?;
         if conditions.len() > MAX_CONDITIONS {
             let count = conditions.len();
@@ -245,6 +245,7 @@ mod tests {
             ("rack!=r7, os=debian 12", false),
             ("rack!=r8,rack!=r9", true),
             ("10.1.0.0/16", true),
+            ("10.1.2.4", false),
             ("rack=r7,network=10.2.0.0/16", false),
             ("network!=2001:db8::/32", true),
         ] {

@@ -138,7 +138,7 @@ fn begin(headline: Headline, job: FailingJob) -> Incident {
 
 fn end(open: &Incident, time: u64, locale: &Locale) -> Arc<Incident> {
     let mut ended = open.clone();
-    ended.summary = format!("{}; resolved at {}", open.summary, locale.time_of_day(time));
+    ended.summary = format!("{}; ended at {}", open.summary, locale.time_of_day(time));
     (ended.affected, ended.recovered, ended.headline.ended) = (0, Some(time), Some(time));
     ended.timeline.push(Milestone { time, affected: 0 });
     ended.into()

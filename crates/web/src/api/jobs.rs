@@ -84,8 +84,6 @@ pub struct JobRun {
 struct JobQuery {
     /// Only those with this name or id
     name: Option<String>,
-    /// Only those with this part of an id
-    text: Option<String>,
     /// At most this many
     #[serde(default)]
     #[param(inline)]
@@ -152,14 +150,11 @@ async fn list_jobs(
     Query(query): Query<JobQuery>,
 ) -> Response {
     let mut jobs = shared.web.exporter.live.jobs.readings(clock::unix_millis());
-    let text = query.text.unwrap_or_default().to_lowercase();
     jobs.retain(|JobReading { job, .. }| {
-        let id = job.id();
         query
             .name
             .as_ref()
-            .is_none_or(|name| [&id, &job.name].contains(&name))
-            && id.to_lowercase().contains(&text)
+            .is_none_or(|name| *name == job.name || *name == job.id())
     });
     jobs.sort_by_key(|reading| reading.status.fault.is_none());
     let (first, PageSize(limit)) = (query.after.0 as usize, query.limit);

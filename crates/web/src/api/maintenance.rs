@@ -173,7 +173,7 @@ async fn begin_maintenance(
     let report = MaintenanceReport::new(&first, &fleet, &mut TargetSearch::new(&fleet));
     if report.targets == 0 {
         return Err(Problem::bad_request(format!(
-            "no target has the labels {window}"
+            "no target has the labels {window}; for either of two values write NAME=~A|B"
         )));
     }
     if !live.maintenance.add(window) {
@@ -231,6 +231,9 @@ async fn end_maintenance(
                 "{which} is in maintenance together with others; end that of all by its id: {}",
                 window.series()
             ),
+            (None, Some(id)) if live.maintenance.is_configured(id) => {
+                format!("{id} does not hold now; to remove it, change the configuration")
+            }
             (None, Some(id)) => format!(
                 "that maintenance has not begun; to remove it, run: heartprobe maintenance cancel {id}"
             ),

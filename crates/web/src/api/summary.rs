@@ -14,6 +14,7 @@ use heartprobe_state::{
     incidents::report::IncidentReport,
     overview::{CountsByState, Overview},
 };
+use heartprobe_sys::clock;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -47,6 +48,9 @@ pub struct FleetSummary {
     pub failed_lists: Vec<String>,
     /// All groups, in the order of the configuration.
     pub groups: Vec<GroupSummary>,
+    /// How many jobs are in each state, unless a group or a label is asked for.
+    #[serde(default)]
+    pub jobs: BTreeMap<String, u64>,
 }
 
 impl FleetSummary {
@@ -216,7 +220,18 @@ async fn get_summary(
         .iter()
         .filter(|incident| filter.concerns(&overview, wanted.as_deref(), incident));
     let cluster = shared.web.cluster.as_deref();
+    let mut jobs = BTreeMap::new();
+    for job in exporter
+        .live
+        .jobs
+        .readings(clock::unix_millis())
+        .iter()
+        .filter(|_| wanted.is_none())
+    {
+        *jobs.entry(job.status.state.name().to_owned()).or_default() += 1;
+    }
     Ok(answer(&FleetSummary {
+        jobs,
         fit: exporter.metrics.fitness.is_fit(),
         quorum: cluster.map(|cluster| cluster.report().quorum),
         mass_failures: mass_failures(&exporter.live),

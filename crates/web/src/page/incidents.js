@@ -38,7 +38,7 @@ export function severityMark({ severity, until, ended }) {
  */
 export function symptom({ kind, scope, affected, peak, total, cause, measurement, labels, until, summary }) {
     if (kind === 'job') {
-        return summary.replace(/; resolved at .*/, '');
+        return summary.replace(/; ended at .*/, '');
     }
     const isSingle = /^(target|service)=/.test(scope) && peak <= 1;
     const words = {
