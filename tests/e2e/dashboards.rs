@@ -27,6 +27,7 @@ const CONFIG: &str = "\
 source_ports: 4
 source_port: 41000
 incidents: {resolve_after: 0s, loss_threshold: 100%}
+jobs: [{name: backup, every: 1s, grace: 1s}]
 defaults: {interval: 100ms, timeout: 90ms, late_after: 40ms, session_timeout: 1s, retries: off}
 groups:
   - name: web
