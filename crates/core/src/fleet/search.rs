@@ -3,6 +3,7 @@
 use std::{borrow::Cow, collections::HashMap, net::IpAddr};
 
 use ipnet::IpNet;
+use probe_common::index::TargetIndex;
 use regex::Regex;
 use regex_syntax::hir::literal::Extractor;
 
@@ -60,6 +61,14 @@ impl<'a> TargetSearch<'a> {
         let mut found = self.all().clone();
         for (name, value) in labels {
             found &= self.having(name, &MatchedValue::Text(value.clone()));
+            // Unlike in a selector, a missing label is not an empty one: stored windows must not grow.
+            if value.is_empty() {
+                let has_it = |index: &u32| {
+                    let target = self.fleet.target(TargetIndex(*index));
+                    target.is_some_and(|target| self.fleet.label_of(target, name).is_some())
+                };
+                found = found.iter().filter(has_it).collect();
+            }
         }
         found
     }
@@ -193,6 +202,12 @@ mod tests {
             labels: labels.into_sets(),
             ..Fleet::of_group("web", targets)
         }
+    }
+
+    #[test]
+    fn stored_empty_value_does_not_select_hosts_without_the_label() {
+        let (fleet, labels) = (fleet(), HashMap::from([("rack".to_owned(), String::new())]));
+        assert!(TargetSearch::new(&fleet).with_labels(&labels).is_empty());
     }
 
     proptest! {
