@@ -122,7 +122,11 @@ impl JobBoard {
         // Hosts often call themselves without their domain. A short name that several have stands for none.
         let mut short: HashMap<[u64; 2], Vec<&SharedRecord>> = HashMap::new();
         for (job, record) in &table.jobs {
-            if let Some((host, _)) = job.host.as_ref().and_then(|host| host.split_once('.')) {
+            let name = job
+                .host
+                .as_ref()
+                .filter(|host| host.parse::<std::net::IpAddr>().is_err());
+            if let Some((host, _)) = name.and_then(|host| host.split_once('.')) {
                 short
                     .entry([identity(host), job.identity()[1]])
                     .or_default()
@@ -346,6 +350,16 @@ mod tests {
             duration: None,
         };
         board.receive([identity(host), job_identity("backup")], |_| report, START)
+    }
+
+    #[test]
+    fn address_has_no_short_name() {
+        let board = JobBoard::default();
+        board.configure(&[job(Some("192.0.2.1"), 5)], START);
+        assert_eq!(
+            ["192", "192.0.2.1"].map(|host| succeed(&board, host, 1)),
+            [BeatFate::Stranger, BeatFate::Ok]
+        );
     }
 
     #[test]
