@@ -18,6 +18,7 @@ mod init;
 mod jobs;
 mod keygen;
 mod maintenance;
+mod mesh;
 mod ping;
 mod reflect;
 mod report;
@@ -68,6 +69,7 @@ enum HeartprobeCommand {
     Incidents(incidents::IncidentsArgs),
     Targets(targets::TargetsArgs),
     Jobs(jobs::JobsArgs),
+    Mesh(mesh::MeshArgs),
     Events(events::EventsArgs),
     Report(report::ReportArgs),
     Ask(ask::AskArgs),
@@ -105,6 +107,7 @@ impl Cli {
             HeartprobeCommand::Beat(args) => args.run(),
             HeartprobeCommand::BeatUrls(args) => args.run(),
             HeartprobeCommand::Jobs(args) => args.run(),
+            HeartprobeCommand::Mesh(args) => args.run(),
             HeartprobeCommand::Guard(args) => args.run(),
             HeartprobeCommand::Demo(args) => args.run(),
             HeartprobeCommand::Simulate(args) => args.run(),

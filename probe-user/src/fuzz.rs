@@ -14,6 +14,10 @@ use heartprobe_agent as host;
 use heartprobe_cluster::{ballot::Ballot, gossip::Gossip, members::MemberStatus};
 use heartprobe_config as config;
 use heartprobe_core::time::Moment;
+use heartprobe_mesh::{
+    agent::{MeshAgent, Route},
+    wire as mesh_wire,
+};
 use heartprobe_monitor::{SavedCounters, SavedVerdicts};
 use heartprobe_state::history::record;
 use heartprobe_sys::network;
@@ -24,7 +28,7 @@ use probe_common::{
     maps::{ProbeKind, Settings},
     pong::Pong,
     row::Row,
-    siphash::Key,
+    siphash::{Key, siphash24_bytes},
     wire::Packet,
     witness::{self, WitnessRequest},
 };
@@ -33,8 +37,9 @@ use probe_common::{
 pub type Parser = fn(&[u8]);
 
 /// Each parser by its name, which is also that of its fuzz target and of the folder with its samples.
-pub const PARSERS: [(&str, Parser); 12] = [
+pub const PARSERS: [(&str, Parser); 13] = [
     ("wire", wire),
+    ("mesh", mesh),
     ("answer", answer),
     ("config", config),
     ("agent_config", agent_config),
@@ -66,6 +71,28 @@ pub fn wire(bytes: &[u8]) {
         WitnessRequest::read(&message);
         witness::read_report(&message);
     }
+}
+
+/// Messages of the mesh, from somebody who has the key.
+pub fn mesh(bytes: &[u8]) {
+    let key = Key::from_bytes([1; 16]);
+    let signed = [bytes, &siphash24_bytes(&key, bytes).to_be_bytes()].concat();
+    let Ok((header, body, _)) = mesh_wire::decode(&signed, &[key; 2]) else {
+        return;
+    };
+    let again = mesh_wire::encode(&header, &body, &key);
+    assert_eq!(
+        mesh_wire::decode(&again, &[key; 2]),
+        Ok((header, body.clone(), key))
+    );
+    let route = Route {
+        socket: 0,
+        monitor: ([192, 0, 2, 1], 1).into(),
+        local: None,
+        key,
+    };
+    let answer = MeshAgent::new(Some(key)).hear((header, body), route, Moment(1 << 40), |_| true);
+    assert!(answer.is_none_or(|answer| answer.len() <= signed.len()));
 }
 
 /// Answers to pings, as sockets receive them.

@@ -36,7 +36,7 @@ pub fn incident_event(
 ) -> ActionEvent {
     let state = match report.kind {
         _ if action == ActionPhase::End => State::Up,
-        IncidentKind::Down | IncidentKind::Job => State::Dead,
+        IncidentKind::Down | IncidentKind::Job | IncidentKind::Partition => State::Dead,
         IncidentKind::Zombie | IncidentKind::Service => State::Zombie,
         IncidentKind::Slow => State::Overloaded,
         IncidentKind::Loss

@@ -20,8 +20,12 @@ use heartprobe_yaml::{
 use probe_common::siphash::Key;
 
 use crate::{
-    agent::restart::RestartConfig, beats::endpoint::EndpointName, checks::Check, liveness::SOCKET,
-    reflector::ReflectorConfig, status,
+    agent::restart::RestartConfig,
+    beats::endpoint::EndpointName,
+    checks::Check,
+    liveness::SOCKET,
+    reflector::{PeerPolicy, ReflectorConfig},
+    status,
 };
 
 /// The service name of the agent's own beats.
@@ -84,7 +88,14 @@ const TOP_KEYS: [&str; 11] = [
     "report",
     "services",
 ];
-const REFLECT_KEYS: [&str; 4] = ["listen", "xdp", "xdp_mode", "stamp"];
+const REFLECT_KEYS: [&str; 6] = [
+    "listen",
+    "xdp",
+    "xdp_mode",
+    "stamp",
+    "mesh",
+    "peer_networks",
+];
 const SERVICE_KEYS: [&str; 6] = [
     "name",
     "check",
@@ -212,7 +223,32 @@ fn read_reflect(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option
         xdp: xdp.unwrap_or_default(),
         xdp_mode: xdp_mode.unwrap_or_default(),
         stamp: stamp.and_then(NonZeroU16::new),
+        peers: read_peer_policy(entries, path, problems),
     })
+}
+
+fn read_peer_policy(
+    entries: &[heartprobe_yaml::Entry],
+    path: &Path<'_>,
+    problems: &mut Problems,
+) -> PeerPolicy {
+    let mesh = get(entries, "mesh").and_then(|node| switch(node, &path.key("mesh"), problems));
+    let networks = get(entries, "peer_networks").map(|node| {
+        let path = path.key("peer_networks");
+        let items = list(node, &path, problems).iter().enumerate();
+        let networks = items.filter_map(|(index, item)| {
+            let path = path.item(index);
+            let network = PeerPolicy::parse_network(text(item, &path, problems)?);
+            network
+                .map_err(|what| problems.add(item.place, path, what))
+                .ok()
+        });
+        networks.collect()
+    });
+    PeerPolicy {
+        refuses_mesh: mesh == Some(false),
+        networks,
+    }
 }
 
 fn read_address(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<SocketAddr> {

@@ -1,9 +1,11 @@
 //! The reflector in user space: answers pings on this host, from the very address that was pinged, and pings other hosts for
-//! monitors that miss them.
+//! monitors: as a witness, and in the mesh.
 
 mod host;
 mod kernel;
+mod mesh;
 mod padded;
+mod peer_ping;
 mod stamp;
 mod witness;
 
@@ -19,6 +21,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use heartprobe_core::time::Moment;
+use heartprobe_mesh::wire as mesh_wire;
 use heartprobe_sys::{
     clock, privileges, random,
     udp::{Inbox, Outbox, Socket, SocketOptions, Waker, wait},
@@ -29,8 +32,13 @@ use probe_common::{
     witness::WitnessResult,
 };
 
-pub use self::host::{HostReflector, ReflectorConfig};
+pub use self::{
+    host::{HostReflector, ReflectorConfig},
+    peer_ping::PeerPolicy,
+};
 use self::{
+    mesh::MeshPinger,
+    peer_ping::PeerPinger,
     stamp::StampReflector,
     witness::{Witness, WitnessMessage},
 };
@@ -62,6 +70,7 @@ pub struct Shared {
     counts: [AtomicU64; Reflection::ALL.len()],
     witnessed: [AtomicU64; WitnessResult::ALL.len()],
     overflows: AtomicU64,
+    mesh_peers: AtomicU64,
     stop: AtomicBool,
 }
 
@@ -79,6 +88,11 @@ impl Shared {
     /// Pings that the kernel dropped because the socket's buffer was full.
     pub fn overflows(&self) -> u64 {
         self.overflows.load(Relaxed)
+    }
+
+    /// The hosts that it pings in the mesh.
+    pub fn mesh_peers(&self) -> u64 {
+        self.mesh_peers.load(Relaxed)
     }
 
     fn count(&self, fate: Reflection) {
@@ -119,19 +133,34 @@ impl SocketReflector {
         stamp_sockets: Vec<Socket>,
         identity: maps::Reflector,
     ) -> io::Result<Self> {
+        Self::start_with(sockets, stamp_sockets, identity, &PeerPolicy::default())
+    }
+
+    /// The same, with limits on whom it pings for monitors.
+    pub fn start_with(
+        sockets: Vec<Socket>,
+        stamp_sockets: Vec<Socket>,
+        identity: maps::Reflector,
+        policy: &PeerPolicy,
+    ) -> io::Result<Self> {
         let shared = Arc::new(Shared {
             identity: ArcSwap::from_pointee(identity),
             counts: Default::default(),
             witnessed: Default::default(),
             overflows: AtomicU64::new(0),
+            mesh_peers: AtomicU64::new(0),
             stop: AtomicBool::new(false),
         });
         let waker = Waker::new()?;
-        let epoch = random::epoch()?;
+        let pinger = PeerPinger::new(random::epoch()?, policy);
         for socket in &sockets {
             socket.forbid_fragments(socket.local_addr()?.is_ipv6())?;
         }
-        let witnesses = sockets.iter().map(|_| Witness::new(epoch)).collect();
+        let witnesses = sockets
+            .iter()
+            .map(|_| Witness::new(pinger.clone()))
+            .collect();
+        let mesh = MeshPinger::new(pinger, policy)?;
         let stamp = StampReflector::new(stamp_sockets)?;
         let thread = std::thread::Builder::new()
             .name("reflector".into())
@@ -139,7 +168,7 @@ impl SocketReflector {
                 let (shared, waker) = (shared.clone(), waker.clone());
                 move || {
                     privileges::drop_capabilities();
-                    serve(&sockets, witnesses, stamp, &shared, &waker)
+                    serve(&sockets, witnesses, mesh, stamp, &shared, &waker)
                 }
             })?;
         Ok(Self {
@@ -170,20 +199,31 @@ impl SocketReflector {
 fn serve(
     sockets: &[Socket],
     mut witnesses: Vec<Witness>,
+    mut mesh: MeshPinger,
     mut stamp: StampReflector,
     shared: &Shared,
     waker: &Waker,
 ) -> io::Result<()> {
-    let (mut inbox, mut outbox) = (Inbox::new(BATCH), Outbox::new(BATCH));
+    let (mut inbox, mut outbox) = (Inbox::with_room(BATCH), Outbox::new(BATCH));
     while !shared.stop.load(Relaxed) {
-        let ends = witnesses.iter().filter_map(Witness::next_end);
+        let ends = witnesses
+            .iter()
+            .filter_map(Witness::next_end)
+            .chain(mesh.next_round());
         let idle = clock::monotonic() + IDLE;
         let readers = sockets.iter().chain(&stamp.sockets);
         wait(readers, waker, ends.fold(idle, Moment::min))?;
-        for (socket, witness) in sockets.iter().zip(&mut witnesses) {
+        for (number, (socket, witness)) in sockets.iter().zip(&mut witnesses).enumerate() {
             for _ in 0..MOST_READS {
                 let count = socket.receive(&mut inbox)?;
-                answer(socket, &inbox, &mut outbox, witness, shared);
+                answer(
+                    (number, socket),
+                    &inbox,
+                    &mut outbox,
+                    witness,
+                    &mut mesh,
+                    shared,
+                );
                 send(socket, &mut outbox);
                 if count < BATCH {
                     break;
@@ -200,20 +240,30 @@ fn serve(
             shared.add_overflows(socket);
         }
         stamp.answer(shared)?;
+        mesh.run(sockets, shared);
     }
     Ok(())
 }
 
 fn answer(
-    socket: &Socket,
-    inbox: &Inbox,
+    (number, socket): (usize, &Socket),
+    inbox: &Inbox<{ mesh_wire::LONGEST }>,
     outbox: &mut Outbox,
     witness: &mut Witness,
+    mesh: &mut MeshPinger,
     shared: &Shared,
 ) {
     let identity = shared.identity.load();
     let sent = clock::realtime();
     for datagram in inbox.datagrams() {
+        if mesh_wire::is_mesh(datagram.bytes) {
+            match mesh.hear(number, &datagram, &identity.keys) {
+                Ok(Some(answer)) => outbox.push(datagram.source, datagram.local, answer),
+                Ok(None) => {}
+                Err(fate) => shared.count(fate),
+            }
+            continue;
+        }
         if datagram.length > LEN {
             shared.count(padded::answer(socket, &datagram, &identity, sent));
             continue;
@@ -223,7 +273,10 @@ fn answer(
             .map_err(|_| Reflection::Malformed)
             .and_then(|ping| identity.answer(&ping, datagram.received_realtime, sent));
         let fate = match (pong, packet) {
-            (Ok(pong), _) => {
+            (Ok(pong), ping) => {
+                if let Ok(ping) = ping.and_then(|ping| ping.message()) {
+                    mesh.hear_ping(&ping, &datagram, sent);
+                }
                 outbox.push(datagram.source, datagram.local, pong.to_bytes());
                 Reflection::Answered
             }

@@ -20,6 +20,7 @@ pub mod labels;
 mod listed;
 mod listing;
 mod maintenance;
+mod mesh;
 mod overrides;
 mod parents;
 pub mod relabel;
@@ -37,6 +38,7 @@ use std::{mem, net::IpAddr, path, sync::Arc};
 use heartprobe_actions::ActionRules;
 use heartprobe_core::fleet::{Class, Detail, Fleet, Group, LabelSet};
 use heartprobe_incidents::IncidentSettings;
+use heartprobe_mesh::MeshSettings;
 use heartprobe_state::{jobs::Job, maintenance::MaintenanceWindows};
 pub use heartprobe_yaml::problem::{Errors, Place};
 use heartprobe_yaml::{
@@ -99,6 +101,8 @@ pub struct Config {
     pub actions: ActionRules,
     /// How verdicts become incidents.
     pub incidents: Arc<IncidentSettings>,
+    /// The mesh, if there is one.
+    pub mesh: Option<MeshSettings>,
     /// In the order of the file.
     pub jobs: Vec<Arc<Job>>,
     /// For heartbeats by HTTP.
@@ -108,7 +112,7 @@ pub struct Config {
 }
 
 /// The keys at the top of the file.
-const TOP_KEYS: [&str; 21] = [
+const TOP_KEYS: [&str; 22] = [
     "groups",
     "keys",
     "engine",
@@ -127,6 +131,7 @@ const TOP_KEYS: [&str; 21] = [
     "actions",
     "topology",
     "incidents",
+    "mesh",
     "jobs",
     "maintenance",
     "url_secret_file",
@@ -179,6 +184,8 @@ pub fn parse(text: &[u8], folder: &path::Path, problems: &mut Problems) -> Optio
         actions::read(node, folder, &groups.list, problems)
     });
     let incidents = incidents::read(entries, &groups.list, problems).into();
+    let mesh = get(entries, "mesh")
+        .and_then(|node| mesh::read(node, get(entries, "keys").is_some(), problems));
     let (jobs, tokens) = jobs::read(entries, folder, problems);
     let maintenance = get(entries, "maintenance")
         .map_or_else(Arc::default, |node| maintenance::read(node, problems));
@@ -208,6 +215,7 @@ pub fn parse(text: &[u8], folder: &path::Path, problems: &mut Problems) -> Optio
         sources: groups.sources,
         actions,
         incidents,
+        mesh,
         jobs,
         tokens,
         maintenance,

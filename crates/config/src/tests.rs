@@ -5,6 +5,7 @@ mod encodings;
 mod files;
 mod lists;
 mod mappings;
+mod mesh;
 mod secrets;
 mod settings;
 mod topology;
@@ -566,6 +567,7 @@ fn documentation_describes_every_key() {
         &actions::KEYS,
         &incidents::KEYS,
         &incidents::RULE_KEYS,
+        &crate::mesh::KEYS,
         &jobs::KEYS,
         &maintenance::KEYS,
         &actions::kind_keys(),

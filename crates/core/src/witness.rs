@@ -13,6 +13,9 @@ use super::time::Moment;
 /// The default of `witnesses`.
 pub const WITNESSES: u8 = 3;
 
+/// For how many missed pings the time is kept that [`WitnessReports::hear_mesh`] needs.
+const REMEMBERED: usize = 8;
+
 /// What is known of one target that is missed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WitnessReports {
@@ -24,6 +27,8 @@ pub struct WitnessReports {
     /// The last round in which a witness reached it.
     reached: Option<(u32, MissedSince)>,
     names: Vec<Arc<str>>,
+    /// With a mesh: when the last missed pings were sent, the oldest first.
+    sent: Vec<(Moment, MissedSince)>,
 }
 
 /// Pings that were missed of those after a certain one.
@@ -46,6 +51,26 @@ impl WitnessReports {
         self.asked.miss(seq);
         if let Some((_, since)) = &mut self.reached {
             since.miss(seq);
+        }
+        for (_, since) in &mut self.sent {
+            since.miss(seq);
+        }
+    }
+
+    /// Notes when the missed ping `seq` was `sent`, and when the mesh last reached the target and from where. The target then lived
+    /// after every ping that was sent before, as if a witness had been asked.
+    pub fn hear_mesh(&mut self, seq: u32, sent: Moment, reach: Option<&(Moment, Arc<str>)>) {
+        if self.sent.len() == REMEMBERED {
+            self.sent.remove(0);
+        }
+        self.sent.push((sent, MissedSince { seq, missed: 0 }));
+        if let Some((at, name)) = reach
+            && let Some(&(_, since)) = self.sent.iter().rfind(|(sent, _)| sent <= at)
+            && self.reached.is_none_or(|(_, known)| known.seq < since.seq)
+        {
+            // It is no report on the current round.
+            self.reached = Some((self.round.wrapping_sub(1), since));
+            self.names = vec![name.clone()];
         }
     }
 
@@ -126,6 +151,27 @@ mod tests {
             assert!(testimony.may_ask(Moment(9)) && testimony.proves_life(DEAD_AFTER));
             assert_eq!(testimony.names(), [format!("host-{round}").into()]);
         }
+    }
+
+    #[test]
+    fn mesh_proves_life_until_enough_later_pings_are_missed() {
+        let mut testimony = WitnessReports::default();
+        // Pings leave every 5 s, and the target dies after 22 s.
+        let proofs = (1..=8).map(|seq| {
+            let sent = 5 * u64::from(seq);
+            testimony.miss(seq);
+            testimony.hear_mesh(
+                seq,
+                Moment(sent),
+                Some(&(Moment((sent - 2).min(22)), "db-1".into())),
+            );
+            testimony.proves_life(DEAD_AFTER)
+        });
+        assert_eq!(
+            proofs.collect::<Vec<_>>(),
+            [false, true, true, true, true, true, false, false]
+        );
+        assert_eq!(testimony.names(), ["db-1".into()]);
     }
 
     #[test]

@@ -193,6 +193,7 @@ impl Daemon {
             .incidents
             .settings
             .store(config.incidents.clone());
+        monitor.set_mesh(config.mesh.clone())?;
         monitor.live.probers.set_loading(loading.is_some());
         if !config.transmit.engine.requires_raw_frames() {
             loading::limit_wait(monitor.live.clone());

@@ -11,6 +11,7 @@ use heartprobe_actions::ActionRules;
 use heartprobe_config::{self as config, Beats, ClusterConfig, Config, TargetSource};
 use heartprobe_core::fleet::{Adopted, Detail, Stage};
 use heartprobe_incidents::IncidentSettings;
+use heartprobe_mesh::MeshSettings;
 use heartprobe_state::{jobs::Job, maintenance::MaintenanceWindows};
 use heartprobe_sys::{
     clock,
@@ -90,6 +91,7 @@ pub(super) struct NewSettings {
     sources: Vec<Arc<TargetSource>>,
     actions: ActionRules,
     incidents: Arc<IncidentSettings>,
+    mesh: Option<MeshSettings>,
     jobs: Vec<Arc<Job>>,
     beat_secrets: BeatSecrets,
     maintenance: MaintenanceWindows,
@@ -116,6 +118,7 @@ impl NewSettings {
             sources: config.sources.clone(),
             actions: config.actions.clone(),
             incidents: config.incidents.clone(),
+            mesh: config.mesh.clone(),
             jobs: config.jobs.clone(),
             beat_secrets: BeatSecrets::of(config),
             maintenance: config.maintenance.clone(),
@@ -172,6 +175,9 @@ impl Daemon {
         }
         self.monitor.set_traffic_class(new.traffic_class);
         self.monitor.set_trace(new.trace);
+        if let Err(error) = self.monitor.set_mesh(new.mesh) {
+            tracing::error!("the mesh is off: {error:#}");
+        }
         self.progress = Progress::Settling(new.answer);
         Ok(())
     }

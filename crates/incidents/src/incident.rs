@@ -41,6 +41,31 @@ pub struct Headline {
 }
 
 impl Headline {
+    /// Returns one that [`Locale::complete`](crate::text::Locale::complete) has yet to give an id.
+    pub(crate) const fn draft(
+        kind: IncidentKind,
+        scope: IncidentScope,
+        severity: Severity,
+        since: u64,
+        opened: u64,
+    ) -> Self {
+        Self {
+            id: String::new(),
+            kind,
+            service: None,
+            scope,
+            severity,
+            since,
+            since_text: String::new(),
+            opened,
+            total: 0,
+            cause: String::new(),
+            labels: BTreeMap::new(),
+            url: String::new(),
+            ended: None,
+        }
+    }
+
     /// Returns the value of the `scope` label.
     pub fn scope_text(&self) -> String {
         match (&self.scope, &self.service) {
@@ -98,6 +123,28 @@ pub struct Incident {
     pub follows: Vec<Reference>,
     /// The incidents of members that did not recover with the others.
     pub successors: Vec<Reference>,
+}
+
+impl Incident {
+    /// Creates one that affects nobody yet.
+    pub(crate) fn new(headline: Headline) -> Self {
+        Self {
+            headline,
+            summary: String::new(),
+            affected: 0,
+            peak: 0,
+            recovered: None,
+            withdrawn: 0,
+            groups: BTreeSet::new(),
+            values: LabelValues::default(),
+            members: Vec::new(),
+            timeline: Vec::new(),
+            measurement: None,
+            evidence: Evidence::default(),
+            follows: Vec::new(),
+            successors: Vec::new(),
+        }
+    }
 }
 
 /// The number of affected hosts from a time on.

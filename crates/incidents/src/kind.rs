@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The symptom that the hosts of an incident share. Each kind explains those after it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum IncidentKind {
     /// Dead, or silent behind a dead parent or in a held mass failure.
@@ -25,11 +27,13 @@ pub enum IncidentKind {
     Disputed,
     /// A job failed, did not start or runs too long. No host has this symptom.
     Job,
+    /// Hosts of the mesh cannot reach each other. No host has this symptom.
+    Partition,
 }
 
 impl IncidentKind {
     /// All kinds, the worst first.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Down,
         Self::Zombie,
         Self::Service,
@@ -39,6 +43,7 @@ impl IncidentKind {
         Self::Slow,
         Self::Disputed,
         Self::Job,
+        Self::Partition,
     ];
 
     /// Returns the value of the `kind` label.
@@ -53,13 +58,16 @@ impl IncidentKind {
             Self::Slow => "slow",
             Self::Disputed => "disputed",
             Self::Job => "job",
+            Self::Partition => "partition",
         }
     }
 
     /// Returns its severity unless the configuration sets another.
     pub const fn default_severity(self) -> Severity {
         match self {
-            Self::Down | Self::Zombie | Self::Service | Self::Job => Severity::Critical,
+            Self::Down | Self::Zombie | Self::Service | Self::Job | Self::Partition => {
+                Severity::Critical
+            }
             Self::Loss | Self::Mtu | Self::Flapping | Self::Slow | Self::Disputed => {
                 Severity::Warning
             }

@@ -10,6 +10,7 @@ mod incident;
 mod kind;
 pub mod loss;
 mod measurement;
+mod path;
 mod scope;
 pub mod search;
 mod settings;
@@ -22,6 +23,7 @@ pub use self::{
     incident::{Evidence, Headline, Incident, LabelValues, Milestone, Reference},
     kind::{IncidentKind, Severity},
     measurement::Measurement,
+    path::{BrokenPath, MeshFindings, MeshScope, ZoneLabels},
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},
     tracker::{Changes, Role, SavedIncident, Step, Tracker},

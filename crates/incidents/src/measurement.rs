@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{IncidentScope, Severity};
+use crate::{IncidentScope, MeshScope, Severity};
 
 /// Above this loss a shared scope is critical, in thousandths.
 const CRITICAL_LOSS: u32 = 100;
@@ -41,7 +41,12 @@ pub enum Measurement {
 impl Measurement {
     /// Returns the severity of an incident with this scope, if the measure raises it.
     pub(crate) fn severity(self, scope: &IncidentScope) -> Option<Severity> {
-        let is_shared = !matches!(scope, IncidentScope::Target(_) | IncidentScope::Other);
+        let is_shared = !matches!(
+            scope,
+            IncidentScope::Target(_)
+                | IncidentScope::Other
+                | IncidentScope::Mesh(MeshScope::Host(_))
+        );
         let is_heavy = matches!(self, Self::Loss { permille, .. } if permille > CRITICAL_LOSS);
         (is_shared && is_heavy).then_some(Severity::Critical)
     }

@@ -5,6 +5,8 @@ use std::{fmt, net::IpAddr};
 use heartprobe_core::fleet::TargetId;
 use serde::{Deserialize, Serialize};
 
+use crate::MeshScope;
+
 /// What the hosts of an incident have in common. It is saved on disk, and sent to other monitors.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -25,9 +27,19 @@ pub enum IncidentScope {
     Other,
     /// A job: `NAME` or `HOST/NAME`.
     Job(String),
+    /// Paths of the mesh.
+    Mesh(MeshScope),
 }
 
 impl IncidentScope {
+    /// Returns its paths, if the mesh has found it.
+    pub const fn path(&self) -> Option<&MeshScope> {
+        match self {
+            Self::Mesh(scope) => Some(scope),
+            _ => None,
+        }
+    }
+
     pub(crate) fn label(name: &str, value: &str) -> Self {
         Self::Labels(vec![(name.to_owned(), value.to_owned())])
     }
@@ -37,13 +49,8 @@ impl fmt::Display for IncidentScope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Target(id) => write!(f, "target={}/{}", id.group, id.target),
-            Self::Labels(labels) => {
-                let labels: Vec<_> = labels
-                    .iter()
-                    .map(|(name, value)| format!("{name}={value}"))
-                    .collect();
-                f.write_str(&labels.join(","))
-            }
+            Self::Labels(labels) => f.write_str(&MeshScope::zone_text(labels)),
+            Self::Mesh(scope) => scope.fmt(f),
             Self::Parent(id) => write!(f, "parent={}/{}", id.group, id.target),
             Self::Network(prefix) => write!(f, "network={prefix}"),
             Self::Gateway(address) => write!(f, "gateway={address}"),

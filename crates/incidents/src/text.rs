@@ -1,8 +1,9 @@
 //! Incidents in words.
 
 use jiff::{Timestamp, tz::TimeZone};
+use probe_common::siphash::identity;
 
-use crate::{Incident, IncidentKind, IncidentScope, Measurement};
+use crate::{Headline, Incident, IncidentKind, IncidentScope, Measurement};
 
 /// What texts and links depend on.
 #[derive(Clone, Debug)]
@@ -22,6 +23,18 @@ impl Locale {
             .to_string()
     }
 
+    /// Gives a new headline its id, its link and its time of day.
+    pub(crate) fn complete(&self, draft: Headline) -> Headline {
+        // Two monitors must not give one id to different labels.
+        let id = format!("{:012x}", identity(&format!("{draft:?}")) >> 16);
+        Headline {
+            url: format!("{}/incidents/{id}", self.url),
+            id,
+            since_text: self.time_of_day(draft.since),
+            ..draft
+        }
+    }
+
     /// Returns an incident in one sentence, such as `rack=r7: 81 of 81 hosts down since 22:05 UTC, behind tor-r7`.
     pub(crate) fn summary(&self, incident: &Incident) -> String {
         let headline = &incident.headline;
@@ -32,7 +45,7 @@ impl Locale {
             (IncidentKind::Zombie, _) => "alive but not serving".to_owned(),
             (IncidentKind::Loss, _) => "losing pings".to_owned(),
             (IncidentKind::Mtu, _) => "dropping large packets".to_owned(),
-            (IncidentKind::Job, _) => return incident.summary.clone(),
+            (IncidentKind::Job | IncidentKind::Partition, _) => return incident.summary.clone(),
             (IncidentKind::Flapping, _) => "flapping".to_owned(),
             (IncidentKind::Slow, _) => "overloaded".to_owned(),
             (IncidentKind::Disputed, _) => "only partly reachable".to_owned(),

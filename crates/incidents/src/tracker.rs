@@ -6,6 +6,7 @@
 mod assign;
 mod jobs;
 mod open;
+mod paths;
 mod wave;
 
 use std::{
@@ -17,7 +18,13 @@ use heartprobe_core::{fleet::Fleet, time::Moment};
 use probe_common::index::TargetIndex;
 
 pub use self::open::SavedIncident;
-use self::{assign::Assignment, jobs::JobIncidents, open::OpenIncident, wave::Waiting};
+use self::{
+    assign::Assignment,
+    jobs::JobIncidents,
+    open::OpenIncident,
+    paths::{PathIncidents, Surroundings},
+    wave::Waiting,
+};
 use crate::{FleetView, Headline, Incident, IncidentSettings, text::Locale};
 
 /// A longer time between two steps is a pause of the monitor, and counts only this much, ms.
@@ -82,6 +89,7 @@ pub struct Tracker {
     /// The oldest first.
     open: Vec<OpenIncident>,
     jobs: JobIncidents,
+    paths: PathIncidents,
     ended: VecDeque<String>,
     waiting: Waiting,
     /// For how long the monitor has been able to judge, ms.
@@ -103,6 +111,7 @@ impl Tracker {
                 .filter(|open| !ended.contains(&open.headline().id))
                 .collect(),
             jobs: JobIncidents::default(),
+            paths: PathIncidents::default(),
             ended,
             waiting: Waiting::default(),
             clock: 0,
@@ -124,10 +133,27 @@ impl Tracker {
         self.jobs.open.iter().map(|open| (**open).clone()).collect()
     }
 
+    /// Continues with the open incidents of the mesh from the last run.
+    pub fn restore_mesh(&mut self, open: Vec<Incident>) {
+        self.paths.restore(
+            open.into_iter()
+                .filter(|open| !self.ended.contains(&open.headline.id)),
+        );
+    }
+
+    /// Returns the open incidents of the mesh, for the next run.
+    pub fn save_mesh(&self) -> Vec<Incident> {
+        self.paths.open().map(|open| (**open).clone()).collect()
+    }
+
     /// Returns the open incidents, the oldest first. One that has not changed is the same allocation as before.
     pub fn open(&self) -> Vec<Arc<Incident>> {
         let of_hosts = self.open.iter().map(|open| &open.incident);
-        of_hosts.chain(&self.jobs.open).cloned().collect()
+        of_hosts
+            .chain(&self.jobs.open)
+            .chain(self.paths.open())
+            .cloned()
+            .collect()
     }
 
     /// Returns the open incidents with their members, for the next run.
@@ -175,7 +201,8 @@ impl Tracker {
         for open in &mut self.open {
             open.refresh(step, self.clock, &mut explained);
         }
-        let explained: BTreeSet<TargetIndex> = explained.into_iter().collect();
+        let mut explained: BTreeSet<TargetIndex> = explained.into_iter().collect();
+        self.paths.explain(step, &mut explained);
         for open in &mut self.open {
             open.drop_explained(&explained);
         }
@@ -208,10 +235,19 @@ impl Tracker {
         let of_jobs = self
             .jobs
             .step(step, &self.locale, &self.ended, self.clock, delay);
-        changes.opened.extend(of_jobs.opened);
-        self.ended
-            .extend(of_jobs.ended.iter().map(|ended| ended.headline.id.clone()));
-        changes.ended.extend(of_jobs.ended);
+        let surroundings = Surroundings {
+            locale: &self.locale,
+            of_hosts: &self.open,
+            ended: &self.ended,
+            clock: self.clock,
+            delay,
+        };
+        for others in [of_jobs, self.paths.step(step, &surroundings)] {
+            changes.opened.extend(others.opened);
+            self.ended
+                .extend(others.ended.iter().map(|ended| ended.headline.id.clone()));
+            changes.ended.extend(others.ended);
+        }
         self.ended
             .drain(..self.ended.len().saturating_sub(REMEMBERED));
         changes
@@ -238,6 +274,14 @@ impl Tracker {
             changes.ended.push(open.end(step.time, &self.locale));
         }
     }
+}
+
+/// Returns the first of the open incidents of other monitors that `fits`.
+fn adoptable(peers: &[Headline], fits: impl Fn(&Headline) -> bool) -> Option<Headline> {
+    let offers = peers
+        .iter()
+        .filter(|peer| peer.ended.is_none() && fits(peer));
+    offers.min_by_key(|peer| (peer.opened, &peer.id)).cloned()
 }
 
 /// Returns whether what another monitor announces ends an incident here. An id that has ended anywhere must never be used again,

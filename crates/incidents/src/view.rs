@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use heartprobe_core::{cause::Cause, fleet::Fleet};
 use probe_common::index::TargetIndex;
 
-use crate::{Domains, IncidentKind, Measurement, Severity};
+use crate::{Domains, IncidentKind, Measurement, MeshFindings, Severity};
 
 /// The whole fleet at one moment.
 pub trait FleetView {
@@ -30,6 +30,11 @@ pub trait FleetView {
     /// Returns the jobs that have a fault.
     fn failing_jobs(&self) -> Vec<FailingJob> {
         Vec::new()
+    }
+
+    /// Returns what the mesh has found; `None` if there is no mesh.
+    fn mesh(&self) -> Option<Arc<MeshFindings>> {
+        None
     }
 }
 

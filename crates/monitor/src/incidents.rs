@@ -69,6 +69,7 @@ impl IncidentThread {
                 .collect(),
         );
         tracker.restore_jobs(saved.jobs);
+        tracker.restore_mesh(saved.mesh);
         live.incidents.publish(tracker.open(), ended);
         let storage = folder
             .map(|folder| IncidentStorage::start(folder, tracker.open()))

@@ -1,5 +1,5 @@
 //! A running monitor: the threads that drive the probers, the publisher that turns opinions into verdicts, the trackers of incidents,
-//! paths and MTUs, the recorder of delay and loss, and the state that is saved for the next run. It reads no configuration: `run` and `demo` each give it a fleet.
+//! paths and MTUs, the mesh, the recorder of delay and loss, and the state that is saved for the next run. It reads no configuration: `run` and `demo` each give it a fleet.
 
 #![forbid(unsafe_code)]
 
@@ -9,6 +9,7 @@ mod driver;
 mod incidents;
 mod latency;
 mod log;
+mod mesh;
 mod mtu;
 mod publisher;
 mod raw_frames;
@@ -33,6 +34,7 @@ use heartprobe_core::{
 use heartprobe_engine::{BeatSockets, Engines, SocketEngine};
 use heartprobe_incidents::text::Locale;
 use heartprobe_kernel::Pages;
+use heartprobe_mesh::MeshSettings;
 use heartprobe_prober::{Prober, ProberShare};
 use heartprobe_state::{
     leadership::Leadership,
@@ -58,6 +60,7 @@ use self::{
     cluster_verdicts::ClusterVerdicts,
     driver::{Driver, Handle, ProberCommand},
     incidents::IncidentThread,
+    mesh::MeshThread,
     mtu::MtuChecker,
     publisher::{Publisher, PublisherMessage},
     tracer::Tracer,
@@ -136,6 +139,7 @@ pub struct Monitor {
     cluster: Option<(Arc<ClusterView>, Candidacy)>,
     tracer: Option<Tracer>,
     mtu: MtuChecker,
+    mesh: Option<MeshThread>,
     incidents: Option<IncidentThread>,
 }
 
@@ -195,6 +199,7 @@ impl Monitor {
             cluster: None,
             tracer: None,
             mtu,
+            mesh: None,
             incidents: None,
         };
         let engines = Engines::new(sockets, beats);
@@ -405,6 +410,30 @@ impl Monitor {
         }
     }
 
+    /// Runs the mesh with these settings and the current keys from now on; `None`: without one.
+    ///
+    /// # Errors
+    /// When its sockets cannot be opened. Then there is no mesh.
+    pub fn set_mesh(&mut self, settings: Option<MeshSettings>) -> anyhow::Result<()> {
+        let wanted = settings.map(|settings| (settings, self.settings.keys));
+        if let (Some(mesh), Some((settings, keys))) = (&self.mesh, &wanted)
+            && mesh.settings == *settings
+        {
+            mesh.set_keys(*keys);
+            return Ok(());
+        }
+        // First, because both may want the same port.
+        self.mesh = None;
+        let started = wanted
+            .map(|(settings, keys)| MeshThread::start(self.live.clone(), settings, keys))
+            .transpose();
+        if !matches!(started, Ok(Some(_))) {
+            self.live.mesh.clear();
+        }
+        self.mesh = started?;
+        Ok(())
+    }
+
     /// Sets whether it finds out where the path to a dead host ends.
     pub fn set_trace(&mut self, is_on: bool) {
         if is_on == self.tracer.is_some() {
@@ -462,10 +491,11 @@ impl Monitor {
         }
     }
 
-    /// Returns whether a prober, the publisher or the tracker of incidents has ended, which they do only when told to or when they cannot go on.
+    /// Returns whether a prober, the publisher, the mesh or the tracker of incidents has ended, which they do only when told to or when they cannot go on.
     pub fn has_ended(&self) -> bool {
         self.probers.iter().any(Handle::has_ended)
             || self.publisher.is_finished()
+            || self.mesh.as_ref().is_some_and(MeshThread::has_ended)
             || self
                 .incidents
                 .as_ref()

@@ -206,8 +206,20 @@ impl Publisher {
                     }
                 }
                 Report::Alive { target, cause, at } => {
-                    self.set_opinion(Number::Target(target), State::Critical, cause);
+                    self.set_opinion(Number::Target(target), State::Critical, cause.clone());
                     self.update_from_cluster(Number::Target(target), at);
+                    // The mesh reaches a host only after it has become critical.
+                    let verdict = self.live.published.verdicts.get(target);
+                    if verdict.state() == State::Critical
+                        && matches!(verdict.bare_cause(), Cause::Missed(_))
+                    {
+                        self.set(
+                            Number::Target(target),
+                            State::Critical,
+                            &cause,
+                            verdict.since(),
+                        );
+                    }
                 }
                 Report::Beat { to, beat } => {
                     if let Some(cluster) = &self.cluster {

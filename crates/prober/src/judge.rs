@@ -122,9 +122,7 @@ impl Prober {
             .paths
             .record_miss(target, self.ports.path(flight.seq));
         self.rejections.miss(flight, address(row));
-        if self.fleet.classes[row.class().get()].witnesses > 0 {
-            self.witnesses.miss(target, flight.seq);
-        }
+        self.tell_witnesses(flight);
     }
 
     fn record_answer(&mut self, row: &Row, flight: PingInFlight, before: PingState, now: Moment) {

@@ -7,7 +7,9 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_core::{cause::Cause, time::Moment, verdict::State, witness::WitnessReports};
+use heartprobe_core::{
+    cause::Cause, in_flight::PingInFlight, time::Moment, verdict::State, witness::WitnessReports,
+};
 use heartprobe_state::engine::{Engine, WitnessReport};
 use probe_common::{
     address::Address,
@@ -69,12 +71,6 @@ struct OpenRequest {
 }
 
 impl Witnesses {
-    /// Notes a missed ping.
-    pub(super) fn miss(&mut self, target: TargetIndex, seq: u32) {
-        self.missed.entry(target).or_default().miss(seq);
-        self.ask_about(target);
-    }
-
     /// Has others asked about a target with the next turn.
     pub(super) fn ask_about(&mut self, target: TargetIndex) {
         self.due.push(target);
@@ -121,6 +117,49 @@ impl Witnesses {
 }
 
 impl Prober {
+    /// Notes a missed ping: witnesses are asked, and what the mesh has seen counts like their reports.
+    pub(super) fn tell_witnesses(&mut self, flight: PingInFlight) {
+        let target = flight.target;
+        let class = &self.fleet.classes[self.live.table.rows()[target].class().get()];
+        let mesh = self.live.mesh.summary.load();
+        if class.witnesses > 0 {
+            self.witnesses.ask_about(target);
+        } else if mesh.is_none() {
+            return;
+        }
+        let testimony = self.witnesses.missed.entry(target).or_default();
+        testimony.miss(flight.seq);
+        let Some(mesh) = &*mesh else {
+            return;
+        };
+        let own = self
+            .fleet
+            .target(target)
+            .filter(|_| !mesh.reaches.is_empty());
+        let was_reached = !testimony.names().is_empty();
+        testimony.hear_mesh(
+            flight.seq,
+            flight.at,
+            own.and_then(|own| mesh.reaches.get(&self.fleet.key_of(own))),
+        );
+        if !was_reached {
+            self.announce_reach(target, flight.at + class.timeout.as_nanos() as u64);
+        }
+    }
+
+    /// Gives a `critical` target the cause that others reach it, if they do.
+    fn announce_reach(&mut self, target: TargetIndex, at: Moment) {
+        let state = self.live.observed.target_states.opinion(target).state;
+        if let Some(names) = self
+            .witnesses
+            .names(target)
+            .filter(|_| state == State::Critical)
+        {
+            let cause = Cause::ReachedFrom(names);
+            self.reports.push(Report::Alive { target, cause, at });
+        }
+    }
+
     /// Asks others about the targets that were missed, and takes in what they report. It is `now`.
     pub(super) fn ask_witnesses(&mut self, engine: &mut impl Engine, now: Moment) {
         if self.witnesses.next_turn(now).is_none() {
@@ -306,11 +345,8 @@ impl Prober {
             let witness = fleet.target(witness);
             witness.map_or_else(Arc::default, |witness| witness.label().to_string().into())
         });
-        let state = self.live.observed.target_states.opinion(target).state;
-        if state == State::Critical && !was_reached && !testimony.names().is_empty() {
-            let cause = Cause::ReachedFrom(testimony.names().into());
-            let at = now;
-            self.reports.push(Report::Alive { target, cause, at });
+        if !was_reached {
+            self.announce_reach(target, now);
         }
         let class = self.live.table.rows()[target].class();
         let dead_after = self.fleet.classes[class.get()].policy.dead_after;

@@ -17,6 +17,7 @@ pub mod latency;
 pub mod leadership;
 pub mod maintenance;
 pub mod mass_failures;
+pub mod mesh;
 pub mod metrics;
 pub mod orders;
 pub mod overview;

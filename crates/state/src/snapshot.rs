@@ -29,6 +29,7 @@ use crate::{
     latency::LatencyBoard,
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
+    mesh::MeshBoard,
     orders::SharedOrders,
     path_quality::PathQuality,
     paths::Paths,
@@ -64,6 +65,8 @@ pub struct Live {
     pub incidents: Arc<IncidentBoard>,
     /// The jobs. Their reports and other monitors change them.
     pub jobs: Arc<JobBoard>,
+    /// The mesh, if there is one.
+    pub mesh: MeshBoard,
     /// The history of delay and loss.
     pub latency: LatencyBoard,
     /// The monitor's ports, set when its sockets are open.
@@ -173,6 +176,7 @@ impl Live {
             orders: Arc::default(),
             incidents: Arc::default(),
             jobs: Arc::default(),
+            mesh: MeshBoard::default(),
             latency: LatencyBoard::default(),
             ports: OnceLock::new(),
             probers: ProberHealth::default(),
@@ -213,6 +217,11 @@ impl Snapshot<'_> {
     /// Returns the mass failures that last.
     pub fn mass_failures(&self) -> Arc<Vec<MassFailure>> {
         self.live.published.mass_failures.load_full()
+    }
+
+    /// Returns the mesh.
+    pub const fn mesh(&self) -> &MeshBoard {
+        &self.live.mesh
     }
 
     /// Returns the jobs.

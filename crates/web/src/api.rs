@@ -11,6 +11,7 @@ pub mod incidents;
 pub mod jobs;
 mod latency;
 pub mod maintenance;
+mod mesh;
 mod monitor;
 mod parameters;
 pub mod report;
@@ -50,6 +51,7 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
     let searches = common::router()
         .merge(groups::router())
         .merge(jobs::router())
+        .merge(mesh::router())
         .merge(services::router())
         .merge(states::router())
         .merge(summary::router())

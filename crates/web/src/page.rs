@@ -56,6 +56,8 @@ const FILES: &[(&str, &str)] = files![
     "main.js",
     "maintenance.js",
     "map.js",
+    "matrix.js",
+    "mesh.js",
     "monitor.js",
     "navigation.js",
     "overview.js",
@@ -92,6 +94,7 @@ pub(super) fn router() -> Router<Arc<WebState>> {
         .route("/incidents", get(async || index("incidents", "./")))
         .route("/incidents/{id}", get(async || index("incident", "../")))
         .route("/jobs", get(async || index("jobs", "./")))
+        .route("/mesh", get(async || index("mesh", "./")))
         .route("/maintenance", get(async || index("maintenance", "./")))
         .route("/report", get(async || index("report", "./")))
         .route("/monitor", get(async || index("monitor", "./")))

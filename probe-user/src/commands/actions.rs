@@ -195,6 +195,7 @@ impl TestArgs {
         let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
         let ended = self.end.then(|| now.clone());
         let report = IncidentReport {
+            mesh: None,
             measurement: None,
             id: "test".to_owned(),
             kind: IncidentKind::Down,

@@ -1,6 +1,7 @@
 //! `heartprobe demo`.
 
 mod fleet;
+mod mesh;
 #[cfg(test)]
 mod picture;
 mod script;
@@ -37,8 +38,8 @@ const RESOLVE_AFTER: Duration = Duration::from_secs(5);
 /// Show a fleet in this terminal, without root, configuration or network
 ///
 /// Pings 328 simulated hosts in two sites and eight racks twice a second, on loopback addresses. After 15 s a rack loses its
-/// switch, which is one incident. Other hosts become slow, lose pings, die and come back,
-/// and some still answer while their service hangs. Also serves the page and the metrics. Press ? for the keys, q to quit.
+/// switch, which is one incident. After 50 s the mesh finds a rack that is cut off from the others. Other hosts become slow, lose
+/// pings, die and come back, and some still answer while their service hangs. Also serves the page and the metrics. Press ? for the keys, q to quit.
 #[derive(Debug, clap::Args)]
 pub struct DemoArgs {
     /// Address for page and metrics; if the port is in use, another one is chosen
@@ -101,7 +102,7 @@ async fn start() -> anyhow::Result<Monitor> {
     let mut monitor = Monitor::start(
         table,
         targets,
-        Default::default(),
+        fleet::KEYS,
         Arc::default(),
         &PingOptions::default(),
         BeatOptions::default(),
@@ -114,6 +115,7 @@ async fn start() -> anyhow::Result<Monitor> {
     let stage = Stage::new(&Fleet::default(), fleet);
     let fleet = stage.fleet.clone();
     monitor.set_fleet(stage);
+    monitor.set_mesh(Some(mesh::settings()))?;
     let port = monitor
         .settings
         .ports

@@ -10,7 +10,7 @@ use std::{
 };
 
 use heartprobe_agent::{
-    reflector::{HostReflector, ReflectorConfig},
+    reflector::{HostReflector, PeerPolicy, ReflectorConfig},
     status::Health,
 };
 use heartprobe_kernel::XdpMode;
@@ -67,6 +67,14 @@ pub struct ReflectArgs {
     #[arg(long, value_name = "PORT", num_args = 0..=1, require_equals = true, default_missing_value = "862")]
     stamp: Option<NonZeroU16>,
 
+    /// Do not take part in a monitor's mesh
+    #[arg(long)]
+    no_mesh: bool,
+
+    /// Ping only hosts in this network, in the mesh and as a witness; can be repeated [default: any]
+    #[arg(long, value_name = "NETWORK", value_parser = PeerPolicy::parse_network)]
+    peer_network: Vec<ipnet::IpNet>,
+
     /// How often to log the rate, 0s: never [default: 10s on a terminal, else 60s]
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     report_interval: Option<Duration>,
@@ -116,6 +124,10 @@ impl ReflectArgs {
             xdp: self.xdp,
             xdp_mode: self.xdp_mode.into(),
             stamp: self.stamp,
+            peers: PeerPolicy {
+                refuses_mesh: self.no_mesh,
+                networks: Some(self.peer_network).filter(|networks| !networks.is_empty()),
+            },
         };
         let mut health = Health::default();
         let mut reflector = HostReflector::start(&places, keys, health.read())?;

@@ -106,18 +106,19 @@ impl PluginStatus {
             let mut groups = fleet.groups.iter();
             groups.any(|group| group.without_maintenance(state) != [0; 2])
         };
-        let has_job = |severity| {
-            fleet
-                .incidents
-                .iter()
-                .any(|one| one.kind == IncidentKind::Job && one.severity == severity)
+        // No verdict of a host shows these.
+        let has_incident = |severity| {
+            fleet.incidents.iter().any(|one| {
+                (one.kind == IncidentKind::Job || one.mesh.is_some() && one.until.is_none())
+                    && one.severity == severity
+            })
         };
         let is_empty =
             fleet.jobs.is_empty() && fleet.groups.iter().all(|group| group.targets.is_empty());
         let is_blind = !fleet.fit || fleet.quorum == Some(false) || !fleet.failed_lists.is_empty();
-        if has(State::Dead) || has(State::Zombie) || has_job(Severity::Critical) {
+        if has(State::Dead) || has(State::Zombie) || has_incident(Severity::Critical) {
             Self::Critical
-        } else if has(State::Critical) || has_job(Severity::Warning) {
+        } else if has(State::Critical) || has_incident(Severity::Warning) {
             Self::Warning
         } else if has(State::Unknown) || is_blind || is_empty {
             Self::Unknown

@@ -19,7 +19,7 @@ use probe_common::{
 };
 
 use super::{
-    SocketReflector,
+    PeerPolicy, SocketReflector,
     kernel::{self, KernelReflector},
     listen,
 };
@@ -36,6 +36,8 @@ pub struct ReflectorConfig {
     pub xdp_mode: XdpMode,
     /// The port at which STAMP is answered at the same addresses; `None`: it is not.
     pub stamp: Option<NonZeroU16>,
+    /// Which other hosts it pings for monitors.
+    pub peers: PeerPolicy,
 }
 
 /// Answers pings on this host until it is stopped: by sockets, and by the kernel once its program is loaded.
@@ -69,7 +71,8 @@ impl HostReflector {
             stamp_port: places.stamp,
             ..maps::Reflector::default()
         };
-        let reflector = SocketReflector::start(sockets, stamp_sockets, identity)?;
+        let reflector =
+            SocketReflector::start_with(sockets, stamp_sockets, identity, &places.peers)?;
         Ok(Self {
             reflector,
             loading: kernel::load(places, identity)?,
@@ -127,6 +130,11 @@ impl HostReflector {
     /// Requests of monitors to ping another host so far, by their results in the order of [`WitnessResult::ALL`].
     pub fn witnessed(&self) -> [u64; WitnessResult::ALL.len()] {
         self.reflector.shared.witnessed()
+    }
+
+    /// The hosts that it pings in the mesh.
+    pub fn mesh_peers(&self) -> u64 {
+        self.reflector.shared.mesh_peers()
     }
 
     /// Pings that the kernel dropped because a socket's buffer was full.

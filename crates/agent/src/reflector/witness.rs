@@ -8,7 +8,7 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-use heartprobe_core::{parse::address::usable, time::Moment};
+use heartprobe_core::time::Moment;
 use heartprobe_sys::udp::ReceivedDatagram;
 use probe_common::{
     maps::{Reflection, Reflector},
@@ -16,6 +16,8 @@ use probe_common::{
     wire::{Kind, Message, Packet},
     witness::{LONGEST_WAIT, TOLERANCE, WitnessRequest, WitnessResult, report},
 };
+
+use super::peer_ping::PeerPinger;
 
 const MILLISECOND: u64 = 1_000_000;
 
@@ -32,8 +34,7 @@ const MOST_OF_ONE: usize = 256;
 /// The requests that came to one socket.
 #[derive(Debug)]
 pub(super) struct Witness {
-    /// Drawn at random at start: no older pong answers a ping of this one.
-    epoch: u32,
+    pinger: PeerPinger,
     /// The number of the first request that is remembered. The ping for a request has its number in place of a target's.
     first: u32,
     requests: VecDeque<Accepted>,
@@ -68,9 +69,9 @@ pub(super) struct WitnessMessage {
 }
 
 impl Witness {
-    pub(super) fn new(epoch: u32) -> Self {
+    pub(super) fn new(pinger: PeerPinger) -> Self {
         Self {
-            epoch,
+            pinger,
             first: 0,
             requests: VecDeque::new(),
             next_end: None,
@@ -126,11 +127,13 @@ impl Witness {
             end: datagram.received + u64::from(request.timeout) * MILLISECOND,
             is_open: true,
         };
-        if !may_ping(pinged.ip(), datagram.source.ip()) || self.is_full(datagram.source.ip()) {
+        if !self.pinger.may_ping(pinged.ip(), datagram.source.ip())
+            || self.is_full(datagram.source.ip())
+        {
             return Ok(Some(accepted.report(WitnessResult::Refused)));
         }
         let number = self.first.wrapping_add(self.requests.len() as u32);
-        let ping = Message::ping(number, 1, self.epoch, datagram.received.0);
+        let ping = self.pinger.ping(number, 1, datagram.received);
         self.next_end = Some(
             self.next_end
                 .map_or(accepted.end, |end| end.min(accepted.end)),
@@ -170,7 +173,7 @@ impl Witness {
     ) -> Option<WitnessMessage> {
         let at = pong.target.wrapping_sub(self.first) as usize;
         let request = self.requests.get_mut(at)?;
-        let is_answer = pong.epoch == self.epoch && datagram.source == request.pinged;
+        let is_answer = self.pinger.is_answer(pong) && datagram.source == request.pinged;
         if !is_answer || !request.is_open || datagram.received > request.end {
             return None;
         }
@@ -204,13 +207,6 @@ impl Accepted {
             result: Some(result),
         }
     }
-}
-
-/// Whether a monitor may have an address pinged: only a host's, and nothing on this host that strangers cannot reach.
-fn may_ping(ip: IpAddr, monitor: IpAddr) -> bool {
-    let is_link_local = matches!(ip, IpAddr::V4(v4) if v4.is_link_local());
-    let is_own = ip.is_loopback() && !monitor.is_loopback();
-    usable(ip).is_ok() && !is_link_local && !is_own && ip.is_ipv4() == monitor.is_ipv4()
 }
 
 #[cfg(test)]

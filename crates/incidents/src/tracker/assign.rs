@@ -6,7 +6,7 @@ use std::{
 };
 
 use heartprobe_core::fleet::{Class, Fleet};
-use probe_common::{index::TargetIndex, siphash::identity};
+use probe_common::index::TargetIndex;
 
 use super::{
     Step,
@@ -89,6 +89,7 @@ impl<'a> Assignment<'a> {
     fn offers(&self) -> Vec<&'a Headline> {
         let is_new = |peer: &&Headline| {
             peer.ended.is_none()
+                && peer.scope.path().is_none()
                 && self.wave.matches(peer)
                 && !self.open.iter().any(|open| open.headline().is_alike(peer))
                 && !self.ended.contains(&peer.id)
@@ -300,25 +301,13 @@ impl<'a> Assignment<'a> {
             .min()
             .unwrap_or(time)
             .min(time);
-        // Two monitors must not give one id to different labels.
-        let facts =
-            format!("{kind:?} {service:?} {scope} {severity:?} {time} {since} {total} {cause:?}");
-        let id = format!("{:012x}", identity(&facts) >> 16);
-        Headline {
-            url: format!("{}/incidents/{id}", self.locale.url),
-            id,
-            kind: *kind,
+        self.locale.complete(Headline {
             service: service.as_deref().map(str::to_owned),
-            scope,
-            severity,
-            since,
-            since_text: self.locale.time_of_day(since),
-            opened: time,
             total,
             cause: cause.unwrap_or_default(),
             labels,
-            ended: None,
-        }
+            ..Headline::draft(*kind, scope, severity, since, time)
+        })
     }
 
     /// Returns the outermost dead parent that cuts off most of these hosts, and how many.

@@ -5,11 +5,9 @@ use std::{
     sync::Arc,
 };
 
-use probe_common::siphash::identity;
-
-use super::{Changes, Step, supersedes};
+use super::{Changes, Step, adoptable, supersedes};
 use crate::{
-    Evidence, FailingJob, Headline, Incident, IncidentKind, IncidentScope, LabelValues, Milestone,
+    FailingJob, Headline, Incident, IncidentKind, IncidentScope, LabelValues, Milestone,
     text::Locale,
 };
 
@@ -73,13 +71,12 @@ impl JobIncidents {
             .take(step.settings.max_open.saturating_sub(self.open.len()))
         {
             let since = waiting.get(&job.id).copied().unwrap_or(clock);
-            let has_ended =
-                |id| ended.contains(id) || changes.ended.iter().any(|over| over.headline.id == *id);
-            let offers = step
-                .peers
-                .iter()
-                .filter(|peer| peer.scope == scope && peer.ended.is_none() && !has_ended(&peer.id));
-            let adopted = offers.min_by_key(|peer| (peer.opened, &peer.id)).cloned();
+            let has_ended = |id: &String| {
+                ended.contains(id) || changes.ended.iter().any(|over| over.headline.id == *id)
+            };
+            let adopted = adoptable(step.peers, |peer| {
+                peer.scope == scope && !has_ended(&peer.id)
+            });
             let is_due = delay.is_some_and(|delay| clock - since >= delay);
             match adopted.or_else(|| is_due.then(|| headline(&job, scope, step.time, locale))) {
                 Some(headline) => changes.opened.push(begin(headline, job).into()),
@@ -92,22 +89,12 @@ impl JobIncidents {
 }
 
 fn headline(job: &FailingJob, scope: IncidentScope, time: u64, locale: &Locale) -> Headline {
-    let id = format!("{:012x}", identity(&format!("{job:?} {time}")) >> 16);
-    Headline {
-        url: format!("{}/incidents/{id}", locale.url),
-        id,
-        kind: IncidentKind::Job,
-        service: None,
-        scope,
-        severity: job.severity,
-        since: job.since,
-        since_text: locale.time_of_day(job.since),
-        opened: time,
+    locale.complete(Headline {
         total: 1,
         cause: job.summary.clone(),
         labels: job.labels.clone(),
-        ended: None,
-    }
+        ..Headline::draft(IncidentKind::Job, scope, job.severity, job.since, time)
+    })
 }
 
 fn begin(headline: Headline, job: FailingJob) -> Incident {
@@ -119,20 +106,13 @@ fn begin(headline: Headline, job: FailingJob) -> Incident {
         summary: job.summary,
         affected: 1,
         peak: 1,
-        recovered: None,
-        withdrawn: 0,
         groups: job.labels.get("group").cloned().into_iter().collect(),
         values,
-        members: Vec::new(),
         timeline: vec![Milestone {
             time: headline.opened,
             affected: 1,
         }],
-        measurement: None,
-        evidence: Evidence::default(),
-        follows: Vec::new(),
-        successors: Vec::new(),
-        headline,
+        ..Incident::new(headline)
     }
 }
 

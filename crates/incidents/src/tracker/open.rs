@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Step;
 use crate::{
-    Evidence, Headline, HostCondition, Incident, IncidentKind, IncidentScope, LabelValues,
-    Measurement, Milestone, Severity,
+    Headline, HostCondition, Incident, IncidentKind, IncidentScope, Measurement, Milestone,
+    Severity,
     search::{Question, search},
     text::Locale,
 };
@@ -68,24 +68,8 @@ pub(super) struct OpenIncident {
 
 impl OpenIncident {
     pub fn new(headline: Headline, clock: u64) -> Self {
-        let incident = Incident {
-            headline,
-            summary: String::new(),
-            affected: 0,
-            peak: 0,
-            recovered: None,
-            withdrawn: 0,
-            groups: BTreeSet::new(),
-            values: LabelValues::default(),
-            members: Vec::new(),
-            timeline: Vec::new(),
-            measurement: None,
-            evidence: Evidence::default(),
-            follows: Vec::new(),
-            successors: Vec::new(),
-        };
         Self {
-            incident: incident.into(),
+            incident: Incident::new(headline).into(),
             members: BTreeMap::new(),
             absent: Vec::new(),
             began: clock,
@@ -453,7 +437,7 @@ impl OpenIncident {
 }
 
 /// Adds a milestone. Quick changes in one direction replace each other, and the first one always stays.
-fn add_milestone(timeline: &mut Vec<Milestone>, next: Milestone) {
+pub(super) fn add_milestone(timeline: &mut Vec<Milestone>, next: Milestone) {
     match &mut timeline[..] {
         [.., before, last]
             if next.time < last.time + MILESTONE_STEP

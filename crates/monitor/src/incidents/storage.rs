@@ -43,6 +43,8 @@ pub struct OpenIncidents {
     pub paths: SavedPaths,
     #[serde(default)]
     pub jobs: Vec<Incident>,
+    #[serde(default)]
+    pub mesh: Vec<Incident>,
 }
 
 /// Returns the open incidents of the last run, and the last ones that ended, the oldest first.
@@ -159,6 +161,7 @@ impl IncidentStorage {
                     open: tracker.save(),
                     paths,
                     jobs: tracker.save_jobs(),
+                    mesh: tracker.save_mesh(),
                 },
                 ended: std::mem::take(&mut self.unsaved),
             })

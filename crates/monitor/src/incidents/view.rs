@@ -12,7 +12,7 @@ use heartprobe_core::{
     verdict::State,
 };
 use heartprobe_incidents::{
-    Domains, FailingJob, FleetView, HostCondition, IncidentKind, Measurement, Symptom,
+    Domains, FailingJob, FleetView, HostCondition, IncidentKind, Measurement, MeshFindings, Symptom,
 };
 use heartprobe_state::{incidents::IncidentBoard, overview::Overview, verdicts::Verdict};
 use probe_common::index::TargetIndex;
@@ -188,6 +188,19 @@ impl FleetView for LiveView<'_> {
 
     fn failing_jobs(&self) -> Vec<FailingJob> {
         super::jobs::failing(self.overview.own.jobs(), self, self.time)
+    }
+
+    fn mesh(&self) -> Option<Arc<MeshFindings>> {
+        Some(
+            self.overview
+                .own
+                .mesh()
+                .summary
+                .load()
+                .as_ref()?
+                .findings
+                .clone(),
+        )
     }
 
     fn unwell(&self) -> Vec<TargetIndex> {

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use heartprobe_incidents::{Evidence, Incident, IncidentKind, Reference, Severity};
+use heartprobe_incidents::{Evidence, Incident, IncidentKind, MeshScope, Reference, Severity};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -52,6 +52,9 @@ pub struct IncidentReport {
     pub follows: Vec<Reference>,
     /// The incidents of members that did not recover with the others.
     pub successors: Vec<Reference>,
+    /// If the mesh has found it: `from` and `to` of the matrix that shows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mesh: Option<[String; 2]>,
 }
 
 /// Returns a time in ms since the Unix epoch as in RFC 3339.
@@ -82,6 +85,16 @@ impl From<&Incident> for IncidentReport {
             evidence: incident.evidence.clone(),
             follows: incident.follows.clone(),
             successors: incident.successors.clone(),
+            mesh: headline.scope.path().map(|scope| match scope {
+                MeshScope::Zones(zones) => zones.each_ref().map(|zone| {
+                    if zone.is_empty() {
+                        String::new()
+                    } else {
+                        MeshScope::zone_text(zone)
+                    }
+                }),
+                MeshScope::Host(_) | MeshScope::Backbone(_) => Default::default(),
+            }),
         }
     }
 }

@@ -6,6 +6,7 @@
 mod incidents;
 mod jobs;
 mod latency;
+mod mesh;
 mod services;
 mod text;
 
@@ -260,6 +261,7 @@ pub fn write(
     by_state(&mut text, name, &overview.fleet, &services)?;
     beats(&mut text, received)?;
     mass_failures(&mut text, snapshot)?;
+    mesh::write(&mut text, snapshot.mesh())?;
     incidents::write(&mut text, &snapshot.live.incidents.scrape())?;
     jobs::write(
         &mut text,

@@ -33,6 +33,8 @@ struct MonitorReport {
     unfit_reasons: Vec<&'static str>,
     /// Whether it hears most monitors of its cluster, if it belongs to one.
     quorum: Option<bool>,
+    /// Whether it runs a mesh.
+    mesh: bool,
     /// The mass failures that last, in the words of the log.
     mass_failures: Vec<String>,
     /// Whether an operator holds all actions.
@@ -141,6 +143,7 @@ async fn get_monitor(State(shared): State<Arc<WebState>>) -> Response {
         age_seconds: exporter.live.probers.age().as_secs_f64(),
         fit,
         unfit_reasons: reasons.into_iter().map(Unfit::name).collect(),
+        mesh: shared.web.exporter.live.mesh.summary.load().is_some(),
         quorum: cluster.as_ref().map(|cluster| cluster.quorum),
         name: cluster.map(|cluster| cluster.monitor),
         mass_failures: mass_failures(&exporter.live),

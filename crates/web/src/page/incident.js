@@ -17,6 +17,7 @@ const ADVICE = {
     flapping: 'Look for reboots, a loose cable or a duplicate address.',
     slow: 'Check for congestion, a changed route, and CPU and memory load. If the hosts are just distant, raise late_after.',
     disputed: 'The hosts are alive. Check the routes and firewalls between them and the monitors.',
+    partition: 'The hosts are alive, but do not reach each other. Check the links, routes and firewalls between these zones.',
     job: 'Read the log of the job and of its scheduler. The incident ends with the next successful run.',
 };
 
@@ -73,6 +74,7 @@ function facts(incident) {
         ['Hosts', selector.length > 0 && element('a', { href: hosts }, `all that are ${state || 'not up'} now`)],
         ['Graph', graph && element('a', { href: graph }, 'delay and loss')],
         ['Job', kind === 'job' && element('a', { href: addressOf({ page: 'jobs', job: incident.scope.replace('job=', '') }) }, 'its last runs')],
+        ['Mesh', incident.mesh && element('a', { href: addressOf({ page: 'mesh', from: incident.mesh[0], to: incident.mesh[1] }) }, 'the matrix and the failing pairs of hosts')],
         ['First step', !until && ADVICE[kind]],
     ];
 }

@@ -36,7 +36,10 @@ export function severityMark({ severity, until, ended }) {
  * @param {Incident} incident
  * @returns {string}
  */
-export function symptom({ kind, scope, affected, peak, total, cause, measurement, labels, until, summary }) {
+export function symptom({ kind, scope, affected, peak, total, cause, measurement, labels, until, summary, mesh }) {
+    if (mesh) {
+        return summary.slice(scope.length + 2).replace(/, (since|from) \d\d:.*/, '');
+    }
     if (kind === 'job') {
         return summary.replace(/; ended at .*/, '');
     }

@@ -9,6 +9,7 @@ import * as incident from './incident.js';
 import * as incidents from './incidents.js';
 import * as jobs from './jobs.js';
 import * as maintenance from './maintenance.js';
+import * as mesh from './mesh.js';
 import * as monitor from './monitor.js';
 import { showNavigation } from './navigation.js';
 import * as overview from './overview.js';
@@ -19,7 +20,7 @@ import * as target from './target.js';
 import { updateAges } from './text.js';
 
 /** Each has a function `load`, which asks for what a view needs, and `show`, which shows it. */
-const PAGES = { fleet: overview, targets: target, incident, incidents, services, jobs, maintenance, report: availability, monitor, cluster };
+const PAGES = { fleet: overview, targets: target, incident, incidents, mesh, services, jobs, maintenance, report: availability, monitor, cluster };
 
 /** Those that list a part of the fleet, such as a group. */
 const LISTS = ['fleet', 'services'];

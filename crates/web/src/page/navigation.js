@@ -9,7 +9,7 @@ export function showNavigation(report, view) {
     name.textContent = report.name ?? location.host;
     for (const link of document.querySelectorAll('#views a')) {
         const { page } = link.dataset;
-        link.hidden = page === 'cluster' && report.quorum === null;
+        link.hidden = (page === 'cluster' && report.quorum === null) || (page === 'mesh' && !report.mesh);
         link.ariaCurrent = page === view.page ? 'page' : null;
     }
     const shown = report.links.map((link) => ({ name: link.name, url: filled(link.url, view) })).filter(({ url }) => url);

@@ -3,7 +3,7 @@
 
 use std::{
     io,
-    net::{Ipv4Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -21,7 +21,13 @@ use probe_common::{
 };
 use tokio::net::UdpSocket;
 
-use super::script::{self, HostBehaviour, RACKS, behaviour};
+use super::{
+    mesh::DemoAgent,
+    script::{self, HostBehaviour, RACKS, behaviour},
+};
+
+/// Agents take part in a mesh only with a key. Nothing leaves the machine.
+pub const KEYS: [Key; 2] = [Key::from_bytes(*b"heartprobe demo!"); 2];
 
 /// The groups of the fleet: name, number of hosts, and their service.
 const GROUPS: [(&str, u32, Option<&str>); 4] = [
@@ -41,11 +47,18 @@ const SESSION: Duration = Duration::from_secs(2);
 const INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_millis(300);
 const LATE_AFTER: Duration = Duration::from_millis(100);
-const SLOW: Duration = Duration::from_millis(180);
+pub const SLOW: Duration = Duration::from_millis(180);
 
 /// Returns the address of host `number`: all of 127.0.0.0/8 is this machine.
 fn address(number: u32) -> Ipv4Addr {
     Ipv4Addr::from_bits(Ipv4Addr::new(127, 77, 0, 1).to_bits() + number / 200 * 256 + number % 200)
+}
+
+/// Returns the number of the host with an address.
+pub fn host_at(ip: IpAddr) -> Option<u32> {
+    let IpAddr::V4(ip) = ip else { return None };
+    let offset = ip.to_bits().checked_sub(address(0).to_bits())?;
+    Some(offset / 256 * 200 + offset % 256)
 }
 
 /// Starts a task for each host, and returns their fleet.
@@ -57,7 +70,7 @@ pub async fn start() -> io::Result<Fleet> {
     let begin = Instant::now();
     let port = free_port().await?;
     for rack in 0..RACKS {
-        let site = if rack < RACKS / 2 { "fra" } else { "ams" };
+        let site = script::site(rack);
         fleet.labels.push(
             [
                 ("site".into(), site.into()),
@@ -144,7 +157,7 @@ pub async fn push_beats(fleet: Arc<Fleet>, port: u16) -> io::Result<()> {
                 }
                 let [host, name] = service.identity;
                 let beat = Message::beat(host, name, seq, epoch, clock::monotonic().0);
-                let bytes = beat.encode(&Key::default()).to_bytes();
+                let bytes = beat.encode(&KEYS[0]).to_bytes();
                 // A beat that cannot be sent does not reach the monitor.
                 let _ = socket.send_to(&bytes, (Ipv4Addr::LOCALHOST, port)).await;
             }
@@ -168,14 +181,23 @@ async fn free_port() -> io::Result<u16> {
 
 /// Simulates one host.
 async fn serve(host: u32, socket: Arc<UdpSocket>, begin: Instant) {
-    let reflector = Reflector::default();
-    let mut bytes = [0; 2 * wire::LEN];
-    while let Ok((length, monitor)) = socket.recv_from(&mut bytes).await {
+    let reflector = Reflector {
+        keys: KEYS,
+        ..Reflector::default()
+    };
+    let mut agent = DemoAgent::new(host, socket.clone(), begin);
+    let mut bytes = [0; heartprobe_mesh::wire::LONGEST];
+    loop {
+        let (length, monitor) = tokio::select! {
+            Ok(received) = socket.recv_from(&mut bytes) => received,
+            () = agent.run() => return,
+        };
         let received = clock::realtime();
         let HostBehaviour::Answers(after) = behaviour(host, begin.elapsed(), SLOW) else {
             continue;
         };
         let Ok(packet) = wire::Packet::from_bytes(&bytes[..length]) else {
+            agent.hear(&bytes[..length], monitor);
             continue;
         };
         let socket = socket.clone();

@@ -28,6 +28,27 @@ pub const fn rack(number: u32) -> u32 {
     number % RACKS
 }
 
+/// Returns the site of a rack.
+pub const fn site(rack: u32) -> &'static str {
+    if rack < RACKS / 2 { "fra" } else { "ams" }
+}
+
+/// The rack that is cut off from the others but not from the monitor, and when in each cycle.
+const PARTITION: (u32, Range<Duration>) = (5, Duration::from_secs(47)..Duration::from_secs(80));
+
+/// Returns the round-trip time between two hosts at this time after the start; `None` if they do not reach each other.
+pub fn path(hosts: [u32; 2], at: Duration) -> Option<Duration> {
+    let [one, other] = hosts.map(rack);
+    let now = Duration::from_millis((at.as_millis() % CYCLE.as_millis()) as u64);
+    let is_cut = (one == PARTITION.0) != (other == PARTITION.0) && PARTITION.1.contains(&now);
+    let micros = match (one == other, site(one) == site(other)) {
+        (true, _) => 80,
+        (_, true) => 200,
+        _ => 7_000,
+    };
+    (!is_cut).then(|| Duration::from_micros(micros + mix((one * RACKS + other).into()) % 60))
+}
+
 /// The possible problems, how many of a hundred hosts have each, and for how long.
 const TROUBLES: [(Fault, u64, Duration); 4] = [
     (Fault::Dies, 6, Duration::from_secs(9)),

@@ -20,7 +20,7 @@ struct Trial {
 impl Trial {
     fn new() -> Self {
         Self {
-            witness: Witness::new(5),
+            witness: Witness::new(PeerPinger::new(5, &crate::reflector::PeerPolicy::default())),
             now: 100 * SECOND,
         }
     }

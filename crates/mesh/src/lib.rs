@@ -1,0 +1,45 @@
+//! The mesh: hosts ping each other, and the monitor names the broken path. `docs/mesh.md` describes it.
+//!
+//! [`agent::MeshAgent`] is a host's side, and [`Mesh`] the monitor's. They exchange the messages of [`wire`]. The crate does no I/O and
+//! has no clock. The monitor's side counts time in rounds: an agent pings each of its peers once in a round.
+
+#![forbid(unsafe_code)]
+
+pub mod agent;
+mod cells;
+mod direction;
+mod evidence;
+mod hosts;
+mod judge;
+mod links;
+pub mod matrix;
+mod monitor;
+mod peers;
+mod search;
+mod settings;
+mod suspect;
+pub mod wire;
+mod zones;
+
+pub use self::{
+    hosts::{AgentCounts, Liveness},
+    judge::WatchedPath,
+    monitor::{Mesh, Reach, Received, Tick},
+    settings::MeshSettings,
+};
+
+/// The rounds between two reports of an agent.
+pub const PERIOD: u32 = 10;
+
+/// An assignment expires after so many reports. The agent asks for a new one after half of them.
+const LEASE: u32 = 18;
+
+/// Spreads the bits of a number (the finaliser of SplitMix64). All monitors of a cluster must compute the same.
+const fn mix(mut value: u64) -> u64 {
+    value = (value ^ value >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    value = (value ^ value >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+    value ^ value >> 31
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,53 @@
+//! The matrix of the mesh.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Query, State as Shared},
+    http::StatusCode,
+    response::Response,
+};
+use heartprobe_mesh::matrix::Matrix;
+use serde::Deserialize;
+use utoipa::IntoParams;
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use super::{Problem, answer};
+use crate::WebState;
+
+/// Which zones are asked for.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields, default)]
+#[into_params(parameter_in = Query)]
+struct MeshQuery {
+    /// The zone whose parts are the rows, such as `site=fra`; without it, the whole mesh
+    from: Option<String>,
+    /// The same for the columns
+    to: Option<String>,
+}
+
+pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
+    OpenApiRouter::new().routes(routes!(get_mesh))
+}
+
+/// Returns loss and delay between zones, and the pairs of hosts that fail
+#[utoipa::path(get, path = "/mesh", params(MeshQuery), responses((status = 200, body = Matrix)))]
+async fn get_mesh(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(query): Query<MeshQuery>,
+) -> Result<Response, Problem> {
+    let [from, to] = [query.from, query.to].map(Option::unwrap_or_default);
+    let matrix = shared
+        .web
+        .exporter
+        .live
+        .mesh
+        .lock()
+        .as_ref()
+        .map(|mesh| mesh.matrix(&from, &to));
+    let missing = |detail: String| Problem(StatusCode::NOT_FOUND, detail);
+    let matrix = matrix.ok_or_else(|| {
+        missing("this monitor has no mesh; add to its configuration: mesh: {}".to_owned())
+    })?;
+    Ok(answer(&matrix.map_err(|error| missing(error.to_string()))?))
+}
