@@ -89,6 +89,24 @@ tests:
               description: 'A job failed, did not start or runs too long. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
+  - name: HeartprobePartition
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="partition", severity="critical", id="a1", since="02:20 UTC", url="http://a:9862/incidents/a1", scope="rack=r5<>*", total="40", cause="640 of 640 pairs of hosts cannot reach each other", rack="r5"}', values: '40x4 0x4'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobePartition"}', value: 1}]}
+      - {expr: *firing, eval_time: 3m}
+    alert_rule_test:
+      - alertname: HeartprobePartition
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {kind: 'partition', severity: 'critical', id: 'a1', since: '02:20 UTC', url: 'http://a:9862/incidents/a1', scope: 'rack=r5<>*', total: '40', cause: '640 of 640 pairs of hosts cannot reach each other', rack: 'r5'}
+            exp_annotations:
+              summary: 'rack=r5<>*: 640 of 640 pairs of hosts cannot reach each other, since 02:20 UTC'
+              description: 'Hosts answer the monitor, but do not reach each other. http://a:9862/incidents/a1'
+              runbook_url: 'http://a:9862/incidents/a1'
+
   - name: HeartprobeGroupLoss
     interval: 30s
     input_series:

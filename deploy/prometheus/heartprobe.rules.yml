@@ -47,6 +47,14 @@ groups:
           description: 'A job failed, did not start or runs too long. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
+      - alert: HeartprobePartition
+        expr: |
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="partition"}[1d])) > 0
+        annotations:
+          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }}'
+          description: 'Hosts answer the monitor, but do not reach each other. {{ $labels.url }}'
+          runbook_url: '{{ $labels.url }}'
+
       - alert: HeartprobeGroupLoss
         expr: |
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d])) > 0

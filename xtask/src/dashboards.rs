@@ -3,6 +3,7 @@
 mod agents;
 mod fleet;
 mod group;
+mod mesh;
 mod model;
 mod monitor;
 mod panel;
@@ -75,11 +76,12 @@ fn files(root: &Path) -> Result<Vec<(String, Value)>> {
     Ok(files)
 }
 
-fn dashboards() -> [model::Dashboard; 6] {
+fn dashboards() -> [model::Dashboard; 7] {
     [
         fleet::dashboard(),
         group::dashboard(),
         zone::dashboard(),
+        mesh::dashboard(),
         target::dashboard(),
         agents::dashboard(),
         monitor::dashboard(),

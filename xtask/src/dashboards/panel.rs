@@ -111,6 +111,31 @@ pub fn table(title: &str, description: &str) -> Panel {
     panel
 }
 
+/// Returns a table with a row for each value of the label `from`, and a column for each of `to`. From each of the `steps` on, cells
+/// get a darker shade of one colour.
+pub fn matrix(title: &str, description: &str, query: &str, colour: &str, steps: [f64; 3]) -> Panel {
+    let shades = ["super-light", "semi-dark", "dark"].map(|shade| format!("{shade}-{colour}"));
+    let steps: Vec<_> = steps
+        .into_iter()
+        .zip(shades.iter().map(String::as_str))
+        .collect();
+    let mut panel = table(title, description)
+        .size(12, 10)
+        .default("noValue", "-")
+        .thresholds("transparent", &steps)
+        .custom(
+            "cellOptions",
+            json!({"type": "color-background", "mode": "basic"}),
+        )
+        .target(
+            query,
+            json!({"range": false, "instant": true, "format": "table"}),
+        );
+    let options = json!({"rowField": "from", "columnField": "to", "valueField": "Value", "emptyValue": "null"});
+    panel.json["transformations"] = json!([{"id": "groupingToMatrix", "options": options}]);
+    panel
+}
+
 /// Returns the open incidents that match a selector such as `{group="$group"}`, which may be empty.
 pub fn incidents(selector: &str) -> Panel {
     let query = format!(
