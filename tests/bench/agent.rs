@@ -129,7 +129,7 @@ fn page() -> SocketAddr {
 }
 
 /// Returns how long all threads of a process have run so far; more exact than the ticks of its stat.
-fn run_time(pid: u32) -> Duration {
+pub fn run_time(pid: u32) -> Duration {
     let tasks = fs::read_dir(format!("/proc/{pid}/task"))
         .into_iter()
         .flatten();
@@ -141,7 +141,7 @@ fn run_time(pid: u32) -> Duration {
 }
 
 /// Returns a line of a process's status that is in kB, in bytes.
-fn status(pid: u32, field: &str) -> f64 {
+pub fn status(pid: u32, field: &str) -> f64 {
     let text = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let line = text.lines().find_map(|line| line.strip_prefix(field));
     let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<f64>().ok());

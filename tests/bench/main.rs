@@ -18,6 +18,7 @@ mod incidents;
 mod janitor;
 mod kinds;
 mod line;
+mod mesh;
 mod million;
 mod outage;
 mod page;
@@ -58,7 +59,7 @@ struct Plan {
     reliability: bool,
 }
 
-const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|incidents|history|report|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|incidents|history|report|rtt|scrape|beats|flood|agent|mesh|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability";
 
@@ -152,7 +153,7 @@ fn progress(what: &str, targets: u32) {
     eprintln!("measuring {what}: {targets} targets");
 }
 
-const PARTS: [&str; 17] = [
+const PARTS: [&str; 18] = [
     "rate",
     "probers",
     "peers",
@@ -165,6 +166,7 @@ const PARTS: [&str; 17] = [
     "beats",
     "flood",
     "agent",
+    "mesh",
     "million",
     "restart",
     "api",
@@ -254,6 +256,9 @@ fn main() -> ExitCode {
     }
     if plan.has("agent") {
         agent::run(&plan);
+    }
+    if plan.has("mesh") && plan.is_full() {
+        mesh::run(&plan);
     }
     if plan.has("million") && plan.is_full() {
         million::run();

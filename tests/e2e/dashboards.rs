@@ -43,7 +43,7 @@ const RACK: &str = "  - {name: rack, targets: [198.19.1.0/29]}\n";
 
 /// What this fleet does not do: alerts of several monitors, of yesterday, of a monitor in trouble, of actions. Their tests with
 /// made-up series are beside Prometheus' rules.
-const SILENT_ALERTS: [&str; 20] = [
+const SILENT_ALERTS: [&str; 21] = [
     "HeartprobeActionFailing",
     "HeartprobeActionLimited",
     "HeartprobeActionsHeld",
@@ -62,6 +62,7 @@ const SILENT_ALERTS: [&str; 20] = [
     "HeartprobeMonitorStorageFailing",
     "HeartprobeMonitorUnfit",
     "HeartprobeMtuBlackHole",
+    "HeartprobePartition",
     "HeartprobeTargetPathBroken",
     "HeartprobeTargetSlow",
 ];
@@ -81,9 +82,9 @@ fn between<'a>(text: &'a str, open: &'a str, close: &'a str) -> impl Iterator<It
     parts.map(move |part| part.split(close).next().unwrap().to_owned())
 }
 
-fn queries_of_dashboards() -> Vec<Query> {
+fn queries_of_dashboards(names: &[&str]) -> Vec<Query> {
     let mut queries = Vec::new();
-    for name in ["agents", "fleet", "group", "monitor", "target", "zone"] {
+    for name in names {
         let dashboard = grafana::file(&format!("dashboards/heartprobe/{name}.json"));
         queries.extend(
             list(&dashboard["annotations"]["list"]).map(|annotation| Query {
@@ -207,11 +208,29 @@ fn every_dashboard_query_returns_data() {
 
     let prometheus = Prometheus::start(&net.monitor, "");
     prometheus.until("up", &["1"]);
-    let mut open = queries_of_dashboards();
+    let mut open =
+        queries_of_dashboards(&["agents", "fleet", "group", "monitor", "target", "zone"]);
     open.extend(queries_of_alerts());
     assert!(open.len() > 80, "{}", open.len());
+    until_answered(&prometheus, open, &daemon);
+}
+
+/// Waits until the dashboard of the mesh and the alert of a partition have data. The mesh of this daemon must have a partition.
+pub fn mesh_queries_return_data(prometheus: &Prometheus<'_>, daemon: &Daemon<'_>) {
+    let mut open = queries_of_dashboards(&["mesh"]);
+    let alert = queries_of_alerts()
+        .into_iter()
+        .find(|query| query.of == "HeartprobePartition");
+    open.push(Query {
+        may_be_empty: false,
+        ..alert.unwrap()
+    });
+    until_answered(prometheus, open, daemon);
+}
+
+fn until_answered(prometheus: &Prometheus<'_>, mut open: Vec<Query>, daemon: &Daemon<'_>) {
     let done = poll(WITHIN, || {
-        open.retain(|query| !has_answer(&prometheus, query));
+        open.retain(|query| !has_answer(prometheus, query));
         open.iter().all(|query| query.may_be_empty).then_some(())
     });
     let missing = open.iter().filter(|query| !query.may_be_empty);

@@ -47,6 +47,7 @@ mod log;
 mod loss;
 mod maintenance;
 mod membership;
+mod mesh;
 mod names;
 mod notifications;
 mod operations;

@@ -37,5 +37,6 @@ pub mod racks;
 pub mod raw;
 pub mod seccomp;
 pub mod service;
+pub mod sites;
 pub mod systemd;
 pub mod tunnel;

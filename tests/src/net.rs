@@ -178,6 +178,18 @@ impl Net {
 }
 
 impl Namespace {
+    /// Returns a new namespace with a wire to this one. Its end is called [`WIRE`], and this one's `interface`.
+    pub fn attach(&self, interface: &str) -> Self {
+        let added = Self::new(format!("{}-{interface}", self.name));
+        ip(&format!(
+            "link add {WIRE} netns {} type veth peer name {interface} netns {}",
+            added.name, self.name
+        ));
+        added.ip(&format!("link set {WIRE} up"));
+        self.ip(&format!("link set {interface} up"));
+        added
+    }
+
     fn new(name: String) -> Self {
         ip(&format!("netns add {name}"));
         let namespace = Self { name };

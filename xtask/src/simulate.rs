@@ -8,7 +8,9 @@ use anyhow::Result;
 use crate::process::{self, cargo};
 
 /// The tests that simulate.
-const TESTS: [&str; 11] = [
+const TESTS: [&str; 13] = [
+    "tests::faults::faults_are_named_at_full_size",
+    "tests::faults::quiet_network_at_full_size",
     "tests::loss::time_to_a_loss_incident",
     "tests::loss::false_deaths_by_loss",
     "tests::loss::background_loss_opens_nothing_in_a_month",
@@ -38,6 +40,12 @@ pub struct SimulateOptions {
     /// Random histories of pings, beats, votes and actions, of each
     #[arg(long, value_name = "N", default_value_t = 100_000)]
     histories: u32,
+    /// Runs of each fault in a mesh of 10,000 hosts
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    mesh_runs: u32,
+    /// Hours of such a mesh without a fault
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    mesh_hours: u32,
 }
 
 /// Builds the simulation and runs it.
@@ -63,6 +71,8 @@ pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
         .env("HEARTPROBE_SEEDS", options.seeds.to_string())
         .env("HEARTPROBE_FIRST_SEED", options.first_seed.to_string())
         .env("HEARTPROBE_HOST_HOURS", options.hours.to_string())
+        .env("HEARTPROBE_MESH_RUNS", options.mesh_runs.to_string())
+        .env("HEARTPROBE_MESH_HOURS", options.mesh_hours.to_string())
         .env("PROPTEST_CASES", options.histories.to_string());
     process::run(&mut command)
 }

@@ -1,0 +1,254 @@
+//! One thread that answers and reports for all hosts of a mesh. They do not ping each other: their reports are made up.
+
+use std::{
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU32, Ordering::Relaxed},
+    },
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+
+use heartprobe_mesh::wire::{self, Arrival, Body, Header, LONGEST, PeerReport, Report};
+use heartprobe_sys::udp::{Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions};
+use heartprobe_tests::net::Namespace;
+use probe_common::{maps::Reflector, siphash::Key, wire::Packet};
+use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
+
+/// The address of the first host, and the hosts of a rack.
+pub const FIRST: u32 = Ipv4Addr::new(10, 0, 0, 1).to_bits();
+pub const RACK: u32 = 40;
+
+/// That of [`write_key`](heartprobe_tests::sites::write_key).
+const KEYS: [Key; 2] = [Key::from_bytes([0x55; 16]); 2];
+
+const BATCH: usize = 64;
+
+/// Between two reports of an agent, and until it asks for a new assignment, ms.
+const PERIOD: u64 = 10_000;
+const RENEWAL: u64 = 9 * PERIOD;
+
+/// Leads from one host to the next that reports, so that a rack does not report at once: a prime above the number of hosts.
+const STRIDE: u64 = 1_299_709;
+
+/// The thread, which ends when this is dropped.
+pub struct SimulatedAgents {
+    control: Arc<Control>,
+    thread: Option<JoinHandle<()>>,
+}
+
+struct Control {
+    stop: AtomicBool,
+    cut_rack: AtomicU32,
+}
+
+#[derive(Clone, Default)]
+struct Session {
+    header: Header,
+    zone: u32,
+    /// The monitor's number and the rack of each peer.
+    peers: Vec<[u32; 2]>,
+}
+
+struct Simulation {
+    socket: Socket,
+    outbox: Outbox<LONGEST>,
+    sessions: Vec<Session>,
+    monitor: Option<SocketAddr>,
+    random: SmallRng,
+    /// The rack that is cut off, and since when, ms.
+    cut: (u32, u64),
+}
+
+impl SimulatedAgents {
+    pub fn start(namespace: &Namespace, hosts: u32) -> Self {
+        let options = SocketOptions {
+            receive_buffer: 64 << 20,
+            send_buffer: 64 << 20,
+            local_address: true,
+            rejections: false,
+        };
+        let socket =
+            namespace.enter(|| Socket::bind((Ipv4Addr::UNSPECIFIED, 4862).into(), &options));
+        let simulation = Simulation {
+            socket: socket.expect("the namespace is ours"),
+            outbox: Outbox::with_room(BATCH),
+            sessions: vec![Session::default(); hosts as usize],
+            monitor: None,
+            random: SmallRng::seed_from_u64(1),
+            cut: (u32::MAX, 0),
+        };
+        let control = Arc::new(Control {
+            stop: false.into(),
+            cut_rack: u32::MAX.into(),
+        });
+        let own = control.clone();
+        Self {
+            control,
+            thread: Some(thread::spawn(move || simulation.run(&own))),
+        }
+    }
+
+    /// Cuts a rack off from all others.
+    pub fn cut_off(&self, rack: u32) {
+        self.control.cut_rack.store(rack, Relaxed);
+    }
+}
+
+impl Drop for SimulatedAgents {
+    fn drop(&mut self) {
+        self.control.stop.store(true, Relaxed);
+        let _ = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+fn host_at(ip: IpAddr) -> Option<u32> {
+    match ip {
+        IpAddr::V4(ip) => ip.to_bits().checked_sub(FIRST),
+        IpAddr::V6(_) => None,
+    }
+}
+
+impl Simulation {
+    fn run(mut self, control: &Control) {
+        let (began, hosts) = (Instant::now(), self.sessions.len() as u64);
+        let (mut inbox, mut next) = (Inbox::<LONGEST>::with_room(BATCH), 0);
+        while !control.stop.load(Relaxed) {
+            let now = began.elapsed().as_millis() as u64 + 1;
+            if self.cut.0 != control.cut_rack.load(Relaxed) {
+                self.cut = (control.cut_rack.load(Relaxed), now);
+            }
+            let received = self.socket.receive(&mut inbox).unwrap_or(0);
+            for datagram in inbox.datagrams() {
+                self.hear(&datagram, now);
+            }
+            self.flush();
+            let due = (now * hosts / PERIOD).min(next + BATCH as u64);
+            for turn in next..due {
+                self.report((turn * STRIDE % hosts) as u32, now);
+            }
+            self.flush();
+            if received < BATCH && due - next < BATCH as u64 {
+                thread::sleep(Duration::from_millis(1));
+            }
+            next = due;
+        }
+    }
+
+    fn flush(&mut self) {
+        let mut next = 0;
+        while next < self.outbox.len() {
+            next += self.socket.send(&mut self.outbox, next).unwrap_or(1).max(1);
+        }
+        self.outbox.clear();
+    }
+
+    fn hear(&mut self, datagram: &ReceivedDatagram<'_>, now: u64) {
+        let (source, local) = (datagram.source, datagram.local);
+        let session = local
+            .and_then(host_at)
+            .and_then(|host| self.sessions.get_mut(host as usize));
+        match (wire::decode(datagram.bytes, &KEYS), session) {
+            (Ok((header, Body::Invitation, key)), _) => {
+                let hello = Report {
+                    flags: Report::HELLO,
+                    ..Report::default()
+                };
+                self.outbox.push(
+                    source,
+                    local,
+                    wire::encode(
+                        &Header {
+                            time: now,
+                            ..header
+                        },
+                        &Body::Report(hello),
+                        &key,
+                    ),
+                );
+            }
+            (Ok((header, Body::Assignment(assignment), _)), Some(session)) => {
+                let peers = assignment
+                    .peers
+                    .iter()
+                    .filter_map(|(number, peer)| Some([*number, host_at(peer.ip())? / RACK]));
+                *session = Session {
+                    header,
+                    zone: assignment.zone,
+                    peers: peers.collect(),
+                };
+                self.monitor = Some(source);
+            }
+            _ => {
+                let reflector = Reflector {
+                    keys: KEYS,
+                    ..Reflector::default()
+                };
+                if let Ok(Ok(pong)) =
+                    Packet::from_bytes(datagram.bytes).map(|ping| reflector.answer(&ping, 0, 0))
+                {
+                    self.outbox.push(source, local, pong.to_bytes());
+                }
+            }
+        }
+    }
+
+    fn report(&mut self, host: u32, now: u64) {
+        let session = &self.sessions[host as usize];
+        let Some(monitor) = self.monitor.filter(|_| !session.peers.is_empty()) else {
+            return;
+        };
+        let peers = session.peers.iter().map(|&[peer, rack]| {
+            let is_cut = (rack == self.cut.0) != (host / RACK == self.cut.0);
+            let streak = if is_cut {
+                ((now - self.cut.1) / 1_000).saturating_sub(1).min(200) as u8
+            } else {
+                0
+            };
+            PeerReport {
+                peer,
+                sent: 10,
+                lost: streak
+                    .min(10)
+                    .max(self.random.random_ratio(1, 1_000).into()),
+                streak,
+                has_answered: true,
+                has_bad_port: false,
+                silence: 10 * (u16::from(streak) + 1),
+                delay: if streak >= 10 {
+                    0
+                } else {
+                    self.random.random_range(200..300)
+                },
+            }
+        });
+        let arrival = Arrival {
+            zone: session.zone,
+            sent: 10,
+            lost: 0,
+        };
+        let report = Report {
+            flags: if now - session.header.time >= RENEWAL {
+                Report::RENEW
+            } else {
+                0
+            },
+            peers: peers.collect(),
+            arrivals: vec![arrival; 10],
+        };
+        let bytes = wire::encode(
+            &Header {
+                time: now,
+                ..session.header
+            },
+            &Body::Report(report),
+            &KEYS[0],
+        );
+        self.outbox.push(
+            monitor,
+            Some(Ipv4Addr::from_bits(FIRST + host).into()),
+            bytes,
+        );
+    }
+}
