@@ -23,7 +23,7 @@ use probe_common::{
     beat::BeatFate,
     maps::{Fate, Histogram, RTT_BOUNDS_NS},
 };
-use prometheus::{Encoder, TextEncoder};
+use prometheus::TextEncoder;
 
 use self::text::Text;
 use super::monitor::MonitorMetrics;
@@ -274,12 +274,10 @@ pub fn write(
     group_pings_missed(&mut text, metrics)?;
     engines(&mut text, metrics)?;
     busy(&mut text, snapshot.probers())?;
-    let out = text.finish()?;
-    let encoded = TextEncoder::new().encode(&metrics.gather(), out);
-    encoded.map_err(|error| match error {
-        prometheus::Error::Io(error) => error,
-        other => io::Error::other(other),
-    })
+    // The encoder writes word by word, and each write would be a chunk of its own.
+    let rest = TextEncoder::new().encode_to_string(&metrics.gather());
+    text.push(rest.map_err(io::Error::other)?.as_bytes());
+    text.finish().map(drop)
 }
 
 fn targets(text: &mut Text<'_, impl Write>, snapshot: &Snapshot<'_>) -> io::Result<()> {
