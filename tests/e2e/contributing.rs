@@ -68,7 +68,7 @@ fn worked_examples_compile() {
     let blocks: Vec<_> = blocks
         .map(|block| block.split("```").next().unwrap())
         .collect();
-    let [metric, key, source, changed, extend, check, read, probe] = blocks[..] else {
+    let [metric, key, source, changed, extend, check, read] = blocks[..] else {
         panic!("another example? Add it below: {blocks:#?}");
     };
     let copy = Copy::new(&root);
@@ -125,19 +125,6 @@ fn worked_examples_compile() {
         "use super::{filled, time};",
         "use crate::checks::UnixCheck;",
     );
-
-    copy.create("engine/src/tcp.rs", probe);
-    copy.add("engine/src/lib.rs", "mod set;", "mod tcp;");
-    let socket2 = "socket2 = { workspace = true }";
-    copy.add("engine/Cargo.toml", "[dependencies]", socket2);
-    let entry = "Probe::Tcp => Some(Box::<crate::tcp::TcpEngine>::default()),";
-    copy.add("engine/src/probes.rs", "match probe {", entry);
-    let probes = "core/src/fleet/probe.rs";
-    copy.add(probes, "    Stamp,", "/// A connection.\nTcp,");
-    copy.add(probes, "] = &[", "(\"tcp\", Self::Tcp),");
-    copy.add(probes, "match self {", "Self::Tcp => None,");
-    let port = "Probe::Tcp => value(self.port.as_ref(), 22),";
-    copy.add("config/src/settings.rs", "match probe {", port);
 
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)

@@ -36,6 +36,7 @@ pub mod prometheus;
 pub mod racks;
 pub mod raw;
 pub mod seccomp;
+pub mod server;
 pub mod service;
 pub mod sites;
 pub mod systemd;

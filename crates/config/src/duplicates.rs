@@ -17,6 +17,7 @@ use super::ConfiguredTarget;
 /// One problem for each two places of a group that give the same host and port, or the same name to two hosts.
 pub(super) fn find_targets(
     targets: &[ConfiguredTarget],
+    classes: &[Class],
     items: &[Node],
     path: &Path<'_>,
     problems: &mut Problems,
@@ -24,7 +25,12 @@ pub(super) fn find_targets(
     let mut order: Vec<u32> = (0..targets.len() as u32).collect();
     let key = |&number: &u32| {
         let target = &targets[number as usize];
-        (target.host.id(), target.port, number)
+        // One server can have several paths.
+        let path = classes[target.class.get()]
+            .http
+            .as_ref()
+            .map(|query| &*query.path);
+        (target.host.id(), (target.port, path), number)
     };
     order.sort_unstable_by(|a, b| key(a).cmp(&key(b)));
     let mut pairs: BTreeMap<(Place, Place), (usize, &ConfiguredTarget)> = BTreeMap::new();
@@ -48,13 +54,13 @@ pub(super) fn find_targets(
         .map(|(number, target)| (target.identity(), number))
         .collect();
     let host_of = |number: u32| {
-        let target = &targets[number as usize];
-        (target.host.id(), target.port)
+        let (host, port, _) = key(&number);
+        (host, port)
     };
     if !names.is_empty() {
         for (number, target) in (0..).zip(targets) {
             if let Some(&other) = names.get(&target.identity())
-                && (target.host.id(), target.port) != host_of(other)
+                && host_of(number) != host_of(other)
             {
                 note(&number.max(other), &number.min(other));
             }

@@ -2,13 +2,12 @@
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
-    net::IpAddr,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use heartprobe_core::{
-    fleet::{Detail, Fleet, LabelSets, Origin, Target},
+    fleet::{Detail, Fleet, HostAddresses, LabelSets, Origin, Target},
     shares::TargetShare,
 };
 use heartprobe_yaml::problem::{Errors, Problems};
@@ -41,7 +40,7 @@ pub fn add_listed(
     listed: &[(Arc<TargetSource>, Arc<Listing>)],
     detail: Option<Detail>,
     share: Option<&TargetShare>,
-    resolve: impl Fn(&str) -> Option<IpAddr>,
+    resolve: impl Fn(&str) -> Option<HostAddresses>,
 ) -> Result<BTreeMap<usize, String>, Errors> {
     if listed.is_empty() {
         return Ok(BTreeMap::new());
@@ -71,9 +70,12 @@ pub fn add_listed(
         if problems.len() > 0 {
             return Err(problems.into_errors());
         }
-        let targets = groups.targets.drain(..).map(|wanted| Target {
-            origin: Origin::Listed,
-            ..wanted.into_target(&resolve)
+        let targets = groups.targets.drain(..).map(|wanted| {
+            let family = groups.classes[wanted.class.get()].family;
+            Target {
+                origin: Origin::Listed,
+                ..wanted.into_target(|name| resolve(name)?.of(family))
+            }
         });
         fleet.targets.extend(targets.map(Some));
     }

@@ -2,17 +2,18 @@
 
 mod values;
 
-use std::{sync::Arc, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use heartprobe_core::{
     confirm::MOST_IN_FLIGHT,
-    fleet::{Class, ExpectedService, Probe},
+    fleet::{AddressFamily, Class, Egress, ExpectedService, Probe},
     loss::LossPolicy,
     mass_failure::MassFailureMode,
     mtu,
     parse::duration::show,
     verdict::{Overload, Policy},
 };
+use heartprobe_http::probe_config::{self, HttpSettings};
 use heartprobe_yaml::{
     Entry,
     problem::{Path, Place, Problems},
@@ -85,6 +86,11 @@ settings! {
     dead_after: u32 = count(2..=1000),
     up_after: u32 = count(1..=100),
     port: u16 = port,
+    http: HttpSettings = probe_config::read,
+    address_family: AddressFamily = words(AddressFamily::WORDS),
+    source_address: Option<IpAddr> = or_off(values::source_address),
+    source_interface: Option<Arc<str>> = or_off(values::interface),
+    dscp: u32 = count(0..=63),
     overload_cpu: u16 = values::hundredths_of_percent,
     overload_memory: u16 = values::hundredths_of_percent,
     pings: bool = switch,
@@ -107,9 +113,9 @@ settings! {
 }
 
 impl ProbeSettings {
-    /// Returns the class of a target, without its group, and the port for targets without their own. Values that do not fit
+    /// Returns the class of a target, without its group, and the port for targets without their own, if there is one. Values that do not fit
     /// together are a problem of the more specific section.
-    pub(super) fn effective(&self, problems: &mut Problems) -> (Class, u16) {
+    pub(super) fn effective(&self, problems: &mut Problems) -> (Class, Option<u16>) {
         let usual = Class::default();
         let timeout = value(self.timeout.as_ref(), usual.timeout);
         // Half the timeout where the default would be longer than it.
@@ -125,8 +131,18 @@ impl ProbeSettings {
         let witnesses = witnesses
             .filter(|_| probe == Probe::Heartprobe)
             .unwrap_or(0) as u8;
+        let egress = Egress {
+            source: value(self.source_address.as_ref(), None),
+            interface: self
+                .source_interface
+                .as_ref()
+                .and_then(|set| set.value.clone()),
+            dscp: self.dscp.as_ref().map(|set| set.value as u8),
+        };
         let class = Class {
             probe,
+            family: self.family(egress.source, problems),
+            egress,
             interval: value(self.interval.as_ref(), usual.interval),
             timeout,
             late_after: value(self.late_after.as_ref(), late_after),
@@ -150,7 +166,7 @@ impl ProbeSettings {
             retries: value(self.retries.as_ref(), usual.retries),
             loss: self.loss_policy(usual.loss, problems),
             mtu: value(self.mtu.as_ref(), None)
-                .filter(|_| probe != Probe::Stamp)
+                .filter(|_| has_mtu(probe))
                 .map(|size| size as u16),
             mtu_every: value(self.mtu_every.as_ref(), usual.mtu_every),
             history: value(self.history.as_ref(), usual.history),
@@ -158,10 +174,38 @@ impl ProbeSettings {
         };
         if !self.broken {
             self.check_probe(&class, problems);
+            self.check_http(probe, problems);
             self.check_pings(&class, problems);
             self.check_confirmation(&class, problems);
         }
         (class, self.port_for(probe))
+    }
+
+    /// Returns what `probe: http` asks.
+    pub(super) fn http(&self) -> HttpSettings {
+        self.http
+            .as_ref()
+            .map(|set| set.value.clone())
+            .unwrap_or_default()
+    }
+
+    /// Returns the address family. A source address decides it.
+    fn family(&self, source: Option<IpAddr>, problems: &mut Problems) -> AddressFamily {
+        let family = value(self.address_family.as_ref(), AddressFamily::default());
+        let Some(source) = source else {
+            return family;
+        };
+        if !family.admits(source) {
+            let what =
+                format!("source_address {source} is not of the address_family; change one of them");
+            blame(
+                self.source_address.as_ref(),
+                self.address_family.as_ref(),
+                &what,
+                problems,
+            );
+        }
+        AddressFamily::of(source)
     }
 
     /// Returns the parents, with their templates.
@@ -206,16 +250,30 @@ impl ProbeSettings {
     }
 
     /// Returns the port for targets without their own.
-    fn port_for(&self, probe: Probe) -> u16 {
+    fn port_for(&self, probe: Probe) -> Option<u16> {
+        // That of more general sections is for reflectors of heartprobe.
+        let rank = self.probe.as_ref().map_or(0, |set| set.rank);
+        let own = self.port.as_ref().filter(|set| set.rank >= rank);
         match probe {
-            Probe::Heartprobe => value(self.port.as_ref(), REFLECTOR_PORT),
-            Probe::Icmp => icmp::PORT,
-            // That of more general sections is for reflectors of heartprobe.
-            Probe::Stamp => {
-                let probe = self.probe.as_ref().map_or(0, |set| set.rank);
-                let port = self.port.as_ref().filter(|set| set.rank >= probe);
-                value(port, STAMP_PORT)
-            }
+            Probe::Heartprobe => Some(value(self.port.as_ref(), REFLECTOR_PORT)),
+            Probe::Icmp => Some(icmp::PORT),
+            Probe::Stamp => Some(value(own, STAMP_PORT)),
+            Probe::Tcp | Probe::Http => own.map(|set| set.value),
+        }
+    }
+
+    /// Refuses `http` where it has no effect. In a more general section it can be for other targets.
+    fn check_http(&self, probe: Probe, problems: &mut Problems) {
+        let rank = self.probe.as_ref().map_or(0, |set| set.rank);
+        if let Some(set) = &self.http
+            && probe != Probe::Http
+            && set.rank >= rank.max(1)
+        {
+            problems.add(
+                set.place,
+                &set.path,
+                "has no effect without probe: http; add that, or remove it",
+            );
         }
     }
 
@@ -229,7 +287,7 @@ impl ProbeSettings {
         }
         if let Some(set) = &self.mtu
             && set.value.is_some()
-            && class.probe == Probe::Stamp
+            && !has_mtu(class.probe)
             && set.rank >= probe.rank.max(1)
         {
             problems.add(
@@ -356,6 +414,11 @@ impl ProbeSettings {
             .map(|named| named.expected(timeout, interval, critical_after, problems))
             .collect()
     }
+}
+
+/// Returns whether a probe's pings can be padded to check the MTU.
+const fn has_mtu(probe: Probe) -> bool {
+    matches!(probe, Probe::Heartprobe | Probe::Icmp)
 }
 
 fn value<T: Copy>(set: Option<&Set<T>>, default: T) -> T {

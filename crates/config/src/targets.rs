@@ -7,12 +7,17 @@ use std::{
 };
 
 use heartprobe_core::{
-    fleet::{Class, LabelSet, LabelSets, MOST_CLASSES, Probe, TargetId, relabel::RelabelRule},
+    fleet::{
+        AddressFamily, Class, HttpQuery, LabelSet, LabelSets, MOST_CLASSES, Probe, TargetId,
+        relabel::RelabelRule,
+    },
     parse::{
         address::{self, AddressKind},
         is_invisible,
+        url::{self, ProbeUrl},
     },
 };
+use heartprobe_http::{probe_config::HttpSettings, redact};
 use heartprobe_yaml::{
     Node, Value,
     problem::{INVISIBLE, Path, Place, Problems},
@@ -69,10 +74,11 @@ pub(super) struct Targets<'a> {
 /// The settings of a group under some of its overrides.
 pub(super) struct Effective {
     class: Class,
-    port: u16,
+    port: Option<u16>,
+    http: HttpSettings,
     parents: Vec<Parent>,
-    /// The class for each list of parents that the templates have given.
-    numbers: HashMap<Vec<TargetId>, ClassIndex>,
+    /// The class for each list of parents that the templates have given, and each request.
+    numbers: HashMap<(Vec<TargetId>, Option<HttpQuery>), ClassIndex>,
 }
 
 /// A target, or a network of them, as a source writes it.
@@ -112,7 +118,7 @@ impl Targets<'_> {
             }
         }
         let complete = problems.len() == before;
-        duplicates::find_targets(&self.all[first..], items, path, problems);
+        duplicates::find_targets(&self.all[first..], self.classes, items, path, problems);
         complete
     }
 
@@ -200,7 +206,14 @@ impl Targets<'_> {
     /// Adds the targets of one item of the list.
     fn add(&mut self, item: &Item<'_>, problems: &mut Problems) -> Result<(), ItemError> {
         let &Item { text, place, .. } = item;
-        let written = address::parse(text).map_err(ItemError::Wrong)?;
+        let url = url::parse(text).transpose().map_err(ItemError::Wrong)?;
+        let written = match &url {
+            Some(url) => url.address.clone(),
+            None => address::parse(text).map_err(ItemError::Wrong)?,
+        };
+        // A URL is the name of its target, which everybody may see.
+        let shown = url.as_ref().map(|_| redact(text));
+        let text = shown.as_deref().unwrap_or(text);
         if let (Some(port), Some(_)) = (item.port, written.port) {
             let what = format!("{text} already has a port; remove port: {port}");
             return Err(ItemError::Wrong(what));
@@ -237,7 +250,18 @@ impl Targets<'_> {
                 [&self.rules.labels, &item.labels],
                 &mut chosen,
             );
-            let (class, port) = self.class(&chosen, item, problems)?;
+            let (class, port) = self.class(&chosen, item, url.as_ref(), problems)?;
+            let family = self.classes[class.get()].family;
+            if let TargetHost::Ip(ip) = host
+                && !family.admits(ip)
+            {
+                // One list can serve a group for each family.
+                return if item.is_listed {
+                    Ok(())
+                } else {
+                    Err(of_other_family(text, family))
+                };
+            }
             let services = self.classes[class.get()].services.len();
             self.budget
                 .add_services(text, services)
@@ -250,8 +274,13 @@ impl Targets<'_> {
                 let what = format!("{text} has port {own}, but ICMP has no ports; remove it");
                 return Err(ItemError::Wrong(what));
             }
-            let port = own_port.unwrap_or(port);
-            let name = item.name.map(Into::into);
+            let Some(port) = own_port.or(port) else {
+                let what = format!(
+                    "{text} has no port, which probe: tcp needs; write it after a colon, or as port: beside probe: tcp"
+                );
+                return Err(ItemError::Wrong(what));
+            };
+            let name = item.name.or(shown.as_deref()).map(Into::into);
             self.all.push(ConfiguredTarget {
                 name: name.or_else(|| as_written.map(|text| label(text, &host, port))),
                 host,
@@ -283,8 +312,9 @@ impl Targets<'_> {
         &mut self,
         chosen: &[usize],
         item: &Item<'_>,
+        url: Option<&ProbeUrl<'_>>,
         problems: &mut Problems,
-    ) -> Result<(ClassIndex, u16), ItemError> {
+    ) -> Result<(ClassIndex, Option<u16>), ItemError> {
         let rules = self.rules;
         let effective = match self.known.get_mut(chosen) {
             Some(known) => known,
@@ -297,11 +327,23 @@ impl Targets<'_> {
                         ..class
                     },
                     port,
+                    http: settings.http(),
                     parents: settings.parents().to_vec(),
                     numbers: HashMap::new(),
                 }
             }),
         };
+        let http = match effective.class.probe {
+            Probe::Http => Some(effective.http.query(url).map_err(ItemError::Wrong)?),
+            _ if url.is_some() => {
+                let what = address::parse(item.text).err().unwrap_or_default();
+                return Err(ItemError::Wrong(format!("{what}, or probe: http")));
+            }
+            _ => None,
+        };
+        // The scheme of a URL implies its port.
+        let port = effective.port.filter(|_| url.is_none());
+        let port = port.or(http.as_ref().map(HttpQuery::usual_port));
         let label = |name: &str| {
             rules
                 .labels
@@ -320,17 +362,18 @@ impl Targets<'_> {
                 .resolve(label)
                 .filter(|id| matches!(parent, Parent::Fixed(_)) || !is_itself(id))
         });
-        let number = match effective.numbers.entry(parents.collect()) {
+        let number = match effective.numbers.entry((parents.collect(), http)) {
             Entry::Occupied(known) => *known.get(),
             Entry::Vacant(new) => {
                 let class = Class {
-                    parents: new.key().as_slice().into(),
+                    parents: new.key().0.as_slice().into(),
+                    http: new.key().1.clone(),
                     ..effective.class.clone()
                 };
                 *new.insert(number_of(self.classes, class)?)
             }
         };
-        Ok((number, effective.port))
+        Ok((number, port))
     }
 }
 
@@ -363,6 +406,17 @@ pub(super) enum ItemError {
     Wrong(String),
     /// There is no room.
     TooMany(String),
+}
+
+fn of_other_family(text: &str, family: AddressFamily) -> ItemError {
+    let family = if family == AddressFamily::Ipv4 {
+        "IPv4"
+    } else {
+        "IPv6"
+    };
+    ItemError::Wrong(format!(
+        "{text} is not an {family} address, as address_family or source_address demands; move it to another group"
+    ))
 }
 
 fn read_name<'a>(node: &'a Node, path: &Path<'_>, problems: &mut Problems) -> Option<&'a str> {

@@ -6,6 +6,7 @@ mod files;
 mod lists;
 mod mappings;
 mod mesh;
+mod probes;
 mod secrets;
 mod settings;
 mod topology;
@@ -557,6 +558,7 @@ fn documentation_describes_every_key() {
         &services::TOP_KEYS,
         &services::KEYS,
         crate::settings::PROBE_KEYS,
+        &heartprobe_http::probe_config::KEYS,
         &groups::KEYS,
         &targets::KEYS,
         &file_sd::KEYS,

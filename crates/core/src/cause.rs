@@ -2,7 +2,7 @@
 
 use std::{fmt, net::IpAddr, sync::Arc};
 
-use super::{rejection::RejectionReason, trace::PathEnd};
+use super::{connection::Failure, rejection::RejectionReason, trace::PathEnd};
 
 /// The cause of a state, with the figures of the moment when it began. A service is shown by its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub enum Cause {
     NoNeighbour(u32),
     /// The host itself says that nothing listens on the port that is pinged.
     PortClosed,
+    /// The host lives, but fails its TCP or HTTP probes.
+    Failed(Failure),
     /// So many pings were missed in a row, but beats of this service arrive.
     PingsBlocked(u32, Arc<str>),
     /// The host lives, but this service of it does not.
@@ -128,6 +130,7 @@ impl Cause {
             Self::TooFewJudge(some, all) => (25, two(some, all)),
             Self::Renamed => (26, 0),
             Self::MassFailure(_) => (27, 0),
+            Self::Failed(failure) => (28, failure.to_number().into()),
             Self::Traced(ref traced) => return traced.0.to_bits(),
         };
         u64::from(figure.min(Self::MOST)) << Self::KIND_BITS | cause
@@ -169,6 +172,7 @@ impl Cause {
             25 => Self::TooFewJudge((figure >> 8) as u8, figure as u8),
             26 => Self::Renamed,
             27 => Self::MassFailure(Arc::default()),
+            28 => Failure::from_number(figure as u16).map_or(Self::PortClosed, Self::Failed),
             _ => Self::NoResult,
         }
     }
@@ -197,6 +201,7 @@ impl fmt::Display for Cause {
                 "{missed} missed in a row; nobody answers at this address (or its gateway's) on the monitor's own network"
             ),
             Self::PortClosed => f.write_str("the host lives, but nothing answers on its port"),
+            Self::Failed(failure) => write!(f, "the host lives; {failure}"),
             Self::PingsBlocked(missed, service) => write!(
                 f,
                 "{missed} missed in a row, but beats of {service} arrive: if this lasts, a firewall or the path blocks pings"
@@ -280,6 +285,8 @@ mod tests {
             Cause::KnownAlive,
             Cause::RestartAnnounced,
             Cause::PortClosed,
+            Cause::Failed(Failure::Refused),
+            Cause::Failed(Failure::Status(999)),
             Cause::Behind(Arc::default()),
             Cause::MassFailure(Arc::default()),
             Cause::Rejected(8_191, RejectionReason::Other, None),

@@ -4,6 +4,8 @@ mod address;
 mod capacity;
 mod detail;
 mod difference;
+mod egress;
+mod http;
 mod id;
 mod identity;
 mod index;
@@ -21,7 +23,7 @@ mod unknown_services;
 mod unnumbered;
 mod unread;
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use probe_common::{
     index::{ServiceIndex, TargetIndex},
@@ -33,6 +35,8 @@ pub use self::{
     capacity::{Capacity, MOST_CLASSES, MOST_GROUPS},
     detail::Detail,
     difference::{FleetChange, difference},
+    egress::{AddressFamily, Egress, HostAddresses},
+    http::{HttpQuery, TlsHandle},
     id::{ServiceId, TargetId},
     identity::Identity,
     index::Index,
@@ -102,6 +106,12 @@ pub struct Class {
     pub group: u32,
     /// How its targets are probed.
     pub probe: Probe,
+    /// The request, for [`Probe::Http`].
+    pub http: Option<HttpQuery>,
+    /// Which address of a name is probed.
+    pub family: AddressFamily,
+    /// How its probes leave.
+    pub egress: Egress,
     /// Time between two pings of a target.
     pub interval: Duration,
     /// Later pongs do not count.
@@ -146,6 +156,9 @@ impl Default for Class {
         Self {
             group: 0,
             probe: Probe::default(),
+            http: None,
+            family: AddressFamily::default(),
+            egress: Egress::default(),
             interval: Duration::from_secs(5),
             timeout: Duration::from_secs(1),
             late_after: Duration::from_millis(250),
@@ -261,10 +274,13 @@ impl Fleet {
 
     /// Returns the next fleet, in which each named target has the current address of its name.
     #[must_use]
-    pub fn at_addresses(mut self, resolve: impl Fn(&str) -> Option<IpAddr>) -> Self {
+    pub fn at_addresses(mut self, resolve: impl Fn(&str) -> Option<HostAddresses>) -> Self {
         self.version += 1;
         for target in self.targets.iter_mut().flatten() {
-            if let Some(ip) = target.host_name().and_then(&resolve) {
+            let found = target.host_name().and_then(&resolve);
+            if let Some(ip) =
+                found.and_then(|found| found.of(self.classes[target.class.get()].family))
+            {
                 target.move_to(ip);
             }
         }
@@ -371,14 +387,9 @@ mod tests {
             at(Name::Dns("db.example.org".into()), "192.0.2.7:4862"),
             at(Name::Given("web-2".into()), "192.0.2.9:4862"),
         ];
-        let fleet = Fleet {
-            targets: targets.map(Some).into(),
-            ..Fleet::default()
-        };
-        let moved = fleet.at_addresses(|name| {
-            name.starts_with("web")
-                .then(|| "192.0.2.1".parse().unwrap())
-        });
+        let fleet = Fleet::of_group("a", targets.map(Some).into());
+        let moved =
+            fleet.at_addresses(|name| name.starts_with("web").then(|| [192, 0, 2, 1].into()));
         let at = |number: usize| {
             moved.targets[number]
                 .as_ref()

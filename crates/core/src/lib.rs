@@ -11,6 +11,7 @@ pub mod beat_sequence;
 pub mod calendar;
 pub mod cause;
 pub mod confirm;
+pub mod connection;
 pub mod flapping;
 pub mod fleet;
 pub mod heard_beat;

@@ -90,7 +90,8 @@ pub enum Reach {
 impl Reach {
     /// Returns what a verdict tells.
     pub fn of(state: State, cause: &Cause) -> Self {
-        let is_excused = cause.proves_life() || *cause == Cause::RestartAnnounced;
+        let is_excused =
+            cause.proves_life() || matches!(cause, Cause::RestartAnnounced | Cause::Failed(_));
         match state {
             State::Pending => Self::New,
             State::Dead => Self::Silent,

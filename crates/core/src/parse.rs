@@ -8,6 +8,7 @@ pub mod moment;
 pub mod sample;
 pub mod selector;
 pub mod size;
+pub mod url;
 
 use std::borrow::Cow;
 

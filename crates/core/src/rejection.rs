@@ -10,9 +10,9 @@ use std::{
 
 use probe_common::index::TargetIndex;
 
-use super::{in_flight::PingInFlight, time::Moment};
+use super::{connection::Failure, in_flight::PingInFlight, time::Moment};
 
-/// A ping that came back within an ICMP error.
+/// A ping that came back within an ICMP error, or a connection that failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RejectedPing {
     /// Its target.
@@ -23,6 +23,8 @@ pub struct RejectedPing {
     pub reason: RejectionReason,
     /// Whether this proves that the host lives.
     pub proves_life: bool,
+    /// What the host did instead of serving, if the ping was a connection.
+    pub failure: Option<Failure>,
 }
 
 /// The last rejected ping of each target that does not answer.
@@ -73,6 +75,7 @@ impl Rejections {
                 by: Some(host),
                 reason: RejectionReason::Port,
                 proves_life: true,
+                failure: None,
             };
             self.add(ping, None, at);
         }
@@ -182,6 +185,7 @@ mod tests {
             by: Some(address.ip()),
             reason: RejectionReason::Port,
             proves_life: true,
+            failure: None,
         };
         (ping, Some(address))
     }

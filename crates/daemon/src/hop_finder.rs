@@ -227,8 +227,13 @@ impl HopThread {
             .hops
             .assign(&job.fleet, network, &routing, &sources, tell);
         let interfaces = routing.interfaces(network);
+        let all: Vec<_> = interfaces
+            .iter()
+            .chain(&routing.bound_in_use)
+            .copied()
+            .collect();
         FleetRoutes {
-            links: links(network, &interfaces),
+            links: links(network, &all),
             interfaces,
             hops,
             load,

@@ -7,7 +7,7 @@
 //! they use.
 
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
     net::{IpAddr, Ipv4Addr},
     sync::Arc,
     time::{Duration, Instant},
@@ -75,6 +75,10 @@ pub struct Routing {
     pub used: Vec<(u32, IpAddr)>,
     /// One of the targets that policy routing or IPsec may affect.
     pub diverted: Option<IpAddr>,
+    /// The `source_interface` of each class, if this machine has it. The main table says nothing about its targets.
+    bound: Vec<Option<InterfaceIndex>>,
+    /// Those of them that targets use.
+    pub bound_in_use: BTreeSet<InterfaceIndex>,
 }
 
 /// The next hops of all targets.
@@ -105,7 +109,17 @@ impl Routing {
     pub fn find(fleet: &Fleet, network: &Network) -> Self {
         let mut places = vec![None; network.routes.paths()];
         let (mut used, mut diverted) = (Vec::new(), None);
+        let index = |name: &str| Some(network.links.iter().find(|link| link.name == name)?.index);
+        let classes = fleet.classes.iter();
+        let bound: Vec<_> = classes
+            .map(|class| index(class.egress.interface.as_deref()?))
+            .collect();
+        let mut bound_in_use = BTreeSet::new();
         let paths = fleet.iter().map(|(_, target)| {
+            if let Some(&Some(interface)) = bound.get(target.class.get()) {
+                bound_in_use.insert(interface);
+                return None;
+            }
             let address = target.address?.ip();
             let path = network.routes.path_to(address)?;
             let place = *places[path as usize].get_or_insert_with(|| {
@@ -123,6 +137,8 @@ impl Routing {
             paths: paths.collect(),
             used,
             diverted,
+            bound,
+            bound_in_use,
         }
     }
 
@@ -190,6 +206,9 @@ impl Hops {
         let mut known: Vec<Option<Next>> = vec![None; network.routes.paths()];
         let targets = fleet.iter().zip(&routing.paths);
         let numbers = targets.map(|((_, target), path)| {
+            if let Some(&Some(interface)) = routing.bound.get(target.class.get()) {
+                return self.for_sockets(interface);
+            }
             let (Some(number), Some(address)) = (*path, target.address) else {
                 return HopIndex::default();
             };

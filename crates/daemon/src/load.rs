@@ -11,6 +11,9 @@ use super::hops::Routing;
 /// How long conntrack keeps a UDP flow or an ICMP echo by default, s.
 const CONNTRACK_TIMEOUT: f64 = 30.0;
 
+/// How long it keeps a TCP connection after its reset, s.
+const CONNTRACK_CLOSED: f64 = 10.0;
+
 /// The load of a fleet.
 #[derive(Debug, Default)]
 pub struct FleetLoad {
@@ -40,8 +43,18 @@ impl FleetLoad {
                 continue;
             };
             let rate = class.ping_rate();
+            load.flows += if class.probe.is_connection() {
+                rate * CONNTRACK_CLOSED
+            } else {
+                (rate * CONNTRACK_TIMEOUT).min(paths.into())
+            };
+            // The rates decide on raw frames, which carry neither of these.
+            let rate = if class.probe.is_connection() || !class.egress.is_usual() {
+                0.0
+            } else {
+                rate
+            };
             load.rate += rate;
-            load.flows += (rate * CONNTRACK_TIMEOUT).min(paths.into());
             let Some(number) = path else { continue };
             *by_path.entry(number).or_insert(0.0) += rate;
             let path = network.routes.path(number);

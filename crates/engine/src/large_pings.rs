@@ -6,7 +6,9 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
+use heartprobe_core::fleet::Egress;
 use heartprobe_core::mtu::SIZES;
+use heartprobe_sys::udp::Via;
 use heartprobe_sys::{
     clock,
     udp::{Inbox, Outbox, Socket, SocketOptions},
@@ -67,7 +69,7 @@ impl LargePings {
         &mut self,
         target: TargetIndex,
         probe: ProbeKind,
-        to: SocketAddr,
+        (to, egress): (SocketAddr, &Egress),
         size: u16,
         settings: &Settings,
     ) -> io::Result<()> {
@@ -101,7 +103,7 @@ impl LargePings {
         // Zeros change no checksum.
         bytes.resize(bytes.len() - LEN + payload, 0);
         self.outbox.clear();
-        self.outbox.push(to, None, bytes);
+        self.outbox.push_via(to, &Via::of(egress)?, bytes);
         socket.send(&mut self.outbox, 0).map(drop)
     }
 

@@ -2,18 +2,18 @@
 //! nothing about verdicts.
 //!
 //! Each prober gets one [`Engines`]. It sends raw frames (by AF_XDP or by the kernel's live frames) where the daemon has chosen them,
-//! and uses sockets everywhere else.
+//! and uses sockets everywhere else. TCP and HTTP probes have threads of their own.
 
 #![forbid(unsafe_code)]
 
 mod af_xdp;
 mod beats;
+mod connections;
 mod kernel;
 mod large_pings;
 mod outgoing;
 mod patience;
 mod ports;
-mod probes;
 mod reading;
 mod set;
 mod socket;
@@ -24,6 +24,7 @@ mod witnesses;
 pub use self::{
     af_xdp::{AfXdpEngine, QueueError, TransmitQueue, open_queues},
     beats::BeatSockets,
+    connections::{ConnectionEngine, ConnectionRequest, Dialer, Finding},
     kernel::KernelEngine,
     large_pings::{LargePings, LargeReply},
     outgoing::push as push_ping,

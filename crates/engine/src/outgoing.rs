@@ -7,7 +7,7 @@ use std::{
 
 use heartprobe_sys::{
     clock,
-    udp::{Outbox, Socket, SocketOptions},
+    udp::{Outbox, Socket, SocketOptions, Via},
 };
 use probe_common::{
     icmp::request,
@@ -21,7 +21,7 @@ use probe_common::{
 pub fn push(
     outbox: &mut Outbox,
     probe: ProbeKind,
-    to: SocketAddr,
+    (to, via): (SocketAddr, &Via),
     identifier: u16,
     (TargetIndex(target), seq): (TargetIndex, u32),
     settings: &Settings,
@@ -29,11 +29,11 @@ pub fn push(
     let (epoch, key, now) = (settings.epoch, &settings.keys[0], clock::monotonic().0);
     let ping = Message::ping(target, seq, epoch, now).encode(key);
     match probe {
-        ProbeKind::Heartprobe => outbox.push(to, None, ping.to_bytes()),
-        ProbeKind::Stamp => outbox.push(to, None, StampPacket::ping(&ping).to_bytes()),
+        ProbeKind::Heartprobe => outbox.push_via(to, via, ping.to_bytes()),
+        ProbeKind::Stamp => outbox.push_via(to, via, StampPacket::ping(&ping).to_bytes()),
         ProbeKind::Icmp => {
             let request = request(to.is_ipv6(), identifier, seq as u16, &ping);
-            outbox.push(SocketAddr::new(to.ip(), 0), None, request);
+            outbox.push_via(SocketAddr::new(to.ip(), 0), via, request);
         }
     }
 }

@@ -4,15 +4,15 @@ use std::net::SocketAddr;
 
 use heartprobe_core::in_flight::Departure;
 use heartprobe_state::{
-    engine::{BeatHandler, Engine, EngineError, EngineProgress, WitnessReport},
+    engine::{BeatHandler, EndedConnection, Engine, EngineError, EngineProgress, WitnessReport},
     table::Table,
 };
 use heartprobe_sys::{clock, udp::Watch};
 use probe_common::{index::TargetIndex, maps::ProbePolicy, siphash::Key, witness::WitnessRequest};
 
 use super::{
-    AfXdpEngine, BeatSockets, KernelEngine, SocketEngine, WitnessSockets, af_xdp::FrameSources,
-    probes::ProbeEngines, socket_checks::SocketChecks,
+    AfXdpEngine, BeatSockets, ConnectionEngine, KernelEngine, SocketEngine, WitnessSockets,
+    af_xdp::FrameSources, socket_checks::SocketChecks,
 };
 
 /// The engines of a running monitor.
@@ -25,8 +25,8 @@ pub struct Engines {
     pub checks: SocketChecks,
     /// The sockets for pings.
     pub sockets: SocketEngine,
-    /// The engines of probes that are not datagrams.
-    pub probes: ProbeEngines,
+    /// For TCP and HTTP probes.
+    pub connections: ConnectionEngine,
     /// The sockets for beats.
     pub beats: Option<BeatSockets>,
     /// The sockets by which other hosts are asked.
@@ -35,16 +35,26 @@ pub struct Engines {
 
 impl Engines {
     /// Creates engines that use only these sockets.
-    pub fn new(sockets: SocketEngine, beats: Option<BeatSockets>) -> Self {
+    pub fn new(
+        sockets: SocketEngine,
+        beats: Option<BeatSockets>,
+        connections: ConnectionEngine,
+    ) -> Self {
         Self {
             kernel: None,
             af_xdp: None,
             checks: SocketChecks::default(),
             sockets,
-            probes: ProbeEngines::default(),
+            connections,
             beats,
             witnesses: WitnessSockets::new(),
         }
+    }
+
+    /// Sets the type of service or traffic class of probes whose class has none.
+    pub fn set_traffic_class(&mut self, traffic_class: u8) {
+        self.sockets.set_traffic_class(traffic_class);
+        self.connections.traffic_class = traffic_class;
     }
 
     /// Signs with the first key from now on, and accepts both.
@@ -67,11 +77,16 @@ impl Engine for Engines {
         targets: &mut Vec<TargetIndex>,
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError> {
-        let mut unreached = self.probes.send(table, classes, targets, departures)?;
+        let mut unreached = self.connections.send(targets, departures);
         let rows = table.rows();
         let kernel = self.kernel.as_mut().filter(|kernel| kernel.is_open());
         let mut checked = Vec::new();
         if kernel.is_some() || self.af_xdp.is_some() {
+            let egresses = &self.sockets.egresses;
+            if !egresses.is_empty() {
+                checked
+                    .extend(targets.extract_if(.., |target| egresses.has(rows[*target].class())));
+            }
             let now = clock::monotonic();
             let is_due =
                 |target: &mut TargetIndex| self.checks.is_due(*target, &rows[*target], now);
@@ -107,14 +122,16 @@ impl Engine for Engines {
             overflows: pongs.overflows,
             rejected: std::mem::take(&mut self.sockets.rejected),
         };
-        self.probes
-            .receive(table, classes, on_beat, &mut progress)?;
         if let Some(sockets) = &mut self.beats {
             let beats = sockets.receive(&self.sockets.settings.keys, on_beat)?;
             progress.beats_until = beats.until;
             progress.overflows.extend(beats.overflows);
         }
         Ok(progress)
+    }
+
+    fn ended_connections(&mut self) -> Result<Vec<EndedConnection>, EngineError> {
+        Ok(self.connections.ended()?)
     }
 
     fn ask_witnesses(&mut self, requests: &[(SocketAddr, WitnessRequest)]) -> Vec<WitnessReport> {

@@ -3,8 +3,9 @@
 //! Each family has one socket for each of the monitor's ports. When a target is first to be pinged by ICMP, its family also gets
 //! ICMP sockets, whose identifiers are the same numbers.
 
+mod egress;
 mod icmp;
-mod log;
+pub(super) mod log;
 pub(super) mod rejected;
 
 use std::{
@@ -36,6 +37,7 @@ use probe_common::{
     row::Row,
 };
 
+use self::egress::Egresses;
 use self::log::{log_forged, log_rejection, log_send_error, log_unusable, unusable_answer};
 use super::{
     outgoing,
@@ -50,6 +52,8 @@ pub struct SocketEngine {
     pub settings: Settings,
     /// Pings that came back within ICMP errors since these were taken.
     pub rejected: Vec<RejectedPing>,
+    /// What classes set for their pings.
+    pub egresses: Egresses,
     channels: Vec<PingChannel>,
     /// Where the channels of IPv4 and IPv6 are.
     families: [Family; 2],
@@ -164,6 +168,7 @@ impl SocketEngine {
         Ok(Self {
             settings: Settings::default(),
             rejected: Vec::new(),
+            egresses: Egresses::default(),
             watch: Watch::new(channels.iter().map(|channel| &channel.socket))?,
             channels,
             families,
@@ -223,7 +228,7 @@ impl SocketEngine {
     }
 
     /// Opens the next ping of a target, and puts it into the outbox of its family and port. Returns `false` if the target has no
-    /// address, or this machine no such socket.
+    /// address, or this machine no such socket or interface.
     fn stage(&mut self, target: TargetIndex, row: &Row, probe: ProbeKind) -> bool {
         let Some((address, port)) = row.address() else {
             return false;
@@ -233,6 +238,9 @@ impl SocketEngine {
         if places.is_empty() {
             return false;
         }
+        let Some(via) = self.egresses.via(row.class()) else {
+            return false;
+        };
         let settings = &self.settings;
         let seq = row.open();
         let index = usize::from(settings.ports.index(row.round(), seq) % PORTS);
@@ -242,7 +250,7 @@ impl SocketEngine {
         outgoing::push(
             &mut channel.outbox,
             probe,
-            to,
+            (to, &via),
             identifier,
             (target, seq),
             settings,

@@ -1,16 +1,27 @@
 //! The socket of a [sweep](heartprobe_core::trace::Sweep): sends pings that end on the way, and hears which router says so.
 
-use std::{io, net::SocketAddr};
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+};
 
-use heartprobe_core::{rejection::RejectionReason, trace::HopReply};
-use heartprobe_sys::udp::{Inbox, Outbox, Rejection, Socket, SocketOptions};
+use heartprobe_core::{
+    connection::ConnectionResult,
+    fleet::{Class, Egress},
+    rejection::RejectionReason,
+    trace::HopReply,
+};
+use heartprobe_sys::{
+    tcp::{ConnectOptions, Connection},
+    udp::{Inbox, Outbox, Rejection, Socket, SocketOptions, Via},
+};
 use probe_common::{
     icmp::Echo,
     index::TargetIndex,
     maps::{ProbeKind, Settings},
 };
 
-use super::{outgoing, socket::rejected};
+use super::{connections::refusal, outgoing, socket::rejected};
 
 const OPTIONS: SocketOptions = SocketOptions {
     receive_buffer: 0,
@@ -20,7 +31,20 @@ const OPTIONS: SocketOptions = SocketOptions {
 };
 
 /// A socket for pings to one host, of the kind that it answers. They do not count as those that verdicts are made of.
-pub struct TraceSocket {
+pub struct TraceSocket(Sweeper);
+
+enum Sweeper {
+    Datagrams(Box<DatagramSweeper>),
+    /// A firewall may pass nothing but the probed port, so each ping is a SYN to it.
+    Connections {
+        to: SocketAddr,
+        egress: Egress,
+        last: Option<Connection>,
+    },
+}
+
+struct DatagramSweeper {
+    via: Via,
     socket: Socket,
     target: TargetIndex,
     probe: ProbeKind,
@@ -36,15 +60,24 @@ impl TraceSocket {
     /// Opens a socket for pings to a target at its address.
     ///
     /// # Errors
-    /// If this process may not have one, or the machine does not have the family.
+    /// If this process may not have one, or the machine does not have the family or the interface.
     pub fn open(
         target: TargetIndex,
-        probe: ProbeKind,
+        class: &Class,
         to: SocketAddr,
         settings: Settings,
     ) -> io::Result<Self> {
+        let Some(probe) = class.probe.datagram() else {
+            let egress = class.egress.clone();
+            return Ok(Self(Sweeper::Connections {
+                to,
+                egress,
+                last: None,
+            }));
+        };
         let (socket, port) = outgoing::open_spare(probe, to.is_ipv6(), &OPTIONS)?;
-        Ok(Self {
+        Ok(Self(Sweeper::Datagrams(Box::new(DatagramSweeper {
+            via: Via::of(&class.egress)?,
             socket,
             target,
             probe,
@@ -53,7 +86,7 @@ impl TraceSocket {
             settings,
             outbox: Outbox::new(1),
             inbox: Inbox::new(1),
-        })
+        }))))
     }
 
     /// Sends a ping that passes `ttl` - 1 routers.
@@ -61,13 +94,65 @@ impl TraceSocket {
     /// # Errors
     /// If it did not leave.
     pub fn ping(&mut self, ttl: u8) -> io::Result<()> {
+        match &mut self.0 {
+            Sweeper::Datagrams(sweeper) => sweeper.ping(ttl),
+            Sweeper::Connections { to, egress, last } => {
+                let options = ConnectOptions {
+                    egress,
+                    traffic_class: 0,
+                    is_handshake_only: true,
+                    ttl: Some(ttl),
+                    descriptors: i32::MAX,
+                };
+                *last = None;
+                *last = Some(Connection::open(*to, &options)?);
+                Ok(())
+            }
+        }
+    }
+
+    /// Returns what came back, if something did. Anybody on the way can send it, so it is only evidence.
+    pub fn reply(&mut self) -> Option<HopReply> {
+        match &mut self.0 {
+            Sweeper::Datagrams(sweeper) => sweeper.reply(),
+            Sweeper::Connections { to, last, .. } => {
+                let connection = last.as_ref()?;
+                let reply = match refusal(connection, *to) {
+                    None => connection
+                        .stream()
+                        .peer_addr()
+                        .ok()
+                        .map(|_| HopReply::Arrived),
+                    Some(ConnectionResult::Failed(_)) => Some(HopReply::Arrived),
+                    Some(ConnectionResult::Rejected(reason, by)) => {
+                        Some(hop_reply(by?, reason, *to))
+                    }
+                    Some(_) => None,
+                };
+                last.take_if(|_| reply.is_some());
+                reply
+            }
+        }
+    }
+}
+
+fn hop_reply(by: IpAddr, reason: RejectionReason, to: SocketAddr) -> HopReply {
+    match reason {
+        _ if by == to.ip() => HopReply::Arrived,
+        RejectionReason::TtlExceeded => HopReply::Expired(by),
+        reason => HopReply::Rejected(by, reason),
+    }
+}
+
+impl DatagramSweeper {
+    fn ping(&mut self, ttl: u8) -> io::Result<()> {
         self.socket.set_ttl(ttl)?;
         self.outbox.clear();
         let ping = (self.target, ttl.into());
         outgoing::push(
             &mut self.outbox,
             self.probe,
-            self.to,
+            (self.to, &self.via),
             self.port,
             ping,
             &self.settings,
@@ -75,8 +160,7 @@ impl TraceSocket {
         self.socket.send(&mut self.outbox, 0).map(drop)
     }
 
-    /// Returns what came back, if something did. Anybody on the way can send it, so it is only evidence.
-    pub fn reply(&mut self) -> Option<HopReply> {
+    fn reply(&mut self) -> Option<HopReply> {
         while let Ok(Some(rejection)) = self.socket.next_rejection() {
             if let Some(reply) = self.hop_reply(&rejection) {
                 return Some(reply);
@@ -101,10 +185,6 @@ impl TraceSocket {
         let is_own = self.probe != ProbeKind::Icmp
             || Echo::quoted(rejection.quote()).is_some_and(|echo| echo.identifier == self.port);
         let by = rejection.by.filter(|_| is_own && !rejection.is_own)?;
-        Some(match rejected::reason(rejection) {
-            _ if by == self.to.ip() => HopReply::Arrived,
-            RejectionReason::TtlExceeded => HopReply::Expired(by),
-            reason => HopReply::Rejected(by, reason),
-        })
+        Some(hop_reply(by, rejected::reason(rejection), self.to))
     }
 }

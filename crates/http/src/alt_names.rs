@@ -76,12 +76,12 @@ fn encoded_names(der: &[u8]) -> Option<&[u8]> {
     first_content(value)
 }
 
-fn first_content(der: &[u8]) -> Option<&[u8]> {
+pub fn first_content(der: &[u8]) -> Option<&[u8]> {
     elements(der).next().map(|(_, content)| content)
 }
 
 /// Returns tag and content of consecutive DER elements, up to the first malformed one. rustls accepts no certificate of 64 KiB.
-fn elements(mut der: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
+pub fn elements(mut der: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     iter::from_fn(move || {
         let (tag, length, rest) = match der {
             [tag, length @ 0..=0x7f, rest @ ..] | [tag, 0x81, length, rest @ ..] => {

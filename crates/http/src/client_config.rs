@@ -27,7 +27,8 @@ pub const KEYS: [&str; 9] = [
 ];
 const BASIC_KEYS: [&str; 3] = ["username", "password", "password_file"];
 const AUTHORIZATION_KEYS: [&str; 3] = ["type", "credentials", "credentials_file"];
-const TLS_KEYS: [&str; 5] = [
+/// The keys of `tls_config`.
+pub(crate) const TLS_KEYS: [&str; 5] = [
     "ca_file",
     "cert_file",
     "key_file",
@@ -157,7 +158,8 @@ fn read_proxy(entries: &[Entry], top: &Path<'_>, problems: &mut Problems) -> Pro
     }
 }
 
-fn read_credentials(
+/// Reads whichever of the first four [`KEYS`] a section has.
+pub(crate) fn read_credentials(
     entries: &[Entry],
     top: &Path<'_>,
     folder: &path::Path,

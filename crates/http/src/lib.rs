@@ -14,6 +14,8 @@ pub mod client_config;
 mod credentials;
 mod error;
 mod passwords;
+pub mod probe_config;
+pub mod probe_tls;
 pub mod problem;
 mod proxy;
 pub mod server;
@@ -46,9 +48,14 @@ pub fn is_json(headers: &HeaderMap) -> bool {
 /// Returns a URL as everybody may see it. Its query can have a token: four digits in its place tell two URLs apart, and say too
 /// little to guess it. There is never a password: [`parse_url`] refuses user names.
 pub fn redacted(url: &Uri) -> String {
-    let shown = url.to_string();
-    let Some((before, query)) = shown.split_once('?') else {
-        return shown;
+    redact(&url.to_string())
+}
+
+/// Returns the text of a URL likewise, without its fragment.
+pub fn redact(url: &str) -> String {
+    let url = url.split('#').next().unwrap_or(url);
+    let Some((before, query)) = url.split_once('?') else {
+        return url.to_owned();
     };
     let digest = digest(&SHA256, query.as_bytes());
     let digits = u16::from_be_bytes([digest.as_ref()[0], digest.as_ref()[1]]);

@@ -292,6 +292,12 @@ impl ClusterVerdicts {
                 let own = own_cause().filter(Cause::proves_life);
                 own.unwrap_or(Cause::KnownAlive)
             }
+            // Another monitor may have counted its last failure a moment sooner.
+            State::Critical | State::Zombie
+                if let Some(failed @ Cause::Failed(_)) = own_cause() =>
+            {
+                failed
+            }
             State::Overloaded | State::Zombie | State::Unknown if own == state => {
                 own_cause().unwrap_or(Cause::NoResult)
             }

@@ -177,6 +177,7 @@ impl Driver {
         if let Some(cpu) = self.cpu {
             threads::bind(cpu).map_err(|error| EngineError::Cpu { cpu, error })?;
         }
+        self.engines.connections.prober = Some(waker.clone());
         let mut measured = ThreadUsage::since(clock::monotonic());
         loop {
             self.live.probers.turn(self.number);
@@ -207,9 +208,8 @@ impl Driver {
                 if classes.any(|class| class.probe == Probe::Icmp) {
                     engines.sockets.open_icmp_sockets();
                 }
-                engines
-                    .probes
-                    .set_classes(fleet.classes.iter().map(|class| class.probe));
+                engines.connections.set_fleet(&fleet);
+                engines.sockets.egresses.set_classes(&fleet.classes);
                 let dead_after = fleet.classes.iter().map(|class| class.policy.dead_after);
                 engines.checks.set_dead_after(dead_after.min().unwrap_or(0));
                 self.prober.set_fleet(fleet, steps);
@@ -226,9 +226,7 @@ impl Driver {
                 self.prober.set_interfaces(&interfaces, clock::monotonic());
             }
             ProberCommand::FrameLoss(loss) => self.prober.lose_frames(loss),
-            ProberCommand::TrafficClass(traffic_class) => {
-                engines.sockets.set_traffic_class(traffic_class);
-            }
+            ProberCommand::TrafficClass(traffic_class) => engines.set_traffic_class(traffic_class),
             ProberCommand::Open {
                 interface,
                 mac,

@@ -31,7 +31,7 @@ use heartprobe_core::{
     outages::{FrameLoss, Interface},
     time::Moment,
 };
-use heartprobe_engine::{BeatSockets, Engines, SocketEngine};
+use heartprobe_engine::{BeatSockets, ConnectionEngine, Engines, SocketEngine};
 use heartprobe_incidents::text::Locale;
 use heartprobe_kernel::Pages;
 use heartprobe_mesh::MeshSettings;
@@ -202,7 +202,7 @@ impl Monitor {
             mesh: None,
             incidents: None,
         };
-        let engines = Engines::new(sockets, beats);
+        let engines = monitor.engines(sockets, beats);
         let mut cpus = ping_options.cpus.iter().copied();
         monitor.start_prober(engines, beat_options, cpus.next())?;
         for _ in 1..probers {
@@ -323,8 +323,17 @@ impl Monitor {
         let (counters, metrics) = (self.counters.clone(), self.metrics.clone());
         let sockets = SocketEngine::open_next(self.settings, number, counters, metrics);
         let sockets = sockets.context("opening the sockets of another prober")?;
-        let engines = Engines::new(sockets, None);
+        let engines = self.engines(sockets, None);
         self.start_prober(engines, BeatOptions::default(), cpu)
+    }
+
+    fn engines(&self, sockets: SocketEngine, beats: Option<BeatSockets>) -> Engines {
+        let connections = ConnectionEngine::new(
+            self.live.clone(),
+            self.metrics.clone(),
+            self.counters.clone(),
+        );
+        Engines::new(sockets, beats, connections)
     }
 
     fn start_prober(
@@ -333,7 +342,7 @@ impl Monitor {
         beat_options: BeatOptions,
         cpu: Option<u32>,
     ) -> anyhow::Result<()> {
-        engines.sockets.set_traffic_class(self.traffic_class);
+        engines.set_traffic_class(self.traffic_class);
         let number = self.probers.len() as u8;
         let share = ProberShare {
             prober: number,

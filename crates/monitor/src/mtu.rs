@@ -194,7 +194,10 @@ impl Checks {
         };
         let ((to, _), size) = (trial.subject, trial.search.size());
         let probe = class.probe.datagram().unwrap_or_default();
-        match self.pings.send(target, probe, to, size, &self.settings) {
+        match self
+            .pings
+            .send(target, probe, (to, &class.egress), size, &self.settings)
+        {
             Ok(()) => {
                 self.timeouts
                     .push(Reverse((now + class.timeout.as_nanos() as u64, target)));

@@ -187,8 +187,7 @@ impl Tracing {
         let target = fleet.target(index)?;
         let class = fleet.class_of(target);
         let address = target.address.filter(|_| class.pinged)?.into();
-        let mut socket =
-            TraceSocket::open(index, class.probe.datagram()?, address, self.settings).ok()?;
+        let mut socket = TraceSocket::open(index, class, address, self.settings).ok()?;
         let mut sweep = Sweep::default();
         loop {
             if let Some((routers, end)) = sweep.result() {

@@ -140,6 +140,7 @@ impl Prober {
                     self.live.observed.target_states.clear(target);
                     self.live.observed.paths.clear(target);
                     self.live.observed.quality.clear(target);
+                    self.live.observed.connections.clear(target);
                     self.live.observed.rtt_histograms.clear(target);
                     self.live.observed.recent_pings.clear(target);
                     self.live.table.clocks()[target].clear();

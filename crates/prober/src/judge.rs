@@ -39,13 +39,13 @@ impl Prober {
                 black_box(self.has_target(flight.target));
             }
             for flight in ended.drain(..) {
-                self.end(flight, &rows[flight.target], now);
+                self.end(flight, &rows[flight.target], false, now);
             }
         }
     }
 
-    /// Judges a ping whose timeout has ended.
-    fn end(&mut self, flight: PingInFlight, row: &Row, now: Moment) {
+    /// Judges a ping whose timeout has ended. `has_failed`: the host answered it with a failure, so nothing else is to blame.
+    pub(super) fn end(&mut self, flight: PingInFlight, row: &Row, has_failed: bool, now: Moment) {
         // The number may belong to another target now.
         if !row.is_open(flight.seq) || !self.has_target(flight.target) {
             return;
@@ -58,6 +58,7 @@ impl Prober {
             PingAnswer::None if flight.is_retry || self.was_overtaken(row, flight, before) => {
                 return self.count_without_verdict(row, flight, before);
             }
+            PingAnswer::None if has_failed => Outcome::Missed,
             PingAnswer::None if self.claim_lost_frame(row, flight) => {
                 self.metrics.pings.unsent.inc();
                 Outcome::Unsent

@@ -9,6 +9,7 @@
 
 mod changes;
 mod confirm;
+mod connections;
 mod deaths;
 mod fitness;
 mod hosts;
@@ -24,7 +25,12 @@ mod share;
 mod warnings;
 mod witnesses;
 
-use std::{collections::VecDeque, hint::black_box, net::SocketAddr, sync::Arc};
+use std::{
+    collections::{HashSet, VecDeque},
+    hint::black_box,
+    net::SocketAddr,
+    sync::Arc,
+};
 
 use heartprobe_core::{
     cause::Cause,
@@ -115,6 +121,8 @@ pub struct Prober {
     fleet: Arc<Fleet>,
     schedule: Schedule,
     flights: PingsInFlight,
+    /// The connections in flight that are retries, by target and sequence number.
+    retried_connections: HashSet<(TargetIndex, u32)>,
     confirmations: Confirmations,
     retries: Retries,
     witnesses: Witnesses,
@@ -159,6 +167,7 @@ impl Prober {
             fleet: Arc::default(),
             schedule: Schedule::new(),
             flights: PingsInFlight::default(),
+            retried_connections: HashSet::new(),
             confirmations: Confirmations::default(),
             retries: Retries::default(),
             witnesses: Witnesses::default(),
@@ -240,6 +249,9 @@ impl Prober {
         if self.evaluate(progress.pongs_until, now) {
             let took = clock.monotonic() - now;
             self.metrics.pings.evaluation.observe(seconds(took));
+        }
+        for ended in engine.ended_connections()? {
+            self.end_connection(ended, now);
         }
         self.judge_sessions(progress.beats_until);
         self.judge_deaths(progress.beats_until, now);

@@ -77,7 +77,7 @@ impl Prober {
     }
 
     /// Returns the last of the target's pings that came back within an ICMP error, if it still counts at `now`.
-    fn rejection(&self, target: TargetIndex, now: Moment) -> Option<RejectedPing> {
+    pub(super) fn rejection(&self, target: TargetIndex, now: Moment) -> Option<RejectedPing> {
         let class = self.live.table.rows()[target].class();
         let dead_after = self.fleet.classes[class.get()].policy.dead_after;
         self.rejections.current(target, dead_after, now)
@@ -107,6 +107,12 @@ impl Prober {
         }
         if state == State::Critical && summary.services.restarts {
             return Cause::RestartAnnounced;
+        }
+        if matches!(state, State::Critical | State::Zombie)
+            && missed > 0
+            && let Some(failure) = rejection.and_then(|ping| ping.failure)
+        {
+            return Cause::Failed(failure);
         }
         match state {
             State::Pending => Cause::NoResult,

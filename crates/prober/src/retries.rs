@@ -131,6 +131,8 @@ impl Prober {
             && self.schedule.has(target)
             && state.state != State::Dead
             && !state.is_blind()
+            // A server that reports a failure has lost nothing, and needs no more load.
+            && self.rejection(target, now).is_none_or(|ping| ping.failure.is_none())
             && !self.may_have_lost(row, PingInFlight::new(target, seq, now))
     }
 }

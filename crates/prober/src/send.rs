@@ -92,8 +92,6 @@ impl Prober {
             self.unsent(target, reason, now);
             return;
         }
-        self.live.observed.target_states.count_ping(target);
-        let class = &self.classes[row.class()];
         let is_retry = reason == PingReason::Retry;
         let flight = PingInFlight {
             target,
@@ -101,7 +99,14 @@ impl Prober {
             at,
             is_retry,
         };
-        self.flights.push(class.timeout_ns.into(), flight);
+        // The engine counts a connection once it is made, and reports its end.
+        if !self.fleet.classes[row.class().get()].probe.is_connection() {
+            self.live.observed.target_states.count_ping(target);
+            self.flights
+                .push(self.classes[row.class()].timeout_ns.into(), flight);
+        } else if is_retry {
+            self.retried_connections.insert((target, seq));
+        }
         match reason {
             PingReason::Schedule => self.confirmations.watch(row.class(), flight),
             PingReason::Confirmation => {}
@@ -109,7 +114,8 @@ impl Prober {
         }
     }
 
-    fn unsent(&mut self, target: TargetIndex, reason: PingReason, now: Moment) {
+    /// Counts a ping that did not leave.
+    pub(super) fn unsent(&mut self, target: TargetIndex, reason: PingReason, now: Moment) {
         if reason == PingReason::Retry {
             return self.metrics.pings.retries_skipped.inc();
         }

@@ -2,7 +2,10 @@
 
 use std::{io, net::SocketAddr};
 
-use heartprobe_core::{in_flight::Departure, outages::Port, rejection::RejectedPing, time::Moment};
+use heartprobe_core::{
+    connection::ConnectionResult, in_flight::Departure, outages::Port, rejection::RejectedPing,
+    time::Moment,
+};
 use probe_common::{
     beat::{Beat, BeatFate},
     index::{InterfaceIndex, TargetIndex},
@@ -43,11 +46,33 @@ pub trait Engine {
         on_beat: &mut BeatHandler<'_>,
     ) -> Result<EngineProgress, EngineError>;
 
+    /// Returns the TCP and HTTP probes whose timeout has ended since the last call, in the order of their ends. By default there are
+    /// none.
+    ///
+    /// # Errors
+    /// If no more will end.
+    fn ended_connections(&mut self) -> Result<Vec<EndedConnection>, EngineError> {
+        Ok(Vec::new())
+    }
+
     /// Sends requests to other hosts, each to its address, to ping a target that this monitor misses, and returns the reports
     /// that have come. By default there are none.
     fn ask_witnesses(&mut self, _requests: &[(SocketAddr, WitnessRequest)]) -> Vec<WitnessReport> {
         Vec::new()
     }
+}
+
+/// A TCP or HTTP probe that is ready to be judged. An answer is already in its row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EndedConnection {
+    /// Its target.
+    pub target: TargetIndex,
+    /// Its sequence number.
+    pub seq: u32,
+    /// When it was due.
+    pub at: Moment,
+    /// What became of it.
+    pub result: ConnectionResult,
 }
 
 /// What a witness reports.

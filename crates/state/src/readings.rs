@@ -176,11 +176,17 @@ impl<'a> TargetReading<'a> {
         })
     }
 
-    /// Returns why it is in its state. If a service is the reason, its current state is shown.
+    /// Returns why it is in its state. If a service or a failed connection is the reason, the current one is shown.
     pub fn cause(&self) -> Cause {
         let services = self.services();
         let services = services.map(|service| (service.verdict, service.service.name.clone()));
         let cause = cause_with_service(self.verdict, services);
+        if matches!(cause, Cause::Failed(_) | Cause::PortClosed)
+            && self.class.probe.is_connection()
+            && let Some(failure) = self.snapshot.live.observed.connections.failure(self.index)
+        {
+            return Cause::Failed(failure);
+        }
         self.snapshot
             .live
             .published
@@ -288,6 +294,16 @@ impl<'a> TargetReading<'a> {
         let noticed = self.class.time_to_miss(self.class.policy.dead_after);
         let since = self.snapshot.disputes.get(&self.index);
         since.is_some_and(|&since| self.snapshot.age(since) > noticed)
+    }
+
+    /// Returns when the first certificate of its last handshake expires, s since the Unix epoch; `None` unless it is probed by HTTPS.
+    pub fn certificate_expiry(&self) -> Option<u64> {
+        self.class.http.as_ref()?.tls.as_ref()?;
+        self.snapshot
+            .live
+            .observed
+            .connections
+            .certificate_expiry(self.index)
     }
 
     /// Returns whether it goes down again and again.

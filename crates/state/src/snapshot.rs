@@ -1,5 +1,7 @@
 //! A consistent view of the fleet and its state, for metrics, page and terminal.
 
+mod findings;
+
 use std::{
     collections::{HashMap, HashSet},
     sync::{Arc, OnceLock},
@@ -18,6 +20,7 @@ use probe_common::{
     ports::Ports,
 };
 
+pub use self::findings::ConnectionFindings;
 use crate::{
     causes::Causes,
     disputes::Disputes,
@@ -94,6 +97,8 @@ pub struct Observed {
     pub recent_pings: RecentPings,
     /// Usual round-trip times and MTUs, which threads beside the probers find.
     pub quality: PathQuality,
+    /// The last failures and certificates of TCP and HTTP targets.
+    pub connections: ConnectionFindings,
 }
 
 /// What the publisher has concluded. Only it writes here, once the state of the last run is restored.
@@ -162,6 +167,7 @@ impl Live {
                 rtt_histograms: RttHistograms::new(targets),
                 recent_pings: RecentPings::new(targets),
                 quality: PathQuality::new(targets),
+                connections: ConnectionFindings::new(targets),
             },
             published: Published {
                 verdicts: Verdicts::new(targets),

@@ -18,6 +18,7 @@ pub mod random;
 pub mod resolve;
 pub mod stdout;
 pub mod systemd;
+pub mod tcp;
 pub mod text;
 pub mod threads;
 pub mod udp;

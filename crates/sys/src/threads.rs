@@ -92,6 +92,15 @@ pub fn keep_below(limit: u32) -> io::Result<()> {
     bind_to(cpus()?.into_iter().filter(|&cpu| cpu < limit))
 }
 
+/// Gives the calling thread the CPUs of the process's first thread, in place of those that it has inherited.
+///
+/// # Errors
+/// If this process may not choose its CPUs.
+pub fn unbind() -> io::Result<()> {
+    let all = sched_getaffinity(Some(rustix::process::getpid()))?;
+    Ok(sched_setaffinity(None, &all)?)
+}
+
 fn bind_to(cpus: impl IntoIterator<Item = u32>) -> io::Result<()> {
     let mut set = CpuSet::new();
     let cpus = cpus.into_iter().map(|cpu| cpu as usize);

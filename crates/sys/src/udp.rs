@@ -4,7 +4,8 @@
 mod icmp;
 mod inbox;
 mod outbox;
-mod rejection;
+pub(crate) mod rejection;
+mod via;
 mod wait;
 mod watch;
 
@@ -22,6 +23,7 @@ pub use self::{
     inbox::{Inbox, ReceivedDatagram},
     outbox::Outbox,
     rejection::Rejection,
+    via::{Via, is_deaf_to_udp},
     wait::{Waker, wait},
     watch::Watch,
 };
@@ -219,22 +221,32 @@ impl Socket {
     }
 
     fn set(&self, level: i32, name: i32, value: i32) -> io::Result<()> {
-        let length = size_of::<i32>() as libc::socklen_t;
-        // SAFETY: `value` lives during the call, and has this length.
-        let result = unsafe {
-            libc::setsockopt(
-                self.inner.as_raw_fd(),
-                level,
-                name,
-                (&raw const value).cast(),
-                length,
-            )
-        };
-        if result == 0 {
-            Ok(())
-        } else {
-            Err(io::Error::last_os_error())
-        }
+        set_option(self.as_fd(), level, name, value)
+    }
+}
+
+/// Sets an option whose value is a number.
+pub(crate) fn set_option(
+    socket: BorrowedFd<'_>,
+    level: i32,
+    name: i32,
+    value: i32,
+) -> io::Result<()> {
+    let length = size_of::<i32>() as libc::socklen_t;
+    // SAFETY: `value` lives during the call, and has this length.
+    let result = unsafe {
+        libc::setsockopt(
+            socket.as_raw_fd(),
+            level,
+            name,
+            (&raw const value).cast(),
+            length,
+        )
+    };
+    if result == 0 {
+        Ok(())
+    } else {
+        Err(io::Error::last_os_error())
     }
 }
 

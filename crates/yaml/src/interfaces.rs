@@ -15,20 +15,13 @@ pub fn read_interfaces(node: &Node, path: &Path<'_>, problems: &mut Problems) ->
     let mut names = Vec::new();
     for (index, item) in items.iter().enumerate() {
         let path = path.item(index);
-        let Some(name) = text(item, &path, problems) else {
+        let Some(name) = read_interface(item, &path, problems) else {
             continue;
         };
-        // The kernel's rule: `dev_valid_name`.
-        let valid = !name.is_empty()
-            && name.len() < 16
-            && !name.contains(|c: char| c.is_whitespace() || c == '/' || c == ':');
-        if !valid {
-            let what = format!("invalid interface name {name:?}; ip link lists the interfaces");
-            problems.add(item.place, path, what);
-        } else if !seen.insert(name) {
-            problems.add(item.place, path, format!("duplicate interface {name}"));
-        } else {
+        if seen.insert(name) {
             names.push(name.to_owned());
+        } else {
+            problems.add(item.place, path, format!("duplicate interface {name}"));
         }
     }
     if items.is_empty() && matches!(node.value, Value::Null | Value::List(_)) {
@@ -39,4 +32,22 @@ pub fn read_interfaces(node: &Node, path: &Path<'_>, problems: &mut Problems) ->
         );
     }
     names
+}
+
+/// Returns the name of one interface.
+pub fn read_interface<'a>(
+    node: &'a Node,
+    path: &Path<'_>,
+    problems: &mut Problems,
+) -> Option<&'a str> {
+    let name = text(node, path, problems)?;
+    // The kernel's rule: `dev_valid_name`.
+    let is_valid = !name.is_empty()
+        && name.len() < 16
+        && !name.contains(|c: char| c.is_whitespace() || matches!(c, '/' | ':' | '\0'));
+    if !is_valid {
+        let what = format!("invalid interface name {name:?}; ip link lists the interfaces");
+        problems.add(node.place, path, what);
+    }
+    is_valid.then_some(name)
 }

@@ -22,7 +22,7 @@ use std::{
 
 use heartprobe_config::{self as config, Config, ReadList, TargetHost};
 use heartprobe_core::{
-    fleet::{Class, Detail, Fleet},
+    fleet::{Class, Detail, Fleet, HttpQuery},
     mass_failure::MassFailureMode,
     parse::duration::show,
 };
@@ -141,7 +141,7 @@ impl fmt::Display for ConfigReport<'_> {
         let Self(config) = self;
         let mut hosts = vec![[0_u64; 2]; config.classes.len()];
         let mut names = 0_usize;
-        // Classes that differ only in their parents, as those of each rack do, share a line.
+        // Classes that differ only in their parents or paths, as those of each rack or URL do, share a line.
         let mut firsts = HashMap::new();
         let classes = config.classes.iter().enumerate();
         let lines: Vec<usize> = classes
@@ -149,6 +149,10 @@ impl fmt::Display for ConfigReport<'_> {
                 *firsts
                     .entry(Class {
                         parents: [].into(),
+                        http: class.http.clone().map(|query| HttpQuery {
+                            path: "/".into(),
+                            ..query
+                        }),
                         ..class.clone()
                     })
                     .or_insert(number)
@@ -358,6 +362,12 @@ impl ConfigReport<'_> {
             wire::LEN,
             if names { ", names counted as IPv4" } else { "" },
         )?;
+        if classes().any(|(class, _)| class.probe.is_connection()) {
+            writeln!(
+                f,
+                "connections: each counts as two packets, with the bytes of a ping and a pong for TCP, 1 kB for HTTP and 6 kB for HTTPS"
+            )?;
+        }
         if classes().any(|(class, _)| class.confirm_interval.is_some()) {
             let most: Traffic = classes()
                 .map(|(class, [v4, v6])| Traffic::of_each(v4, v6) * class.most_confirming())
@@ -453,7 +463,17 @@ fn pings(class: &Class, [v4, v6]: [u64; 2]) -> Traffic {
     if !class.pinged {
         return Traffic::default();
     }
-    Traffic::of_each(v4, v6) * (1.0 / class.interval.as_secs_f64())
+    let pings = Traffic::of_each(v4, v6) * (1.0 / class.interval.as_secs_f64());
+    // A TCP probe is as large as a ping and its pong. A short HTTP answer takes 1 kB with its connection, and 6 kB with certificates.
+    let times = match &class.http {
+        None => 1.0,
+        Some(HttpQuery { tls: None, .. }) => 5.0,
+        Some(_) => 27.0,
+    };
+    Traffic {
+        bits: pings.bits * times,
+        ..pings
+    }
 }
 
 /// Returns the beats of the IPv4 and IPv6 hosts of a class.

@@ -1,28 +1,41 @@
 //! `heartprobe ping`.
 
+mod connector;
 mod host;
 mod pinger;
 
 use std::{
     io,
-    net::{SocketAddr, ToSocketAddrs as _},
+    net::{IpAddr, SocketAddr, ToSocketAddrs as _},
     path::PathBuf,
     process::ExitCode,
     time::Duration,
 };
 
 use anyhow::Context;
-use heartprobe_core::parse::{
-    address::{self, AddressKind, ParsedAddress},
-    duration::parse as parse_duration,
+use heartprobe_core::{
+    fleet::{AddressFamily, Egress, HttpQuery},
+    parse::{
+        address::{self, AddressKind, ParsedAddress},
+        duration::parse as parse_duration,
+        url,
+    },
 };
-use heartprobe_sys::program::{refuse, runtime, stop_signal};
+use heartprobe_http::{
+    probe_config::{self, HttpSettings},
+    redact,
+};
+use heartprobe_sys::{
+    program::{refuse, runtime, stop_signal},
+    udp::Via,
+};
 use heartprobe_yaml::keys;
 use probe_common::{maps::ProbeKind, siphash::Key, stamp::STAMP_PORT, wire::REFLECTOR_PORT};
 
 use self::{
+    connector::Connector,
     host::PingedHost,
-    pinger::{MOST_IN_FLIGHT, PingPace, Pinger},
+    pinger::{MOST_IN_FLIGHT, PingPace, PingStopper, Pinger},
 };
 
 /// The round-trip time has 32 bits of ns, which is just above this.
@@ -33,19 +46,21 @@ const SHORTEST_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Ping hosts once and print their answers
 ///
-/// Shows whether the reflector of a host answers, or with --icmp the host itself. Needs no configuration. Exits with 0 if every
+/// Shows whether the reflector of a host answers, with --icmp the host itself, or with --tcp and --http a server. Needs no configuration. Exits with 0 if every
 /// host answered at least once, with 1 if one did not, with 2 if a name cannot be resolved or an argument is wrong.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe ping --key /etc/heartprobe/key web-1.example.org
   heartprobe ping --icmp router-1.example.org
+  heartprobe ping --tcp db-1.example.org:5432
+  heartprobe ping --http https://www.example.org/healthz
   heartprobe ping --count 0 --interval 200ms 192.0.2.10 '[2001:db8::7]:4862'")]
 #[expect(
     clippy::struct_excessive_bools,
     reason = "each is an option of its own"
 )]
 pub struct PingArgs {
-    /// Address or name, with :PORT if it is not 4862
+    /// Address or name, with :PORT if it is not the usual one; for --http also a URL
     #[arg(required = true, value_name = "HOST")]
     hosts: Vec<String>,
 
@@ -62,12 +77,36 @@ pub struct PingArgs {
     timeout: Duration,
 
     /// Ping by ICMP, which needs no reflector
-    #[arg(long, conflicts_with = "stamp")]
+    #[arg(long, group = "probe")]
     icmp: bool,
 
     /// Ping by STAMP, which routers answer at port 862
-    #[arg(long)]
+    #[arg(long, group = "probe")]
     stamp: bool,
+
+    /// Connect to HOST:PORT by TCP
+    #[arg(long, group = "probe")]
+    tcp: bool,
+
+    /// Send a GET request; a status of 200 to 399 is an answer
+    #[arg(long, group = "probe")]
+    http: bool,
+
+    /// File with the keys of a group's http, such as headers and tls_config
+    #[arg(long = "http.config.file", value_name = "FILE", requires = "http")]
+    http_config: Option<PathBuf>,
+
+    /// Send from this address of this machine
+    #[arg(long, value_name = "ADDRESS")]
+    source_address: Option<IpAddr>,
+
+    /// Send by this interface or VRF
+    #[arg(long, value_name = "NAME")]
+    source_interface: Option<String>,
+
+    /// Mark the pings with this DSCP, 0 to 63
+    #[arg(long, value_parser = clap::value_parser!(u8).range(..64))]
+    dscp: Option<u8>,
 
     /// File with the fleet's key [default: the all-zero key]
     #[arg(short, long, value_name = "FILE")]
@@ -104,7 +143,7 @@ fn timeout(text: &str) -> Result<Duration, String> {
 impl PingArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        let (hosts, key) = match self.check() {
+        let (hosts, key, via) = match self.check() {
             Ok(checked) => checked,
             Err(error) => return Ok(refuse(&error)),
         };
@@ -113,20 +152,58 @@ impl PingArgs {
             interval: self.interval,
             timeout: self.timeout,
         };
-        let pinger = Pinger::new(hosts, self.probe(), key, pace, self.quiet, io::stdout())?;
+        if self.tcp || self.http {
+            let connector = Connector {
+                hosts,
+                egress: self.egress(),
+                pace,
+                quiet: self.quiet,
+                stopper: PingStopper::new()?,
+                out: io::stdout(),
+            };
+            return runtime()?.block_on(ping(connector));
+        }
+        let mut pinger = Pinger::new(hosts, self.probe(), key, pace, self.quiet, io::stdout())?;
+        pinger.via = via;
         runtime()?.block_on(ping(pinger))
     }
 
-    /// Returns the hosts and the key, if the arguments are valid.
-    fn check(&self) -> anyhow::Result<(Vec<PingedHost>, Key)> {
+    /// Returns the hosts, the key and how pings leave, if the arguments are valid.
+    fn check(&self) -> anyhow::Result<(Vec<PingedHost>, Key, Via)> {
         anyhow::ensure!(
             self.timeout <= self.interval.saturating_mul(MOST_IN_FLIGHT),
             "no more than {MOST_IN_FLIGHT} pings to a host can be in flight: make --interval longer or --timeout shorter"
         );
-        let hosts = self.hosts.iter().map(|host| self.resolve(host));
+        let http = self
+            .http_config
+            .as_deref()
+            .map(probe_config::load)
+            .transpose()?
+            .unwrap_or_default();
+        let hosts = self.hosts.iter().map(|host| self.resolve(host, &http));
         let hosts = hosts.collect::<anyhow::Result<_>>()?;
         let key = self.key.as_deref().map(keys::read).transpose()?;
-        Ok((hosts, key.unwrap_or_default()))
+        let via = Via::of(&self.egress())
+            .context("cannot use --source-interface (ip link lists the interfaces)")?;
+        Ok((hosts, key.unwrap_or_default(), via))
+    }
+
+    fn egress(&self) -> Egress {
+        Egress {
+            source: self.source_address,
+            interface: self.source_interface.as_deref().map(Into::into),
+            dscp: self.dscp,
+        }
+    }
+
+    fn family(&self) -> AddressFamily {
+        match (self.v4, self.v6) {
+            (true, _) => AddressFamily::Ipv4,
+            (_, true) => AddressFamily::Ipv6,
+            _ => self
+                .source_address
+                .map_or(AddressFamily::Any, AddressFamily::of),
+        }
     }
 
     const fn probe(&self) -> ProbeKind {
@@ -139,8 +216,25 @@ impl PingArgs {
         }
     }
 
-    fn resolve(&self, text: &str) -> anyhow::Result<PingedHost> {
-        let ParsedAddress { kind, port } = address::parse(text).map_err(anyhow::Error::msg)?;
+    fn resolve(&self, text: &str, http: &HttpSettings) -> anyhow::Result<PingedHost> {
+        let url = url::parse(text)
+            .filter(|_| self.http)
+            .transpose()
+            .map_err(anyhow::Error::msg)?;
+        let written = url
+            .as_ref()
+            .map_or_else(|| address::parse(text), |url| Ok(url.address.clone()));
+        let ParsedAddress { kind, port } = written.map_err(anyhow::Error::msg)?;
+        let http = self
+            .http
+            .then(|| http.query(url.as_ref()))
+            .transpose()
+            .map_err(anyhow::Error::msg)?;
+        let text = redact(text);
+        anyhow::ensure!(
+            !self.tcp || port.is_some(),
+            "{text} has no port, which --tcp needs; write HOST:PORT"
+        );
         anyhow::ensure!(
             !self.icmp || port.is_none(),
             "{text} has a port, but ICMP has none; remove it"
@@ -150,7 +244,13 @@ impl PingArgs {
         } else {
             REFLECTOR_PORT
         };
-        let port = port.unwrap_or(usual);
+        let port = port
+            .or(http.as_ref().map(HttpQuery::usual_port))
+            .unwrap_or(usual);
+        let dns_name = match kind {
+            AddressKind::Name(name) => Some(name.to_owned()),
+            _ => None,
+        };
         let found: Vec<SocketAddr> = match kind {
             AddressKind::Ip(ip, _) => vec![(ip, port).into()],
             AddressKind::Name(name) => (name, port)
@@ -163,27 +263,49 @@ impl PingArgs {
                 anyhow::bail!("{text} is a network; name the hosts one by one")
             }
         };
-        let of_family = |address: &SocketAddr| match (self.v4, self.v6) {
-            (true, _) => address.is_ipv4(),
-            (_, true) => address.is_ipv6(),
-            _ => true,
-        };
+        let of_family = |address: &SocketAddr| self.family().admits(address.ip());
         let found: Vec<SocketAddr> = found.into_iter().filter(of_family).collect();
         let usable = found
             .iter()
             .find(|address| address::usable(address.ip()).is_ok());
         let address = usable.or(found.first()).with_context(|| {
-            let family = if self.v4 { "IPv4" } else { "IPv6" };
+            let family = if self.family() == AddressFamily::Ipv4 {
+                "IPv4"
+            } else {
+                "IPv6"
+            };
             format!("{text} has no {family} address")
         })?;
         address::usable(address.ip())
             .map_err(|reason| anyhow::anyhow!("cannot ping {text}: {reason}"))?;
-        Ok(PingedHost::new(text.to_owned(), *address))
+        anyhow::ensure!(
+            self.source_address
+                .is_none_or(|source| source.is_ipv4() == address.is_ipv4()),
+            "--source-address and {text} are of different address families"
+        );
+        let mut host = PingedHost::new(text, *address);
+        (host.dns_name, host.http) = (dns_name, http);
+        Ok(host)
     }
 }
 
+/// Pings hosts by datagrams or by connections.
+trait PingLoop {
+    /// Returns what stops [`Self::run`].
+    fn stopper(&self) -> PingStopper;
+
+    /// Pings until everything is sent and decided, or the stopper is used.
+    fn run(&mut self) -> io::Result<()>;
+
+    /// Returns whether each host has answered at least once.
+    fn all_answered(&self) -> bool;
+
+    /// Writes a summary for each host.
+    fn summary(&mut self) -> io::Result<()>;
+}
+
 /// Pings until all is done or the user stops it, and prints the summary.
-async fn ping(mut pinger: Pinger<io::Stdout>) -> anyhow::Result<ExitCode> {
+async fn ping(mut pinger: impl PingLoop + Send + 'static) -> anyhow::Result<ExitCode> {
     let mut stop = stop_signal()?;
     let stopper = pinger.stopper();
     let mut pinging = tokio::task::spawn_blocking(move || (pinger.run(), pinger));

@@ -1,10 +1,11 @@
 //! Reads the value of each kind of setting.
 
-use std::{ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{net::IpAddr, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use heartprobe_core::mass_failure::MassFailureMode;
 use heartprobe_yaml::{
     Node, Value, duration,
+    interfaces::read_interface,
     problem::{Path, Problems},
     section::{number, percent, text, word},
 };
@@ -117,6 +118,30 @@ pub(super) fn mass_failure(
     ];
     let mode = or_off(words(&modes))(node, path, problems)?;
     Some(mode.unwrap_or(MassFailureMode::Off))
+}
+
+pub(super) fn source_address(
+    node: &Node,
+    path: &Path<'_>,
+    problems: &mut Problems,
+) -> Option<IpAddr> {
+    let written = text(node, path, problems)?;
+    let what = || {
+        format!(
+            "invalid address {written:?}: expected one of this machine, as ip address lists them"
+        )
+    };
+    let source = written
+        .parse()
+        .map_err(|_| what())
+        .and_then(heartprobe_core::parse::address::usable);
+    source
+        .map_err(|what| problems.add(node.place, path, what))
+        .ok()
+}
+
+pub(super) fn interface(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Arc<str>> {
+    read_interface(node, path, problems).map(Arc::from)
 }
 
 pub(super) fn percentage(least: u8) -> impl Reader<u8> {

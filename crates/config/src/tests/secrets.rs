@@ -60,6 +60,36 @@ fn errors_do_not_repeat_secrets() {
             "key_file",
         ),
         (group(&format!("targets: ['{url}']")), "targets[0]"),
+        (
+            group(&format!("probe: http, targets: ['{url}']")),
+            "targets[0]",
+        ),
+        (
+            group(&format!(
+                "probe: http, targets: ['http://a/?{SECRET}', 'http://a/?{SECRET}']"
+            )),
+            "targets[1]",
+        ),
+        (
+            group(&format!("probe: http, http: {{path: 'a?{SECRET}'}}")),
+            "http.path",
+        ),
+        (
+            group(&format!("probe: http, http: {{headers: {{A:{SECRET}}}}}")),
+            "http.headers",
+        ),
+        (
+            group(&format!(
+                "probe: http, http: {{headers: {{A: \"{SECRET}\\n\"}}}}"
+            )),
+            "http.headers.A",
+        ),
+        (
+            group(&format!(
+                "probe: http, http: {{bearer_token_file: {SECRET}}}"
+            )),
+            "http.bearer_token_file",
+        ),
     ] {
         let said = says(&text);
         assert!(said.contains(&format!("{field}: ")), "{text}: {said}");

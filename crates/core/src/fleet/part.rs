@@ -40,7 +40,10 @@ impl GroupDigest {
 impl Part {
     /// Returns it with the whole fleet at the current addresses of its names; the same one if these have not changed.
     #[must_use]
-    pub fn at_addresses(self: Arc<Self>, resolve: impl Fn(&str) -> Option<IpAddr>) -> Arc<Self> {
+    pub fn at_addresses(
+        self: Arc<Self>,
+        resolve: impl Fn(&str) -> Option<super::HostAddresses>,
+    ) -> Arc<Self> {
         let whole = Fleet::clone(&self.whole).at_addresses(resolve);
         if whole.targets == self.whole.targets {
             return self;

@@ -12,6 +12,10 @@ pub enum Probe {
     Icmp,
     /// A message of STAMP (RFC 8762).
     Stamp,
+    /// A TCP handshake.
+    Tcp,
+    /// A GET request.
+    Http,
 }
 
 impl Probe {
@@ -20,15 +24,23 @@ impl Probe {
         ("heartprobe", Self::Heartprobe),
         ("icmp", Self::Icmp),
         ("stamp", Self::Stamp),
+        ("tcp", Self::Tcp),
+        ("http", Self::Http),
     ];
 
-    /// Returns the datagram that sockets and eBPF programs exchange for it. `None`: it has an engine of its own, and the eBPF programs
+    /// Returns the datagram that sockets and eBPF programs exchange for it. `None`: it is a connection, and the eBPF programs
     /// know nothing of it.
     pub const fn datagram(self) -> Option<ProbeKind> {
         match self {
             Self::Heartprobe => Some(ProbeKind::Heartprobe),
             Self::Icmp => Some(ProbeKind::Icmp),
             Self::Stamp => Some(ProbeKind::Stamp),
+            Self::Tcp | Self::Http => None,
         }
+    }
+
+    /// Returns whether it is a TCP connection.
+    pub const fn is_connection(self) -> bool {
+        self.datagram().is_none()
     }
 }

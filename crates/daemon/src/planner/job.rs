@@ -78,7 +78,7 @@ impl Job {
     /// # Errors
     /// If it exceeds a limit.
     pub fn plan(&self, desired: DesiredFleet) -> PlanResult {
-        let resolve = |name: &str| self.names.get(name);
+        let resolve = |name: &str| self.names.both(name);
         match desired {
             DesiredFleet::Moved => {
                 let mut fleet = (*self.current).clone().at_addresses(resolve);
@@ -91,7 +91,7 @@ impl Job {
                 self.plan_with_lists(fleet, &self.listed_before, &adopted)
             }
             DesiredFleet::Configured(mut config, adopted) => {
-                let fleet = config.take_fleet(resolve);
+                let fleet = config.take_fleet(|_| None).at_addresses(resolve);
                 let before = still_configured(&config, &self.listed_before);
                 self.plan_with_lists(fleet, &Arc::new(before), &adopted)
             }
@@ -124,7 +124,7 @@ impl Job {
         let share = self.share.as_deref();
         fleet.unread = listed.unread.clone();
         let problems = add_listed(&mut fleet, &listed.lists, self.detail, share, |name| {
-            self.names.get(name)
+            self.names.both(name)
         })?;
         let stages = if self.share.is_some() {
             let whole = fleet.succeed(self.current.whole(), adopted);

@@ -19,8 +19,38 @@ use super::verify;
 
 /// Logs why a ping did not leave.
 pub fn log_send_error(errno: i32, error: &io::Error, to: Option<SocketAddr>, times: u64) {
+    let advice = send_advice(errno);
+    let to = to.map(|to| to.ip().to_string()).unwrap_or_default();
+    let times = again(times);
+    tracing::warn!(
+        "cannot send to {to}: {error}: {advice}; its pings count as unsent, not as missed{times}"
+    );
+}
+
+/// Logs why a TCP or HTTP probe was not made.
+pub fn log_connect_error(errno: i32, error: &io::Error, to: SocketAddr, times: u64) {
     let advice = match errno {
-        libc::ENETUNREACH | libc::EHOSTUNREACH => "this machine has no route there",
+        libc::EMFILE | libc::ENFILE => {
+            "each probe in flight needs a descriptor; raise LimitNOFILE (ulimit -n), or shorten the timeout"
+        }
+        libc::EADDRNOTAVAIL => {
+            "source_address is not on this machine, or no port is free (net.ipv4.ip_local_port_range)"
+        }
+        libc::ENODEV => "there is no such source_interface",
+        libc::ETIME => "the monitor is behind; raise probers, or the interval",
+        _ => send_advice(errno),
+    };
+    let times = again(times);
+    tracing::warn!(
+        "cannot connect to {to}: {error}: {advice}; its probes count as unsent, not as missed{times}"
+    );
+}
+
+fn send_advice(errno: i32) -> &'static str {
+    match errno {
+        libc::ENETUNREACH | libc::EHOSTUNREACH => {
+            "this machine has no route there, or not the group's source_address"
+        }
         libc::ENETDOWN | libc::ENODEV => "the interface is down",
         libc::EPERM if Conntrack::read().is_some_and(Conntrack::is_full) => {
             "the conntrack table of this machine is full; exempt pings by a notrack rule, or raise net.netfilter.nf_conntrack_max"
@@ -35,12 +65,7 @@ pub fn log_send_error(errno: i32, error: &io::Error, to: Option<SocketAddr>, tim
         libc::EMSGSIZE => "the interface's MTU is below 92 bytes",
         libc::EINVAL => "its route is a blackhole, or it is not an address that can be pinged",
         _ => "look into the kernel's log",
-    };
-    let to = to.map(|to| to.ip().to_string()).unwrap_or_default();
-    let times = again(times);
-    tracing::warn!(
-        "cannot send to {to}: {error}: {advice}; its pings count as unsent, not as missed{times}"
-    );
+    }
 }
 
 /// Logs why no host of this family can be pinged by ICMP.

@@ -89,5 +89,6 @@ pub fn find(
         by: (!rejection.is_own || reason != RejectionReason::Host).then_some(by),
         reason,
         proves_life: reason == RejectionReason::Port && by == pinged && is_signed,
+        failure: None,
     })
 }

@@ -1,7 +1,7 @@
 //! The names of errors from sending a ping.
 
-/// Names by errno: those of send(2), udp(7), ip(7), ipv6(7) and packet filters.
-pub const NAMES: [(i32, &str); 20] = [
+/// Names by errno: those of send(2), connect(2), udp(7), ip(7), ipv6(7) and packet filters.
+pub const NAMES: [(i32, &str); 22] = [
     (libc::EACCES, "EACCES"),
     (libc::EADDRNOTAVAIL, "EADDRNOTAVAIL"),
     (libc::EAFNOSUPPORT, "EAFNOSUPPORT"),
@@ -12,9 +12,11 @@ pub const NAMES: [(i32, &str); 20] = [
     (libc::EINTR, "EINTR"),
     (libc::EINVAL, "EINVAL"),
     (libc::EIO, "EIO"),
+    (libc::EMFILE, "EMFILE"),
     (libc::EMSGSIZE, "EMSGSIZE"),
     (libc::ENETDOWN, "ENETDOWN"),
     (libc::ENETUNREACH, "ENETUNREACH"),
+    (libc::ENFILE, "ENFILE"),
     (libc::ENOBUFS, "ENOBUFS"),
     (libc::ENODEV, "ENODEV"),
     (libc::ENOMEM, "ENOMEM"),

@@ -16,7 +16,7 @@ use std::{
 };
 
 use heartprobe_core::{
-    fleet::{Fleet, Group},
+    fleet::{Detail, Fleet, Group},
     verdict::State,
 };
 use probe_common::{
@@ -57,6 +57,8 @@ pub const SERIES_PER_HISTOGRAM: usize = TARGET_RTT_BOUNDS_NS.len() + 3;
 
 enum SampleValue {
     Number(u32),
+    /// In s since the Unix epoch.
+    Time(u64),
     Ratio(f64),
     Seconds(Duration),
     /// In ns, positive or negative.
@@ -67,6 +69,7 @@ impl<W: Write> Text<'_, W> {
     fn value(&mut self, value: &SampleValue) {
         match value {
             SampleValue::Number(number) => self.number(*number),
+            SampleValue::Time(time) => self.number(*time),
             SampleValue::Ratio(ratio) => self.ratio(*ratio),
             SampleValue::Seconds(time) => self.seconds(time.as_nanos() as u64),
             SampleValue::Offset(nanos) => {
@@ -238,6 +241,14 @@ const SPARSE: [PerTarget; 7] = [
     },
 ];
 
+/// It matters while its target is well, so `detail: exceptions` keeps it.
+const CERTIFICATE: PerTarget = PerTarget {
+    name: "heartprobe_target_certificate_expiry_timestamp_seconds",
+    kind: "gauge",
+    help: "When the first certificate of an HTTPS target's chain expires.",
+    value: |reading| reading.certificate_expiry().map(SampleValue::Time),
+};
+
 /// Writes all metrics.
 ///
 /// # Errors
@@ -295,7 +306,14 @@ fn targets(text: &mut Text<'_, impl Write>, snapshot: &Snapshot<'_>) -> io::Resu
         .iter()
         .map(|family| (family, detailed.as_deref()));
     let sparse = SPARSE.iter().map(|family| (family, Some(&*sparse)));
-    for (family, targets) in usual.chain(sparse) {
+    let has_certificates = snapshot.fleet.detail != Detail::Groups
+        && snapshot
+            .fleet
+            .classes
+            .iter()
+            .any(|class| class.http.is_some());
+    let certificates = (&CERTIFICATE, (!has_certificates).then_some(&[][..]));
+    for (family, targets) in usual.chain(sparse).chain([certificates]) {
         text.family(family.name, family.kind, family.help);
         let before = up_to_target(family.name, groups);
         for reading in snapshot.readings(targets) {

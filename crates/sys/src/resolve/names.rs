@@ -9,6 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use heartprobe_core::fleet::HostAddresses;
+
 use super::{LookupResult, ResolvedName, Unresolved};
 
 /// Answers are valid at least and at most this long, whatever their TTL.
@@ -36,6 +38,8 @@ pub struct Names {
 #[derive(Debug, Default)]
 struct LookedUpName {
     address: Option<IpAddr>,
+    /// One of the other family, for groups that ask for that. It is chosen and kept likewise.
+    other: Option<IpAddr>,
     /// Whether all questions were answered when it got this address.
     is_certain: bool,
     /// Why the last lookup gave none.
@@ -48,11 +52,16 @@ struct LookedUpName {
 
 /// The addresses of names, as far as they are known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Addresses(HashMap<Arc<str>, IpAddr>);
+pub struct Addresses(HashMap<Arc<str>, HostAddresses>);
 
 impl Addresses {
     /// Returns the address of a name in any case.
     pub fn get(&self, name: &str) -> Option<IpAddr> {
+        self.both(name).map(|both| both.usual)
+    }
+
+    /// Returns its addresses of both families.
+    pub fn both(&self, name: &str) -> Option<HostAddresses> {
         self.0.get(&*name.to_ascii_lowercase()).copied()
     }
 }
@@ -119,7 +128,7 @@ impl Names {
         let Some(known) = self.known.get_mut(name) else {
             return Change::None;
         };
-        let before = known.address;
+        let (before, other_before) = (known.address, known.other);
         let had_failed = known.failure.take();
         // Half an answer moves no host, and a host that has its address from one moves as soon as there is a whole one.
         let certain = before.filter(|_| known.is_certain);
@@ -134,6 +143,14 @@ impl Names {
             Ok(found) => {
                 known.failures = 0;
                 known.address = choose(certain, &found.addresses);
+                let is_other = |ip: &IpAddr| {
+                    known
+                        .address
+                        .is_some_and(|usual| usual.is_ipv4() != ip.is_ipv4())
+                };
+                let others: Vec<_> = found.addresses.iter().copied().filter(is_other).collect();
+                let current = [before, other_before].into_iter().flatten().find(is_other);
+                known.other = choose(current, &others).or(current);
                 known.is_certain = found.doubt.is_none();
                 found.ttl.clamp(MIN_TTL, MAX_TTL)
             }
@@ -152,6 +169,7 @@ impl Names {
         match known.address {
             Some(_) if before.is_none() => Change::Resolved,
             Some(address) if before != Some(address) => Change::Moved(address),
+            _ if known.other != other_before => Change::Resolved,
             _ if known.failure.is_some() && known.failure != had_failed => Change::Failed,
             _ => Change::None,
         }
@@ -162,7 +180,10 @@ impl Names {
         let known = self.known.iter();
         Addresses(
             known
-                .filter_map(|(name, known)| Some((name.clone(), known.address?)))
+                .filter_map(|(name, known)| {
+                    let (usual, other) = (known.address?, known.other);
+                    Some((name.clone(), HostAddresses { usual, other }))
+                })
                 .collect(),
         )
     }
@@ -184,7 +205,7 @@ impl Names {
 pub enum Change {
     /// Nothing.
     None,
-    /// The name has its first address.
+    /// The name has its first address, or a new one of its other family.
     Resolved,
     /// The name has another address than before.
     Moved(IpAddr),

@@ -9,7 +9,9 @@ use std::{
 use probe_common::icmp::ECHO;
 use socket2::SockAddr;
 
-/// Space for one control message with an address.
+use super::Via;
+
+/// Space for two control messages: an address, and a traffic class.
 const CONTROL: usize = 64;
 
 /// A batch of messages to send, whose memory is reused. Each has up to `ROOM` bytes.
@@ -61,6 +63,15 @@ impl<const ROOM: usize> Outbox<ROOM> {
     /// Adds a message to `to`, from the local address `from` if there is one. Does nothing if the outbox is full, or has no room
     /// for a message of this length.
     pub fn push(&mut self, to: SocketAddr, from: Option<IpAddr>, bytes: impl AsRef<[u8]>) {
+        let via = Via {
+            source: from,
+            ..Via::default()
+        };
+        self.push_via(to, &via, bytes);
+    }
+
+    /// Adds a message likewise, which may also have an interface and a traffic class of its own.
+    pub fn push_via(&mut self, to: SocketAddr, via: &Via, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
         if self.filled == self.size || bytes.len() > ROOM {
             return;
@@ -78,21 +89,7 @@ impl<const ROOM: usize> Outbox<ROOM> {
         slot.to = to.into();
         slot.bytes[..bytes.len()].copy_from_slice(bytes);
         slot.length = bytes.len();
-        slot.control_length = match from {
-            None => 0,
-            Some(IpAddr::V4(from)) => {
-                // SAFETY: it consists of integers, so zeros are valid.
-                let mut info: libc::in_pktinfo = unsafe { mem::zeroed() };
-                info.ipi_spec_dst.s_addr = from.to_bits().to_be();
-                write_control(&mut slot.control, libc::SOL_IP, libc::IP_PKTINFO, info)
-            }
-            Some(IpAddr::V6(from)) => {
-                // SAFETY: it consists of integers, so zeros are valid.
-                let mut info: libc::in6_pktinfo = unsafe { mem::zeroed() };
-                info.ipi6_addr.s6_addr = from.octets();
-                write_control(&mut slot.control, libc::SOL_IPV6, libc::IPV6_PKTINFO, info)
-            }
-        };
+        slot.control_length = write_via(&mut slot.control, via, to.is_ipv6());
         self.filled += 1;
     }
 
@@ -150,14 +147,54 @@ impl<const ROOM: usize> Outbox<ROOM> {
     }
 }
 
+/// Writes the control messages for a datagram, and returns their length.
+fn write_via(control: &mut [u8; CONTROL], via: &Via, is_ipv6: bool) -> usize {
+    let length = match via.source {
+        None if via.interface == 0 => 0,
+        source if source.map_or(is_ipv6, |source| source.is_ipv6()) => {
+            // SAFETY: it consists of integers, so zeros are valid.
+            let mut info: libc::in6_pktinfo = unsafe { mem::zeroed() };
+            if let Some(IpAddr::V6(source)) = source {
+                info.ipi6_addr.s6_addr = source.octets();
+            }
+            info.ipi6_ifindex = via.interface as _;
+            write_control(control, libc::SOL_IPV6, libc::IPV6_PKTINFO, info)
+        }
+        source => {
+            // SAFETY: it consists of integers, so zeros are valid.
+            let mut info: libc::in_pktinfo = unsafe { mem::zeroed() };
+            if let Some(IpAddr::V4(source)) = source {
+                info.ipi_spec_dst.s_addr = source.to_bits().to_be();
+            }
+            info.ipi_ifindex = via.interface as _;
+            write_control(control, libc::SOL_IP, libc::IP_PKTINFO, info)
+        }
+    };
+    let Some(traffic_class) = via.traffic_class else {
+        return length;
+    };
+    let (level, kind) = if is_ipv6 {
+        (libc::SOL_IPV6, libc::IPV6_TCLASS)
+    } else {
+        (libc::SOL_IP, libc::IP_TOS)
+    };
+    length
+        + write_control(
+            &mut control[length..],
+            level,
+            kind,
+            i32::from(traffic_class),
+        )
+}
+
 /// Writes one control message to the start of `control`, and returns its length.
 #[expect(clippy::cast_ptr_alignment, reason = "written unaligned")]
-fn write_control<T: Copy>(control: &mut [u8; CONTROL], level: i32, kind: i32, value: T) -> usize {
+fn write_control<T: Copy>(control: &mut [u8], level: i32, kind: i32, value: T) -> usize {
     // SAFETY: it accesses no memory.
     let length = unsafe { libc::CMSG_LEN(size_of::<T>() as u32) } as usize;
     // SAFETY: likewise.
     let space = unsafe { libc::CMSG_SPACE(size_of::<T>() as u32) } as usize;
-    assert!(space <= CONTROL, "a control message must fit");
+    assert!(space <= control.len(), "a control message must fit");
     // SAFETY: its fields are numbers, so zeros are valid. Some C libraries have private padding, so it cannot be written as a
     // literal.
     let mut head: libc::cmsghdr = unsafe { std::mem::zeroed() };

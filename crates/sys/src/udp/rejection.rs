@@ -55,7 +55,7 @@ impl Rejection {
     }
 }
 
-pub(super) fn next(socket: BorrowedFd<'_>) -> io::Result<Option<Rejection>> {
+pub(crate) fn next(socket: BorrowedFd<'_>) -> io::Result<Option<Rejection>> {
     let mut control = [0_u64; 64];
     let mut quote = [0; QUOTE];
     let mut vector = libc::iovec {

@@ -7,10 +7,11 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream};
-use heartprobe_config::{Config, ReadList};
+use heartprobe_config::{Config, ConfiguredTarget, ReadList, TargetHost};
+use heartprobe_core::fleet::AddressFamily;
 use heartprobe_sys::{
     program::runtime,
-    resolve::{AT_ONCE, System, Unresolved, summary},
+    resolve::{AT_ONCE, LookupResult, System, Unresolved, summary},
 };
 use heartprobe_yaml::problem::{Errors, Place};
 use tokio::time::{Instant, timeout_at};
@@ -26,12 +27,16 @@ pub fn check(config: &Config, file: &Path, lists: &[ReadList]) -> anyhow::Result
     let of_file = |(file, targets)| config.names(targets).map(move |name| (file, name));
     let listed = lists.iter().map(|list| (&*list.file, &*list.targets));
     let files = [(file, &*config.targets)].into_iter().chain(listed);
-    let names: Vec<(&Path, (&str, Place))> = files.flat_map(of_file).collect();
+    let names: Vec<(&Path, (&str, Place))> = files.clone().flat_map(of_file).collect();
     let runtime = runtime()?;
-    let failures = runtime.block_on(look_up(names.iter().map(|(_, (name, _))| *name).collect()));
+    let answers = runtime.block_on(look_up(names.iter().map(|(_, (name, _))| *name).collect()));
     // A lookup that hangs is not waited for.
     runtime.shutdown_background();
 
+    let failures: BTreeMap<_, _> = answers
+        .iter()
+        .filter_map(|(&name, answer)| Some((name, answer.as_ref().err()?)))
+        .collect();
     let is_answer = |failure: &Unresolved| !matches!(failure, Unresolved::NoAnswer(_));
     let mut lines: Vec<String> = names
         .iter()
@@ -41,12 +46,19 @@ pub fn check(config: &Config, file: &Path, lists: &[ReadList]) -> anyhow::Result
             Some(format!("{file}:{line}:{column}: target {name}: {failure}"))
         })
         .collect();
+    for (file, targets) in files {
+        lines.extend(
+            targets
+                .iter()
+                .filter_map(|target| lacks_family(config, file, target, &answers)),
+        );
+    }
     let silent = || failures.iter().filter(|(_, failure)| !is_answer(failure));
     if silent().next().is_some() {
         lines.push(format!(
             "{} names not checked: {}; --no-dns skips this check",
             silent().count(),
-            summary(silent().map(|(name, failure)| (*name, failure)))
+            summary(silent().map(|(name, failure)| (*name, *failure)))
         ));
     }
     if lines.is_empty() {
@@ -56,10 +68,39 @@ pub fn check(config: &Config, file: &Path, lists: &[ReadList]) -> anyhow::Result
     }
 }
 
-/// Returns the names that do not resolve, with the reasons.
-async fn look_up(names: BTreeSet<&str>) -> BTreeMap<&str, Unresolved> {
+/// Returns the error for a target whose name has addresses, but none of the family that its group asks for.
+fn lacks_family(
+    config: &Config,
+    file: &Path,
+    target: &ConfiguredTarget,
+    answers: &BTreeMap<&str, LookupResult>,
+) -> Option<String> {
+    let TargetHost::Name(name) = &target.host else {
+        return None;
+    };
+    let class = &config.classes[target.class.get()];
+    let found = answers
+        .get(&**name)?
+        .as_ref()
+        .ok()
+        .filter(|found| class.pinged && found.doubt.is_none())?;
+    let is_lacking = !found.addresses.iter().any(|&ip| class.family.admits(ip));
+    let record = if class.family == AddressFamily::Ipv4 {
+        "A"
+    } else {
+        "AAAA"
+    };
+    let (file, Place { line, column }) = (file.display(), target.place);
+    is_lacking.then(|| format!("{file}:{line}:{column}: target {name}: no {record} record, which address_family or source_address demands"))
+}
+
+/// Returns the answer for each name.
+async fn look_up(names: BTreeSet<&str>) -> BTreeMap<&str, LookupResult> {
     let system = System::read();
-    let mut failures: BTreeMap<_, _> = names.iter().map(|&name| (name, system.silent())).collect();
+    let mut answers: BTreeMap<_, _> = names
+        .iter()
+        .map(|&name| (name, Err(system.silent())))
+        .collect();
     let mut lookups = stream::iter(names)
         .map(|name| {
             let system = &system;
@@ -71,10 +112,7 @@ async fn look_up(names: BTreeSet<&str>) -> BTreeMap<&str, Unresolved> {
         if !matches!(answer, Err(Unresolved::NoAnswer(_))) {
             deadline = Instant::now() + LOOKUP_TIMEOUT;
         }
-        match answer {
-            Ok(_) => failures.remove(name),
-            Err(failure) => failures.insert(name, failure),
-        };
+        answers.insert(name, answer);
     }
-    failures
+    answers
 }

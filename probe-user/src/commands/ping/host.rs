@@ -5,6 +5,7 @@ use std::{
     net::SocketAddr,
 };
 
+use heartprobe_core::fleet::HttpQuery;
 use probe_common::wire::REFLECTOR_PORT;
 
 /// A host and its counts. Pings that never left, or may still be answered, are not lost.
@@ -12,6 +13,10 @@ use probe_common::wire::REFLECTOR_PORT;
 pub(super) struct PingedHost {
     name: String,
     pub(super) address: SocketAddr,
+    /// The name that led to the address.
+    pub(super) dns_name: Option<String>,
+    /// The request, for HTTP.
+    pub(super) http: Option<HttpQuery>,
     /// Round-trip times, ns.
     pub(super) times: Vec<u32>,
     /// Pings that left.
@@ -20,6 +25,8 @@ pub(super) struct PingedHost {
     pub(super) unsent: u32,
     /// Pings whose timeout ended without a pong.
     pub(super) missed: u32,
+    /// Connections that it refused, or answered with a failure.
+    pub(super) failed: u32,
     /// Packets from it that were no valid first pong in time.
     pub(super) invalid: u32,
 }
@@ -29,6 +36,9 @@ impl PingedHost {
         Self {
             name,
             address,
+            dns_name: None,
+            http: None,
+            failed: 0,
             times: Vec::new(),
             sent: 0,
             unsent: 0,
@@ -42,7 +52,7 @@ impl PingedHost {
         // The kernel may have taken the time of a pong just before the timeout, and delivered it after that. Such a ping counts
         // twice.
         self.sent
-            .saturating_sub(self.missed + self.times.len() as u32)
+            .saturating_sub(self.missed + self.failed + self.times.len() as u32)
     }
 
     /// Returns its name as the user wrote it, with its address if that is different.
@@ -63,7 +73,7 @@ impl PingedHost {
     /// Writes counts and times.
     pub(super) fn summary(&self, out: &mut impl Write) -> io::Result<()> {
         let received = self.times.len() as u32;
-        let decided = self.missed + received;
+        let decided = self.missed + self.failed + received;
         let lost = f64::from(self.missed) / f64::from(decided.max(1)) * 100.0;
         writeln!(out, "--- {} ---", self.shown())?;
         write!(out, "{} pings, {received} pongs", self.sent)?;
@@ -71,6 +81,7 @@ impl PingedHost {
             write!(out, ", {lost:.0}% lost")?;
         }
         for (count, what) in [
+            (self.failed, "failed"),
             (self.in_flight(), "still in flight"),
             (self.unsent, "could not be sent"),
             (self.invalid, "duplicate, stale, forged or malformed"),

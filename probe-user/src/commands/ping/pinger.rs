@@ -19,7 +19,7 @@ use heartprobe_engine::push_ping;
 use heartprobe_state::table::Table;
 use heartprobe_sys::{
     clock, random,
-    udp::{ICMP_NEEDS, Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions, Waker, wait},
+    udp::{ICMP_NEEDS, Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions, Via, Waker, wait},
 };
 use probe_common::{
     icmp::Echo,
@@ -32,7 +32,7 @@ use probe_common::{
     wire::{LEN, Message},
 };
 
-use super::host::PingedHost;
+use super::{PingLoop, host::PingedHost};
 
 /// How many pings to a host can be in flight. A few less than its row can distinguish, because some leave early or end late.
 pub(super) const MOST_IN_FLIGHT: u32 = WINDOW - 4;
@@ -51,14 +51,25 @@ pub(super) struct PingPace {
     pub(super) timeout: Duration,
 }
 
-/// Stops a [`Pinger::run`] in another thread.
+/// Stops a [`PingLoop::run`] in another thread.
 #[derive(Clone, Debug)]
 pub(super) struct PingStopper {
     stopped: Arc<AtomicBool>,
-    waker: Waker,
+    pub(super) waker: Waker,
 }
 
 impl PingStopper {
+    pub(super) fn new() -> io::Result<Self> {
+        Ok(Self {
+            stopped: Arc::default(),
+            waker: Waker::new()?,
+        })
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.stopped.load(Relaxed)
+    }
+
     pub(super) fn stop(&self) {
         self.stopped.store(true, Relaxed);
         self.waker.wake();
@@ -68,6 +79,8 @@ impl PingStopper {
 /// Pings hosts, and writes the results to `out`.
 pub(super) struct Pinger<W> {
     pub(super) hosts: Vec<PingedHost>,
+    /// Source, interface and DSCP.
+    pub(super) via: Via,
     table: Table,
     settings: Settings,
     class: ProbePolicy,
@@ -132,10 +145,8 @@ impl<W: Write> Pinger<W> {
             table,
             sockets,
             identifier,
-            stopper: PingStopper {
-                stopped: Arc::default(),
-                waker: Waker::new()?,
-            },
+            stopper: PingStopper::new()?,
+            via: Via::default(),
             flights: PingsInFlight::default(),
             outbox: Outbox::new(1),
             count: pace.count,
@@ -144,21 +155,21 @@ impl<W: Write> Pinger<W> {
             out,
         })
     }
+}
 
-    /// Returns what stops [`Pinger::run`].
-    pub(super) fn stopper(&self) -> PingStopper {
+impl<W: Write> PingLoop for Pinger<W> {
+    fn stopper(&self) -> PingStopper {
         self.stopper.clone()
     }
 
-    /// Pings until everything is sent and decided, or the stopper is used.
-    pub(super) fn run(&mut self) -> io::Result<()> {
+    fn run(&mut self) -> io::Result<()> {
         let mut inbox = Inbox::new(64);
         let mut round = 0;
         let mut next = clock::monotonic();
         loop {
             // Waiting pongs are read first, and pings end by the time before that: so a pong that arrived in time counts, however
             // late it is read.
-            let (now, stopped) = (clock::monotonic(), self.stopper.stopped.load(Relaxed));
+            let (now, stopped) = (clock::monotonic(), self.stopper.is_stopped());
             self.receive(&mut inbox)?;
             self.end_flights(now)?;
             let more = self.count == 0 || round < self.count;
@@ -179,13 +190,12 @@ impl<W: Write> Pinger<W> {
         }
     }
 
-    /// Returns whether each host has answered at least once.
-    pub(super) fn all_answered(&self) -> bool {
+    fn all_answered(&self) -> bool {
         self.hosts.iter().all(|host| !host.times.is_empty())
     }
 
-    /// Writes a summary for each host. If none answered and there was no key, that is the likely reason.
-    pub(super) fn summary(&mut self) -> io::Result<()> {
+    /// If none answered and there was no key, that is the likely reason.
+    fn summary(&mut self) -> io::Result<()> {
         for host in &self.hosts {
             host.summary(&mut self.out)?;
         }
@@ -199,7 +209,9 @@ impl<W: Write> Pinger<W> {
         }
         Ok(())
     }
+}
 
+impl<W: Write> Pinger<W> {
     /// Sends one ping to each host.
     fn send(&mut self) -> io::Result<()> {
         for number in 0..self.hosts.len() {
@@ -215,7 +227,7 @@ impl<W: Write> Pinger<W> {
             push_ping(
                 &mut self.outbox,
                 self.class.probe,
-                host.address,
+                (host.address, &self.via),
                 self.identifier,
                 (target, seq),
                 &self.settings,

@@ -327,7 +327,7 @@ fn hosts_are_shown_as_users_write_them() {
         "[::1]:99",
         "localhost:7",
     ]);
-    let (hosts, _) = args.unwrap().check().unwrap();
+    let (hosts, _, _) = args.unwrap().check().unwrap();
     let addresses: Vec<_> = hosts.iter().map(|host| host.address.to_string()).collect();
     assert_eq!(
         addresses[..5],

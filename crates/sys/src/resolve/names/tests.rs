@@ -162,3 +162,42 @@ fn failures_are_summarised_by_reason() {
         "b, c, d and 1 more: no such name; a: no answer from 192.0.2.53: request timed out"
     );
 }
+
+#[test]
+fn each_family_keeps_its_own_address() {
+    let mut names = names(&["a.example"], Instant::now());
+    let mut answer = |addresses: &[&str]| {
+        let answer = ResolvedName {
+            addresses: ips(addresses),
+            ..found("192.0.2.1", MINUTE)
+        };
+        let (change, _) = look_up(&mut names, Ok(answer));
+        let both = names.addresses().both("a.example").unwrap();
+        assert_eq!(both.usual.to_string(), "192.0.2.1");
+        (
+            change,
+            both.other.map(|ip| ip.to_string()).unwrap_or_default(),
+        )
+    };
+    assert_eq!(answer(&["192.0.2.1"]), (Change::Resolved, String::new()));
+    for (addresses, change, other) in [
+        (
+            &["192.0.2.1", "2001:db8::1"][..],
+            Change::Resolved,
+            "2001:db8::1",
+        ),
+        (
+            &["192.0.2.1", "2001:db8::2", "2001:db8::1"],
+            Change::None,
+            "2001:db8::1",
+        ),
+        (&["192.0.2.1"], Change::None, "2001:db8::1"),
+        (
+            &["192.0.2.1", "2001:db8::2"],
+            Change::Resolved,
+            "2001:db8::2",
+        ),
+    ] {
+        assert_eq!(answer(addresses), (change, other.to_owned()));
+    }
+}

@@ -1,0 +1,131 @@
+//! What becomes of a TCP or HTTP probe.
+
+mod head;
+
+use std::{fmt, net::IpAddr};
+
+pub use self::head::HeadReader;
+use crate::rejection::RejectionReason;
+
+/// The result of one connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConnectionResult {
+    /// The host accepted it, or answered with a good status.
+    Answered {
+        /// After how long, ns.
+        rtt: u32,
+        /// The status, for HTTP.
+        status: Option<u16>,
+    },
+    /// The host lives, but does not serve.
+    Failed(Failure),
+    /// An ICMP error came back, from this address; `None`: from this machine, which found no neighbour.
+    Rejected(RejectionReason, Option<IpAddr>),
+    /// Nothing came back within the timeout.
+    Silent,
+    /// The monitor itself could not make it, or not in time.
+    Unsent,
+}
+
+/// How a host that lives failed a probe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// Nothing listens on the port.
+    Refused,
+    /// It closed or reset the connection before it had answered.
+    Closed,
+    /// It accepted the connection, and did not answer within the timeout.
+    Timeout,
+    /// Its answer is not HTTP/1.
+    NotHttp,
+    /// Its headers exceed [`HeadReader::MOST_BYTES`].
+    EndlessHeaders,
+    /// Its answer is not TLS.
+    NotTls,
+    /// Its certificate has expired, or is not valid yet.
+    CertificateExpired,
+    /// No trusted authority has signed its certificate.
+    CertificateUntrusted,
+    /// Its certificate is for another name.
+    CertificateName,
+    /// Its certificate is unusable for another reason.
+    CertificateInvalid,
+    /// It wants a client certificate, or another one.
+    ClientCertificate,
+    /// Another error of TLS.
+    Handshake,
+    /// A status outside of 200 to 399.
+    Status(u16),
+}
+
+impl Failure {
+    /// All but statuses. Their positions are saved on disk: add new ones at the end.
+    const NUMBERED: [Self; 12] = [
+        Self::Refused,
+        Self::Closed,
+        Self::Timeout,
+        Self::NotHttp,
+        Self::EndlessHeaders,
+        Self::NotTls,
+        Self::CertificateExpired,
+        Self::CertificateUntrusted,
+        Self::CertificateName,
+        Self::CertificateInvalid,
+        Self::ClientCertificate,
+        Self::Handshake,
+    ];
+
+    /// Returns its number: a status stands for itself, and the others are below 100.
+    pub fn to_number(self) -> u16 {
+        match self {
+            Self::Status(status) => status,
+            _ => Self::NUMBERED
+                .iter()
+                .take_while(|&&other| other != self)
+                .count() as u16,
+        }
+    }
+
+    /// Returns the failure with this number, if there is one.
+    pub fn from_number(number: u16) -> Option<Self> {
+        match number {
+            100.. => Some(Self::Status(number)),
+            _ => Self::NUMBERED.get(usize::from(number)).copied(),
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Refused => "connection refused",
+            Self::Closed => "connection closed without an answer",
+            Self::Timeout => "connected, but no answer within the timeout",
+            Self::NotHttp => "the answer is not HTTP",
+            Self::EndlessHeaders => "the answer's headers are too long",
+            Self::NotTls => "the answer is not TLS",
+            Self::CertificateExpired => "the certificate has expired or is not valid yet",
+            Self::CertificateUntrusted => "the certificate is from an unknown authority",
+            Self::CertificateName => "the certificate is for another name",
+            Self::CertificateInvalid => "the certificate is invalid",
+            Self::ClientCertificate => "the client certificate is missing or refused",
+            Self::Handshake => "the TLS handshake failed",
+            Self::Status(status) => return write!(f, "HTTP status {status}"),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_keep_their_numbers() {
+        for failure in Failure::NUMBERED.into_iter().chain([Failure::Status(503)]) {
+            assert_eq!(Failure::from_number(failure.to_number()), Some(failure));
+        }
+        let saved = [Failure::Refused, Failure::Handshake, Failure::Status(404)];
+        assert_eq!(saved.map(Failure::to_number), [0, 11, 404]);
+        assert_eq!(Failure::from_number(99), None, "of a later release");
+    }
+}

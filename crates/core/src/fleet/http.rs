@@ -1,0 +1,119 @@
+//! The request of `probe: http`.
+
+use std::{
+    any::Any,
+    fmt,
+    hash::{Hash, Hasher},
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
+
+const USER_AGENT: &str = concat!("heartprobe/", env!("CARGO_PKG_VERSION"));
+
+/// What an HTTP probe asks. Its query and its headers can be secrets.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct HttpQuery {
+    /// Path and query.
+    pub path: Arc<str>,
+    /// Names and values, which are valid in a request.
+    pub headers: Arc<[(String, String)]>,
+    /// Set for HTTPS.
+    pub tls: Option<TlsHandle>,
+}
+
+impl HttpQuery {
+    /// Returns the port of its scheme.
+    pub const fn usual_port(&self) -> u16 {
+        if self.tls.is_some() { 443 } else { 80 }
+    }
+
+    /// Returns the value of a configured header.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        let mut headers = self.headers.iter();
+        let (_, value) = headers.find(|(known, _)| known.eq_ignore_ascii_case(name))?;
+        Some(value)
+    }
+
+    /// Returns the request for a target at `to`, which may have a DNS `name`.
+    pub fn request(&self, name: Option<&str>, to: SocketAddr) -> Vec<u8> {
+        let mut host = match (name, to.ip()) {
+            (Some(name), _) => name.trim_end_matches('.').to_owned(),
+            (None, IpAddr::V4(ip)) => ip.to_string(),
+            (None, IpAddr::V6(ip)) => format!("[{ip}]"),
+        };
+        if to.port() != self.usual_port() {
+            host = format!("{host}:{}", to.port());
+        }
+        let usual = [
+            ("Host", &*host),
+            ("User-Agent", USER_AGENT),
+            ("Accept", "*/*"),
+            ("Connection", "close"),
+        ];
+        let usual = usual
+            .into_iter()
+            .filter(|(name, _)| self.header(name).is_none());
+        let own = self.headers.iter().map(|(name, value)| (&**name, &**value));
+        let mut request = String::with_capacity(256);
+        request.extend(["GET ", &self.path, " HTTP/1.1\r\n"]);
+        for (name, value) in usual.chain(own) {
+            request.extend([name, ": ", value, "\r\n"]);
+        }
+        request.push_str("\r\n");
+        request.into_bytes()
+    }
+}
+
+impl fmt::Debug for HttpQuery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HttpQuery").finish_non_exhaustive()
+    }
+}
+
+/// Loaded TLS settings, whose type the core does not know. A handle equals only its clones, so each reload puts the certificates
+/// that it has read into use.
+#[derive(Clone, Debug)]
+pub struct TlsHandle(pub Arc<dyn Any + Send + Sync>);
+
+impl PartialEq for TlsHandle {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for TlsHandle {}
+
+impl Hash for TlsHandle {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        Arc::as_ptr(&self.0).addr().hash(state);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_names_the_host_unless_a_header_does() {
+        let mut query = HttpQuery {
+            path: "/healthz?a=b".into(),
+            headers: Arc::default(),
+            tls: None,
+        };
+        let request = |query: &HttpQuery, name, to: &str| {
+            String::from_utf8(query.request(name, to.parse().unwrap())).unwrap()
+        };
+        assert_eq!(
+            request(&query, Some("a.example."), "192.0.2.1:80"),
+            format!(
+                "GET /healthz?a=b HTTP/1.1\r\nHost: a.example\r\nUser-Agent: {USER_AGENT}\r\nAccept: */*\r\nConnection: close\r\n\r\n"
+            )
+        );
+        let by_address = request(&query, None, "[2001:db8::1]:8080");
+        assert!(by_address.contains("Host: [2001:db8::1]:8080\r\n"));
+        query.headers = [("host".to_owned(), "b.example".to_owned())].into();
+        let replaced = request(&query, Some("a.example"), "192.0.2.1:80");
+        assert!(replaced.contains("host: b.example\r\n") && !replaced.contains("a.example"));
+        assert!(!format!("{query:?}").contains("b.example"));
+    }
+}

@@ -1,0 +1,65 @@
+//! Judges TCP and HTTP probes. Their engine keeps their timeouts, so one that lags behind delays no other verdict.
+
+use heartprobe_core::{
+    connection::ConnectionResult,
+    in_flight::PingInFlight,
+    rejection::{RejectedPing, RejectionReason},
+    time::Moment,
+};
+use heartprobe_state::engine::EndedConnection;
+
+use super::{Prober, address, send::PingReason};
+
+impl Prober {
+    /// Judges a connection like a ping. One that failed is missed, and shows that the host lives.
+    pub(super) fn end_connection(&mut self, ended: EndedConnection, now: Moment) {
+        let EndedConnection {
+            target,
+            seq,
+            at,
+            result,
+        } = ended;
+        let is_retry = self.retried_connections.remove(&(target, seq));
+        let live = self.live.clone();
+        let row = &live.table.rows()[target];
+        // The number may belong to another target now.
+        if !row.is_open(seq) || !self.has_target(target) {
+            return;
+        }
+        let (reason, by, failure) = match result {
+            ConnectionResult::Unsent if is_retry => {
+                return self.unsent(target, PingReason::Retry, now);
+            }
+            ConnectionResult::Unsent => return self.unsent(target, PingReason::Schedule, now),
+            ConnectionResult::Answered { .. } | ConnectionResult::Silent => (None, None, None),
+            ConnectionResult::Rejected(reason, by) => (Some(reason), by, None),
+            ConnectionResult::Failed(failure) => (
+                Some(RejectionReason::Port),
+                address(row).map(|at| at.ip()),
+                Some(failure),
+            ),
+        };
+        if let Some(failure) = failure {
+            live.observed.connections.set_failure(target, failure);
+        }
+        if let Some(reason) = reason {
+            let proves_life = failure.is_some();
+            let rejected = RejectedPing {
+                target,
+                by,
+                reason,
+                proves_life,
+                failure,
+            };
+            // Without its address: another target there may ask for another path.
+            self.rejections.add(rejected, None, at);
+        }
+        let flight = PingInFlight {
+            target,
+            seq,
+            at,
+            is_retry,
+        };
+        self.end(flight, row, failure.is_some(), now);
+    }
+}
