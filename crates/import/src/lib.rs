@@ -33,7 +33,7 @@ use self::{
 
 /// Convert the configuration of another prober
 ///
-/// All hosts are pinged by ICMP, so nothing needs to be installed on them. The configuration is printed, with a comment where
+/// Hosts are pinged by ICMP, or probed by TCP and HTTP where blackbox_exporter does, so nothing needs to be installed on them. The configuration is printed, with a comment where
 /// something is not imported; their number goes to standard error.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
@@ -59,7 +59,7 @@ pub struct ImportArgs {
 enum ImportSource {
     /// The file of its --config.file
     SmokepingProber,
-    /// The configuration of Prometheus, and that of blackbox_exporter: hosts that it pings
+    /// The configuration of Prometheus, and that of blackbox_exporter: targets of icmp, tcp and http modules
     Blackbox,
     /// Lists of hosts, as its option -f reads them
     Fping,
@@ -104,7 +104,7 @@ impl ImportArgs {
             ImportSource::Blackbox => {
                 let modules = self.read(blackbox::read)?;
                 if modules.is_empty() {
-                    let what = "none of these files has a module that pings: name the configuration of blackbox_exporter, too";
+                    let what = "none of these files has a module that pings, or probes by TCP or HTTP: name the configuration of blackbox_exporter, too";
                     return Ok(refuse(&anyhow!(what)));
                 }
                 self.read(|text, file, problems| {

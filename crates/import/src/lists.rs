@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use heartprobe_core::fleet::relabel::Labels;
+use heartprobe_core::fleet::{Probe, relabel::Labels};
 use heartprobe_yaml::{Entry, Node, Value};
 
 use super::{
-    blackbox::PingModule,
+    blackbox::{ProbeModule, USUAL_MODULE},
     output::{ImportedGroup, on_one_line, quoted},
 };
 
@@ -14,7 +14,7 @@ use super::{
 pub const LISTS: [&str; 3] = ["file_sd_configs", "http_sd_configs", "dns_sd_configs"];
 
 /// The keys that they have in both.
-const KEYS: [&str; 17] = [
+const KEYS: [&str; 21] = [
     "files",
     "refresh_interval",
     "url",
@@ -32,6 +32,10 @@ const KEYS: [&str; 17] = [
     "ca_file",
     "cert_file",
     "key_file",
+    "server_name",
+    "insecure_skip_verify",
+    "bearer_token",
+    "bearer_token_file",
 ];
 
 /// Returns the value of a key in YAML, without keys that do not exist here, and with absolute paths.
@@ -157,7 +161,7 @@ fn bypass_exporter(rules: &mut Vec<WrittenRule<'_>>) {
 
 /// Returns a job's `relabel_configs` for its lists, without those that only an exporter needs. `added` are the labels that
 /// Prometheus adds to each target.
-pub fn rules(written: &[Node], added: &Labels, modules: Option<&[PingModule]>) -> Vec<String> {
+pub fn rules(written: &[Node], added: &Labels, modules: Option<&[&ProbeModule]>) -> Vec<String> {
     let mut rules: Vec<_> = written.iter().filter_map(WrittenRule::read).collect();
     if modules.is_some() {
         bypass_exporter(&mut rules);
@@ -188,10 +192,24 @@ pub fn rules(written: &[Node], added: &Labels, modules: Option<&[PingModule]>) -
         && has_several
     {
         let names: Vec<_> = modules.iter().map(|module| &*module.name).collect();
-        let names = quoted(&names.join("|"));
+        // That one is also for targets that name none.
+        let unnamed = if names.contains(&USUAL_MODULE) {
+            "|"
+        } else {
+            ""
+        };
+        let names = quoted(&(names.join("|") + unnamed));
         rules.push(format!(
             "{{source_labels: [__param_module], regex: {names}, action: keep}}"
         ));
+    }
+    if modules
+        .into_iter()
+        .flatten()
+        .any(|module| module.probe == Probe::Http)
+    {
+        // Without a scheme, a host with a path would be taken for a network.
+        rules.push(format!("{{source_labels: [{ADDRESS}], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: {ADDRESS}}}"));
     }
     rules
 }

@@ -8,10 +8,14 @@ use std::{
 
 use heartprobe_config::labels::unreserved;
 use heartprobe_core::{
-    fleet::relabel::{Labels, is_label_name},
+    fleet::{
+        Probe,
+        relabel::{Labels, is_label_name},
+    },
     parse::{
         address::{self, AddressKind},
         duration::show,
+        url,
     },
 };
 use heartprobe_yaml::{
@@ -38,6 +42,8 @@ pub struct ImportedGroup {
     pub name: String,
     /// What is not imported, and why.
     notes: Vec<String>,
+    /// Decides whether ports and URLs are kept.
+    pub probe: Probe,
     /// The DSCP of its pings.
     pub dscp: u8,
     /// Keys and their values in YAML.
@@ -100,6 +106,11 @@ impl ImportedGroup {
         notes.map(move |note| format!("{name}: {note}"))
     }
 
+    /// Returns its comments.
+    pub fn into_notes(self) -> Vec<String> {
+        self.notes
+    }
+
     /// Adds a comment, once.
     pub fn note(&mut self, text: String) {
         if self.noted.insert(text.clone()) {
@@ -125,24 +136,23 @@ impl ImportedGroup {
         }
     }
 
-    /// Adds a host, unless the group has it. A port is left out, because it is that of another program.
+    /// Adds a host, unless the group has it.
     pub fn try_add(
         &mut self,
         address: &str,
         name: Option<&str>,
         labels: &Labels,
     ) -> Result<(), String> {
-        let host = match address::parse(address)?.kind {
-            AddressKind::Name(host)
-                if host.starts_with('-') || !host.contains(char::is_alphanumeric) =>
-            {
-                return Err(format!("{host:?} is not a host name"));
-            }
-            AddressKind::Ip(_, host) | AddressKind::Name(host) => host.to_owned(),
-            AddressKind::Network(net) => net.to_string(),
+        let host = self.written(address)?;
+        let id = match self.probe {
+            Probe::Http => host.clone(),
+            _ => host.trim_end_matches('.').to_ascii_lowercase(),
         };
-        let id = host.trim_end_matches('.').to_ascii_lowercase();
-        let name = name.filter(|name| ![address, &host, ""].contains(name));
+        // A URL that was written without its scheme keeps that name.
+        let is_needless = |name: &str| {
+            [&host, ""].contains(&name) || name == address && self.probe != Probe::Http
+        };
+        let name = name.filter(|name| !is_needless(name));
         let mut name = name.map(str::to_owned);
         let labels = self.labels(labels);
         if let Some(first) = self.hosts.get(&id).map(|&first| &self.targets[first]) {
@@ -165,6 +175,33 @@ impl ImportedGroup {
             labels,
         });
         Ok(())
+    }
+
+    /// Returns a target as the configuration writes it. Hosts that are pinged lose their port, which is that of another program.
+    fn written(&self, address: &str) -> Result<String, String> {
+        if self.probe == Probe::Http {
+            let url = if address.contains("://") {
+                address.to_owned()
+            } else {
+                format!("http://{address}")
+            };
+            url::parse(&url).ok_or("expected http:// or https://")??;
+            return Ok(url);
+        }
+        let parsed = address::parse(address)?;
+        match parsed.kind {
+            AddressKind::Name(host)
+                if host.starts_with('-') || !host.contains(char::is_alphanumeric) =>
+            {
+                Err(format!("{host:?} is not a host name"))
+            }
+            _ if self.probe == Probe::Tcp => Ok(parsed
+                .port
+                .map(|_| address.to_owned())
+                .ok_or("it has no port")?),
+            AddressKind::Ip(_, host) | AddressKind::Name(host) => Ok(host.to_owned()),
+            AddressKind::Network(net) => Ok(net.to_string()),
+        }
     }
 
     /// Leaves out hosts that are `known` from other groups, and adds its own to them.
@@ -199,10 +236,7 @@ impl ImportedConfig {
         if groups.iter().any(|group| group.dscp != dscp) {
             dscp = 0;
             for group in groups.iter_mut().filter(|group| group.dscp != 0) {
-                let own = group.dscp;
-                group.note(format!(
-                    "not imported: dscp: {own}: all groups have the same"
-                ));
+                group.settings.push(("dscp", group.dscp.to_string()));
             }
         }
         Self {
@@ -264,6 +298,16 @@ impl fmt::Display for ImportedGroup {
         }
         Ok(())
     }
+}
+
+/// Reads a type of service, which may be hexadecimal or binary.
+pub fn read_tos(value: &str) -> Option<u8> {
+    let (digits, radix) = match value.get(..2) {
+        Some("0x") => (&value[2..], 16),
+        Some("0b") => (&value[2..], 2),
+        _ => (value, 10),
+    };
+    u8::from_str_radix(digits, radix).ok()
 }
 
 /// Returns the texts of a mapping, such as labels.

@@ -1,9 +1,8 @@
-//! The configuration of Prometheus: hosts that it scrapes, or that its blackbox_exporter pings.
+//! The configuration of Prometheus: hosts that it scrapes, or that its blackbox_exporter probes.
 
 use std::{
     collections::BTreeMap,
     path::{self, Path},
-    slice,
     time::Duration,
 };
 
@@ -19,7 +18,7 @@ use heartprobe_yaml::{
 };
 
 use super::{
-    blackbox::PingModule,
+    blackbox::{self, ProbeModule, USUAL_MODULE},
     document,
     lists::{self, LISTS, PROBED},
     output::{ImportedGroup, on_one_line, texts},
@@ -42,17 +41,25 @@ struct ScrapeJob<'a> {
     /// What Prometheus adds to the labels of each target.
     added: Labels,
     rules: Vec<RelabelRule>,
-    /// Those of blackbox_exporter, if only hosts that it pings are imported.
-    modules: Option<&'a [PingModule]>,
-    /// Those of them that ping its targets, by name.
-    used: BTreeMap<&'a str, &'a PingModule>,
+    /// Set if only the targets of blackbox_exporter are imported.
+    modules: Option<Modules<'a>>,
+    /// Those that probe its targets, by name.
+    used: BTreeMap<&'a str, &'a ProbeModule>,
 }
 
-/// Reads a file. Each job becomes a group: with `modules` of what one of them pings, else of what is scraped.
+/// The modules of blackbox_exporter.
+#[derive(Clone, Copy)]
+struct Modules<'a> {
+    all: &'a [ProbeModule],
+    /// Those whose targets go into the group that is being read. They have the same settings.
+    own: &'a [&'a ProbeModule],
+}
+
+/// Reads a file. Each job becomes a group of what it scrapes. With `modules` it becomes one for each way in which they probe its targets.
 pub fn read(
     source: &str,
     file: &Path,
-    modules: Option<&[PingModule]>,
+    modules: Option<&[ProbeModule]>,
     problems: &mut Problems,
 ) -> Option<Vec<ImportedGroup>> {
     let top = document::parse(source, problems)?;
@@ -73,11 +80,36 @@ pub fn read(
         Value::Map(entries) => entries,
         _ => &[],
     });
+    let mut sets = blackbox::sets(modules.unwrap_or_default());
+    if sets.is_empty() {
+        sets.push(Vec::new());
+    }
     for (index, job) in jobs.iter().enumerate() {
         let path = path.item(index);
-        groups.push(read_job(job, &path, global, folder, modules, problems)?);
+        let of_job = sets.iter().map(|own| {
+            let modules = modules.map(|all| Modules { all, own });
+            let group = read_job(job, &path, global, folder, modules, problems)?;
+            Some((group, own.first().map_or("", |module| &module.name)))
+        });
+        groups.extend(tell_apart(of_job.collect::<Option<_>>()?));
     }
     Some(groups)
+}
+
+/// Returns those of a job's groups that have targets, or else one. All but the first are also named after their module.
+fn tell_apart(of_job: Vec<(ImportedGroup, &str)>) -> Vec<ImportedGroup> {
+    let (mut empty, mut filled): (Vec<_>, Vec<_>) =
+        of_job.into_iter().partition(|(group, _)| group.is_empty());
+    if filled.is_empty() {
+        filled.push(empty.remove(0));
+    }
+    for note in empty.into_iter().flat_map(|(group, _)| group.into_notes()) {
+        filled[0].0.note(note);
+    }
+    for (group, module) in &mut filled[1..] {
+        group.name = format!("{}-{module}", group.name);
+    }
+    filled.into_iter().map(|(group, _)| group).collect()
 }
 
 fn read_job(
@@ -85,7 +117,7 @@ fn read_job(
     path: &problem::Path<'_>,
     global: &[Entry],
     folder: &Path,
-    modules: Option<&[PingModule]>,
+    modules: Option<Modules<'_>>,
     problems: &mut Problems,
 ) -> Option<ImportedGroup> {
     let entries = named_values(node, path, "{job_name: web}", problems)?;
@@ -121,8 +153,12 @@ fn read_job(
         used: BTreeMap::new(),
     };
     if modules.is_none() && (job.sets(PROBED) || job.added.contains_key(PROBED)) {
-        job.refuse();
+        job.refuse(None);
         return Some(job.group);
+    }
+    if let Some(module) = modules.and_then(|modules| modules.own.first()) {
+        job.group.probe = module.probe;
+        job.group.settings.clone_from(&module.settings);
     }
     if let Some(node) = get(entries, "static_configs") {
         job.add_targets(node, &path.key("static_configs"), problems)?;
@@ -132,7 +168,7 @@ fn read_job(
             continue;
         }
         if !job.can_list() {
-            job.refuse();
+            job.refuse(job.added.get("__param_module").cloned().as_deref());
         } else if let Some(kind) = LISTS.into_iter().find(|kind| kind == key) {
             let sources = list(node, &path.key(key), problems).iter();
             let sources = sources.map(|source| lists::copied(key, source, folder, &mut job.group));
@@ -144,9 +180,10 @@ fn read_job(
         }
     }
     if !job.group.lists.is_empty() {
-        let rules = lists::rules(written, &job.added, modules);
+        let own = modules.map(|modules| modules.own);
+        let rules = lists::rules(written, &job.added, own);
         job.group.lists.push(("relabel_configs", rules));
-        let listed = job.listed_modules().iter();
+        let listed = job.listed_modules().into_iter();
         job.used
             .extend(listed.map(|module| (&*module.name, module)));
     }
@@ -160,19 +197,16 @@ impl<'a> ScrapeJob<'a> {
         self.rules.iter().any(|rule| rule.target_label == label)
     }
 
-    /// Returns the modules that can ping the targets of its lists.
-    fn listed_modules(&self) -> &'a [PingModule] {
-        let modules = self.modules.unwrap_or_default();
-        match self.added.get("__param_module") {
-            _ if self.sets("__param_module") => modules,
-            Some(name) => {
-                let named = modules.iter().find(|module| module.name == *name);
-                named.map_or(&[][..], slice::from_ref)
-            }
+    /// Returns those of its own modules that can probe the targets of its lists.
+    fn listed_modules(&self) -> Vec<&'a ProbeModule> {
+        let own = self.modules.map_or(&[][..], |modules| modules.own);
+        let can_probe = |module: &&ProbeModule| match self.added.get("__param_module") {
+            _ if self.sets("__param_module") => true,
+            Some(name) => module.name == *name,
             // The lists can name one for each target.
-            None if self.sets(PROBED) => modules,
-            None => &[],
-        }
+            None => self.sets(PROBED),
+        };
+        own.iter().copied().filter(can_probe).collect()
     }
 
     /// Returns whether its lists can have targets that are imported.
@@ -180,10 +214,25 @@ impl<'a> ScrapeJob<'a> {
         self.modules.is_none() || !self.listed_modules().is_empty()
     }
 
-    fn refuse(&mut self) {
+    /// Says why targets with this module are left out, unless another group has them.
+    fn refuse(&mut self, module: Option<&str>) {
         let what = match self.modules {
-            Some(_) => "targets that are not pinged",
-            None => "targets that an exporter probes",
+            None => "targets that an exporter probes".to_owned(),
+            Some(modules) => match modules
+                .all
+                .iter()
+                .find(|known| Some(&*known.name) == module)
+            {
+                Some(ProbeModule {
+                    name,
+                    obstacle: Some(obstacle),
+                    ..
+                }) => {
+                    format!("targets of module {name}, which needs {obstacle}")
+                }
+                Some(_) => return,
+                None => "targets without an icmp, tcp or http module".to_owned(),
+            },
         };
         self.group.note(format!("not imported: {what}"));
     }
@@ -191,8 +240,8 @@ impl<'a> ScrapeJob<'a> {
     /// Adds the settings of the modules that ping its targets. If there are several, the longest timeout counts.
     fn add_modules(&mut self) {
         let modules = self.used.values();
-        for other in modules.clone().flat_map(|module| &module.others) {
-            self.group.note(format!("not imported: {other}"));
+        for note in modules.clone().flat_map(|module| &module.notes) {
+            self.group.note(note.clone());
         }
         // Prometheus gives up after an interval at the latest.
         let scrape = ["__scrape_timeout__", "__scrape_interval__"];
@@ -244,20 +293,32 @@ impl<'a> ScrapeJob<'a> {
 
     /// Adds a target that has these labels in the end.
     fn add_target(&mut self, mut labels: Labels) {
+        let is_probe = labels
+            .get("__metrics_path__")
+            .is_some_and(|path| path == "/probe");
+        let module_name = labels
+            .remove("__param_module")
+            .or_else(|| is_probe.then(|| USUAL_MODULE.to_owned()));
         let address = match self.modules {
             None if labels.contains_key(PROBED) => None,
             None => labels.remove("__address__"),
             Some(modules) => {
-                let name = labels.get("__param_module");
-                let module = modules.iter().find(|module| Some(&module.name) == name);
+                let mut own = modules.own.iter().copied();
+                let module = own.find(|module| Some(&module.name) == module_name.as_ref());
                 self.used
                     .extend(module.map(|module| (&*module.name, module)));
                 labels.remove(PROBED).filter(|_| module.is_some())
             }
         };
         let Some(address) = address else {
-            return self.refuse();
+            return self.refuse(module_name.as_deref());
         };
+        if labels.contains_key("__param_hostname") {
+            self.group.note(
+                "not imported: the parameter hostname: write it as Host under http.headers"
+                    .to_owned(),
+            );
+        }
         let name = labels.remove("instance");
         labels.remove("job");
         labels.retain(|name, value| !name.starts_with("__") && !value.is_empty());
@@ -271,10 +332,11 @@ mod tests {
 
     #[test]
     fn settings_of_modules_that_are_used_are_kept() {
-        let module = |name: &str, seconds, other: &str| PingModule {
+        let module = |name: &str, seconds, other: &str| ProbeModule {
             name: name.to_owned(),
             timeout: Some(Duration::from_secs(seconds)),
-            others: vec![other.to_owned()],
+            notes: vec![format!("not imported: {other}")],
+            ..ProbeModule::default()
         };
         let modules = [
             module("near", 1, "ttl: 5"),

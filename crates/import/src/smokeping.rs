@@ -5,17 +5,11 @@ mod probes;
 
 use std::{fs::File, io::Read as _, mem, path::Path};
 
-use heartprobe_core::{
-    fleet::relabel::Labels,
-    parse::address::{self, AddressKind},
-};
+use heartprobe_core::fleet::relabel::Labels;
 use heartprobe_yaml::problem::{self, Place, Problems};
 
-use self::probes::{Probe, Probes};
-use super::{
-    encoding::decode,
-    output::{ImportedGroup, quoted},
-};
+use self::probes::{Ping, Probes};
+use super::{encoding::decode, output::ImportedGroup};
 
 /// What only changes how its pages look.
 const DISPLAY_KEYS: [&str; 7] = [
@@ -173,9 +167,12 @@ impl SmokepingFile {
     fn end_section(&mut self) {
         let mut sections = self.sections.iter().rev();
         let probe = sections.find_map(|section| section.probe.clone());
-        let kind = probe
-            .as_ref()
-            .map_or(Probe::Ping, |name| self.probes.get(name));
+        let ping_of = |probe: Option<&String>| {
+            probe.map_or(Some(Ping::default()), |name| self.probes.get(name))
+        };
+        let ping = ping_of(probe.as_ref());
+        let usual =
+            ping_of(self.sections.first().and_then(|top| top.probe.as_ref())).unwrap_or_default();
         let names = self.sections.iter().skip(1);
         let mut path: Vec<_> = names.map(|section| section.name.clone()).collect();
         let Some(section) = self.sections.last_mut() else {
@@ -186,7 +183,19 @@ impl SmokepingFile {
             return;
         }
         let name = host.as_ref().and_then(|_| path.pop()).unwrap_or_default();
-        let group = self.group(&path);
+        let mut group_name = if path.is_empty() {
+            "smokeping".to_owned()
+        } else {
+            path.join(".")
+        };
+        // One host can be pinged in several ways, each in a group of its own.
+        if let Some(probe) = probe
+            .as_ref()
+            .filter(|_| ping.as_ref().is_some_and(|ping| *ping != usual))
+        {
+            group_name = format!("{group_name}-{probe}");
+        }
+        let group = self.group(&group_name, ping.as_ref().unwrap_or(&usual));
         for other in others {
             group.note(format!("not imported: {other}"));
         }
@@ -194,50 +203,27 @@ impl SmokepingFile {
             return;
         };
         match probe {
-            Some(probe) if kind == Probe::Other => {
+            Some(probe) if ping.is_none() => {
                 group.note(format!("not imported: {name}: probe = {probe}"));
             }
             // Hosts that report their address themselves, and graphs of several hosts.
             _ if host.starts_with("DYNAMIC") || host.starts_with('/') => {
                 group.note(format!("not imported: {name}: host = {host}"));
             }
-            _ if kind == Probe::Ping6 && is_name(&host) => add_by_ipv6(&host, group),
             _ => group.add(&host, Some(&name), &Labels::new()),
         }
     }
 
-    /// Returns the group of the hosts in a section.
-    fn group(&mut self, path: &[String]) -> &mut ImportedGroup {
-        let name = match path {
-            [] => "smokeping".to_owned(),
-            _ => path.join("."),
-        };
+    /// Returns the group with this name, whose hosts are pinged in this way.
+    fn group(&mut self, name: &str, ping: &Ping) -> &mut ImportedGroup {
         let known = self.groups.iter().position(|group| group.name == name);
         let number = known.unwrap_or_else(|| {
-            self.groups.push(ImportedGroup::new(&name));
+            let mut group = ImportedGroup::new(name);
+            (group.settings, group.dscp) = (ping.settings(), ping.dscp);
+            self.groups.push(group);
             self.groups.len() - 1
         });
         &mut self.groups[number]
-    }
-}
-
-fn is_name(host: &str) -> bool {
-    address::parse(host).is_ok_and(|parsed| matches!(parsed.kind, AddressKind::Name(_)))
-}
-
-/// Adds the IPv6 addresses of a name. As a target, the name would be pinged by IPv4 if it has an A record.
-fn add_by_ipv6(host: &str, group: &mut ImportedGroup) {
-    if group.lists.is_empty() {
-        let rule = "{source_labels: [__meta_dns_name], target_label: host}".to_owned();
-        group.lists = vec![
-            ("dns_sd_configs", Vec::new()),
-            ("relabel_configs", vec![rule]),
-        ];
-    }
-    let (_, lists) = &mut group.lists[0];
-    let list = format!("{{names: [{}], type: AAAA}}", quoted(host));
-    if !lists.contains(&list) {
-        lists.push(list);
     }
 }
 
@@ -283,6 +269,7 @@ mod tests {
 ++ Large
 ++ Six
 protocol = 6
+sourceaddress = 2001:db8::9
 + Curl
 ++ FPingOfWeb
 *** Targets ***
@@ -302,12 +289,13 @@ host d.example.org";
         let written: String = groups.iter().map(ToString::to_string).collect();
         let expected = "  - name: smokeping
     # not imported: C: probe = FPingOfWeb
-    dns_sd_configs:
-      - {names: [a.example.org], type: AAAA}
-    relabel_configs:
-      - {source_labels: [__meta_dns_name], target_label: host}
     targets:
       - {name: A, address: a.example.org}
+  - name: smokeping-Six
+    address_family: ipv6
+    source_address: '2001:db8::9'
+    targets:
+      - {name: B, address: a.example.org}
   # D: not imported: host d.example.org
 ";
         assert_eq!(written, expected);

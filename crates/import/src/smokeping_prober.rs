@@ -11,7 +11,7 @@ use heartprobe_yaml::{
 
 use super::{
     document,
-    output::{ImportedGroup, TIMEOUT, on_one_line, texts},
+    output::{ImportedGroup, TIMEOUT, on_one_line, read_tos, texts},
 };
 
 /// The keys of an item of `targets`.
@@ -84,6 +84,15 @@ fn read_group(
                 group.dscp = tos >> 2;
             }
             _ if is_usual(key, text(node, &path, problems)?) => {}
+            "source" => group.settings.push(("source_address", on_one_line(node))),
+            "network"
+                if let Some(version @ ("4" | "6")) =
+                    text(node, &path, problems)?.strip_prefix("ip") =>
+            {
+                group
+                    .settings
+                    .push(("address_family", format!("ipv{version}")));
+            }
             _ => group.note(format!("not imported: {key}: {}", on_one_line(node))),
         }
     }
@@ -97,16 +106,6 @@ fn is_usual(key: &str, value: &str) -> bool {
         "size" => value == "56",
         _ => value.is_empty(),
     }
-}
-
-/// Reads a number that may be hexadecimal or binary.
-fn read_tos(value: &str) -> Option<u8> {
-    let (digits, radix) = match value.get(..2) {
-        Some("0x") => (&value[2..], 16),
-        Some("0b") => (&value[2..], 2),
-        _ => (value, 10),
-    };
-    u8::from_str_radix(digits, radix).ok()
 }
 
 #[cfg(test)]
@@ -132,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn tos_becomes_the_dscp_if_all_hosts_have_the_same() {
+    fn tos_becomes_the_dscp_of_all_groups_or_of_its_own() {
         let file = Path::new("smokeping_prober.yml");
         let import = |first: &str, second: &str| {
             let text = format!(
@@ -143,13 +142,13 @@ mod tests {
         };
         let same = import("184", "0xb8");
         assert!(
-            same.starts_with("dscp: 46\n") && !same.contains("# not imported: dscp"),
+            same.starts_with("dscp: 46\n") && !same.contains("    dscp"),
             "{same}"
         );
         let different = import("0b0", "184");
         assert!(different.starts_with("defaults:"), "{different}");
         assert!(
-            different.contains("# not imported: dscp: 46: "),
+            different.matches("    dscp: ").count() == 1 && different.contains("    dscp: 46\n"),
             "{different}"
         );
     }

@@ -1,11 +1,17 @@
 defaults: {probe: icmp, timeout: 4s, late_after: 4s}
 groups:
-  # prometheus: not imported: targets that are not pinged
-  # node: not imported: targets that are not pinged
-  # process: not imported: targets that are not pinged
-  # mail: not imported: targets that are not pinged
-  # pods: not imported: targets that are not pinged
-  # website: not imported: targets that are not pinged
+  # prometheus: not imported: targets without an icmp, tcp or http module
+  # node: not imported: targets without an icmp, tcp or http module
+  # process: not imported: targets without an icmp, tcp or http module
+  # mail: not imported: targets without an icmp, tcp or http module
+  # pods: not imported: targets without an icmp, tcp or http module
+  - name: website
+    # not imported: timeout: 5s: at most 4s
+    probe: http
+    targets:
+      - 'https://www.example.org'
+      - 'https://www.example.org/shop'
+      - {name: 'example.org:8080/healthz', address: 'http://example.org:8080/healthz'}
   - name: routers
     # not imported: timeout: 5s: at most 4s
     file_sd_configs:
@@ -14,7 +20,6 @@ groups:
       - {address: 192.0.2.1, labels: {site: ams}}
       - {address: gate.example.org, labels: {site: ams}}
   - name: by_label
-    # not imported: targets that are not pinged
     # not imported: payload_size: 1400
     # not imported: timeout: 9s500ms: at most 4s
     file_sd_configs:
@@ -26,8 +31,43 @@ groups:
       - {source_labels: [__param_module], regex: 'icmp|icmp_large', action: keep}
     targets:
       - 192.0.2.3
+  - name: by_label-http_2xx
+    # not imported: timeout: 5s: at most 4s
+    probe: http
+    file_sd_configs:
+      - {files: ['/etc/prometheus/targets/*.json']}
+    relabel_configs:
+      - {source_labels: [module], target_label: __param_module}
+      - {regex: module, action: labeldrop}
+      - {source_labels: [name], target_label: target}
+      - {source_labels: [__param_module], regex: 'http_2xx|', action: keep}
+      - {source_labels: [__address__], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: __address__}
+    targets:
+      - 'https://example.org'
+  - name: by_label-postgresql
+    # not imported: query_response: [{send: 'AAAACATSFi8='}, {expect_bytes: S}]
+    # not imported: timeout: 9s500ms: at most 4s
+    probe: tcp
+    file_sd_configs:
+      - {files: ['/etc/prometheus/targets/*.json']}
+    relabel_configs:
+      - {source_labels: [module], target_label: __param_module}
+      - {regex: module, action: labeldrop}
+      - {source_labels: [name], target_label: target}
+      - {source_labels: [__param_module], regex: postgresql, action: keep}
+  - name: by_label-tcp_connect
+    # not imported: timeout: 9s500ms: at most 4s
+    probe: tcp
+    address_family: prefer-ipv6
+    source_address: '2001:db8::53'
+    file_sd_configs:
+      - {files: ['/etc/prometheus/targets/*.json']}
+    relabel_configs:
+      - {source_labels: [module], target_label: __param_module}
+      - {regex: module, action: labeldrop}
+      - {source_labels: [name], target_label: target}
+      - {source_labels: [__param_module], regex: tcp_connect, action: keep}
   - name: by_parameter
-    # not imported: targets that are not pinged
     # not imported: payload_size: 1400
     # not imported: timeout: 9s500ms: at most 4s
     file_sd_configs:
@@ -36,3 +76,40 @@ groups:
       - {source_labels: [__param_module], regex: 'icmp|icmp_large', action: keep}
     targets:
       - 192.0.2.4
+  - name: by_parameter-http_2xx
+    # not imported: timeout: 5s: at most 4s
+    probe: http
+    file_sd_configs:
+      - {files: ['/etc/prometheus/targets/*.json']}
+    relabel_configs:
+      - {source_labels: [__param_module], regex: 'http_2xx|', action: keep}
+      - {source_labels: [__address__], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: __address__}
+    targets:
+      - 'https://example.org'
+  - name: by_parameter-postgresql
+    # not imported: query_response: [{send: 'AAAACATSFi8='}, {expect_bytes: S}]
+    # not imported: timeout: 9s500ms: at most 4s
+    probe: tcp
+    file_sd_configs:
+      - {files: ['/etc/prometheus/targets/*.json']}
+    relabel_configs:
+      - {source_labels: [__param_module], regex: postgresql, action: keep}
+  - name: by_parameter-tcp_connect
+    # not imported: timeout: 9s500ms: at most 4s
+    probe: tcp
+    address_family: prefer-ipv6
+    source_address: '2001:db8::53'
+    file_sd_configs:
+      - {files: ['/etc/prometheus/targets/*.json']}
+    relabel_configs:
+      - {source_labels: [__param_module], regex: tcp_connect, action: keep}
+  - name: ssh
+    # not imported: gate.example.org: it has no port
+    # not imported: timeout: 9s500ms: at most 4s
+    probe: tcp
+    address_family: prefer-ipv6
+    source_address: '2001:db8::53'
+    targets:
+      - 'gate.example.org:22'
+      - 'gate.example.org:2222'
+  # forms: not imported: targets of module http_post_2xx, which needs method: POST

@@ -16,3 +16,9 @@ modules:
       query_response:
         - send: !!binary AAAACATSFi8=
         - expect_bytes: S
+  tcp_connect:
+    prober: tcp
+    tcp: {preferred_ip_protocol: ip6, source_ip_address: '2001:db8::53'}
+  http_post_2xx:
+    prober: http
+    http: {method: POST}

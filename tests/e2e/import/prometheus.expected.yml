@@ -20,3 +20,5 @@ groups:
   # routers: not imported: targets that an exporter probes
   # by_label: not imported: targets that an exporter probes
   # by_parameter: not imported: targets that an exporter probes
+  # ssh: not imported: targets that an exporter probes
+  # forms: not imported: targets that an exporter probes

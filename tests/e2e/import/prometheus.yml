@@ -37,7 +37,7 @@ scrape_configs:
     metrics_path: /probe
     params: {module: [http_2xx]}
     static_configs:
-      - targets: ['https://www.example.org']
+      - targets: ['https://www.example.org', 'https://www.example.org/shop', 'example.org:8080/healthz']
     relabel_configs: &blackbox
       - source_labels: [__address__]
         target_label: __param_target
@@ -81,4 +81,18 @@ scrape_configs:
         labels: {__param_module: http_2xx}
     file_sd_configs:
       - files: [targets/*.json]
+    relabel_configs: *blackbox
+
+  - job_name: ssh
+    metrics_path: /probe
+    params: {module: [tcp_connect]}
+    static_configs:
+      - targets: ['gate.example.org:22', 'gate.example.org:2222', gate.example.org]
+    relabel_configs: *blackbox
+
+  - job_name: forms
+    metrics_path: /probe
+    params: {module: [http_post_2xx]}
+    static_configs:
+      - targets: ['https://www.example.org/form']
     relabel_configs: *blackbox

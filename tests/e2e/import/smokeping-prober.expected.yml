@@ -12,10 +12,10 @@ groups:
       - core-2.example.org
   - name: smokeping-2
     # not imported: answers after 900ms
-    # not imported: source: 192.0.2.53
-    # not imported: network: ip4
     interval: 1s
     timeout: 900ms
     late_after: 900ms
+    source_address: 192.0.2.53
+    address_family: ipv4
     targets:
       - 198.51.100.9

@@ -10,11 +10,11 @@ groups:
     # not imported: Both: host = /Europe/Amsterdam /Asia/Tokyo
     targets:
       - {name: Amsterdam, address: ams.example.org}
-  - name: Asia
-    dns_sd_configs:
-      - {names: [sel.example.org], type: AAAA}
-    relabel_configs:
-      - {source_labels: [__meta_dns_name], target_label: host}
+  - name: Asia-FPing6
+    address_family: ipv6
     targets:
       - {name: Tokyo, address: '2001:db8:81::1'}
+      - {name: Seoul6, address: sel.example.org}
+  - name: Asia
+    targets:
       - {name: Seoul, address: sel.example.org}
