@@ -8,6 +8,7 @@ mod aims;
 mod api;
 mod bare;
 mod beats;
+mod connections;
 mod cost;
 mod counts;
 mod fleet;
@@ -60,6 +61,7 @@ struct Plan {
 }
 
 const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|outage|incidents|history|report|rtt|scrape|beats|flood|agent|mesh|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|connections|outage|incidents|history|report|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability";
 
@@ -157,6 +159,7 @@ const PARTS: [&str; 18] = [
     "rate",
     "probers",
     "peers",
+    "connections",
     "outage",
     "incidents",
     "history",
@@ -227,14 +230,23 @@ fn main() -> ExitCode {
         eprintln!("error: {}: {error}", path.display());
         return ExitCode::FAILURE;
     }
+    run_other_parts(&plan, baseline);
+    ExitCode::SUCCESS
+}
+
+/// Measures the parts that add nothing to the plot.
+fn run_other_parts(plan: &Plan, baseline: Baseline) {
     if plan.has("probers") && plan.is_full() {
-        probers::run(&plan);
+        probers::run(plan);
+    }
+    if plan.has("connections") && plan.is_full() {
+        connections::run(plan);
     }
     if plan.has("outage") {
-        outage::run(&plan);
+        outage::run(plan);
     }
     if plan.has("incidents") && plan.is_full() {
-        incidents::run(&plan);
+        incidents::run(plan);
     }
     if plan.has("report") && plan.is_full() {
         report::run();
@@ -243,19 +255,19 @@ fn main() -> ExitCode {
         history::run();
     }
     if plan.has("rtt") {
-        rtt::run(&plan);
+        rtt::run(plan);
     }
     if plan.has("scrape") {
-        scrape::run(&plan);
+        scrape::run(plan);
     }
     if plan.has("beats") {
-        beats::run(&plan, baseline);
+        beats::run(plan, baseline);
     }
     if plan.has("flood") {
-        flood::run(&plan);
+        flood::run(plan);
     }
     if plan.has("agent") {
-        agent::run(&plan);
+        agent::run(plan);
     }
     if plan.has("mesh") && plan.is_full() {
         mesh::run(&plan);
@@ -264,7 +276,7 @@ fn main() -> ExitCode {
         million::run();
     }
     if plan.has("restart") && plan.is_full() {
-        restart::run(&plan);
+        restart::run(plan);
     }
     if plan.has("api") && plan.is_full() {
         api::run();
@@ -273,7 +285,6 @@ fn main() -> ExitCode {
         page::run();
     }
     if plan.has("cluster") {
-        against::run_cluster(&plan);
+        against::run_cluster(plan);
     }
-    ExitCode::SUCCESS
 }

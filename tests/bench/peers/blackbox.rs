@@ -1,9 +1,9 @@
-//! `blackbox_exporter`: pings a target when it is asked to, once.
+//! `blackbox_exporter`: probes a target when it is asked to, once.
 
 use std::{
     fs,
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
-    net::{Ipv4Addr, SocketAddr, TcpStream},
+    net::{SocketAddr, TcpStream},
     sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     thread,
     time::{Duration, Instant},
@@ -19,7 +19,13 @@ use crate::{
 
 pub const PROGRAM: &str = "prometheus-blackbox-exporter";
 
-const CONFIG: &str = "modules: {icmp: {prober: icmp, timeout: 900ms}}\n";
+/// How it probes.
+pub struct Module<'a> {
+    /// The keys of the module besides its timeout.
+    pub keys: &'a str,
+    /// What stands before and after a host in the target.
+    pub around: [&'a str; 2],
+}
 
 /// As many ask at a time: at 1,000 targets a probe may then take 32 ms.
 const WORKERS: usize = 32;
@@ -35,12 +41,31 @@ struct Asked {
     stop: AtomicBool,
 }
 
-/// Asks it for so many targets once a second each.
+/// Has it ping so many targets once a second each.
 pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, String> {
+    let module = Module {
+        keys: "prober: icmp",
+        around: ["", ""],
+    };
+    measure_module(fleet, &module, targets, window)
+}
+
+/// The same with any module.
+pub fn measure_module(
+    fleet: &Fleet,
+    module: &Module<'_>,
+    targets: u32,
+    window: Duration,
+) -> Result<Line, String> {
+    let config = format!("modules: {{bench: {{timeout: 900ms, {}}}}}\n", module.keys);
     let file = NamedTempFile::new().map_err(|error| error.to_string())?;
-    fs::write(file.path(), CONFIG).map_err(|error| error.to_string())?;
+    fs::write(file.path(), config).map_err(|error| error.to_string())?;
     let exporter = Exporter::start(fleet, PROGRAM, file.path(), 9115)?;
-    let hosts: Vec<_> = blocks(targets).into_iter().flat_map(Block::hosts).collect();
+    let ([before, after], hosts) = (
+        module.around,
+        blocks(targets).into_iter().flat_map(Block::hosts),
+    );
+    let hosts: Vec<_> = hosts.map(|host| format!("{before}{host}{after}")).collect();
     let asked = Asked::default();
     let workers = WORKERS.min(hosts.len());
     let line = thread::scope(|scope| {
@@ -48,7 +73,7 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
         for worker in 0..workers {
             let share: Vec<_> = hosts
                 .iter()
-                .copied()
+                .map(String::as_str)
                 .enumerate()
                 .skip(worker)
                 .step_by(workers)
@@ -80,7 +105,7 @@ impl Asked {
     fn ask(
         &self,
         mut connection: Connection,
-        share: &[(usize, Ipv4Addr)],
+        share: &[(usize, &str)],
         hosts: usize,
         begin: Instant,
     ) -> io::Result<()> {
@@ -114,9 +139,9 @@ impl Connection {
     }
 
     /// Returns whether this host answers.
-    fn probe(&mut self, host: Ipv4Addr) -> io::Result<bool> {
+    fn probe(&mut self, host: &str) -> io::Result<bool> {
         let request =
-            format!("GET /probe?module=icmp&target={host} HTTP/1.1\r\nHost: exporter\r\n\r\n");
+            format!("GET /probe?module=bench&target={host} HTTP/1.1\r\nHost: exporter\r\n\r\n");
         self.0.get_mut().write_all(request.as_bytes())?;
         let mut length = 0;
         let mut line = String::new();
