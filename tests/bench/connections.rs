@@ -26,7 +26,7 @@ struct Kind {
     /// How many targets heartprobe probes every 5 s, and with which keys.
     targets: u32,
     keys: &'static str,
-    /// How many the peer probes each second: as many as half a core allows. `CA` stands for the file of the certificate.
+    /// How many the peer probes each second: less than a core's worth. `CA` stands for the file of the certificate.
     peer_targets: u32,
     peer: Module<'static>,
 }
@@ -57,9 +57,9 @@ const KINDS: [Kind; 3] = [
     Kind {
         name: "HTTPS",
         port: 443,
-        targets: 2_000,
+        targets: 500,
         keys: "probe: http, http: {tls_config: {ca_file: CA, server_name: 127.0.0.1}}",
-        peer_targets: 200,
+        peer_targets: 100,
         peer: Module {
             keys: "prober: http, http: {tls_config: {ca_file: CA, server_name: 127.0.0.1}}",
             around: ["https://", "/"],

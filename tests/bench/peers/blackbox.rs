@@ -143,17 +143,39 @@ impl Connection {
         let request =
             format!("GET /probe?module=bench&target={host} HTTP/1.1\r\nHost: exporter\r\n\r\n");
         self.0.get_mut().write_all(request.as_bytes())?;
-        let mut length = 0;
+        let mut length = None;
         let mut line = String::new();
         while self.0.read_line(&mut line)? > 2 {
             if let Some(value) = line.to_ascii_lowercase().strip_prefix("content-length:") {
-                length = value.trim().parse().map_err(io::Error::other)?;
+                length = Some(value.trim().parse().map_err(io::Error::other)?);
             }
             line.clear();
         }
-        let mut body = vec![0; length];
-        self.0.read_exact(&mut body)?;
+        let body = match length {
+            Some(length) => self.read(length)?,
+            None => self.read_chunks()?,
+        };
         let body = String::from_utf8_lossy(&body);
         Ok(body.lines().any(|line| line == "probe_success 1"))
+    }
+
+    fn read(&mut self, length: usize) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; length];
+        self.0.read_exact(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    /// Reads a body that comes in chunks, as the longer one of an HTTP probe does.
+    fn read_chunks(&mut self) -> io::Result<Vec<u8>> {
+        let mut body = Vec::new();
+        loop {
+            let mut line = String::new();
+            self.0.read_line(&mut line)?;
+            let length = usize::from_str_radix(line.trim(), 16).map_err(io::Error::other)?;
+            body.extend(&self.read(length + "\r\n".len())?[..length]);
+            if length == 0 {
+                return Ok(body);
+            }
+        }
     }
 }
