@@ -51,6 +51,7 @@ fn send_advice(errno: i32) -> &'static str {
         libc::ENETUNREACH | libc::EHOSTUNREACH => {
             "this machine has no route there, or not the group's source_address"
         }
+        libc::EADDRNOTAVAIL => "this machine has no address to send from on that way",
         libc::ENETDOWN | libc::ENODEV => "the interface is down",
         libc::EPERM if Conntrack::read().is_some_and(Conntrack::is_full) => {
             "the conntrack table of this machine is full; exempt pings by a notrack rule, or raise net.netfilter.nf_conntrack_max"

@@ -40,10 +40,14 @@ fn index_of(interface: &str) -> io::Result<u32> {
 
 /// Returns whether an interface is a VRF, or in one, from which UDP does not reach sockets that are bound to no VRF.
 pub fn is_deaf_to_udp(interface: &str) -> bool {
-    let has_line = |file: &str, line| {
-        fs::read_to_string(file).is_ok_and(|text| text.lines().any(|own| own == line))
+    // A bond is a master, too, but it has ARP.
+    const VRF: i32 = libc::IFF_MASTER | libc::IFF_NOARP;
+    let read = |file: &str| fs::read_to_string(file).unwrap_or_default();
+    let is_vrf = |file| {
+        let flags = read(&format!("/sys/class/net/{interface}/{file}"));
+        i32::from_str_radix(flags.trim().trim_start_matches("0x"), 16)
+            .is_ok_and(|flags| flags & VRF == VRF)
     };
-    let is_vrf = |file| has_line(&format!("/sys/class/net/{interface}/{file}"), "DEVTYPE=vrf");
-    (is_vrf("uevent") || is_vrf("master/uevent"))
-        && has_line("/proc/sys/net/ipv4/udp_l3mdev_accept", "0")
+    (is_vrf("flags") || is_vrf("master/flags"))
+        && read("/proc/sys/net/ipv4/udp_l3mdev_accept").trim() == "0"
 }
