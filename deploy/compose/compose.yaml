@@ -1,0 +1,49 @@
+# A monitor, Prometheus with the alert rules, and Grafana with the dashboards: docs/install.md
+# List your hosts in config/heartprobe.yml, then:  docker compose up --detach
+# The three web ports are open to this machine alone. Grafana's first login is admin, admin.
+name: heartprobe
+
+services:
+  monitor:
+    # Built from the sources, unless HEARTPROBE_IMAGE names an image that you have.
+    image: ${HEARTPROBE_IMAGE:-localhost/heartprobe}
+    build: {context: ../.., dockerfile: Containerfile}
+    command: [run, --web.listen-address, ":9862", --web.external-url, "${HEARTPROBE_URL:-http://127.0.0.1:9862}"]
+    restart: unless-stopped
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    # ICMP without privileges, for the image's group.
+    sysctls: {net.ipv4.ping_group_range: 65532 65532}
+    ports:
+      - 127.0.0.1:9862:9862
+      - 4863:4863/udp           # heartbeats of agents
+    volumes:
+      # The folder and not the file, which editors replace.
+      - ./config:/etc/heartprobe:ro
+      - monitor:/var/lib/heartprobe
+
+  prometheus:
+    image: prom/prometheus:v3.5.0
+    restart: unless-stopped
+    ports: ["127.0.0.1:9090:9090"]
+    volumes:
+      - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ../prometheus/heartprobe.rules.yml:/etc/prometheus/heartprobe.rules.yml:ro
+      - prometheus:/prometheus
+
+  grafana:
+    image: grafana/grafana:12.1.0
+    restart: unless-stopped
+    ports: ["127.0.0.1:3000:3000"]
+    volumes:
+      - ./datasource.yml:/etc/grafana/provisioning/datasources/heartprobe.yml:ro
+      - ../grafana/dashboards:/etc/grafana/provisioning/dashboards:ro
+      # Without an Alertmanager, it is Grafana that notifies: add a contact point there.
+      - ../grafana/alerting:/etc/grafana/provisioning/alerting:ro
+      - grafana:/var/lib/grafana
+
+volumes:
+  monitor:
+  prometheus:
+  grafana:

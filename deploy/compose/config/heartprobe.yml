@@ -1,0 +1,13 @@
+# The monitor's configuration: docs/configuration.md
+# After a change, restart the container.
+
+# For agents, put the fleet's key beside this file, readable by user 65532.
+#keys: {current: key}
+
+groups:
+  - name: hosts
+    probe: icmp
+    targets:
+      - 127.0.0.1         # the monitor's own container
+#      - web-1.example.org
+#      - 198.51.100.0/24

@@ -1,0 +1,1 @@
+../../../prometheus/heartprobe.rules.yml
