@@ -11,8 +11,10 @@ mod check_kernel;
 mod cluster;
 mod demo;
 mod events;
+mod extract;
 mod generate;
 mod guard;
+mod health;
 mod incidents;
 mod init;
 mod jobs;
@@ -55,6 +57,7 @@ struct Cli {
 enum HeartprobeCommand {
     Init(init::InitArgs),
     Import(heartprobe_import::ImportArgs),
+    Extract(extract::ExtractArgs),
     Run(run::RunArgs),
     Reflect(reflect::ReflectArgs),
     Agent(agent::AgentArgs),
@@ -73,6 +76,7 @@ enum HeartprobeCommand {
     Events(events::EventsArgs),
     Report(report::ReportArgs),
     Ask(ask::AskArgs),
+    Health(health::HealthArgs),
     Ping(ping::PingArgs),
     CheckConfig(check_config::CheckConfigArgs),
     CheckKernel(check_kernel::CheckKernelArgs),
@@ -101,6 +105,7 @@ impl Cli {
         match self.command {
             HeartprobeCommand::Init(args) => args.run(),
             HeartprobeCommand::Import(args) => args.run(),
+            HeartprobeCommand::Extract(args) => args.run(),
             HeartprobeCommand::Run(args) => args.run(),
             HeartprobeCommand::Reflect(args) => args.run(),
             HeartprobeCommand::Agent(args) => args.run(),
@@ -119,6 +124,7 @@ impl Cli {
             HeartprobeCommand::Events(args) => args.run(),
             HeartprobeCommand::Report(args) => args.run(),
             HeartprobeCommand::Ask(args) => args.run(),
+            HeartprobeCommand::Health(args) => args.run(),
             HeartprobeCommand::Ping(args) => args.run(),
             HeartprobeCommand::CheckConfig(args) => args.run(),
             HeartprobeCommand::CheckKernel(args) => args.run(),

@@ -137,11 +137,15 @@ fn manifests_run_the_agent_and_report_readiness() {
         let mut probe = Process::start(&net.monitor, &mut probe);
         probe.exit(RUN).success()
     };
+    // The image's health check is about the monitor, not about its hosts.
+    let health = || Process::start(&net.monitor, heartprobe().arg("health")).exit(RUN);
     assert!(is_ready());
     drop(agent);
     daemon.until_state(HOST, State::Dead);
     assert!(!is_ready());
+    assert_eq!(health().code(), Some(0));
     drop(daemon);
+    assert_eq!(health().code(), Some(1));
     assert!(
         poll(RUN, || is_ready().then_some(())).is_some(),
         "no monitor is no reason"

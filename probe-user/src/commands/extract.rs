@@ -1,0 +1,175 @@
+//! `heartprobe extract`.
+
+use std::{
+    borrow::Cow,
+    fs, io,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
+
+use anyhow::{Context as _, bail};
+use heartprobe_sys::stdout;
+
+/// The files of `deploy/`, as path and text; `build.rs` lists them.
+const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/deploy.rs"));
+
+/// Where the shipped units expect the program.
+const PROGRAM: &str = "/usr/bin/heartprobe";
+
+/// Write out the shipped alert rules, dashboards, systemd units and examples
+///
+/// They are the folder deploy of this version's sources, which also has the compose file, the Helm chart and the Ansible role. If
+/// a file exists with other content, nothing is written without --force.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  heartprobe extract deploy
+  heartprobe extract deploy --force --program /usr/local/bin/heartprobe")]
+pub struct ExtractArgs {
+    /// The folder for the files; it is created
+    #[arg(value_name = "FOLDER")]
+    folder: PathBuf,
+
+    /// The program that the units start. Their sandbox hides home folders
+    #[arg(long, value_name = "PATH", default_value = PROGRAM, value_parser = parse_program)]
+    program: String,
+
+    /// Overwrite files that differ, as after an upgrade
+    #[arg(long)]
+    force: bool,
+}
+
+impl ExtractArgs {
+    /// Runs the command.
+    pub fn run(self) -> anyhow::Result<ExitCode> {
+        self.write()?;
+        let (count, folder, program) = (FILES.len(), self.folder.display(), &self.program);
+        stdout::print(format_args!(
+            "wrote {count} files to {folder}:\n  \
+             *.service     systemd units, which start {program}\n  \
+             prometheus/   alert rules\n  \
+             grafana/      dashboards, data source and alert rules\n\
+             docs/install.md describes the rest.\n"
+        ))?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn write(&self) -> anyhow::Result<()> {
+        let files = FILES.iter();
+        let files: Vec<_> = files
+            .map(|(name, text)| (self.folder.join(name), self.adapt(name, text)))
+            .collect();
+        if !self.force {
+            let mut changed = Vec::new();
+            for (path, text) in &files {
+                if differs(path, text).with_context(|| format!("reading {}", path.display()))? {
+                    changed.push(path.display().to_string());
+                }
+            }
+            if !changed.is_empty() {
+                bail!(
+                    "nothing was written, because these files differ from the shipped ones: {}; choose another folder, or \
+                     overwrite them with --force",
+                    changed.join(", ")
+                );
+            }
+        }
+        for (path, text) in &files {
+            let folder = path.parent().unwrap_or(&self.folder);
+            fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
+            fs::write(path, text.as_bytes())
+                .with_context(|| format!("writing {}", path.display()))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the text of a file for this installation.
+    fn adapt<'a>(&self, name: &str, text: &'a str) -> Cow<'a, str> {
+        if name.ends_with(".service") {
+            text.replace(PROGRAM, &self.program).into()
+        } else {
+            text.into()
+        }
+    }
+}
+
+/// Returns whether a file exists with another text.
+fn differs(path: &Path, text: &str) -> io::Result<bool> {
+    match fs::read(path) {
+        Ok(found) => Ok(found != text.as_bytes()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// Reads `--program`: a path that systemd can start as it stands.
+fn parse_program(text: &str) -> Result<String, &'static str> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+".contains(c);
+    if !text.starts_with('/') || !text.chars().all(is_plain) {
+        return Err("expected an absolute path of letters, digits and / . _ - +");
+    }
+    if text.starts_with("/home/") || text.starts_with("/root/") {
+        return Err("the units cannot see home folders; copy the program to /usr/local/bin");
+    }
+    Ok(text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn extract(folder: &Path, program: &str, force: bool) -> anyhow::Result<()> {
+        let args = ExtractArgs {
+            folder: folder.to_owned(),
+            program: program.to_owned(),
+            force,
+        };
+        args.write()
+    }
+
+    #[test]
+    fn extracted_files_are_those_of_the_repository() {
+        let folder = tempfile::tempdir().unwrap();
+        extract(folder.path(), PROGRAM, false).unwrap();
+        let diff = std::process::Command::new("diff")
+            .args(["--recursive", "--exclude=debian", "--exclude=copyright"])
+            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy"))
+            .arg(folder.path())
+            .output()
+            .unwrap();
+        let differences = String::from_utf8_lossy(&diff.stdout);
+        assert!(diff.status.success(), "see build.rs: {differences}");
+    }
+
+    #[test]
+    fn edited_file_is_overwritten_only_by_force() {
+        let folder = tempfile::tempdir().unwrap();
+        let [edited, removed] =
+            ["prometheus/heartprobe.rules.yml", "agent.yml"].map(|name| folder.path().join(name));
+        extract(folder.path(), PROGRAM, false).unwrap();
+        extract(folder.path(), PROGRAM, false).expect("the same files are no conflict");
+        fs::write(&edited, "mine").unwrap();
+        fs::remove_file(&removed).unwrap();
+
+        let error = extract(folder.path(), PROGRAM, false).unwrap_err();
+        assert!(error.to_string().contains("heartprobe.rules.yml; choose"));
+        assert_eq!(fs::read(&edited).unwrap(), b"mine");
+        assert!(!removed.exists());
+
+        extract(folder.path(), PROGRAM, true).unwrap();
+        assert!(fs::read_to_string(&edited).unwrap().contains("alert:"));
+    }
+
+    #[test]
+    fn units_start_the_named_program() {
+        let folder = tempfile::tempdir().unwrap();
+        extract(folder.path(), "/opt/heartprobe", false).unwrap();
+        let unit = fs::read_to_string(folder.path().join("heartprobe-agent.service")).unwrap();
+        assert!(
+            unit.contains("\nExecStart=/opt/heartprobe agent "),
+            "{unit}"
+        );
+        for bad in ["heartprobe", "/a b", "/a%h", "/home/ann/.cargo/bin/a"] {
+            assert!(parse_program(bad).is_err(), "{bad}");
+        }
+    }
+}
