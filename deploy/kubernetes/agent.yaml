@@ -1,5 +1,5 @@
 # An agent on each node: it answers pings, checks what runs on the node, and sends heartbeats for what works. docs/kubernetes.md
-# describes how to install it. Change the image, and the monitors.
+# describes how to create the key's Secret. Change the image, and the monitors.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -37,7 +37,7 @@ spec:
       terminationGracePeriodSeconds: 5
       containers:
         - name: agent
-          image: registry.example.org/heartprobe:0.1.0
+          image: REGISTRY/heartprobe:TAG
           args: [agent, --config.file, /etc/heartprobe/agent.yml, --web.listen-address, "127.0.0.1:9863"]
           # An agent that hangs is restarted. It does not depend on the monitors.
           livenessProbe:
@@ -46,6 +46,8 @@ spec:
             requests: {cpu: 10m, memory: 16Mi}
             limits: {memory: 64Mi}
           securityContext:
+            # The key and the folder of the socket belong to root.
+            runAsUser: 0
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}

@@ -13,14 +13,15 @@ spec:
     spec:
       containers:
         - name: shop
-          image: registry.example.org/shop:1.0.0
+          image: REGISTRY/shop:TAG
           # Kubernetes' own probes: is this container alive, and can it serve?
           livenessProbe:
             httpGet: {port: 8080, path: /health}
           readinessProbe:
             httpGet: {port: 8080, path: /ready}
         - name: node
-          image: registry.example.org/heartprobe:0.1.0
+          # One with a shell: docker build --file Containerfile --build-arg BASE=debian:12-slim .
+          image: REGISTRY/heartprobe:TAG
           # Process 1 ignores SIGTERM unless it has a handler, and would delay the pod's end by the whole grace period.
           command: [sh, -c, 'trap "exit 0" TERM; sleep infinity & wait']
           env:

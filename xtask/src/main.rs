@@ -2,6 +2,8 @@
 //! package | pictures`.
 #![forbid(unsafe_code)]
 
+mod apt;
+mod architecture;
 mod bench;
 mod dashboards;
 #[path = "../../probe-ebpf/digest.rs"]
@@ -63,12 +65,8 @@ enum XtaskCommand {
         #[arg(long)]
         check: bool,
     },
-    /// Builds a package for Debian
-    Package {
-        /// Build a tarball for any Linux instead, with a static program (needs rustup's musl target)
-        #[arg(long)]
-        tarball: bool,
-    },
+    /// Builds Debian packages, static programs and tarballs for amd64 and arm64, the container image and the Helm chart
+    Package(package::PackageOptions),
     /// Draws the pictures of the documentation from real runs (needs root; some five minutes)
     Pictures,
     /// Simulates monitors with their fleets in virtual time, and compares every verdict with the truth
@@ -82,7 +80,7 @@ enum XtaskCommand {
         /// Run one part, without setup
         #[arg(long, value_enum)]
         only: Option<test::TestPart>,
-        /// Add the soak, all kernels, the package and the check of dependencies
+        /// Add the soak, all kernels, the packages, cargo install and the check of dependencies
         #[arg(long)]
         full: bool,
     },
@@ -114,7 +112,7 @@ fn run() -> Result<()> {
             }
             Ok(())
         }
-        XtaskCommand::Package { tarball } => package::run(&root, tarball),
+        XtaskCommand::Package(options) => package::run(&root, &options).map(drop),
         XtaskCommand::Pictures => pictures::run(&root),
         XtaskCommand::Simulate(options) => simulate::run(&root, &options),
         XtaskCommand::Soak(options) => soak::run(&root, &options),

@@ -4,7 +4,7 @@ use std::{
     env,
     ffi::OsStr,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::{Child, Command, ExitStatus, Stdio},
     thread,
     time::{Duration, Instant},
 };
@@ -40,18 +40,24 @@ pub fn run_within(command: &mut Command, limit: Duration) -> Result<()> {
     let mut child = command
         .spawn()
         .with_context(|| format!("run {}", name(command)))?;
+    let status = wait_within(&mut child, &name(command), limit)?;
+    if !status.success() {
+        bail!("{} ended with {status}", name(command));
+    }
+    Ok(())
+}
+
+/// Waits for the end of `child`, and kills it after `limit`.
+pub fn wait_within(child: &mut Child, name: &str, limit: Duration) -> Result<ExitStatus> {
     let deadline = Instant::now() + limit;
     loop {
         if let Some(status) = child.try_wait()? {
-            if !status.success() {
-                bail!("{} ended with {status}", name(command));
-            }
-            return Ok(());
+            return Ok(status);
         }
         if Instant::now() >= deadline {
             child.kill()?;
             child.wait()?;
-            bail!("{} took longer than {} s", name(command), limit.as_secs());
+            bail!("{name} took longer than {} s", limit.as_secs());
         }
         thread::sleep(Duration::from_millis(50));
     }

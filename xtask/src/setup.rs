@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Debian's compiler with the sources of its `core`: for where rustup has no nightly with rust-src.
-const EBPF_PACKAGES: [&str; 5] = [
+pub const EBPF_PACKAGES: [&str; 5] = [
     "cargo-web",
     "libllvm22",
     "rust-web-clippy",
@@ -208,6 +208,24 @@ fn packages() -> Result<String> {
     if wanted.is_empty() {
         return Ok("all there".to_owned());
     }
+    ensure_packages(&wanted)?;
+    Ok(format!("installed {}", wanted.join(" ")))
+}
+
+/// Installs the packages of those programs that are missing.
+pub fn ensure_programs(programs: &[(&str, &str)]) -> Result<()> {
+    let missing = programs
+        .iter()
+        .filter(|(program, _)| !is_installed(program));
+    let wanted: Vec<_> = missing.map(|(_, package)| *package).collect();
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    ensure_packages(&wanted)
+}
+
+/// Installs Debian's packages, or fails with what to do.
+pub fn ensure_packages(wanted: &[&str]) -> Result<()> {
     let names = wanted.join(" ");
     if process::which("apt-get").is_none() {
         bail!("there is no apt-get here; by Debian's names they are: {names}");
@@ -217,8 +235,34 @@ fn packages() -> Result<String> {
     }
     println!("system packages: installing {names}");
     process::run(apt().args(["-qq", "update"]))?;
-    install(&wanted)?;
-    Ok(format!("installed {names}"))
+    install(wanted)
+}
+
+/// Returns the path of a program that Debian lacks: the system's, or else that of a package of conda-forge.
+pub fn from_conda(root: &Path, program: &str, package: &str) -> Result<PathBuf> {
+    let folder = root.join("target/tools/conda").join(package);
+    let file = installed(program).unwrap_or(folder.join("bin").join(program));
+    if !file.is_file() {
+        let micromamba = process::which("micromamba")
+            .with_context(|| format!("there is no {program}, and no micromamba to install it"))?;
+        process::run(
+            Command::new(micromamba)
+                .args(["create", "--quiet", "--yes", "--override-channels"])
+                .args(["--channel", "conda-forge", package, "--prefix"])
+                .arg(folder),
+        )?;
+    }
+    Ok(file)
+}
+
+/// Returns the path of the emulator for arm64, which only the full tests need.
+pub fn arm_emulator(root: &Path) -> Result<PathBuf> {
+    let service = Service {
+        without: Some("qemu-system-common"),
+        ..Service::new("qemu-system-arm", &["qemu-system-aarch64"])
+    };
+    service.take_out(root)?;
+    program(root, service.programs[0]).context("there is no emulator for arm64")
 }
 
 fn install(packages: &[impl AsRef<OsStr>]) -> Result<()> {
@@ -274,7 +318,7 @@ impl Service {
             install(&dependencies(self.package, without)?)?;
         }
         let unpacked = root.join("target/tools/unpacked");
-        unpack(apt(), self.package, &unpacked)?;
+        unpack(apt(), &[self.package], &unpacked)?;
         fs::create_dir_all(&folder)?;
         for name in self.programs {
             let folders = ["usr/bin", "usr/sbin"].map(|folder| unpacked.join(folder).join(name));
@@ -296,8 +340,8 @@ impl Service {
     }
 }
 
-/// Unpacks a package, downloaded by this `apt-get`, into a folder of its own, which appears once it is complete.
-pub fn unpack(mut apt: Command, package: &str, folder: &Path) -> Result<()> {
+/// Unpacks packages, downloaded by this `apt-get`, into a folder of their own, which appears once it is complete.
+pub fn unpack(mut apt: Command, packages: &[&str], folder: &Path) -> Result<()> {
     let partial = folder.with_extension("partial");
     for folder in [folder, &partial] {
         if folder.exists() {
@@ -309,18 +353,17 @@ pub fn unpack(mut apt: Command, package: &str, folder: &Path) -> Result<()> {
     process::run(
         apt.current_dir(&partial)
             .args(["-qq", "-o", "APT::Sandbox::User=root", "download"])
-            .arg(package),
+            .args(packages),
     )?;
-    let archive = fs::read_dir(&partial)?
-        .next()
-        .context("apt-get downloaded nothing")??
-        .path();
-    process::run(
-        Command::new("dpkg-deb")
-            .arg("--extract")
-            .args([&archive, &partial]),
-    )?;
-    fs::remove_file(&archive)?;
+    for archive in fs::read_dir(&partial)?.collect::<Vec<_>>() {
+        let archive = archive?.path();
+        process::run(
+            Command::new("dpkg-deb")
+                .arg("--extract")
+                .args([&archive, &partial]),
+        )?;
+        fs::remove_file(&archive)?;
+    }
     fs::rename(&partial, folder).context("name the folder")
 }
 
@@ -332,7 +375,7 @@ fn emulator_files(root: &Path) -> Result<String> {
         return Ok("there".to_owned());
     }
     let unpacked = tools.join("common");
-    unpack(apt(), "qemu-system-common", &unpacked)?;
+    unpack(apt(), &["qemu-system-common"], &unpacked)?;
     let share = tools.join("share");
     if !share.exists() {
         symlink("/usr/share", share)?;

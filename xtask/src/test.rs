@@ -11,7 +11,10 @@ use anyhow::{Context as _, Result, bail, ensure};
 use clap::ValueEnum;
 
 use crate::{
-    dashboards, digest, ebpf, kernels, npm, package, process, setup, soak, toolchain::cargo_program,
+    dashboards, digest, ebpf, kernels, npm,
+    package::{self, PackageOptions, trial},
+    process, setup, soak,
+    toolchain::cargo_program,
 };
 
 /// A part that a developer can run by itself.
@@ -27,8 +30,10 @@ pub enum TestPart {
     Soak,
     /// In an emulator: the oldest kernel, and the kernel engine on the newest; with --full, all tests on both
     Kernels,
-    /// The package on a Debian in an emulator; needs root
+    /// What `cargo xtask package` builds: the image, the chart, and in an emulator arm64, the package and the role; needs root
     Package,
+    /// `cargo install --git` of the last commit; needs root
+    Install,
     /// Licences and known vulnerabilities of the dependencies
     Dependencies,
 }
@@ -66,7 +71,7 @@ pub fn run(root: &Path, only: Option<TestPart>, full: bool) -> Result<()> {
     let is_extra = |part| {
         matches!(
             part,
-            TestPart::Soak | TestPart::Package | TestPart::Dependencies
+            TestPart::Soak | TestPart::Package | TestPart::Install | TestPart::Dependencies
         )
     };
     let wants = |part| only.map_or(full || !is_extra(part), |only| only == part);
@@ -111,7 +116,10 @@ pub fn run(root: &Path, only: Option<TestPart>, full: bool) -> Result<()> {
         run.step("other kernels", |run| run.kernels(full))?;
     }
     if wants(TestPart::Package) {
-        run.step("package", TestRun::package)?;
+        run.packages()?;
+    }
+    if wants(TestPart::Install) {
+        run.step("cargo install", TestRun::install)?;
     }
     run.close();
     Ok(())
@@ -386,15 +394,55 @@ impl<'a> TestRun<'a> {
         Ok(())
     }
 
-    fn package(&mut self) -> Result<StepResult> {
+    /// Builds the release, and tries each of its parts.
+    fn packages(&mut self) -> Result<()> {
+        let root = self.root;
+        let mut release = None;
+        self.step("packages", |run| {
+            if !process::is_root() {
+                return run.cannot("containers and installing a Debian need root");
+            }
+            if let Some(reason) = trial::systemd::missing(root) {
+                return run.cannot(&reason);
+            }
+            trial::ensure_container_tools()?;
+            trial::systemd::lint(release.insert(package::run(root, &PackageOptions::default())?))?;
+            Ok(StepResult::Done)
+        })?;
+        let Some(release) = &release else {
+            return Ok(());
+        };
+        let done = |()| StepResult::Done;
+        self.step("image", |_| trial::image::run(root, release).map(done))?;
+        self.step("Containerfile", |_| {
+            trial::image::compare_containerfile(root, release).map(done)
+        })?;
+        self.step("compose file", |run| {
+            match setup::from_conda(root, "docker-compose", "docker-compose") {
+                Ok(compose) => trial::compose::run(root, release, &compose).map(done),
+                Err(error) => run.cannot(&format!("{error:#}")),
+            }
+        })?;
+        self.step("Helm chart", |run| {
+            match setup::from_conda(root, "helm", "kubernetes-helm") {
+                Ok(helm) => trial::chart::run(root, release, &helm).map(done),
+                Err(error) => run.cannot(&format!("{error:#}")),
+            }
+        })?;
+        self.step("arm64", |_| trial::arm64::run(root, release).map(done))?;
+        self.step("package and Ansible role", |_| {
+            trial::systemd::run(root, release).map(done)
+        })
+    }
+
+    fn install(&mut self) -> Result<StepResult> {
         if !process::is_root() {
-            return self.cannot("installing a Debian needs root");
+            return self.cannot("its namespaces need root");
         }
-        if let Some(reason) = package::trial::missing(self.root) {
-            return self.cannot(&reason);
+        if !self.root.join(".git").exists() {
+            return self.cannot("these sources are not in git");
         }
-        self.build()?;
-        package::trial::run(self.root, &self.daemon)?;
+        trial::install::run(self.root)?;
         Ok(StepResult::Done)
     }
 

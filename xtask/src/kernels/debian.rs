@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::{process, setup};
+use crate::{apt::PrivateApt, architecture::Architecture, process, setup};
 
 /// Which of Debian's builds of a kernel.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -17,12 +17,16 @@ pub enum Flavour {
     Cloud,
     /// For all machines.
     Full,
+    /// For virtual machines with arm64.
+    CloudArm64,
 }
 
 /// A kernel on this machine's disk.
 pub struct DebianKernel {
     /// What `uname -r` prints on it.
     pub release: String,
+    /// What it runs on.
+    pub architecture: Architecture,
     /// The folder that its package was unpacked to.
     folder: PathBuf,
 }
@@ -31,22 +35,34 @@ impl DebianKernel {
     /// Returns the newest kernel of this series, such as `6.1`, that apt has. One that was unpacked before stays until its folder
     /// below `target/tools/kernels` is removed.
     pub fn get(root: &Path, series: &str, flavour: Flavour) -> Result<Self> {
-        let suffix = match flavour {
-            Flavour::Cloud => "-cloud-amd64",
-            Flavour::Full => "-amd64",
+        let (suffix, architecture) = match flavour {
+            Flavour::Cloud => ("-cloud-amd64", Architecture::Amd64),
+            Flavour::Full => ("-amd64", Architecture::Amd64),
+            Flavour::CloudArm64 => ("-cloud-arm64", Architecture::Arm64),
         };
         let folder = root.join(format!("target/tools/kernels/{series}{suffix}"));
         if !folder.is_dir() {
-            let package = newest(series, suffix)
+            let (apt, cache) = match architecture {
+                Architecture::Amd64 => (setup::apt(), Command::new("apt-cache")),
+                Architecture::Arm64 => {
+                    let apt = PrivateApt::foreign(root, architecture)?;
+                    (apt.get(), apt.cache())
+                }
+            };
+            let package = newest(cache, series, suffix)
                 .with_context(|| format!("apt has no package linux-image-{series}.*{suffix}"))?;
             println!("unpacking Debian's {package}");
-            setup::unpack(setup::apt(), &package, &folder)?;
+            setup::unpack(apt, &[&package], &folder)?;
         }
         let release = fs::read_dir(folder.join("lib/modules"))?
             .next()
             .context("the package has no modules")??;
         let release = release.file_name().to_string_lossy().into_owned();
-        Ok(Self { release, folder })
+        Ok(Self {
+            release,
+            architecture,
+            folder,
+        })
     }
 
     /// Returns the kernel itself.
@@ -99,8 +115,8 @@ fn read(file: &Path) -> Result<(String, Vec<u8>)> {
 }
 
 /// Returns the package of the newest kernel of the series.
-fn newest(series: &str, suffix: &str) -> Option<String> {
-    let names = process::answer(Command::new("apt-cache").args(["pkgnames", "linux-image-"]))?;
+fn newest(mut cache: Command, series: &str, suffix: &str) -> Option<String> {
+    let names = process::answer(cache.args(["pkgnames", "linux-image-"]))?;
     let version = |name: &&str| {
         let version = name.strip_prefix("linux-image-")?.strip_suffix(suffix)?;
         let rest = version.strip_prefix(series)?;

@@ -1,14 +1,13 @@
 //! The emulator: the system's, or a newer one for network cards that the system's lacks.
 
 use std::{
-    fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
 use anyhow::{Context as _, Result};
 
-use crate::{process, setup};
+use crate::{apt::PrivateApt, process, setup};
 
 /// The emulator's program.
 pub const EMULATOR: &str = "qemu-system-x86_64";
@@ -37,44 +36,8 @@ pub fn backport(root: &Path) -> Result<PathBuf> {
     let folder = root.join("target/tools/emulator");
     if !folder.is_dir() {
         println!("unpacking the emulator of Debian's backports");
-        let apt = backports(&root.join("target/tools/backports"))?;
-        setup::unpack(apt, "qemu-system-x86", &folder)?;
+        let apt = PrivateApt::backports(root)?;
+        setup::unpack(apt.get(), &["qemu-system-x86"], &folder)?;
     }
     Ok(folder.join("usr/bin").join(EMULATOR))
-}
-
-/// `apt-get` with the backports as its only source. It keeps its lists in `folder`, so those of the system do not change.
-fn backports(folder: &Path) -> Result<Command> {
-    let sources = process::answer(
-        Command::new("apt-get")
-            .args(["indextargets", "--format", "$(REPO_URI) $(CODENAME)"])
-            .args(["Created-By: Packages", "Origin: Debian"]),
-    );
-    let sources = sources.context("apt-get does not tell its sources")?;
-    // Not `bookworm-updates` and the like.
-    let (address, release) = sources
-        .lines()
-        .filter_map(|source| source.split_once(' '))
-        .find(|(_, release)| !release.contains('-'))
-        .context("apt has no source of Debian's packages")?;
-
-    fs::create_dir_all(folder.join("lists/partial"))?;
-    let source = format!("deb {address} {release}-backports main\n");
-    fs::write(folder.join("sources.list"), source)?;
-    let config = folder.join("apt.conf");
-    let folder = folder.display();
-    let options = format!(
-        "Dir::Etc::sourcelist \"{folder}/sources.list\";\n\
-         Dir::Etc::sourceparts \"/dev/null\";\n\
-         Dir::State::lists \"{folder}/lists\";\n\
-         Dir::Cache \"{folder}\";\n"
-    );
-    fs::write(&config, options)?;
-    let apt = || {
-        let mut apt = setup::apt();
-        apt.env("APT_CONFIG", &config);
-        apt
-    };
-    process::run(apt().args(["-qq", "update"]))?;
-    Ok(apt())
 }

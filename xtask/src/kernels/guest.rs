@@ -11,6 +11,9 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 
+use super::DebianKernel;
+use crate::architecture::Architecture;
+
 /// A running machine, stopped when this is dropped.
 pub struct Guest {
     emulator: Child,
@@ -23,10 +26,15 @@ impl Guest {
     pub fn boot(
         emulator: &Path,
         runner: &[String],
-        kernel: &Path,
+        kernel: &DebianKernel,
         initramfs: &Path,
         devices: &[String],
     ) -> Result<Self> {
+        let (board, processor, console) = match kernel.architecture {
+            Architecture::Amd64 => ("q35", "max", "ttyS0"),
+            // The first version of the instruction set, so that a program which needs a later one fails.
+            Architecture::Arm64 => ("virt", "cortex-a72", "ttyAMA0"),
+        };
         // The emulator ends with this program, however that one ends.
         let words = ["setpriv", "--pdeathsig", "KILL"];
         let mut words = runner.iter().map(String::as_str).chain(words);
@@ -36,13 +44,13 @@ impl Guest {
             // With a thread for each CPU, one may still run code that the other has patched: the kernel then dies of a stray
             // int3.
             .args(["-accel", "tcg,thread=single"])
-            .args(["-machine", "q35", "-cpu", "max"])
+            .args(["-machine", board, "-cpu", processor])
             .args(["-smp", "2", "-m", "2048"])
             .args(["-nodefaults", "-no-reboot", "-display", "none"])
             .args(["-serial", "stdio"])
-            .args(["-append", "console=ttyS0 quiet panic=-1"])
+            .args(["-append", &format!("console={console} quiet panic=-1")])
             .arg("-kernel")
-            .arg(kernel)
+            .arg(kernel.image())
             .arg("-initrd")
             .arg(initramfs)
             .args(devices)

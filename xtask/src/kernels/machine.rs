@@ -5,11 +5,26 @@ use std::{fmt::Write as _, fs, path::Path, time::Duration, time::Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 
 use super::{debian::DebianKernel, guest::Guest, initramfs::Initramfs};
-use crate::setup;
+use crate::{apt::PrivateApt, setup};
 
 /// What `init.sh` prints before and after each step.
 const BEGIN: &str = "@begin ";
 const END: &str = "@end ";
+
+/// The shell, `ip`, and the libraries that `ip` and the daemon need.
+const FOREIGN_PACKAGES: [&str; 11] = [
+    "busybox-static",
+    "iproute2",
+    "libbpf1",
+    "libbsd0",
+    "libc6",
+    "libcap2",
+    "libelf1",
+    "libgcc-s1",
+    "libmd0",
+    "libmnl0",
+    "zlib1g",
+];
 
 /// A machine that has not been booted yet.
 pub struct Machine<'a> {
@@ -34,8 +49,39 @@ impl<'a> Machine<'a> {
         Ok(machine)
     }
 
+    /// Returns a machine of another architecture than this one, with a shell, `ip` and their libraries from Debian's packages.
+    pub fn foreign(root: &Path, kernel: &'a DebianKernel, modules: &[&str]) -> Result<Self> {
+        let architecture = kernel.architecture;
+        let folder = root.join(format!("target/tools/guest-{}", architecture.name()));
+        if !folder.is_dir() {
+            let apt = PrivateApt::foreign(root, architecture)?;
+            setup::unpack(apt.get(), &FOREIGN_PACKAGES, &folder)?;
+        }
+        let mut machine = Self::empty(kernel, modules, include_bytes!("init.sh"))?;
+        let initramfs = &mut machine.initramfs;
+        initramfs.copy(Path::new("/bin/busybox"), &folder.join("bin/busybox"))?;
+        initramfs.copy(Path::new("/sbin/ip"), &folder.join("bin/ip"))?;
+        initramfs.link(Path::new("/sbin/modprobe"), "/bin/busybox");
+        for above in ["lib", "usr/lib"] {
+            let libraries = format!("{above}/{}-linux-gnu", architecture.machine());
+            for entry in fs::read_dir(folder.join(libraries))? {
+                let entry = entry?;
+                if entry.path().is_file() {
+                    initramfs.copy(&Path::new("/lib").join(entry.file_name()), &entry.path())?;
+                }
+            }
+        }
+        Ok(machine)
+    }
+
     /// Returns a machine with a shell and these modules, which begins with this script.
     pub fn bare(kernel: &'a DebianKernel, modules: &[&str], init: &[u8]) -> Result<Self> {
+        let mut machine = Self::empty(kernel, modules, init)?;
+        machine.program("busybox", "/bin/busybox")?;
+        Ok(machine)
+    }
+
+    fn empty(kernel: &'a DebianKernel, modules: &[&str], init: &[u8]) -> Result<Self> {
         let mut initramfs = Initramfs::default();
         for folder in ["/dev", "/proc", "/run", "/sys", "/tmp"] {
             initramfs.folder(Path::new(folder));
@@ -45,13 +91,11 @@ impl<'a> Machine<'a> {
         for (name, module) in kernel.modules(modules)? {
             initramfs.file(&folder.join(name), &module);
         }
-        let mut machine = Self {
+        Ok(Self {
             kernel,
             initramfs,
             steps: String::new(),
-        };
-        machine.program("busybox", "/bin/busybox")?;
-        Ok(machine)
+        })
     }
 
     /// Adds a program of this machine.
@@ -89,7 +133,7 @@ impl<'a> Machine<'a> {
         fs::create_dir_all(&folder)?;
         let file = folder.join(format!("{release}.cpio"));
         fs::write(&file, self.initramfs.finish())?;
-        let guest = Guest::boot(emulator, runner, &self.kernel.image(), &file, devices)?;
+        let guest = Guest::boot(emulator, runner, self.kernel, &file, devices)?;
 
         let started = Instant::now();
         let mut outputs = Vec::new();

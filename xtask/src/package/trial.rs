@@ -1,126 +1,65 @@
-//! The package on an emulated machine with Debian 12 and its systemd: installed, run, upgraded and purged.
+//! Runs what `cargo xtask package` has built, and the other ways to install heartprobe. Only the full tests do that.
+
+pub mod arm64;
+pub mod chart;
+pub mod compose;
+mod container;
+pub mod image;
+pub mod install;
+pub mod systemd;
 
 use std::{
-    fs,
     path::{Path, PathBuf},
     process::Command,
-    time::Duration,
+    thread,
+    time::{Duration, Instant},
 };
 
-use anyhow::Result;
+use anyhow::{Context as _, Result, ensure};
 
-use super::{Tree, debian};
-use crate::{
-    kernels::{DebianKernel, EMULATOR, Flavour, Machine, emulator},
-    process, setup,
-};
+use super::empty_folder;
+use crate::setup;
 
-/// The Debian on the machine, and its kernel.
-const RELEASE: &str = "bookworm";
-const KERNEL: &str = "6.1";
-
-/// What is on the machine's disk beside the packages that every Debian has.
-const PACKAGES: &str = "dbus,iproute2,polkitd,systemd-sysv";
-
-/// The modules that the disk, and the network between monitor and host, need.
-const MODULES: [&str; 4] = [
-    "drivers/block/virtio_blk",
-    "drivers/net/veth",
-    "drivers/virtio",
-    "net/sched",
+/// What the trials of containers run, as program and package.
+const CONTAINER_TOOLS: [(&str, &str); 4] = [
+    ("buildah", "buildah"),
+    ("crun", "crun"),
+    ("skopeo", "skopeo"),
+    ("umoci", "umoci"),
 ];
 
-/// The functions of `steps.sh`, in this order.
-const STEPS: [(&str, &str); 12] = [
-    ("boot", "boot"),
-    ("install", "install"),
-    ("sandbox", "sandbox"),
-    ("monitor and agent", "start"),
-    ("reload", "reload"),
-    ("restart of a service", "restart_service"),
-    ("other engines", "engines"),
-    ("watchdog", "watchdog"),
-    ("reflector", "reflector"),
-    ("upgrade", "upgrade"),
-    ("status and journal", "look"),
-    ("purge", "purge"),
-];
+/// How long a condition is waited for.
+const PATIENCE: Duration = Duration::from_mins(1);
 
-/// How long all of them may take.
-const LIMIT: Duration = Duration::from_mins(10);
-
-/// Returns why it cannot run here.
-pub fn missing(root: &Path) -> Option<String> {
-    let programs = ["busybox", EMULATOR, "lintian", "mmdebstrap", "mke2fs"];
-    setup::missing(root, &programs)
+/// Installs the tools for containers.
+pub fn ensure_container_tools() -> Result<()> {
+    setup::ensure_programs(&CONTAINER_TOOLS)
 }
 
-/// Packs this daemon and tries the package.
-pub fn run(root: &Path, daemon: &Path) -> Result<()> {
-    let disk = disk(root)?;
-    let kernel = DebianKernel::get(root, KERNEL, Flavour::Cloud)?;
-    let mut machine = Machine::bare(&kernel, &MODULES, include_bytes!("init.sh"))?;
-    machine
-        .initramfs
-        .file(Path::new("/steps.sh"), include_bytes!("steps.sh"));
-    for revision in [1, 2] {
-        let package = debian::package(root, &Tree::new(root, daemon)?, revision)?;
-        if revision == 1 {
-            process::run(
-                Command::new("lintian")
-                    .args(["--fail-on", "error", "--allow-root"])
-                    .arg(&package),
-            )?;
+/// Returns an empty folder for a trial.
+fn workplace(root: &Path, name: &str) -> Result<PathBuf> {
+    let folder = root.join("target/package/trial").join(name);
+    empty_folder(&folder)?;
+    Ok(folder)
+}
+
+/// Returns what a command prints; fails with that and its errors.
+fn printed(command: &mut Command) -> Result<String> {
+    let output = command.output().with_context(|| format!("{command:?}"))?;
+    let [text, errors] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    ensure!(output.status.success(), "{command:?}: {text}{errors}");
+    Ok(text.into_owned())
+}
+
+/// Waits until a command succeeds and prints this.
+fn until_it_prints(command: &mut Command, wanted: &str) -> Result<()> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let outcome = printed(command);
+        if outcome.as_ref().is_ok_and(|text| text.contains(wanted)) {
+            return Ok(());
         }
-        let name = package.file_name().unwrap_or_default();
-        machine
-            .initramfs
-            .copy(&Path::new("/").join(name), &package)?;
+        ensure!(Instant::now() < deadline, "no {wanted:?} in {outcome:?}");
+        thread::sleep(Duration::from_millis(200));
     }
-    for (title, function) in STEPS {
-        machine.step(title, function);
-    }
-    let drive = format!(
-        "file={},format=raw,if=virtio,snapshot=on,cache=unsafe",
-        disk.display()
-    );
-    let printed = machine.run(
-        root,
-        &emulator::find(root)?,
-        &[],
-        &["-drive".into(), drive],
-        LIMIT,
-    )?;
-    println!("{}", printed[STEPS.len() - 2]);
-    Ok(())
-}
-
-/// Returns the disk with Debian, made once; nothing is ever written to it.
-fn disk(root: &Path) -> Result<PathBuf> {
-    // With other packages it is another disk.
-    let name = format!("{RELEASE}-{}.ext4", PACKAGES.replace(',', "-"));
-    let disk = root.join("target/tools").join(name);
-    if disk.is_file() {
-        return Ok(disk);
-    }
-    println!("installing Debian {RELEASE} to {}", disk.display());
-    let (tree, partial) = (disk.with_extension("tree"), disk.with_extension("partial"));
-    if tree.exists() {
-        fs::remove_dir_all(&tree)?;
-    }
-    process::run(
-        Command::new("mmdebstrap")
-            .args(["--quiet", "--variant", "minbase", "--include", PACKAGES])
-            .arg(RELEASE)
-            .arg(&tree),
-    )?;
-    process::run(
-        Command::new("mke2fs")
-            .args(["-q", "-F", "-t", "ext4", "-d"])
-            .args([&tree, &partial])
-            .arg("1G"),
-    )?;
-    fs::remove_dir_all(&tree)?;
-    fs::rename(&partial, &disk)?;
-    Ok(disk)
 }

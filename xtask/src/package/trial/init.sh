@@ -14,7 +14,7 @@ until mount /dev/vda /disk; do sleep 0.1; done
 
 cp /bin/busybox /disk/usr/local/bin/
 mkdir /disk/trial
-cp /steps /*.deb /steps.sh /disk/trial/
+cp /steps /packages/* /steps.sh /disk/trial/
 units=/disk/etc/systemd/system
 cat >$units/trial.service <<END
 [Service]

@@ -1,0 +1,52 @@
+//! The programs for arm64 on an emulated arm64 kernel, with their eBPF programs.
+
+use std::{path::Path, time::Duration};
+
+use anyhow::{Context as _, Result};
+
+use crate::{
+    architecture::Architecture,
+    kernels::{DebianKernel, Flavour, Machine},
+    package::Release,
+    setup,
+};
+
+const KERNEL: &str = "6.12";
+
+const MODULES: [&str; 2] = ["drivers/net/veth", "net/sched"];
+
+/// What runs there, as title and command. `heartprobe` is the static program.
+const STEPS: [(&str, &str); 6] = [
+    ("check-kernel", "heartprobe check-kernel"),
+    ("the program of the package", "/dynamic check-kernel"),
+    ("engine: kernel", "sh /arm64.sh kernel native xdp-native"),
+    ("engine: af-xdp", "sh /arm64.sh af-xdp generic tc"),
+    ("engine: socket", "sh /arm64.sh socket generic tc"),
+    // Its exit code also tells of pings that were lost, for which such a machine is slow enough.
+    (
+        "simulate",
+        "sh -c 'heartprobe simulate --targets 40 --for 5s | tee /dev/console | grep -q \"verdicts *0 false, 0 missing\"'",
+    ),
+];
+
+const LIMIT: Duration = Duration::from_mins(15);
+
+/// Boots the machine and runs the steps.
+pub fn run(root: &Path, release: &Release) -> Result<()> {
+    let mut all = release.programs.iter();
+    let programs = all.find(|programs| programs.architecture == Architecture::Arm64);
+    let programs = programs.context("nothing was built for arm64")?;
+    let emulator = setup::arm_emulator(root)?;
+    let kernel = DebianKernel::get(root, KERNEL, Flavour::CloudArm64)?;
+    let mut machine = Machine::foreign(root, &kernel, &MODULES)?;
+    let files = &mut machine.initramfs;
+    files.copy(Path::new("/bin/heartprobe"), &programs.standalone)?;
+    files.copy(Path::new("/dynamic"), &programs.dynamic)?;
+    files.file(Path::new("/arm64.sh"), include_bytes!("arm64.sh"));
+    for (title, command) in STEPS {
+        machine.step(title, command);
+    }
+    let printed = machine.run(root, &emulator, &[], &[], LIMIT)?;
+    println!("{}", printed[0]);
+    Ok(())
+}

@@ -1,0 +1,67 @@
+//! The compose file: Compose reads it, and the monitor runs as it says. Prometheus and Grafana would need their images.
+
+use std::{fs, path::Path, process::Command};
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::Value;
+
+use super::{container::Bundle, printed, until_it_prints, workplace};
+use crate::{package::Release, setup};
+
+/// Tries the file as `heartprobe extract` writes it.
+pub fn run(root: &Path, release: &Release, compose: &Path) -> Result<()> {
+    let folder = workplace(root, "compose")?;
+    let mut extract = Command::new(&release.programs[0].standalone);
+    printed(extract.arg("extract").arg(folder.join("deploy")))?;
+    let mut read = Command::new(compose);
+    read.current_dir(folder.join("deploy/compose"));
+    let model = printed(read.args(["config", "--format", "json"]))?;
+    let model: Value = serde_json::from_str(&model)?;
+    let services = &model["services"];
+    for name in ["monitor", "prometheus", "grafana"] {
+        // An engine would create an empty folder in its place.
+        for (source, _) in binds(&services[name]) {
+            ensure!(source.exists(), "{name} mounts {}", source.display());
+        }
+    }
+
+    // Its files stand side by side in the container.
+    for (source, target) in binds(&services["prometheus"]) {
+        let name = Path::new(target).file_name().context("a file")?;
+        fs::copy(source, folder.join(name))?;
+    }
+    let promtool = setup::program(root, "promtool").context("there is no promtool")?;
+    let mut check = Command::new(promtool);
+    let checked = printed(
+        check
+            .args(["check", "config"])
+            .arg(folder.join("prometheus.yml")),
+    )?;
+    ensure!(checked.contains("1 rule files found"), "{checked}");
+
+    let monitor = &services["monitor"];
+    let mut bundle = Bundle::unpack(release, &folder)?;
+    bundle.arguments(&monitor["command"]);
+    for (source, target) in binds(monitor) {
+        bundle.mount(source, target, "ro");
+    }
+    for (name, value) in monitor["sysctls"].as_object().context("no sysctls")? {
+        bundle.sysctl(name, value);
+    }
+    let container = bundle.start()?;
+    let mut ask = container.exec(&["heartprobe", "ask", "127.0.0.1"]);
+    until_it_prints(&mut ask, "127.0.0.1: up")
+}
+
+/// Returns the files and folders that a service mounts, and where.
+fn binds(service: &Value) -> impl Iterator<Item = (&Path, &str)> {
+    let volumes = service["volumes"].as_array().into_iter().flatten();
+    volumes
+        .filter(|volume| volume["type"] == "bind")
+        .filter_map(|volume| {
+            Some((
+                Path::new(volume["source"].as_str()?),
+                volume["target"].as_str()?,
+            ))
+        })
+}
