@@ -9,7 +9,7 @@ use std::{
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use heartprobe_tests::{
@@ -160,7 +160,8 @@ fn getting_started_leads_to_an_alert() {
     let [monitor, host] = [&net.monitor, &net.fleet].map(Machine::start);
     let blocks = blocks("docs/getting-started.md");
     assert!(blocks.len() > 5);
-    let began = Instant::now();
+    // The page has its reader repeat the first step there.
+    host.follow(&blocks[0], "");
     let mut key = String::new();
     for block in blocks {
         match block.machine.as_str() {
@@ -172,15 +173,7 @@ fn getting_started_leads_to_an_alert() {
                 key.extend(printed.lines().find(is_key));
             }
             "host" => drop(host.follow(&block, &key)),
-            "monitor and on the host" => [&monitor, &host]
-                .map(|machine| machine.follow(&block, ""))
-                .into_iter()
-                .for_each(drop),
             other => panic!("no machine {other}"),
         }
     }
-    println!(
-        "the first alert, {:.0} s after the first command",
-        began.elapsed().as_secs_f32()
-    );
 }
