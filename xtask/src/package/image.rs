@@ -36,7 +36,14 @@ pub fn name() -> String {
 /// Lays out the files of the image, apart from the user's folders.
 pub fn lay_out(root: &Path, programs: &Programs, folder: &Path) -> Result<()> {
     empty_folder(folder)?;
-    for inner in ["etc/heartprobe", "etc/ssl/certs", "tmp", "usr/bin"] {
+    for inner in [
+        "etc/heartprobe",
+        "etc/ssl/certs",
+        "run",
+        "tmp",
+        "usr/bin",
+        "var/lib",
+    ] {
         fs::create_dir_all(folder.join(inner))?;
     }
     let documents = folder.join("usr/share/doc/heartprobe");

@@ -23,7 +23,7 @@ use crate::setup;
 /// What the trials of containers run, as program and package.
 const CONTAINER_TOOLS: [(&str, &str); 4] = [
     ("buildah", "buildah"),
-    ("crun", "crun"),
+    ("runc", "runc"),
     ("skopeo", "skopeo"),
     ("umoci", "umoci"),
 ];
@@ -56,10 +56,12 @@ fn until_it_prints(command: &mut Command, wanted: &str) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let outcome = printed(command);
-        if outcome.as_ref().is_ok_and(|text| text.contains(wanted)) {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "no {wanted:?} in {outcome:?}");
+        let seen = match outcome {
+            Ok(text) if text.contains(wanted) => return Ok(()),
+            Ok(text) => text,
+            Err(error) => format!("{error:#}"),
+        };
+        ensure!(Instant::now() < deadline, "no {wanted:?} in {seen}");
         thread::sleep(Duration::from_millis(200));
     }
 }

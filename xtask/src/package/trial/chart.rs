@@ -64,6 +64,9 @@ pub fn run(root: &Path, release: &Release, helm: &Path) -> Result<()> {
         let monitor = objects.start(monitor, release, &folder.join("monitor"))?;
         let mut ask = monitor.exec(&["heartprobe", "ask", "127.0.0.1"]);
         until_it_prints(&mut ask, "127.0.0.1: up")?;
+        monitor.stop()?;
+        let saved = folder.join("monitor/bundle/rootfs/var/lib/heartprobe/verdicts.json.gz");
+        ensure!(saved.is_file(), "the monitor cannot write to its volume");
 
         let agent = objects.get("DaemonSet", "heartprobe-agent")?;
         let agent = objects.start(agent, release, &folder.join("agent"))?;
@@ -94,6 +97,9 @@ impl Objects {
             .to_string()
             .replace("$(POD)", "heartprobe-0");
         bundle.arguments(&serde_json::from_str(&arguments)?);
+        // What `fsGroup` does to a volume.
+        let storage = bundle.files().join("var/lib/heartprobe");
+        fs::set_permissions(storage, fs::Permissions::from_mode(0o2775))?;
         for sysctl in list(&pod["securityContext"]["sysctls"]) {
             bundle.sysctl(text(&sysctl["name"]), &sysctl["value"]);
         }

@@ -5,6 +5,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
+    sync::atomic::{AtomicU32, Ordering},
 };
 
 use anyhow::{Context as _, Result};
@@ -34,6 +35,9 @@ impl Bundle {
         spec["process"]["capabilities"] = json!({});
         spec["root"]["readonly"] = true.into();
         spec["linux"]["resources"] = json!({});
+        let number = CONTAINERS.fetch_add(1, Ordering::Relaxed);
+        let group = format!("/heartprobe-trial-{}-{number}", std::process::id());
+        spec["linux"]["cgroupsPath"] = group.into();
         let mounts = spec["mounts"].as_array_mut().context("no mounts")?;
         let is_left_out = |mount: &Value| {
             mount["destination"] == "/sys/fs/cgroup" || mount["destination"] == STORAGE
@@ -94,10 +98,10 @@ impl Bundle {
     /// Starts the container.
     pub fn start(self) -> Result<Container> {
         fs::write(self.folder.join("config.json"), self.spec.to_string())?;
-        let mut run = crun(&self.folder);
+        let mut run = runc(&self.folder);
         run.args(["run", "--bundle"]).arg(&self.folder).arg(NAME);
         Ok(Container {
-            runtime: run.stdin(Stdio::null()).spawn().context("run crun")?,
+            runtime: run.stdin(Stdio::null()).spawn().context("run runc")?,
             folder: self.folder,
         })
     }
@@ -109,6 +113,9 @@ const STORAGE: &str = "/var/lib/heartprobe";
 /// The name of each container. Each has its own folder for the state of the runtime.
 const NAME: &str = "heartprobe";
 
+/// Counts the containers, since each needs a control group of its own.
+static CONTAINERS: AtomicU32 = AtomicU32::new(0);
+
 /// A running container, removed when this is dropped.
 pub struct Container {
     runtime: Child,
@@ -118,19 +125,19 @@ pub struct Container {
 impl Container {
     /// Returns the command that runs this one in the container.
     pub fn exec(&self, words: &[&str]) -> Command {
-        let mut command = crun(&self.folder);
+        let mut command = runc(&self.folder);
         command.args(["exec", NAME]).args(words);
         command
     }
 
     /// Sends a signal to its first process.
     pub fn signal(&self, signal: &str) -> Result<()> {
-        printed(crun(&self.folder).args(["kill", NAME, signal])).map(drop)
+        printed(runc(&self.folder).args(["kill", NAME, signal])).map(drop)
     }
 
     /// Returns what `/proc` says about its first process.
     pub fn status(&self) -> Result<String> {
-        let state = printed(crun(&self.folder).args(["state", NAME]))?;
+        let state = printed(runc(&self.folder).args(["state", NAME]))?;
         let state: Value = serde_json::from_str(&state)?;
         Ok(fs::read_to_string(format!(
             "/proc/{}/status",
@@ -148,16 +155,15 @@ impl Container {
 impl Drop for Container {
     fn drop(&mut self) {
         // These fail where it has ended by itself.
-        let _ = printed(crun(&self.folder).args(["delete", "--force", NAME]));
+        let _ = printed(runc(&self.folder).args(["delete", "--force", NAME]));
         let _ = self.runtime.kill();
         let _ = self.runtime.wait();
     }
 }
 
-fn crun(bundle: &Path) -> Command {
-    let mut crun = Command::new("crun");
-    // No trial sets a limit, so none needs a control group.
-    crun.args(["--cgroup-manager", "disabled", "--root"]);
-    crun.arg(bundle.join("state"));
-    crun
+/// Returns the runtime for a container. Not crun, which refuses a machine with both versions of control groups.
+fn runc(bundle: &Path) -> Command {
+    let mut runc = Command::new("runc");
+    runc.arg("--root").arg(bundle.join("state"));
+    runc
 }
