@@ -269,7 +269,7 @@ fn run_other_parts(plan: &Plan, baseline: Baseline) {
         agent::run(plan);
     }
     if plan.has("mesh") && plan.is_full() {
-        mesh::run(&plan);
+        mesh::run(plan);
     }
     if plan.has("million") && plan.is_full() {
         million::run();

@@ -284,9 +284,9 @@ fn cluster_has_one_incident_and_survives_its_leader() {
         )
     });
     let mut monitors: Vec<_> = monitors.collect();
-    monitors
-        .iter()
-        .for_each(|monitor| until_measured(monitor, HOSTS));
+    for monitor in &monitors {
+        until_measured(monitor, HOSTS);
+    }
     sites.drop_packets(&cut_off(5));
     let agree = |monitors: &[Daemon<'_>], expected| {
         let id = |monitor| until_open(monitor, &[expected]).remove(0)["id"].clone();

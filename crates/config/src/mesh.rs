@@ -20,7 +20,7 @@ pub(super) fn read(node: &Node, has_keys: bool, problems: &mut Problems) -> Opti
     };
     if !has_keys {
         let what = "needs keys, because agents accept peers only from a monitor that has the fleet's key; create one with: heartprobe keygen --out key";
-        problems.add(node.place, &path, what);
+        problems.add(node.place, path, what);
     }
     let peers = get(entries, "peers").and_then(|node| {
         let (path, range) = (path.key("peers"), MeshSettings::PEERS);
@@ -70,7 +70,7 @@ pub(super) fn read(node: &Node, has_keys: bool, problems: &mut Problems) -> Opti
             "{rate:.0} pings a second, but an agent sends at most {}; lower peers or raise interval",
             MeshSettings::MOST_PINGS
         );
-        problems.add(node.place, &path, what);
+        problems.add(node.place, path, what);
     }
     Some(settings)
 }

@@ -230,13 +230,11 @@ impl MeshAgent {
                 if is_listed || self.peers.len() == MOST_PEERS {
                     continue;
                 }
-                let mut peer = match known.iter().position(|peer| peer.address == address) {
-                    Some(at) => known.swap_remove(at),
-                    None => {
-                        self.next_number = self.next_number.wrapping_add(1);
-                        Peer::new(address, self.next_number, session.route)
-                    }
-                };
+                let kept = known.extract_if(.., |peer| peer.address == address).next();
+                let mut peer = kept.unwrap_or_else(|| {
+                    self.next_number = self.next_number.wrapping_add(1);
+                    Peer::new(address, self.next_number, session.route)
+                });
                 (peer.route, peer.zone) = (session.route, session.assignment.zone);
                 self.peers.push(peer);
             }

@@ -192,7 +192,7 @@ impl<'a> Search<'a> {
             |suspect| foldhash::fast::FixedState::default().hash_one(suspect) as usize & mask;
         for failure in self.failures {
             self.each_suspect(failure, |suspect, _| {
-                sketch[slot(suspect)] += failure.weight
+                sketch[slot(suspect)] += failure.weight;
             });
         }
         let (mut candidates, mut numbers) = (Vec::new(), HashMap::new());

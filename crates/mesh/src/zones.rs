@@ -17,6 +17,9 @@ use crate::{
 /// The number of a zone. The children of a zone have consecutive numbers, and so have its leaves.
 pub(crate) type ZoneId = u32;
 
+/// The key and the value of each zone above a host, from coarse to fine.
+type ZonePath = Vec<(u64, Box<str>)>;
+
 pub(crate) const ROOT: ZoneId = 0;
 
 #[derive(Debug, Default)]
@@ -73,7 +76,7 @@ impl Zones {
         topology: &[String],
         hosts: &mut Hosts,
     ) -> Self {
-        let path_of = |target: &Target| -> Vec<(u64, Box<str>)> {
+        let path_of = |target: &Target| -> ZonePath {
             let values = topology
                 .iter()
                 .map(|level| fleet.label_of(target, level).unwrap_or_default());
@@ -116,7 +119,7 @@ impl Zones {
     }
 
     /// Builds the tree, level by level, from the sorted paths of its leaves.
-    fn of_paths(topology: &[String], paths: &[(Vec<(u64, Box<str>)>, u32)]) -> Self {
+    fn of_paths(topology: &[String], paths: &[(ZonePath, u32)]) -> Self {
         let mut all = vec![Zone::default()];
         let mut zone_of_path = vec![ROOT; paths.len()];
         for depth in 0..topology.len() {

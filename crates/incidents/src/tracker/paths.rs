@@ -243,7 +243,8 @@ impl PathIncidents {
         {
             let mut ended = milder.end(step.time, around.locale);
             let edited = Arc::make_mut(&mut ended);
-            edited.summary += &format!("; continued as {}", incident.headline.severity.name());
+            edited.summary += "; continued as ";
+            edited.summary += incident.headline.severity.name();
             edited.successors.push(incident.headline.reference());
             changes.ended.push(ended);
         }

@@ -11,6 +11,9 @@ use super::{
 use crate::{agent::MeshAgent, wire::Report};
 
 const SHAPE: Shape = Shape::new(3, 4, 10);
+/// Gets the sites and the racks of two hosts.
+type IsCut = fn([u32; 2], [u32; 2]) -> bool;
+
 const NONE: [&str; 0] = [];
 
 fn rack(number: u32) -> std::ops::Range<u32> {
@@ -79,20 +82,20 @@ fn liar_opens_nothing() {
             report
                 .peers
                 .iter_mut()
-                .for_each(|peer| (peer.lost, peer.streak, peer.silence) = (peer.sent, 200, 2_000))
+                .for_each(|peer| (peer.lost, peer.streak, peer.silence) = (peer.sent, 200, 2_000));
         },
         |report| {
             report
                 .peers
                 .iter_mut()
                 .take(1)
-                .for_each(|peer| (peer.lost, peer.streak) = (peer.sent, 200))
+                .for_each(|peer| (peer.lost, peer.streak) = (peer.sent, 200));
         },
         |report| {
             report
                 .peers
                 .iter_mut()
-                .for_each(|peer| peer.delay = u32::MAX)
+                .for_each(|peer| peer.delay = u32::MAX);
         },
         |report| {
             report.peers = report
@@ -105,7 +108,7 @@ fn liar_opens_nothing() {
                 .take(2)
                 .cycle()
                 .take(40)
-                .collect()
+                .collect();
         },
     ];
     for shape in [SHAPE, Shape::new(2, 2, 2)] {
@@ -193,7 +196,7 @@ fn pair_of_racks_is_found_in_turn_and_then_stays_measured() {
 
 #[test]
 fn scope_is_the_layer_that_fails() {
-    let cases: [(fn([u32; 2], [u32; 2]) -> bool, &[&str]); 5] = [
+    let cases: [(IsCut, &[&str]); 5] = [
         (|[a, b], _| a != b, &["partition site=*<>site=*"]),
         (|[a, b], _| (a == 1) != (b == 1), &["partition site=s1<>*"]),
         (
@@ -297,7 +300,7 @@ fn panic_if(is_forbidden: bool) -> f64 {
 fn reach_is_never_later_than_the_death() {
     let mut world = World::warm(SHAPE, 0);
     world.liar = Some((8, |report| {
-        report.peers.iter_mut().for_each(|peer| peer.silence = 0)
+        report.peers.iter_mut().for_each(|peer| peer.silence = 0);
     }));
     world.kill((0..10).filter(|&host| host != 8));
     let death = world.second + 1;

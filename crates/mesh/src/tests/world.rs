@@ -36,6 +36,8 @@ pub struct Packet {
 /// Returns the probability that a packet is lost.
 pub type Fault = Box<dyn Fn(Packet) -> f64>;
 
+type Lie = fn(&mut Report);
+
 pub struct World {
     pub shape: Shape,
     pub fleet: Arc<Fleet>,
@@ -48,7 +50,7 @@ pub struct World {
     /// Returns the additional round-trip time between two hosts, ms.
     pub delay: Box<dyn Fn(u32, u32) -> u64>,
     /// Changes the reports of a host.
-    pub liar: Option<(u32, fn(&mut Report))>,
+    pub liar: Option<(u32, Lie)>,
     /// Hosts that do nothing, and since when.
     pub dead: HashMap<u32, u64>,
     pub maintenance: Vec<u32>,
@@ -220,7 +222,7 @@ impl World {
         // Over a whole period, as agents that start at random times.
         let most = self.shape.hosts().div_ceil(10) as usize;
         self.mesh.invite(most, |to, bytes| {
-            invitations.push((host(to), bytes.to_vec()))
+            invitations.push((host(to), bytes.to_vec()));
         });
         for (host, bytes) in invitations {
             self.tell_agent(host, &bytes, now);

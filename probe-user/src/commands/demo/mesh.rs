@@ -118,6 +118,6 @@ impl DemoAgent {
                 );
             }
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
