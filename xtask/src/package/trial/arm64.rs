@@ -46,7 +46,9 @@ pub fn run(root: &Path, release: &Release) -> Result<()> {
     for (title, command) in STEPS {
         machine.step(title, command);
     }
-    let printed = machine.run(root, &emulator, &[], &[], LIMIT)?;
+    // Its clock counts instructions, so that the monitor's own time limits hold however busy this machine is.
+    let clock = ["-icount", "shift=0,sleep=off"].map(str::to_owned);
+    let printed = machine.run(root, &emulator, &[], &clock, LIMIT)?;
     println!("{}", printed[0]);
     Ok(())
 }

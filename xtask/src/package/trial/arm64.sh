@@ -7,6 +7,7 @@ trap 'set +e; kill $agent $monitor 2>/dev/null; wait; cat *.log; $ip link delete
 shows() {
   for _ in $(seq 120); do
     if wget -q -O - http://127.0.0.1:9862/metrics 2>/dev/null | grep "$1"; then return; fi
+    kill -0 $monitor || break
     sleep 1
   done
   echo "in vain: $1"
