@@ -30,7 +30,7 @@ pub enum TestPart {
     Soak,
     /// In an emulator: the oldest kernel, and the kernel engine on the newest; with --full, all tests on both
     Kernels,
-    /// What `cargo xtask package` builds: the image, the chart, and in an emulator arm64, the package and the role; needs root
+    /// What `cargo xtask package` builds: the image, the chart and the role in containers, arm64 and the package in an emulator; needs root
     Package,
     /// `cargo install --git` of the last commit; needs root
     Install,
@@ -430,7 +430,10 @@ impl<'a> TestRun<'a> {
             }
         })?;
         self.step("arm64", |_| trial::arm64::run(root, release).map(done))?;
-        self.step("package and Ansible role", |_| {
+        self.step("Ansible role", |_| {
+            trial::role::run(root, release).map(done)
+        })?;
+        self.step("package under systemd", |_| {
             trial::systemd::run(root, release).map(done)
         })
     }

@@ -6,6 +6,7 @@ pub mod compose;
 mod container;
 pub mod image;
 pub mod install;
+pub mod role;
 pub mod systemd;
 
 use std::{

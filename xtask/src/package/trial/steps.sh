@@ -42,7 +42,6 @@ boot() {
 
 install() {
   dpkg --install heartprobe_*-1_*.deb
-  cp -r /usr/share/heartprobe/ansible .
   test "$(stat -c '%U %a' /etc/heartprobe/key)" = 'heartprobe 600'
   # Nobody has asked for any of them yet.
   if systemctl is-active heartprobe heartprobe-agent heartprobe-reflect; then return 1; fi
@@ -183,44 +182,6 @@ purge() {
   rm -r /etc/systemd/system/heartprobe*.service.d
   left=$(find / -xdev -path /trial -prune -o -path /var/log -prune -o -name '*heartprobe*' -print)
   test -z "$left" || { echo "left: $left"; return 1; }
-}
-
-# Runs the shipped playbook against this machine, with further variables.
-play() {
-  ansible-playbook --connection local --inventory web-1, --diff ansible/agents.yml --extra-vars "{
-    ansible_python_interpreter: /usr/bin/python3, ansible_pipelining: true, ansible_become: false, heartprobe_agent_packages: /trial,
-    heartprobe_agent_key: /trial/key, heartprobe_agent_monitors: [127.0.0.1], $1}" </dev/null >played 2>&1 || { cat played; return 1; }
-  cat played
-}
-
-answers() {
-  until_it heartprobe ping --key "$1" 127.0.0.1
-}
-
-role_with_package() {
-  export LC_ALL=C.UTF-8
-  rm heartprobe_*-2_*.deb
-  printf '%032d\n' 1 >key
-  play ''
-  answers key
-  systemctl is-enabled heartprobe-agent
-  grep 'host: web-1' /etc/heartprobe/agent.yml
-  if grep -f key played; then return 1; fi
-  play ''
-  grep 'changed=0' played
-  dpkg --purge heartprobe
-}
-
-role_with_tarball() {
-  export LC_ALL=C.UTF-8
-  play 'heartprobe_agent_format: tarball'
-  answers key
-  # The first step of a key rotation reloads the agent, and nothing is unpacked again.
-  process=$(systemctl show --property MainPID --value heartprobe-agent)
-  printf '%032d\n' 2 >new-key
-  play 'heartprobe_agent_format: tarball, heartprobe_agent_previous_key: /trial/new-key'
-  answers new-key
-  test "$process" = "$(systemctl show --property MainPID --value heartprobe-agent)"
 }
 
 . ./steps

@@ -1,5 +1,4 @@
-//! The package on an emulated machine with Debian 12 and its systemd: installed, run, upgraded and purged. Then the Ansible role
-//! installs it there, and the tarball.
+//! The package on an emulated machine with Debian 12 and its systemd: installed, run, upgraded and purged.
 
 use std::{
     fs,
@@ -12,7 +11,7 @@ use anyhow::Result;
 
 use crate::{
     kernels::{DebianKernel, EMULATOR, Flavour, Machine, emulator},
-    package::{Release, Tree, VERSION, debian, maintainer},
+    package::{Release, Tree, debian, maintainer},
     process, setup,
 };
 
@@ -32,7 +31,7 @@ const MODULES: [&str; 4] = [
 ];
 
 /// The functions of `steps.sh`, in this order.
-const STEPS: [(&str, &str); 14] = [
+const STEPS: [(&str, &str); 12] = [
     ("boot", "boot"),
     ("install", "install"),
     ("sandbox", "sandbox"),
@@ -45,8 +44,6 @@ const STEPS: [(&str, &str); 14] = [
     ("upgrade", "upgrade"),
     ("status and journal", "look"),
     ("purge", "purge"),
-    ("Ansible role with the package", "role_with_package"),
-    ("Ansible role with the tarball", "role_with_tarball"),
 ];
 
 /// What lintian says if the maintainer is a build machine's account.
@@ -54,7 +51,7 @@ const ABOUT_THE_BUILDER: &str =
     "bogus-mail-host,bogus-mail-host-in-debian-changelog,root-in-contact";
 
 /// How long all of them may take.
-const LIMIT: Duration = Duration::from_mins(40);
+const LIMIT: Duration = Duration::from_mins(10);
 
 /// Returns why it cannot run here.
 pub fn missing(root: &Path) -> Option<String> {
@@ -87,12 +84,7 @@ pub fn run(root: &Path, release: &Release) -> Result<()> {
     let native = &release.programs[0];
     let tree = Tree::new(root, &native.dynamic, &native.dynamic)?;
     let upgrade = debian::package(root, &tree, native.architecture, &maintainer::find()?, 2)?;
-    let tarball = format!("{VERSION}-x86_64.tar.gz");
-    for file in [
-        release.file("-1_amd64.deb")?,
-        &upgrade,
-        release.file(&tarball)?,
-    ] {
+    for file in [release.file("-1_amd64.deb")?, &upgrade] {
         let name = file.file_name().unwrap_or_default();
         machine
             .initramfs
@@ -114,12 +106,12 @@ pub fn run(root: &Path, release: &Release) -> Result<()> {
         &["-drive".into(), drive],
         LIMIT,
     )?;
-    println!("{}", printed[STEPS.len() - 4]);
+    println!("{}", printed[STEPS.len() - 2]);
     Ok(())
 }
 
 /// Returns the disk with Debian, made once; nothing is ever written to it.
-fn disk(root: &Path) -> Result<PathBuf> {
+pub(super) fn disk(root: &Path) -> Result<PathBuf> {
     // With other packages it is another disk.
     let name = format!("{RELEASE}-{}.ext4", PACKAGES.replace(',', "-"));
     let disk = root.join("target/tools").join(name);

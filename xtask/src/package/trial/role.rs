@@ -1,0 +1,85 @@
+//! The Ansible role, in a container with Debian 12 and its systemd. In the emulator, Ansible would take a quarter of an hour.
+
+use std::{fs, path::Path, process::Command, time::Duration};
+
+use anyhow::{Context as _, Result};
+use serde_json::{Value, json};
+
+use super::{printed, systemd, workplace};
+use crate::{package::Release, process};
+
+/// What dpkg and the sandboxes of units need. The kernel's parameters stay read-only.
+const CAPABILITIES: [&str; 12] = [
+    "CAP_CHOWN",
+    "CAP_DAC_OVERRIDE",
+    "CAP_FOWNER",
+    "CAP_FSETID",
+    "CAP_KILL",
+    "CAP_MKNOD",
+    "CAP_NET_BIND_SERVICE",
+    "CAP_SETGID",
+    "CAP_SETPCAP",
+    "CAP_SETUID",
+    "CAP_SYS_ADMIN",
+    "CAP_SYS_CHROOT",
+];
+
+/// Boots a copy of the disk `$1` with the folder `trial`, and runs `role.sh` there.
+const BOOT: &str = r#"set -e
+mkdir disk new work rootfs
+mount -o ro,loop,noload "$1" disk
+mount -t overlay overlay -o lowerdir=disk,upperdir=new,workdir=work rootfs
+cp -r trial rootfs/
+trap 'runc --root state delete --force debian' EXIT
+runc --root state run --detach debian </dev/null >boot.log 2>&1 || { cat boot.log; exit 1; }
+timeout 600 runc --root state exec --cwd /trial debian sh role.sh"#;
+
+/// Has the role install the package, and then the tarball.
+pub fn run(root: &Path, release: &Release) -> Result<()> {
+    let folder = workplace(root, "role")?;
+    let files = folder.join("trial");
+    fs::create_dir(&files)?;
+    fs::write(files.join("role.sh"), include_str!("role.sh"))?;
+    let architecture = release.programs[0].architecture;
+    printed(
+        Command::new("cp")
+            .arg("-r")
+            .arg(root.join("deploy/ansible"))
+            .arg(release.file(&format!("_{}.deb", architecture.name()))?)
+            .arg(release.file(&format!("{}.tar.gz", architecture.machine()))?)
+            .arg(&files),
+    )?;
+    configure(&folder)?;
+    let mut boot = Command::new("unshare");
+    boot.current_dir(&folder)
+        .args(["--mount", "sh", "-c", BOOT, "boot"]);
+    process::run_within(boot.arg(systemd::disk(root)?), Duration::from_mins(11))
+}
+
+/// Writes the runtime's configuration for a container that boots. Its network has only loopback.
+fn configure(folder: &Path) -> Result<()> {
+    printed(Command::new("runc").arg("spec").current_dir(folder))?;
+    let file = folder.join("config.json");
+    let mut spec: Value = serde_json::from_slice(&fs::read(&file)?)?;
+    spec["process"] = json!({
+        "args": ["/sbin/init"],
+        "cwd": "/",
+        "env": ["PATH=/usr/sbin:/usr/bin", "container=runc"],
+        "user": {"uid": 0, "gid": 0},
+        "capabilities": {"bounding": CAPABILITIES, "effective": CAPABILITIES, "permitted": CAPABILITIES},
+    });
+    spec["root"]["readonly"] = false.into();
+    spec["linux"]["cgroupsPath"] = format!("/heartprobe-trial-{}", std::process::id()).into();
+    let namespaces = spec["linux"]["namespaces"].as_array_mut();
+    let namespaces = namespaces.context("no namespaces")?;
+    namespaces.retain(|namespace| namespace["type"] != "cgroup");
+    namespaces.push(json!({"type": "cgroup"}));
+    let mounts = spec["mounts"].as_array_mut().context("no mounts")?;
+    for mount in mounts.iter_mut().filter(|mount| mount["type"] == "cgroup") {
+        mount["options"] = json!(["nosuid", "noexec", "nodev", "rw"]);
+    }
+    for place in ["/run", "/run/lock", "/tmp"] {
+        mounts.push(json!({"destination": place, "type": "tmpfs", "source": "tmpfs"}));
+    }
+    Ok(fs::write(file, spec.to_string())?)
+}

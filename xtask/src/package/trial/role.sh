@@ -1,0 +1,45 @@
+# What the container does with the Ansible role. It runs in /trial, beside the playbook and the packages.
+set -e
+export LC_ALL=C.UTF-8
+
+# Runs the shipped playbook against this machine, with further variables.
+play() {
+  ansible-playbook --connection local --inventory web-1, --diff ansible/agents.yml --extra-vars "{
+    ansible_python_interpreter: /usr/bin/python3, ansible_pipelining: true, ansible_become: false, heartprobe_agent_packages: /trial,
+    heartprobe_agent_key: /trial/key, heartprobe_agent_monitors: [127.0.0.1], $1}" </dev/null >played 2>&1 || { cat played; return 1; }
+  cat played
+}
+
+answers() {
+  heartprobe ping --count 10 --key "$1" 127.0.0.1
+}
+
+role_with_package() {
+  printf '%032d\n' 1 >key
+  play ''
+  answers key
+  systemctl is-enabled heartprobe-agent
+  grep 'host: web-1' /etc/heartprobe/agent.yml
+  if grep -f key played; then return 1; fi
+  play ''
+  grep 'changed=0' played
+  dpkg --purge heartprobe
+}
+
+role_with_tarball() {
+  play 'heartprobe_agent_format: tarball'
+  answers key
+  # The first step of a key rotation reloads the agent, and nothing is unpacked again.
+  process=$(systemctl show --property MainPID --value heartprobe-agent)
+  printf '%032d\n' 2 >new-key
+  play 'heartprobe_agent_format: tarball, heartprobe_agent_previous_key: /trial/new-key'
+  answers new-key
+  test "$process" = "$(systemctl show --property MainPID --value heartprobe-agent)"
+}
+
+for _ in $(seq 120); do
+  if systemctl is-system-running --wait; then break; fi
+  sleep 0.5
+done
+role_with_package
+role_with_tarball
