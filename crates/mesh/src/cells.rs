@@ -3,7 +3,10 @@
 use foldhash::HashMap;
 use heartprobe_core::baseline::SlowPolicy;
 
-use crate::zones::{ROOT, ZoneId, Zones};
+use crate::{
+    links::WINDOW,
+    zones::{ROOT, ZoneId, Zones},
+};
 
 /// Bounds what an agent can make the monitor remember by naming hosts that are not its peers.
 const MOST_OF_LEAF: usize = 256;
@@ -17,6 +20,9 @@ pub(crate) struct Cell {
     pub to: ZoneId,
     /// Reported in the last period, and in this one.
     links: [u32; 2],
+    /// The same for the periods of the window, the latest first: the upper halves of `f32`s. A turn ends a cell, but its losses
+    /// still count.
+    history: [u16; WINDOW],
     /// The sum and the number of the logarithms of this period's delays. Their mean is robust against one slow host.
     log_delays: f32,
     delays: u32,
@@ -30,6 +36,12 @@ pub(crate) struct Cell {
 impl Cell {
     pub fn links(&self) -> f32 {
         self.links[0].max(self.links[1]) as f32
+    }
+
+    /// Returns the links of each period of the window, the latest first.
+    pub fn history(&self) -> [f32; WINDOW] {
+        self.history
+            .map(|links| f32::from_bits(u32::from(links) << 16))
     }
 
     pub fn add(&mut self, delay: u32) {
@@ -163,7 +175,11 @@ impl Cells {
     /// Ends a period. A slow level is usual after `adoption` periods.
     pub fn next_period(&mut self, zones: &Zones, policy: &SlowPolicy, adoption: u32) {
         for (from, row) in (0..).zip(&mut self.rows) {
-            row.retain(|cell| cell.links[1] > 0);
+            row.retain_mut(|cell| {
+                cell.history.rotate_right(1);
+                cell.history[0] = ((cell.links[1] as f32).to_bits() >> 16) as u16;
+                cell.history != [0; WINDOW]
+            });
             row.shrink_to_fit();
             for cell in row {
                 let baseline = self.baselines.entry(way(zones, from, cell.to)).or_default();
@@ -176,6 +192,7 @@ impl Cells {
                 *cell = Cell {
                     to: cell.to,
                     links: [cell.links[1], 0],
+                    history: cell.history,
                     delay,
                     usual: baseline.usual,
                     age: cell.age.saturating_add(1),

@@ -22,7 +22,7 @@ use crate::{
 
 /// For cuts and slowness, each link is one trial.
 const CUT: Thresholds = Thresholds {
-    trials: 1.0,
+    counts_pings: false,
     rate: 0.7,
     contending_rate: 0.7,
     failures: 4.0,
@@ -101,6 +101,8 @@ pub(crate) struct Judge {
     watched: Vec<(WatchedPath, Option<Suspect>)>,
     /// Those that would be found if they were broken, as of the last period.
     measured: Vec<(IncidentKind, MeshScope)>,
+    /// The cuts that have just ended, and the round until which their lost pings are still reported.
+    healed: Vec<(Suspect, u32)>,
     /// The end of the first period, and the last round without any report.
     started: Option<u32>,
     last_blind: u32,
@@ -109,6 +111,7 @@ pub(crate) struct Judge {
 impl Judge {
     /// Follows a new tree of zones.
     pub fn renumber(&mut self, numbers: &[Option<ZoneId>], evidence: &Evidence, fleet: &Fleet) {
+        self.healed.clear();
         self.cases.retain_mut(|case| {
             let suspect = case.suspect.renumbered(numbers, &evidence.hosts);
             suspect.map(|suspect| case.suspect = suspect).is_some()
@@ -177,12 +180,20 @@ impl Judge {
     /// Looks for loss and slowness, after a period has ended.
     pub fn next_period(&mut self, evidence: &mut Evidence, fleet: &Fleet) {
         let started = *self.started.get_or_insert(evidence.round);
-        if started == evidence.round || evidence.cells.iter().next().is_none() {
+        if started == evidence.round || evidence.cells.iter().all(|(_, cell)| cell.links() == 0.0) {
             self.last_blind = evidence.round;
         }
         evidence.drop_disturbed();
         let cuts: Vec<_> = self.suspects(IncidentKind::Partition).collect();
+        self.healed.retain(|(_, until)| evidence.round <= *until);
         for (&ends, link) in &mut evidence.links.all {
+            if self
+                .healed
+                .iter()
+                .any(|(cut, _)| cut.covers(&evidence.zones, &evidence.hosts, ends))
+            {
+                link.lost[1..].fill(0);
+            }
             // Otherwise a cut would turn into loss when it ends.
             if link.is_cut(evidence.round)
                 && cuts
@@ -277,6 +288,10 @@ impl Judge {
             .into_iter()
             .filter(|suspect| !is_found(suspect))
             .collect();
+        if kind == IncidentKind::Partition {
+            self.healed
+                .extend(over.iter().map(|&cut| (cut, evidence.round + 3 * PERIOD)));
+        }
         if !over.is_empty() {
             self.forget(kind, &over, &findings, &failures, evidence);
         }
@@ -398,7 +413,7 @@ fn failures(
     });
     let thresholds = match kind {
         IncidentKind::Loss => Thresholds {
-            trials: (WINDOW as u32 * PERIOD) as f32,
+            counts_pings: true,
             rate: evidence.settings.loss_threshold,
             contending_rate: evidence.settings.loss_threshold / 2.0,
             failures: LEAST_LOST,

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use crate::{
     AgentCounts, Mesh, PERIOD,
-    cells::MeanDelay,
+    cells::{Cell, MeanDelay},
     evidence::Evidence,
     hosts::HostId,
     links::Link,
@@ -103,6 +103,15 @@ struct Sum {
     lossy_links: f32,
     delay: MeanDelay,
     usual: MeanDelay,
+}
+
+/// Returns whether a cell still has most of its links. After a turn a few are left, with the losses of all.
+fn is_current(cell: &Cell) -> bool {
+    let most = cell.history()[..PERIODS]
+        .iter()
+        .copied()
+        .fold(1.0, f32::max);
+    2.0 * cell.links() >= most
 }
 
 fn seconds(micros: f32) -> f32 {
@@ -224,7 +233,9 @@ impl Mesh {
             round,
             ..
         } = &self.evidence;
-        let cell = cells.get(hosts[ends[0]].zone, hosts[ends[1]].zone)?;
+        let cell = cells
+            .get(hosts[ends[0]].zone, hosts[ends[1]].zone)
+            .filter(|cell| is_current(cell))?;
         let pings = usize::from(cell.age).clamp(1, PERIODS) as f32 * PERIOD as f32;
         Some(if link.is_cut(*round) {
             1.0
@@ -242,7 +253,7 @@ impl Mesh {
             ..
         } = &self.evidence;
         let mut sums: BTreeMap<[u32; 2], Sum> = BTreeMap::new();
-        for (from, cell) in cells.iter() {
+        for (from, cell) in cells.iter().filter(|(_, cell)| is_current(cell)) {
             if let Some(place) = place([from, cell.to]) {
                 let sum = sums.entry(place).or_default();
                 sum.links += cell.links();

@@ -7,13 +7,16 @@ use std::hash::BuildHasher as _;
 
 use foldhash::{HashMap, HashMapExt as _};
 
-use crate::{evidence::Evidence, hosts::HostId, suspect::Suspect};
+use crate::{PERIOD, evidence::Evidence, hosts::HostId, links::WINDOW, suspect::Suspect};
 
 /// The limit of findings in one search.
 const MOST_FINDINGS: usize = 100;
 
 /// A suspect must fail at least this fraction as badly as the worst one; for a known suspect half of that suffices.
 const COMPARABLE: f32 = 0.7;
+
+/// A suspect is clearly narrower than another if it fails so many times as often.
+const NARROWER: f32 = 1.5;
 
 /// The standard deviations between the rate of a suspect and its lower bound.
 const CONFIDENCE: f32 = 2.5;
@@ -34,8 +37,8 @@ pub(crate) struct Failure {
 /// When a suspect is guilty.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Thresholds {
-    /// The trials of each link.
-    pub trials: f32,
+    /// Whether each ping of the window is a trial, or else each current link.
+    pub counts_pings: bool,
     /// The least fraction of failed trials on one side, and their least number on both.
     pub rate: f32,
     pub failures: f32,
@@ -218,7 +221,12 @@ impl<'a> Search<'a> {
         for candidate in &mut candidates {
             if let Suspect::Host(host) = candidate.suspect {
                 let links = self.evidence.hosts[host].links(self.evidence.round);
-                candidate.trials = links.map(|links| links * self.thresholds.trials);
+                let each = if self.thresholds.counts_pings {
+                    WINDOW as u32 * PERIOD
+                } else {
+                    1
+                };
+                candidate.trials = links.map(|links| links * each as f32);
             }
         }
         (self.candidates, self.numbers) = (candidates, numbers);
@@ -236,8 +244,12 @@ impl<'a> Search<'a> {
             if found.is_some_and(|found| !covers(&found)) || self.taken.iter().any(covers) {
                 continue;
             }
-            let trials =
-                cell.links() * self.thresholds.trials * if found.is_some() { -1.0 } else { 1.0 };
+            let trials = if self.thresholds.counts_pings {
+                cell.history().iter().sum::<f32>() * PERIOD as f32
+            } else {
+                cell.links()
+            };
+            let trials = if found.is_some() { -trials } else { trials };
             self.trials += trials;
             Suspect::of_cell(zones, ends, |suspect, side| {
                 if let Some(&at) = self.numbers.get(&suspect) {
@@ -277,10 +289,22 @@ impl<'a> Search<'a> {
                 .fold(0.0, f32::max);
             let comparable =
                 candidates().filter(|(_, one)| one.rate() >= worst * COMPARABLE * one.leniency());
+            let gain = |one: &Finding| one.gain(self.thresholds.noise);
+            let likeliest = comparable
+                .clone()
+                .map(|(_, one)| one)
+                .max_by(|a, b| gain(a).total_cmp(&gain(b)))?;
             let (at, best) = comparable.max_by_key(|(_, one)| {
+                // A known suspect must not keep the links of a narrower one that explains them clearly better.
+                let is_outdone =
+                    likeliest.rate() > NARROWER * one.rate() && gain(likeliest) > gain(one);
                 // Rounded, so that equal sets of links tie.
-                let gain = (one.gain(self.thresholds.noise) * 16.0).round() as i64;
-                (one.is_known, gain, std::cmp::Reverse(one.suspect))
+                let gain = (gain(one) * 16.0).round() as i64;
+                (
+                    one.is_known && !is_outdone,
+                    gain,
+                    std::cmp::Reverse(one.suspect),
+                )
             })?;
             let is_confirmed = self.is_confirmed(best);
             if is_confirmed

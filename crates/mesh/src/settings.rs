@@ -2,7 +2,10 @@
 
 use std::{ops::RangeInclusive, time::Duration};
 
-use heartprobe_core::parse::matchers::LabelMatchers;
+use heartprobe_core::{
+    fleet::{Fleet, Probe, Target},
+    parse::matchers::LabelMatchers,
+};
 
 /// The key `mesh`.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,6 +32,14 @@ impl MeshSettings {
 
     /// No agent sends more pings a second, whatever it is told.
     pub const MOST_PINGS: u32 = 64;
+
+    /// Returns whether a target takes part.
+    pub fn includes(&self, fleet: &Fleet, target: &Target) -> bool {
+        let (class, selector) = (fleet.class_of(target), self.selector.as_ref());
+        class.pinged
+            && class.probe == Probe::Heartprobe
+            && selector.is_none_or(|selector| selector.matches_target(fleet, target))
+    }
 
     /// Returns how many rounds it takes for this time to pass.
     pub(crate) fn rounds(&self, time: Duration) -> u32 {

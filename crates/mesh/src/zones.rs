@@ -5,7 +5,7 @@
 use std::{iter, net::IpAddr, ops::Range};
 
 use foldhash::{HashMap, HashMapExt as _};
-use heartprobe_core::fleet::{Fleet, Probe, Target};
+use heartprobe_core::fleet::{Fleet, Target};
 use probe_common::{index::TargetIndex, siphash::identity};
 
 use crate::{
@@ -54,11 +54,7 @@ fn members(fleet: &Fleet, settings: &MeshSettings) -> Vec<(IpAddr, TargetIndex)>
         .iter()
         .take(Hosts::MOST)
         .filter_map(|(index, target)| {
-            let class = fleet.class_of(target);
-            let selector = settings.selector.as_ref();
-            let takes_part = class.pinged
-                && class.probe == Probe::Heartprobe
-                && selector.is_none_or(|selector| selector.matches_target(fleet, target));
+            let takes_part = settings.includes(fleet, target);
             Some((target.address.filter(|_| takes_part)?.ip(), index))
         });
     let mut members: Vec<_> = members.collect();

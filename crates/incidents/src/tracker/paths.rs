@@ -20,11 +20,16 @@ use crate::{
 /// A lossy path explains hosts at its ends that lose up to so many times as much: the monitor's pings take only one of its routes.
 const LOSS_FACTOR: u32 = 3;
 
+/// Hosts stay lossy for a while after the repair. Their path's incident stays open for them, at most this long, ms.
+const AFTERMATH: u64 = 900_000;
+
 #[derive(Debug)]
 struct PathIncident {
     incident: Arc<Incident>,
     /// When it was last broken or not measured, by the tracker's clock.
     last_bad: u64,
+    /// Whether it explains symptoms of hosts.
+    has_symptoms: bool,
 }
 
 #[derive(Debug, Default)]
@@ -92,6 +97,7 @@ impl PathIncidents {
         let restored = |incident: Incident| PathIncident {
             incident: incident.into(),
             last_bad: 0,
+            has_symptoms: false,
         };
         self.open = open.map(restored).collect();
     }
@@ -101,17 +107,17 @@ impl PathIncidents {
     }
 
     /// Adds the hosts to `explained` whose loss or delay, as the monitor's own pings see it, comes from a broken path.
-    pub fn explain(&self, step: &Step<'_>, explained: &mut BTreeSet<TargetIndex>) {
+    pub fn explain(&mut self, step: &Step<'_>, explained: &mut BTreeSet<TargetIndex>) {
         if self.open.is_empty() {
             return;
         }
         let (view, unwell) = (step.view, step.view.unwell());
-        for Incident {
-            headline,
-            measurement,
-            ..
-        } in self.open().map(Arc::as_ref)
-        {
+        for open in &mut self.open {
+            let Incident {
+                headline,
+                measurement,
+                ..
+            } = &*open.incident;
             let is_at_end = |host: &TargetIndex| {
                 let ends = headline.scope.path().zip(view.fleet().target(*host));
                 ends.is_some_and(|(scope, target)| scope.end_of(view.fleet(), target).is_some())
@@ -132,6 +138,7 @@ impl PathIncidents {
                 }
                 (own, _) => own.is_some(),
             };
+            open.has_symptoms = is_alike;
             if is_alike {
                 explained.extend(hosts);
             }
@@ -166,7 +173,12 @@ impl PathIncidents {
                 .peers
                 .iter()
                 .any(|peer| supersedes(peer, &open.incident.headline));
-            if is_superseded || is_well && around.clock - open.last_bad >= resolve_after {
+            let wait = if open.has_symptoms {
+                resolve_after.max(AFTERMATH)
+            } else {
+                resolve_after
+            };
+            if is_superseded || is_well && around.clock - open.last_bad >= wait {
                 changes.ended.push(open.end(step.time, around.locale));
             } else {
                 self.open.push(open);
@@ -251,6 +263,7 @@ impl PathIncidents {
         let mut open = PathIncident {
             incident: incident.into(),
             last_bad: around.clock,
+            has_symptoms: false,
         };
         open.update(Some(path), step.time, around.locale);
         changes.opened.push(open.incident.clone());

@@ -130,7 +130,9 @@ impl Peer {
         let mut delays: Vec<u32> = self.recent.iter().flatten().copied().collect();
         delays.sort_unstable();
         let silence = now.since(self.silent_since?).div_ceil(100 * MILLISECOND);
-        let has_bad_port = self.streak_by_port.iter().any(|&lost| lost >= BAD_PORT);
+        // Random loss also hits the other ports.
+        let failing = || self.streak_by_port.iter().filter(|&&lost| lost > 0);
+        let has_bad_port = failing().min().is_some_and(|&lost| lost >= BAD_PORT);
         (!self.recent.is_empty()).then(|| PeerReport {
             peer,
             sent: self.recent.len() as u8,

@@ -32,6 +32,28 @@ pub(super) fn lossy_periods(links: &FailingLinks<'_>) -> Vec<(usize, f32)> {
     periods
 }
 
+/// Returns the pings that a suspect would lose in the whole window at its steady rate. The first periods of a young fault have only
+/// a part of that, and a young mesh has not measured all periods.
+fn steady_loss(suspect: Suspect, links: &FailingLinks<'_>, evidence: &Evidence) -> f32 {
+    let mut periods = lossy_periods(links);
+    if periods.len() < WINDOW {
+        periods.truncate(periods.len().saturating_sub(2).max(1));
+    }
+    // A host is taken to have had the same links all the time.
+    let mut measured = [f32::from(matches!(suspect, Suspect::Host(_))); WINDOW];
+    for (from, cell) in evidence.cells.iter() {
+        if suspect.side(&evidence.zones, [from, cell.to]).is_some() {
+            measured
+                .iter_mut()
+                .zip(cell.history())
+                .for_each(|(sum, links)| *sum += links);
+        }
+    }
+    let lost: f32 = periods.iter().map(|(_, lost)| lost).sum();
+    let steady: f32 = periods.iter().map(|(age, _)| measured[age - 1]).sum();
+    lost * evidence.links.weight() * measured.iter().sum::<f32>() / steady.max(1.0)
+}
+
 /// How bad a path is.
 #[derive(Debug)]
 pub(super) struct Facts {
@@ -76,16 +98,7 @@ impl Facts {
         });
         let mut loss = finding.total() / trials.max(finding.total());
         if kind == IncidentKind::Loss {
-            // The first periods of a young fault have only a part of its loss.
-            let periods = lossy_periods(links);
-            let steady = &periods[..if periods.len() < WINDOW {
-                periods.len().saturating_sub(2).max(1)
-            } else {
-                WINDOW
-            }
-            .min(periods.len())];
-            let lost: f32 = steady.iter().map(|(_, lost)| lost).sum();
-            loss = lost * evidence.links.weight() * WINDOW as f32 / steady.len() as f32 / trials;
+            loss = steady_loss(suspect, links, evidence) / trials;
         }
         let is_named = |host: &HostId| match suspect {
             Suspect::Host(own) => own == *host,

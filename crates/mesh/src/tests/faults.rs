@@ -276,6 +276,16 @@ fn faults_are_named() {
     name_faults(Shape::new(4, 6, 20), 2);
 }
 
+/// A pair of racks that has just lost its turn has few links left, but still the losses of all.
+#[test]
+fn turns_do_not_split_a_lossy_path() {
+    let shape = Shape::new(2, 30, 16);
+    let mut world = World::warm(shape, 0);
+    world.faults.push(between(shape, [0, 1], |_, _| 0.025));
+    world.run(400);
+    assert_eq!(world.history(), ["loss site=s0<>site=s1"]);
+}
+
 #[test]
 fn quiet_network_has_no_incident() {
     stay_quiet(Shape::new(3, 4, 10), 3_600);

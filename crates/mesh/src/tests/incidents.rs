@@ -160,6 +160,47 @@ fn loss_is_one_incident_from_beginning_to_end() {
 }
 
 #[test]
+fn loss_right_after_a_cut_nearby_has_its_own_scope() {
+    let shape = Shape::new(2, 3, 3);
+    for seed in 0..10 {
+        let mut world = World::warm(shape, seed);
+        world.faults = vec![uplink(shape, 4, 1.0)];
+        world.run(40);
+        world.faults.clear();
+        world.run(15 + seed);
+        world.faults = vec![uplink(shape, 5, 0.15)];
+        world.run(120);
+        let open = world.tracker.open();
+        assert_eq!(
+            open.iter()
+                .map(|open| open.headline.scope_text())
+                .collect::<Vec<_>>(),
+            ["rack=r5<>*"],
+            "seed {seed}"
+        );
+        assert!(
+            world.history().iter().all(|name| name.contains("rack=r")),
+            "seed {seed}: {:?}",
+            world.history()
+        );
+    }
+}
+
+#[test]
+fn incident_narrows_when_only_a_rack_of_its_site_stays_lossy() {
+    let shape = Shape::new(3, 3, 4);
+    let mut world = World::warm(shape, 0);
+    world.faults = [0, 2]
+        .map(|other| between(shape, [1, other], |_, _| 0.02))
+        .into();
+    world.run(100);
+    world.faults = vec![uplink(shape, 4, 0.03)];
+    world.run(240);
+    assert_eq!(world.history(), ["loss rack=r4<>*", "loss site=s1<>*"]);
+    assert_eq!(world.tracker.open().len(), 1);
+}
+
+#[test]
 fn growing_loss_continues_as_critical() {
     let mut world = World::warm(SHAPE, 0);
     for loss in [0.01, 0.15] {
@@ -233,7 +274,15 @@ fn loss_that_the_monitor_sees_too_is_one_incident() {
         world.run(monitor_after);
         world.lossy = rack(1).map(|host| (host, 50)).collect();
         world.run(120);
-        assert_eq!(world.history(), [expected]);
+        // Hosts stay lossy for 60 pings after the repair.
+        world.faults.clear();
+        world.run(300);
+        world.lossy.clear();
+        world.run(40);
+        assert_eq!(
+            (world.history(), world.tracker.open().len()),
+            (vec![expected.to_owned()], 0)
+        );
     }
 }
 
