@@ -217,6 +217,7 @@ fn every_dashboard_query_returns_data() {
 
 /// Waits until the dashboard of the mesh and the alert of a partition have data. The mesh of this daemon must have a partition.
 pub fn mesh_queries_return_data(prometheus: &Prometheus<'_>, daemon: &Daemon<'_>) {
+    prometheus.until("up", &["1"]);
     let mut open = queries_of_dashboards(&["mesh"]);
     let alert = queries_of_alerts()
         .into_iter()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use heartprobe_tests::{
     browser::Browser,
     cluster::{Cluster, configure, folder_with_key},
-    daemon::{Daemon, State, folder},
+    daemon::{Daemon, State, folder, heartprobe},
     net::Net,
     process::poll,
     prometheus::Prometheus,
@@ -306,4 +306,30 @@ fn cluster_has_one_incident_and_survives_its_leader() {
     drop(monitors.remove(leader.unwrap()));
     sites.drop_packets(&cut_off(9));
     agree(&monitors, "partition rack=r9<>*");
+}
+
+#[test]
+fn check_config_counts_the_hosts_of_the_mesh() {
+    let folder = folder();
+    write_key(folder.path());
+    let file = folder.path().join("heartprobe.yml");
+    for (hosts, said) in [
+        ("site=fra", "mesh: 12 of 36 targets"),
+        ("stie=fra", "warning: the mesh has no hosts"),
+    ] {
+        std::fs::write(
+            &file,
+            format!("mesh: {{hosts: '{hosts}'}}\n{}", Sites::config()),
+        )
+        .unwrap();
+        let output = heartprobe()
+            .args(["check-config", "--config.file"])
+            .arg(&file)
+            .output()
+            .unwrap();
+        assert!(
+            String::from_utf8_lossy(&output.stdout).contains(said),
+            "{output:?}"
+        );
+    }
 }

@@ -48,6 +48,14 @@ pub(super) fn read(node: &Node, has_keys: bool, problems: &mut Problems) -> Opti
     });
     let selector = get(entries, "hosts").and_then(|node| {
         let path = path.key("hosts");
+        if matches!(node.value, Value::Map(_)) {
+            problems.add(
+                node.place,
+                path,
+                "expected a selector in quotes, such as \"env=prod, rack!=r7\"",
+            );
+            return None;
+        }
         let selector = LabelMatchers::try_from(text(node, &path, problems)?.to_owned());
         selector
             .map_err(|what| problems.add(node.place, path, what))

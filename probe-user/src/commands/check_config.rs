@@ -113,6 +113,9 @@ impl CheckConfigArgs {
         for warning in incidents::warnings(&incidents, &fleet) {
             stdout::line(format_args!("warning: {warning}"))?;
         }
+        if let Some(mesh) = &config.mesh {
+            stdout::line(incidents::describe_mesh(mesh, &fleet))?;
+        }
         for problem in fleet.parent_problems().values() {
             stdout::line(format_args!("warning: {problem}"))?;
         }

@@ -90,12 +90,15 @@ fn show(matrix: &Matrix) -> (String, bool) {
         }
     }
     text += "\n\n";
-    if matrix.cells.is_empty() {
+    if matrix.rows.iter().all(|zone| zone.hosts == 0) {
+        text += "the mesh has no hosts: it needs targets with probe: heartprobe that match mesh.hosts\n";
+    } else if matrix.cells.is_empty() {
         text += "nothing is measured between these zones now: the first results take a minute, and pairs of racks are measured in turn\n";
     } else if matrix.columns.len() <= MOST_COLUMNS {
         text += &grid(matrix, "loss", |cell| percent(cell.loss));
         text += "\n";
         text += &grid(matrix, "delay", |cell| delay(cell.delay_seconds));
+        text += "\nround trips from rows to columns, so a one-way fault shows on both sides; . not measured now, - no reply\n";
     } else {
         text += &worst_paths(matrix);
     }
@@ -174,7 +177,8 @@ fn worst_pairs(pairs: &[HostPair]) -> String {
         [from, to, percent(pair.loss), note]
     }));
     format!(
-        "the worst pairs of hosts:\n{}",
+        "the worst {} pairs of hosts:\n{}",
+        rows.len() - 1,
         fmt::from_fn(|f| write_table(f, &rows, Alignment::Left))
     )
 }

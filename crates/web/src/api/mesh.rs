@@ -47,7 +47,7 @@ async fn get_mesh(
         .map(|mesh| mesh.matrix(&from, &to));
     let missing = |detail: String| Problem(StatusCode::NOT_FOUND, detail);
     let matrix = matrix.ok_or_else(|| {
-        missing("this monitor has no mesh; add to its configuration: mesh: {}".to_owned())
+        missing("this monitor has no mesh; add to its configuration: mesh: on".to_owned())
     })?;
     Ok(answer(&matrix.map_err(|error| missing(error.to_string()))?))
 }
