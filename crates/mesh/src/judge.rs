@@ -275,6 +275,9 @@ impl Judge {
             }
             self.cases.push(case);
         }
+        // A cut begins with many cases of loss, which must not take its place among the directed ones.
+        self.cases
+            .sort_by_key(|case| (case.kind != IncidentKind::Partition, case.facts.is_none()));
         for host in adopted {
             evidence.hosts[host].has_usual_delay = false;
         }
@@ -454,7 +457,9 @@ fn onset(
             let mut times: Vec<_> = links.iter().map(|(_, link)| link.silent_since).collect();
             times.sort_unstable();
             let median = times.get(times.len() / 2).copied();
-            median.filter(|_| is_known || repeated >= (links.len() / 16).max(2))
+            median.filter(|_| {
+                is_known || repeated >= (links.len() / 16).max(2) && case.found < evidence.round
+            })
         }
     }
 }
