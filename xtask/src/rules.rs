@@ -192,7 +192,7 @@ mod tests {
         let of_incidents: Vec<_> = expressions
             .filter(|expression| expression.contains("heartprobe_incident"))
             .collect();
-        assert_eq!(of_incidents.len(), 14);
+        assert_eq!(of_incidents.len(), 15);
         for expression in of_incidents {
             assert!(expression.len() <= 400, "{expression}");
             assert!(
