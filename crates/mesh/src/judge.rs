@@ -443,7 +443,13 @@ fn onset(
             } else {
                 LOSSY_PERIODS
             };
-            let lasts = periods.len() >= least && periods.first()?.0 <= 2;
+            // A burst on one link counts once, or a few of them would be an incident.
+            let reports = links
+                .iter()
+                .flat_map(|(_, link)| &link.lost[1..])
+                .filter(|&&lost| lost > 0);
+            let is_spread = is_known || reports.count() as f32 >= LEAST_LOST;
+            let lasts = is_spread && periods.len() >= least && periods.first()?.0 <= 2;
             lasts.then_some(evidence.round - periods.last()?.0 as u32 * PERIOD)
         }
         IncidentKind::Slow => (is_known || evidence.round - case.found >= evidence.slow_rounds())

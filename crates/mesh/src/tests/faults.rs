@@ -229,6 +229,8 @@ fn stay_quiet(shape: Shape, seconds: u64) {
 /// lost: half of them singly, and half in bursts of up to ten.
 fn judge_stays_quiet(shape: Shape, periods: u32) {
     let mut world = World::warm(shape, 0);
+    // Until the totals cover the whole window.
+    world.run(60);
     let peers = |host| {
         world
             .mesh

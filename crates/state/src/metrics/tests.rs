@@ -246,7 +246,11 @@ fn documentation_describes_every_metric() {
     actions.add("drain");
     actions.suspend(|_| false);
     sample.metrics.events_recorded();
-    sample.live.mesh.summary.store(Some(std::sync::Arc::default()));
+    sample
+        .live
+        .mesh
+        .summary
+        .store(Some(std::sync::Arc::default()));
     let families = parse(&text(&sample));
     let mut described: Vec<_> = document
         .lines()
