@@ -21,7 +21,7 @@ use super::{
     ActionEvent, ActionPhase, ActionRule,
     kind::{ActionKind, OrderPolicy, ServerContext, Task},
     listen::listen,
-    runner::LatestRuleTargets,
+    rule_targets::LatestRuleTargets,
 };
 
 /// In which a question has to come and its answer to leave.

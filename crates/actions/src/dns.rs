@@ -27,7 +27,7 @@ use super::{
     ActionEvent, ActionPhase, ActionRule, Coverage,
     kind::{ActionKind, OrderPolicy, ServerContext, Task},
     listen::listen,
-    runner::{LatestRuleTargets, RuleTargets},
+    rule_targets::{LatestRuleTargets, RuleTargets},
 };
 
 /// How often it is looked whether something has changed.

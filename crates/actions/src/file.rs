@@ -22,7 +22,7 @@ use tokio::time::sleep;
 use super::{
     ActionEvent, ActionPhase, ActionRule, Coverage, Template, command,
     kind::{ActionKind, OrderPolicy, ServerContext, Task},
-    runner::{LatestRuleTargets, RuleTargets},
+    rule_targets::{LatestRuleTargets, RuleTargets},
 };
 
 /// How often it is looked whether something has changed.

@@ -7,7 +7,7 @@ use minijinja::value::Serde;
 
 use super::{
     ActionCommand, ActionEvent, ActionRule, AgentCheck, DeliveryContext, DeliveryError, DnsZone,
-    Haproxy, RenderedFile, Template, Webhook, runner::LatestRuleTargets,
+    Haproxy, RenderedFile, Template, Webhook, rule_targets::LatestRuleTargets,
 };
 
 /// A future that borrows from an action.

@@ -26,6 +26,7 @@ mod orders;
 mod pace;
 mod permission;
 mod reasons;
+mod rule_targets;
 mod runner;
 mod selection;
 mod storage;
