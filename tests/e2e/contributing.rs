@@ -73,7 +73,11 @@ fn worked_examples_compile() {
     };
     let copy = Copy::new(&root);
 
-    copy.add_element("state/src/metrics/exposition.rs", "PER_TARGET", metric);
+    copy.add_element(
+        "state/src/metrics/exposition/targets.rs",
+        "PER_TARGET",
+        metric,
+    );
 
     copy.add_element("config/src/lib.rs", "TOP_KEYS", "\"max_targets\",");
     copy.add(

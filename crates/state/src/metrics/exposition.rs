@@ -8,6 +8,7 @@ mod jobs;
 mod latency;
 mod mesh;
 mod services;
+mod targets;
 mod text;
 
 use std::{
@@ -16,7 +17,7 @@ use std::{
 };
 
 use heartprobe_core::{
-    fleet::{Detail, Fleet, Group},
+    fleet::{Fleet, Group},
     verdict::State,
 };
 use probe_common::{
@@ -28,32 +29,19 @@ use prometheus::TextEncoder;
 use self::text::Text;
 use super::monitor::MonitorMetrics;
 use crate::{
-    histograms::TARGET_RTT_BOUNDS_NS, metrics::received::Received, overview::Overview,
-    probers::ProberHealth, readings::TargetReading, snapshot::Snapshot,
+    metrics::received::Received, overview::Overview, probers::ProberHealth, snapshot::Snapshot,
 };
 
 /// The `Content-Type` of the text.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// A family with one sample for each target.
-struct PerTarget {
-    name: &'static str,
-    kind: &'static str,
-    help: &'static str,
-    value: fn(&TargetReading<'_>) -> Option<SampleValue>,
-}
-
-pub use self::services::SERIES_PER_SERVICE;
-
-/// Series of a healthy target whose host reports boot, load and time. A broken path adds two; services, a dispute of monitors,
-/// loss, flapping and maintenance add one each.
-pub const SERIES_PER_TARGET: usize = PER_TARGET.len();
+pub use self::{
+    services::SERIES_PER_SERVICE,
+    targets::{SERIES_PER_HISTOGRAM, SERIES_PER_TARGET},
+};
 
 /// Series of a group: targets, services and changes by state, missed pings, and a histogram with its sum, count and last bucket.
 pub const SERIES_PER_GROUP: usize = 3 * State::ALL.len() + 1 + RTT_BOUNDS_NS.len() + 3;
-
-/// Series of a target's own histogram, with its sum, count and last bucket.
-pub const SERIES_PER_HISTOGRAM: usize = TARGET_RTT_BOUNDS_NS.len() + 3;
 
 enum SampleValue {
     Number(u32),
@@ -82,173 +70,6 @@ impl<W: Write> Text<'_, W> {
     }
 }
 
-const PER_TARGET: [PerTarget; 14] = [
-    PerTarget {
-        name: "heartprobe_target_up",
-        kind: "gauge",
-        help: "Whether the target answers, in time or late.",
-        value: |reading| Some(SampleValue::Number(reading.verdict.state().is_up().into())),
-    },
-    PerTarget {
-        name: "heartprobe_target_state",
-        kind: "gauge",
-        help: "The verdict: 0 pending, 1 up, 2 overloaded, 3 critical, 4 dead, 5 zombie, 6 unknown.",
-        value: |reading| Some(SampleValue::Number(reading.verdict.state() as u32)),
-    },
-    PerTarget {
-        name: "heartprobe_target_missed",
-        kind: "gauge",
-        help: "Pings missed in a row.",
-        value: |reading| Some(SampleValue::Number(reading.missed())),
-    },
-    PerTarget {
-        name: "heartprobe_target_lossy",
-        kind: "gauge",
-        help: "1 while the target lives but loses too many pings, else 0.",
-        value: |reading| {
-            reading
-                .class
-                .pinged
-                .then(|| SampleValue::Number(reading.is_lossy().into()))
-        },
-    },
-    PerTarget {
-        name: "heartprobe_target_rtt_seconds",
-        kind: "gauge",
-        help: "Round-trip time of the newest pong.",
-        value: |reading| reading.rtt().map(SampleValue::Seconds),
-    },
-    PerTarget {
-        name: "heartprobe_target_pings_total",
-        kind: "counter",
-        help: "Pings sent.",
-        value: |reading| Some(SampleValue::Number(reading.pings())),
-    },
-    PerTarget {
-        name: "heartprobe_target_pongs_total",
-        kind: "counter",
-        help: "Pings answered within the timeout, late ones among them.",
-        value: |reading| Some(SampleValue::Number(reading.pongs())),
-    },
-    PerTarget {
-        name: "heartprobe_target_late_total",
-        kind: "counter",
-        help: "Pings answered within the timeout, but after late_after.",
-        value: |reading| Some(SampleValue::Number(reading.late())),
-    },
-    PerTarget {
-        name: "heartprobe_target_boots_total",
-        kind: "counter",
-        help: "How often the host has booted again.",
-        value: |reading| reading.boots().map(SampleValue::Number),
-    },
-    PerTarget {
-        name: "heartprobe_target_cpu_load_ratio",
-        kind: "gauge",
-        help: "CPU load of the host, from its last pong.",
-        value: |reading| reading.health()[0].map(SampleValue::Ratio),
-    },
-    PerTarget {
-        name: "heartprobe_target_memory_used_ratio",
-        kind: "gauge",
-        help: "Memory used on the host, from its last pong.",
-        value: |reading| reading.health()[1].map(SampleValue::Ratio),
-    },
-    PerTarget {
-        name: "heartprobe_target_clock_offset_seconds",
-        kind: "gauge",
-        help: "By how much the host's clock is ahead of the monitor's; true to half of the round-trip time.",
-        value: |reading| reading.clock_offset().map(SampleValue::Offset),
-    },
-    PerTarget {
-        name: "heartprobe_target_forward_delay_seconds",
-        kind: "gauge",
-        help: "One-way delay to the host; missing if the clocks cannot tell.",
-        value: |reading| {
-            reading
-                .one_way_delays()
-                .map(|one_way_delays| SampleValue::Seconds(one_way_delays.forward))
-        },
-    },
-    PerTarget {
-        name: "heartprobe_target_return_delay_seconds",
-        kind: "gauge",
-        help: "One-way delay from the host; missing if the clocks cannot tell.",
-        value: |reading| {
-            reading
-                .one_way_delays()
-                .map(|one_way_delays| SampleValue::Seconds(one_way_delays.back))
-        },
-    },
-];
-
-/// Families that few targets have a sample of.
-const SPARSE: [PerTarget; 7] = [
-    PerTarget {
-        name: "heartprobe_target_beats_arrive",
-        kind: "gauge",
-        help: "Whether beats of its services arrive; missing if it has none.",
-        value: |reading| Some(SampleValue::Number(reading.beats()?.into())),
-    },
-    PerTarget {
-        name: "heartprobe_target_path_loss_ratio",
-        kind: "gauge",
-        help: "Share of the last pings lost by the worst path; missing if all paths are alike.",
-        value: |reading| {
-            reading
-                .worst_path()
-                .map(|worst| SampleValue::Ratio(worst.loss))
-        },
-    },
-    PerTarget {
-        name: "heartprobe_target_path_source_port",
-        kind: "gauge",
-        help: "Source port of the worst path; missing if all paths are alike.",
-        value: |reading| {
-            let worst = reading.worst_path()?;
-            Some(SampleValue::Number(reading.source_port(worst.path)?.into()))
-        },
-    },
-    PerTarget {
-        name: "heartprobe_target_disputed",
-        kind: "gauge",
-        help: "1 while some monitors of the cluster reach the target and others do not; else missing.",
-        value: |reading| reading.is_disputed().then_some(SampleValue::Number(1)),
-    },
-    PerTarget {
-        name: "heartprobe_target_flapping",
-        kind: "gauge",
-        help: "1 while the target goes down again and again; else missing.",
-        value: |reading| reading.is_flapping().then_some(SampleValue::Number(1)),
-    },
-    PerTarget {
-        name: "heartprobe_target_loss_ratio",
-        kind: "gauge",
-        help: "Fraction of the last 60 pings that a lossy target lost; else missing.",
-        value: |reading| {
-            reading
-                .loss()
-                .ratio()
-                .filter(|_| reading.is_lossy())
-                .map(SampleValue::Ratio)
-        },
-    },
-    PerTarget {
-        name: "heartprobe_target_maintenance",
-        kind: "gauge",
-        help: "1 while the target is in maintenance; else missing.",
-        value: |reading| reading.maintenance().map(|_| SampleValue::Number(1)),
-    },
-];
-
-/// It matters while its target is well, so `detail: exceptions` keeps it.
-const CERTIFICATE: PerTarget = PerTarget {
-    name: "heartprobe_target_certificate_expiry_timestamp_seconds",
-    kind: "gauge",
-    help: "When the first certificate of an HTTPS target's chain expires.",
-    value: |reading| reading.certificate_expiry().map(SampleValue::Time),
-};
-
 /// Writes all metrics.
 ///
 /// # Errors
@@ -261,10 +82,10 @@ pub fn write(
 ) -> io::Result<()> {
     let snapshot = &overview.own;
     let mut text = Text::new(out);
-    targets(&mut text, snapshot)?;
+    targets::write(&mut text, snapshot)?;
     targets_by_state(&mut text, overview)?;
     rtt(&mut text, &snapshot.fleet, received)?;
-    target_rtt(&mut text, snapshot)?;
+    targets::write_histograms(&mut text, snapshot)?;
     pongs(&mut text, received)?;
     services::write(&mut text, snapshot)?;
     let (name, services) = ("heartprobe_services", overview.services_by_state());
@@ -289,47 +110,6 @@ pub fn write(
     let rest = TextEncoder::new().encode_to_string(&metrics.gather());
     text.push(rest.map_err(io::Error::other)?.as_bytes());
     text.finish().map(drop)
-}
-
-fn targets(text: &mut Text<'_, impl Write>, snapshot: &Snapshot<'_>) -> io::Result<()> {
-    let groups = &snapshot.fleet.groups;
-    let after: Vec<_> = groups.iter().map(further_labels).collect();
-    let detailed = snapshot.detailed();
-    // To iterate over the fleet takes most of the time, so it is done only once for all sparse families.
-    let has_sparse = |reading: &TargetReading<'_>| {
-        let mut families = SPARSE.iter();
-        families.any(|family| (family.value)(reading).is_some())
-    };
-    let sparse = snapshot.readings(detailed.as_deref()).filter(has_sparse);
-    let sparse: Vec<_> = sparse.map(|reading| reading.index).collect();
-    let usual = PER_TARGET
-        .iter()
-        .map(|family| (family, detailed.as_deref()));
-    let sparse = SPARSE.iter().map(|family| (family, Some(&*sparse)));
-    let has_certificates = snapshot.fleet.detail != Detail::Groups
-        && snapshot
-            .fleet
-            .classes
-            .iter()
-            .any(|class| class.http.is_some());
-    let certificates = (&CERTIFICATE, (!has_certificates).then_some(&[][..]));
-    for (family, targets) in usual.chain(sparse).chain([certificates]) {
-        text.family(family.name, family.kind, family.help);
-        let before = up_to_target(family.name, groups);
-        for reading in snapshot.readings(targets) {
-            let Some(value) = (family.value)(&reading) else {
-                continue;
-            };
-            let group = reading.class.group as usize;
-            text.push(&before[group]);
-            text.target(reading.target.label());
-            text.push(&after[group]);
-            text.labels(snapshot.fleet.labels_of(reading.target));
-            text.value(&value);
-            text.end()?;
-        }
-    }
-    Ok(())
 }
 
 /// Returns the beginning of a family's samples, up to the value of the `target` label, for each group.
@@ -431,52 +211,6 @@ fn bounds(nanos: &[u32]) -> Vec<String> {
         .iter()
         .map(|&bound| (f64::from(bound) / 1e9).to_string());
     bounds.chain(["+Inf".to_owned()]).collect()
-}
-
-fn target_rtt(text: &mut Text<'_, impl Write>, snapshot: &Snapshot<'_>) -> io::Result<()> {
-    let name = "heartprobe_target_rtt_histogram_seconds";
-    let help = "Round-trip times of a target, if rtt_histogram asks for them.";
-    text.family(name, "histogram", help);
-    let fleet = &snapshot.fleet;
-    if !fleet.classes.iter().any(|class| class.own_histogram) {
-        return Ok(());
-    }
-    let after: Vec<_> = fleet.groups.iter().map(further_labels).collect();
-    let [bucket, sum, count] = ["bucket", "sum", "count"]
-        .map(|part| up_to_target(&format!("{name}_{part}"), &fleet.groups));
-    let bounds = bounds(&TARGET_RTT_BOUNDS_NS);
-    for reading in snapshot.readings(None) {
-        let Some(histogram) = reading.rtt_histogram() else {
-            continue;
-        };
-        let group = reading.class.group as usize;
-        let begin = |text: &mut Text<'_, _>, before: &[Vec<u8>]| {
-            text.push(&before[group]);
-            text.target(reading.target.label());
-            text.push(&after[group]);
-        };
-        let labels = fleet.labels_of(reading.target);
-        let mut all = 0_u64;
-        for (&pongs, le) in histogram.buckets.iter().zip(&bounds) {
-            all += u64::from(pongs);
-            begin(text, &bucket);
-            text.push(b",le=\"");
-            text.push(le.as_bytes());
-            text.push(b"\"");
-            text.labels(labels);
-            text.number(all);
-            text.end()?;
-        }
-        begin(text, &sum);
-        text.labels(labels);
-        text.seconds(histogram.sum_ns);
-        text.end()?;
-        begin(text, &count);
-        text.labels(labels);
-        text.number(all);
-        text.end()?;
-    }
-    Ok(())
 }
 
 fn pongs(text: &mut Text<'_, impl Write>, received: &Received) -> io::Result<()> {
