@@ -1,20 +1,12 @@
-//! Compares every verdict of the monitor with what was really done to the hosts. Pure: no clock, no I/O.
-//!
-//! It knows the documented times (docs/verdicts.md), and not the monitor's code. A verdict may be late by as long as the monitor was
-//! disturbed, but a host that answers is never dead, whatever happens to the monitor.
+//! What the soak expects of the monitor, and how fast that finds deaths. Pure: no clock, no I/O.
 
 use std::time::Duration;
 
+use heartprobe_core::{
+    audit::{Auditor, Deadlines, Mistake, Span},
+    verdict,
+};
 use heartprobe_tests::daemon::State;
-
-/// A time, counted from the start of the soak.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Span {
-    /// When it began.
-    pub from: Duration,
-    /// When it ended; [`Duration::MAX`]: it lasts.
-    pub until: Duration,
-}
 
 /// The monitor's settings, and how much later than documented a verdict may be.
 #[derive(Clone, Copy, Debug)]
@@ -38,17 +30,6 @@ pub struct Sighting {
     pub last: Span,
 }
 
-/// What is wrong with a verdict.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mistake {
-    /// Dead, but the host answered.
-    FalseDead,
-    /// Not dead, but the host had been silent for long enough.
-    MissedDead,
-    /// Any other state that nothing explains.
-    Unexplained,
-}
-
 /// How long it took to find a death.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Detection {
@@ -62,21 +43,12 @@ pub struct Detection {
 #[derive(Clone, Debug)]
 pub struct Judge {
     rules: Rules,
-    disturbances: Vec<Span>,
-    /// When it was not configured, or perhaps not: then it is judged anew.
-    resets: Vec<Span>,
+    auditor: Auditor,
 }
 
 /// Missed pings in a row that make a host critical or dead: the defaults.
 const CRITICAL_AFTER: u32 = 2;
 const DEAD_AFTER: u32 = 3;
-
-impl Span {
-    /// Returns whether both have a moment in common.
-    pub fn meets(self, other: Self) -> bool {
-        self.from <= other.until && other.from <= self.until
-    }
-}
 
 impl Rules {
     /// Returns the time in which a silent host is dead.
@@ -101,7 +73,7 @@ impl Judge {
     /// may have been removed and configured again, too fast for anybody to see.
     pub fn new(
         rules: Rules,
-        mut disturbances: Vec<Span>,
+        disturbances: Vec<Span>,
         mut resets: Vec<Span>,
         sightings: &[Sighting],
     ) -> Self {
@@ -110,63 +82,23 @@ impl Judge {
             from: seen.first.from,
             until: seen.last.until,
         }));
-        disturbances.extend(&resets);
-        disturbances.sort_by_key(|disturbance| disturbance.from);
+        let deadlines = Deadlines {
+            interval: rules.interval,
+            timeout: rules.timeout,
+            critical: rules.shortest(CRITICAL_AFTER)..=rules.detects(),
+            dead: rules.shortest(DEAD_AFTER)..=rules.detects(),
+            recovery: rules.recovers(),
+        };
         Self {
             rules,
-            disturbances,
-            resets,
+            auditor: Auditor::new(deadlines, disturbances, resets),
         }
-    }
-
-    /// Returns the first moment since `from` at which the monitor had been undisturbed for this long.
-    fn due(&self, from: Duration, time: Duration) -> Duration {
-        let mut begin = from;
-        for disturbance in &self.disturbances {
-            if disturbance.from > begin.saturating_add(time) {
-                break;
-            }
-            begin = begin.max(disturbance.until);
-        }
-        begin.saturating_add(time)
     }
 
     /// Returns what is wrong with this state of a host at some moment of `at`, if it was silent at these times.
     pub fn mistake(&self, state: State, at: Span, silences: &[Span]) -> Option<Mistake> {
-        let rules = self.rules;
-        let is_explained = match state {
-            State::Up => true,
-            State::Critical | State::Dead => {
-                let missed = if state == State::Dead {
-                    DEAD_AFTER
-                } else {
-                    CRITICAL_AFTER
-                };
-                silences.iter().any(|silence| {
-                    silence.from + rules.shortest(missed) <= at.until
-                        && at.from <= self.due(silence.until, rules.recovers())
-                })
-            }
-            // The first answer after a disturbance can take two intervals, if a ping was under way.
-            State::Pending | State::Unknown => self.disturbances.iter().any(|disturbance| {
-                let settled = self.due(disturbance.until, rules.recovers() + rules.interval);
-                disturbance.from <= at.until && at.from <= settled
-            }),
-            State::Overloaded | State::Zombie => false,
-        };
-        let resets = self.resets.iter().filter(|reset| reset.from <= at.until);
-        let configured = resets.map(|reset| reset.until).max().unwrap_or_default();
-        let is_missed = silences.iter().any(|silence| {
-            let begin = silence.from.max(configured);
-            self.due(begin, rules.detects()) < at.from && at.until < silence.until
-        });
-        match state {
-            State::Dead if !is_explained => Some(Mistake::FalseDead),
-            State::Dead => None,
-            _ if is_missed => Some(Mistake::MissedDead),
-            _ if !is_explained => Some(Mistake::Unexplained),
-            _ => None,
-        }
+        self.auditor
+            .mistake(verdict::State::ALL[state as usize], at, silences)
     }
 
     /// Returns how long it took to find the death with which this silence began; `None` if it was too short.
@@ -183,7 +115,7 @@ impl Judge {
         };
         Some(Detection {
             delay: found.until.saturating_sub(found.from),
-            disturbed: self.disturbances.iter().any(|other| other.meets(found)),
+            disturbed: self.auditor.is_disturbed(found),
         })
     }
 }
@@ -203,52 +135,6 @@ mod tests {
             from: Duration::from_secs(from),
             until: Duration::from_secs(until),
         }
-    }
-
-    /// The state at this second, of a host that was silent from 10 to 20, with these disturbances.
-    fn mistake(state: State, at: u64, disturbances: &[Span]) -> Option<Mistake> {
-        let judge = Judge::new(RULES, disturbances.to_vec(), vec![], &[]);
-        judge.mistake(state, span(at, at), &[span(10, 20)])
-    }
-
-    #[test]
-    fn verdicts_follow_the_truth_within_the_documented_times() {
-        for (state, at, expected) in [
-            (State::Up, 9, None),
-            (State::Up, 14, None),
-            (State::Up, 15, Some(Mistake::MissedDead)),
-            (State::Critical, 9, Some(Mistake::Unexplained)),
-            (State::Critical, 12, None),
-            (State::Critical, 15, Some(Mistake::MissedDead)),
-            (State::Dead, 11, Some(Mistake::FalseDead)),
-            (State::Dead, 13, None),
-            (State::Dead, 22, None),
-            (State::Dead, 23, Some(Mistake::FalseDead)),
-            (State::Up, 21, None),
-            (State::Unknown, 14, Some(Mistake::Unexplained)),
-            (State::Zombie, 13, Some(Mistake::Unexplained)),
-        ] {
-            assert_eq!(mistake(state, at, &[]), expected, "{state:?} at {at}");
-        }
-    }
-
-    #[test]
-    fn disturbance_excuses_delays_but_no_false_death() {
-        let disturbed = [span(12, 14), span(13, 16)];
-        assert_eq!(mistake(State::Up, 19, &disturbed), None);
-        assert_eq!(mistake(State::Unknown, 18, &disturbed), None);
-        assert_eq!(
-            mistake(State::Unknown, 11, &disturbed),
-            Some(Mistake::Unexplained)
-        );
-        assert_eq!(mistake(State::Dead, 24, &[span(21, 23)]), None);
-        let dead = mistake(State::Dead, 9, &[span(1, 9)]);
-        assert_eq!(dead, Some(Mistake::FalseDead));
-        // Long after the disturbance it excuses nothing.
-        assert_eq!(
-            mistake(State::Up, 17, &[span(1, 9)]),
-            Some(Mistake::MissedDead)
-        );
     }
 
     #[test]

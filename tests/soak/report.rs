@@ -7,6 +7,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use heartprobe_core::audit::{Mistake, Span};
 use heartprobe_tests::{
     daemon::{Daemon, State},
     http,
@@ -15,7 +16,7 @@ use heartprobe_tests::{
 use serde_json::Value;
 
 use crate::{
-    judge::{Detection, Judge, Mistake, Rules, Sighting, Span},
+    judge::{Detection, Judge, Rules, Sighting},
     targets::Targets,
     truth::{EVERYBODY, Truth},
 };
@@ -171,16 +172,6 @@ impl fmt::Display for Report {
             )?;
         }
         Ok(())
-    }
-}
-
-impl fmt::Display for Span {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "from {:.1} s ", self.from.as_secs_f64())?;
-        match self.until {
-            Duration::MAX => write!(f, "on"),
-            until => write!(f, "to {:.1} s", until.as_secs_f64()),
-        }
     }
 }
 

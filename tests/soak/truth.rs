@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::judge::Span;
+use heartprobe_core::audit::Span;
 
 /// Whom a disturbance affects that affects all targets.
 pub const EVERYBODY: Range<usize> = 0..usize::MAX;

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_core::audit::Span;
 use heartprobe_tests::{
     daemon::{Daemon, State},
     http,
@@ -13,11 +14,7 @@ use heartprobe_tests::{
 };
 use serde_json::Value;
 
-use crate::{
-    judge::{Sighting, Span},
-    targets::Targets,
-    truth::Truth,
-};
+use crate::{judge::Sighting, targets::Targets, truth::Truth};
 
 /// Between two questions.
 const LOOK: Duration = Duration::from_millis(200);

@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod audit;
 pub mod availability;
 pub mod baseline;
 pub mod beat_sequence;

@@ -3,9 +3,15 @@
 //! A verdict follows the truth within the limits of the policy: a silent host must be found within [`JudgeRules::bound`], but not
 //! before enough pings can have been missed. All times are in ns of the monotonic clock.
 
-use std::collections::{BTreeMap, HashMap};
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
 
-use heartprobe_core::verdict::{Outcome, PingState, Policy, State};
+use heartprobe_core::{
+    audit::{Auditor, Deadlines, Span},
+    verdict::{Outcome, PingState, Policy, State},
+};
 use probe_common::simulation::{HostRole, Phase, Simulation};
 
 use super::scrape::Scrape;
@@ -54,6 +60,20 @@ impl JudgeRules {
     /// Returns how long the state before a phase can still show: until the first ping of the phase is judged.
     pub fn settles(&self) -> u64 {
         u64::from(self.policy.up_after) * self.interval + self.timeout + GRACE
+    }
+
+    fn deadlines(&self) -> Deadlines {
+        let onset = |state| {
+            let earliest = (self.least(state) + self.timeout).saturating_sub(GRACE);
+            Duration::from_nanos(earliest)..=Duration::from_nanos(self.bound(state) + GRACE)
+        };
+        Deadlines {
+            interval: Duration::from_nanos(self.interval),
+            timeout: Duration::from_nanos(self.timeout),
+            critical: onset(State::Critical),
+            dead: onset(State::Dead),
+            recovery: Duration::from_nanos(self.settles()),
+        }
     }
 
     /// Returns the shortest phase whose verdicts can be distinguished.
@@ -126,6 +146,7 @@ struct HostSilence {
 #[derive(Debug)]
 pub struct Judge {
     rules: JudgeRules,
+    auditor: Auditor,
     /// Since when all hosts have been judged; `None`: not known yet.
     pub settled: Option<u64>,
     /// The first false verdict of each host, by its number.
@@ -146,6 +167,7 @@ impl Judge {
     pub fn new(rules: JudgeRules) -> Self {
         Self {
             rules,
+            auditor: Auditor::new(rules.deadlines(), Vec::new(), Vec::new()),
             settled: None,
             wrong: BTreeMap::new(),
             unknown: BTreeMap::new(),
@@ -218,24 +240,23 @@ impl Judge {
             HostRole::Lossy => pings == 0 || self.follows(fleet, number, held, pings),
             HostRole::Dead | HostRole::Flapping | HostRole::Outage => {
                 let phase = fleet.phase(role, number, at);
-                let before = |phase: Phase| fleet.phase(role, number, phase.since - 1);
-                let elapsed = at - phase.since;
-                let critical = rules.bound(State::Critical) + GRACE;
-                let dead = rules.bound(State::Dead) + GRACE;
-                match held {
-                    State::Up => phase.answers || elapsed < critical,
-                    State::Critical | State::Dead if phase.answers => {
-                        // It may have been silent long enough before.
-                        phase.since > 0
-                            && elapsed < rules.settles()
-                            && phase.since - before(phase).since + GRACE >= rules.least(held)
+                let span = |from, until| Span {
+                    from: Duration::from_nanos(from),
+                    until: Duration::from_nanos(until),
+                };
+                let silence = match phase {
+                    Phase {
+                        answers: false,
+                        since,
+                    } => Some(span(since, u64::MAX)),
+                    Phase { since: 0, .. } => None,
+                    Phase { since, .. } => {
+                        Some(span(fleet.phase(role, number, since - 1).since, since))
                     }
-                    State::Critical | State::Dead => {
-                        let least = rules.least(held) + rules.timeout;
-                        elapsed + GRACE >= least && (held == State::Dead || elapsed < dead)
-                    }
-                    _ => false,
-                }
+                };
+                self.auditor
+                    .mistake(held, span(at, at), silence.as_slice())
+                    .is_none()
             }
         }
     }
