@@ -13,7 +13,7 @@ use heartprobe_tests::{
     process::{Process, poll},
 };
 
-use crate::{cost, janitor::Janitor};
+use crate::cost;
 
 /// As many as one monitor takes: 2^20.
 pub const MOST: u32 = 1 << 20;
@@ -30,7 +30,6 @@ const PREFIXES: [([u8; 4], u32); 4] = [
 /// Two namespaces, and everyone in the one answers.
 pub struct Fleet {
     reflector: Option<Process>,
-    _janitor: Janitor,
     /// The namespaces; the last to go.
     pub net: Net,
 }
@@ -138,7 +137,6 @@ impl Fleet {
     /// Hosts whose own kernel answers ICMP, and no program is in its way.
     pub fn without_reflector() -> Self {
         let net = Net::new();
-        let janitor = Janitor::of(&net);
         // A queue for each CPU, as a NIC has.
         net.unplug();
         net.plug_with_queues(cost::cores());
@@ -150,7 +148,6 @@ impl Fleet {
         }
         Self {
             reflector: None,
-            _janitor: janitor,
             net,
         }
     }

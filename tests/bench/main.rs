@@ -16,7 +16,6 @@ mod flood;
 mod histogram;
 mod history;
 mod incidents;
-mod janitor;
 mod kinds;
 mod line;
 mod mesh;

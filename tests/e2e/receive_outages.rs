@@ -327,9 +327,11 @@ fn late_report_of_a_lost_carrier_makes_nothing_dead() {
     require_root!();
     let net = Net::new();
     net.unplug();
-    let (monitor, fleet) = (net.monitor.name(), net.fleet.name());
+    let fleet = net.fleet.name();
     for (name, index) in [(WIRE, 70), ("flap", 71)] {
-        net.monitor.ip(&format!("link add {name} index {index} netns {monitor} type veth peer name {name} index {index} netns {fleet}"));
+        net.monitor.ip(&format!(
+            "link add {name} index {index} type veth peer name {name} index {index} netns {fleet}"
+        ));
         for side in [&net.monitor, &net.fleet] {
             side.ip(&format!("link set {name} up"));
         }

@@ -46,9 +46,6 @@ const MOST_PINGS: usize = 10_000;
 /// A folder that every Linux has (hier(7)), for a small disk.
 const DISK: &str = "/mnt";
 
-/// Where `ip` keeps the names of network namespaces.
-const NAMESPACES: &str = "/run/netns";
-
 fn main() -> ExitCode {
     let arguments: Vec<u64> = env::args().skip(1).flat_map(|text| text.parse()).collect();
     let [minutes, seed, hosts] = arguments[..] else {
@@ -64,7 +61,6 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     end_with_parent();
-    mount("16m", NAMESPACES);
     mount("64m", DISK);
     let hosts = (hosts as usize).clamp(1, hosts::MOST);
     let report = soak(Duration::from_secs(minutes * 60), seed, Targets::new(hosts));

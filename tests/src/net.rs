@@ -9,19 +9,9 @@
 //! | 198.19.0.0/16, 2001:db8:1::/48 | the fleet: every address is local there, for sockets to bind to |
 //! | 198.18.64.0/18, 2001:db8:2::/48 | nobody but a [`crate::raw::Responder`]: the fleet's kernel is silent |
 
-use std::{
-    fs::{self, File},
-    os::fd::AsFd,
-    path::Path,
-    process::Command,
-    sync::{
-        Once,
-        atomic::{AtomicU32, Ordering::Relaxed},
-    },
-    thread,
-};
+use std::{fs, path::Path, process::Command, sync::Arc};
 
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use heartprobe_sys::namespace;
 
 /// The name of the wire's end in both namespaces.
 pub const WIRE: &str = "hp0";
@@ -35,11 +25,9 @@ pub struct Net {
     pub fleet: Namespace,
 }
 
-/// A network namespace, gone when this is dropped.
-#[derive(Debug)]
-pub struct Namespace {
-    name: String,
-}
+/// A network namespace whose methods panic if they fail. It is gone when all its clones and processes are.
+#[derive(Clone, Debug)]
+pub struct Namespace(Arc<namespace::Namespace>);
 
 impl Net {
     /// A new network, its wire plugged in.
@@ -48,14 +36,9 @@ impl Net {
         reason = "it makes namespaces: not a value that something defaults to"
     )]
     pub fn new() -> Self {
-        static SWEEP: Once = Once::new();
-        static NUMBER: AtomicU32 = AtomicU32::new(0);
-        SWEEP.call_once(sweep);
-        let number = NUMBER.fetch_add(1, Relaxed);
-        let side = |side| Namespace::new(format!("hp-{}-{number}-{side}", std::process::id()));
         let net = Self {
-            monitor: side("mon"),
-            fleet: side("fleet"),
+            monitor: Namespace::new(),
+            fleet: Namespace::new(),
         };
         net.plug();
         // What comes for these addresses is for raw sockets to see: the fleet's kernel must not answer for them.
@@ -88,9 +71,9 @@ impl Net {
     pub fn plug_with_queues(&self, queues: usize) {
         let (monitor, fleet) = (&self.monitor, &self.fleet);
         let end = format!("{WIRE} numtxqueues {queues} numrxqueues {queues}");
-        ip(&format!(
-            "link add {end} netns {} type veth peer name {end} netns {}",
-            monitor.name, fleet.name
+        monitor.ip(&format!(
+            "link add {end} type veth peer name {end} netns {}",
+            fleet.name()
         ));
         for side in [monitor, fleet] {
             side.ip(&format!("link set {WIRE} up"));
@@ -123,13 +106,7 @@ impl Net {
     /// has the address 198.18.`number`.1, and `number` is 1 to 63.
     pub fn add_monitor(&self, number: u8) -> Namespace {
         let (fleet, of) = (&self.fleet, format!("{WIRE}-{number}"));
-        let monitor = Namespace::new(format!("{}-{number}", self.monitor.name));
-        ip(&format!(
-            "link add {WIRE} netns {} type veth peer name {of} netns {}",
-            monitor.name, fleet.name
-        ));
-        monitor.ip(&format!("link set {WIRE} up"));
-        fleet.ip(&format!("link set {of} up"));
+        let monitor = fleet.attach(&of);
         monitor.ip(&format!("addr add 198.18.{number}.1/24 dev {WIRE}"));
         fleet.ip(&format!("addr add 198.18.{number}.2/24 dev {of}"));
         monitor.ip(&format!("route add 198.18.0.0/15 via 198.18.{number}.2"));
@@ -142,19 +119,10 @@ impl Net {
     /// Makes the fleet's side the first of three routers in a row, and returns the second, the third and the host behind them.
     /// Each has the address 198.18.`link`.2, with the links 100 to 102.
     pub fn behind_routers(&self) -> [Namespace; 3] {
+        let mut last = self.fleet.clone();
         let added = [100, 101, 102].map(|link| {
-            let added = Namespace::new(format!("{}-{link}", self.fleet.name));
-            (link, added)
-        });
-        let mut last = &self.fleet;
-        for (link, next) in &added {
             let of = format!("{WIRE}-{link}");
-            ip(&format!(
-                "link add {WIRE} netns {} type veth peer name {of} netns {}",
-                next.name, last.name
-            ));
-            next.ip(&format!("link set {WIRE} up"));
-            last.ip(&format!("link set {of} up"));
+            let next = last.attach(&of);
             next.ip(&format!("addr add 198.18.{link}.2/24 dev {WIRE}"));
             last.ip(&format!("addr add 198.18.{link}.1/24 dev {of}"));
             last.sysctl("net/ipv4/ip_forward", "1");
@@ -164,11 +132,12 @@ impl Net {
                     "route add 198.18.{further}.0/24 via 198.18.{link}.2"
                 ));
             }
-            last = next;
-        }
+            last = next.clone();
+            next
+        });
         // Routers tell whose time to live has ended.
         self.reject_pings(true);
-        added.map(|(_, namespace)| namespace)
+        added
     }
 
     /// Takes the wire out: the interface is gone on both sides, with its addresses and routes.
@@ -180,26 +149,25 @@ impl Net {
 impl Namespace {
     /// Returns a new namespace with a wire to this one. Its end is called [`WIRE`], and this one's `interface`.
     pub fn attach(&self, interface: &str) -> Self {
-        let added = Self::new(format!("{}-{interface}", self.name));
-        ip(&format!(
-            "link add {WIRE} netns {} type veth peer name {interface} netns {}",
-            added.name, self.name
+        let added = Self::new();
+        added.ip(&format!(
+            "link add {WIRE} type veth peer name {interface} netns {}",
+            self.name()
         ));
         added.ip(&format!("link set {WIRE} up"));
         self.ip(&format!("link set {interface} up"));
         added
     }
 
-    fn new(name: String) -> Self {
-        ip(&format!("netns add {name}"));
-        let namespace = Self { name };
+    fn new() -> Self {
+        let namespace = Self(namespace::Namespace::new().expect("root may").into());
         namespace.ip("link set lo up");
         namespace
     }
 
-    /// Its name, as `ip netns` shows it.
-    pub fn name(&self) -> &str {
-        &self.name
+    /// Returns what `ip` accepts after `netns`.
+    pub fn name(&self) -> String {
+        self.0.path()
     }
 
     /// Returns the MAC address of its end of the wire.
@@ -215,23 +183,16 @@ impl Namespace {
 
     /// Runs `work` on a thread inside the namespace. Sockets that it opens and processes that it starts stay there.
     pub fn enter<R: Send>(&self, work: impl FnOnce() -> R + Send) -> R {
-        let path = Path::new("/run/netns").join(&self.name);
-        thread::scope(|scope| {
-            let inside = scope.spawn(|| {
-                let namespace = File::open(&path).expect("the namespace stands");
-                move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
-                    .expect("root may enter the namespace");
-                work()
-            });
-            inside
-                .join()
-                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        })
+        self.0
+            .enter(|| Ok(work()))
+            .expect("root may enter the namespace")
     }
 
     /// Runs `ip` with these arguments inside the namespace; they are split at white space.
     pub fn ip(&self, arguments: &str) -> String {
-        ip(&format!("-n {} {arguments}", self.name))
+        self.0
+            .ip(arguments)
+            .unwrap_or_else(|error| panic!("{error}"))
     }
 
     /// Sets a parameter of the namespace's network stack, named by its path.
@@ -250,43 +211,6 @@ impl Namespace {
     pub fn run(&self, program: &str, arguments: &[&str]) -> String {
         self.enter(|| run(Command::new(program).args(arguments)))
     }
-}
-
-impl Drop for Namespace {
-    fn drop(&mut self) {
-        delete(&self.name);
-    }
-}
-
-/// Removes what test runs that were killed have left behind: namespaces named after a process that is gone.
-fn sweep() {
-    for line in ip("netns list").lines() {
-        let name = line.split_whitespace().next().unwrap_or_default();
-        let pid = name
-            .strip_prefix("hp-")
-            .and_then(|rest| rest.split('-').next());
-        let Some(pid) = pid.and_then(|pid| pid.parse::<u32>().ok()) else {
-            continue;
-        };
-        if Path::new(&format!("/proc/{pid}")).exists() {
-            continue;
-        }
-        // Other test processes may sweep at the same time: what is already gone is not a failure.
-        if let Ok(inside) = Command::new("ip").args(["netns", "pids", name]).output() {
-            for pid in String::from_utf8_lossy(&inside.stdout).split_whitespace() {
-                let _ = Command::new("kill").args(["-KILL", pid]).output();
-            }
-        }
-        delete(name);
-    }
-}
-
-fn delete(name: &str) {
-    let _ = Command::new("ip").args(["netns", "del", name]).output();
-}
-
-fn ip(arguments: &str) -> String {
-    run(Command::new("ip").args(arguments.split_whitespace()))
 }
 
 fn run(command: &mut Command) -> String {

@@ -2,12 +2,14 @@
 
 use std::{
     io::{BufRead, BufReader, Read},
+    mem,
     process::{Child, Command, ExitStatus, Stdio},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, mpsc},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
+use heartprobe_sys::namespace::kill_with_thread;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::net::Namespace;
@@ -26,6 +28,8 @@ pub struct Process {
     stderr: Lines,
     readers: Vec<JoinHandle<()>>,
     has_children: bool,
+    /// Keeps the thread alive that started it.
+    parent: Option<mpsc::Sender<()>>,
 }
 
 /// What a process has printed so far.
@@ -33,9 +37,21 @@ pub struct Process {
 struct Lines(Arc<Mutex<String>>);
 
 impl Process {
-    /// Starts the command inside the namespace.
+    /// Starts the command inside the namespace. It ends with this process, even if that is killed.
     pub fn start(namespace: &Namespace, command: &mut Command) -> Self {
-        namespace.enter(|| Self::start_here(command))
+        kill_with_thread(command);
+        let (namespace, mut lent) = (namespace.clone(), mem::replace(command, Command::new("")));
+        let (started, result) = mpsc::channel();
+        let parent = move || {
+            let (mut process, (alive, dropped)) = (Self::start_here(&mut lent), mpsc::channel());
+            process.parent = Some(alive);
+            let _ = started.send((process, lent));
+            let _ = dropped.recv();
+        };
+        thread::spawn(move || namespace.enter(parent));
+        let (process, lent) = result.recv().expect("the command starts");
+        *command = lent;
+        process
     }
 
     /// Starts the command beside this process, without a network of its own: for what speaks over loopback alone.
@@ -62,6 +78,7 @@ impl Process {
             stderr,
             readers: readers.into_iter().flatten().collect(),
             has_children: false,
+            parent: None,
         }
     }
 

@@ -14,7 +14,7 @@ use rustix::{
     mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen},
 };
 
-use super::namespace::Namespace;
+use heartprobe_sys::namespace::Namespace;
 
 /// The name of the interface that leads a monitor to the fleet.
 const WIRE: &str = "hp0";

@@ -1,11 +1,12 @@
 //! `heartprobe simulate`: a fleet of any size on this machine. Two network namespaces are connected. The real monitor runs in one
 //! of them, and in the other an XDP program answers for all hosts. Several monitors have a namespace each.
 
+#![forbid(unsafe_code)]
+
 mod fleet;
 mod judge;
 mod late;
 mod monitor;
-mod namespace;
 mod report;
 mod run;
 mod scrape;

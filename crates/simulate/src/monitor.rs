@@ -18,7 +18,8 @@ use rustix::{
     process::{Pid, Signal, kill_process},
 };
 
-use super::{namespace::Namespace, scrape::Scrape, storage::MemoryFolder};
+use super::{scrape::Scrape, storage::MemoryFolder};
+use heartprobe_sys::namespace::Namespace;
 
 /// The address of its metrics, in its namespace.
 const WEB: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 9862);

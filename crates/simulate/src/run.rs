@@ -17,7 +17,7 @@ use std::{
 use anyhow::Context as _;
 use heartprobe_cluster::OBSERVERS;
 use heartprobe_kernel::simulate::SimulateKernel;
-use heartprobe_sys::{clock, stdout};
+use heartprobe_sys::{clock, namespace::Namespace, stdout};
 use heartprobe_yaml::keys::new_key;
 use probe_common::{
     maps::{ProbeKind, Reflector},
@@ -36,7 +36,6 @@ use super::{
     judge::{GRACE, Judge, JudgeRules},
     late::{self, LateHosts},
     monitor::MonitorProcess,
-    namespace::Namespace,
     report::{self, SimulationCounts, SimulationReport},
     usage::Usage,
 };

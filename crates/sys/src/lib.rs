@@ -9,6 +9,7 @@ pub mod files;
 pub mod log;
 pub mod log_limit;
 pub mod memory;
+pub mod namespace;
 pub mod network;
 pub mod open_files;
 pub mod privileges;

@@ -2,61 +2,19 @@
 
 use std::{
     process::Command,
-    sync::mpsc,
     thread,
     time::{Duration, Instant},
 };
 
-use rustix::thread::{Pid, UnshareFlags, gettid};
+use heartprobe_sys::namespace::Namespace;
 
-/// Runs `test` in a network namespace of its own, which goes with its thread.
-pub fn in_namespace(test: impl FnOnce() + Send + 'static) {
-    let thread = thread::spawn(|| {
-        unshare();
-        test();
-    });
-    thread.join().unwrap();
+/// Runs `test` in a network namespace of its own.
+pub fn in_namespace(test: impl FnOnce() + Send) {
+    inside(&Namespace::new().unwrap(), test);
 }
 
-fn unshare() {
-    // SAFETY: this thread alone changes its network namespace; no file descriptor is unshared.
-    unsafe { rustix::thread::unshare_unsafe(UnshareFlags::NEWNET) }.unwrap();
-}
-
-type Work = Box<dyn FnOnce() + Send>;
-
-/// A second network namespace, with a thread that works there.
-pub struct TestNamespace {
-    jobs: mpsc::Sender<Work>,
-    thread: Pid,
-}
-
-impl TestNamespace {
-    pub fn new() -> Self {
-        let (jobs, inbox) = mpsc::channel::<Work>();
-        let (tell, told) = mpsc::channel();
-        thread::spawn(move || {
-            unshare();
-            tell.send(gettid()).unwrap();
-            for job in inbox {
-                job();
-            }
-        });
-        let thread = told.recv().unwrap();
-        Self { jobs, thread }
-    }
-
-    /// Returns what `ip` takes for its name.
-    pub fn name(&self) -> String {
-        self.thread.as_raw_nonzero().to_string()
-    }
-
-    pub fn run<R: Send + 'static>(&self, job: impl FnOnce() -> R + Send + 'static) -> R {
-        let (tell, told) = mpsc::channel();
-        let job = move || tell.send(job()).unwrap();
-        self.jobs.send(Box::new(job)).unwrap();
-        told.recv().unwrap()
-    }
+pub fn inside<R: Send>(namespace: &Namespace, work: impl FnOnce() -> R + Send) -> R {
+    namespace.enter(|| Ok(work())).unwrap()
 }
 
 pub fn ip(arguments: &str) {

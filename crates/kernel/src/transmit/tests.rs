@@ -7,6 +7,7 @@ use std::{
 };
 
 use heartprobe_state::table::Table;
+use heartprobe_sys::namespace::Namespace;
 use probe_common::{
     index::{ClassIndex, HopIndex, TargetIndex},
     maps::{Fate, Hop, ProbeKind, ProbePolicy, Reflector, Settings},
@@ -25,7 +26,7 @@ use crate::{
         EPOCH, FIRST_PORTS, PORTS, XDP_DROP, ends, everything,
         frames::{TestFrame, run_as_live},
         keys,
-        network::TestNamespace,
+        network::inside,
         now, privileged, sizes,
     },
 };
@@ -275,7 +276,7 @@ pub(super) struct Pair {
     pub(super) transmitter: Transmitter,
     pub(super) interface: InterfaceIndex,
     pub(super) host: ReflectKernel,
-    namespace: TestNamespace,
+    namespace: Namespace,
 }
 
 const MAC: [u8; 6] = [2, 0, 0, 0, 0, 1];
@@ -283,8 +284,8 @@ const MAC: [u8; 6] = [2, 0, 0, 0, 0, 1];
 impl Pair {
     /// In the namespace of the calling thread.
     fn new(mut monitor: PingSender, mut host: ReflectKernel, cpu: Option<u32>) -> Self {
-        let namespace = TestNamespace::new();
-        let name = namespace.name();
+        let namespace = Namespace::new().unwrap();
+        let name = namespace.path();
         ip(&format!(
             "link add probe0 address 02:00:00:00:00:01 type veth peer name probe1 address 02:00:00:00:00:02 netns {name}"
         ));
@@ -296,7 +297,7 @@ impl Pair {
         };
         host.set(&reflector).unwrap();
         host.set_addresses(everything()).unwrap();
-        let host = namespace.run(move || {
+        let host = inside(&namespace, move || {
             ip("link set probe1 addrgenmode none up");
             host.attach("probe1", XdpMode::Native).unwrap();
             wait_for("probe1", || is_up("probe1"));
@@ -485,9 +486,9 @@ fn interface_that_refuses_frames_gives_a_reason() {
             .test_interface(pair.interface, MAC)
             .unwrap();
         // These are dropped by the driver; all others did not come so far.
-        pair.namespace.run(|| ip("link set probe1 down"));
+        inside(&pair.namespace, || ip("link set probe1 down"));
         assert!(reasons(&mut pair).starts_with("its driver is not ready"));
-        pair.namespace.run(|| ip("link set probe1 up"));
+        inside(&pair.namespace, || ip("link set probe1 up"));
         pair.transmitter
             .test_interface(pair.interface, MAC)
             .unwrap();

@@ -1,5 +1,5 @@
 //! Anonymous network namespaces: the kernel removes them when no process and no descriptor refers to them. So nothing stays
-//! behind, however a simulation ends.
+//! behind, however a simulation or a test ends.
 
 use std::{
     ffi::OsStr,
@@ -13,7 +13,6 @@ use std::{
     thread,
 };
 
-use anyhow::Context as _;
 use rustix::{
     process::{Signal, getpid, getppid, set_parent_process_death_signal},
     thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space, unshare_unsafe},
@@ -44,42 +43,64 @@ impl Namespace {
     /// Returns a command that starts a program in the namespace. It is killed when the thread that started it ends.
     pub fn command(&self, program: impl AsRef<OsStr>) -> io::Result<Command> {
         let inside = self.0.try_clone()?;
-        let parent = getpid();
         let mut command = Command::new(program);
         let enter = move || {
-            move_into_link_name_space(inside.as_fd(), Some(LinkNameSpaceType::Network))?;
-            set_parent_process_death_signal(Some(Signal::KILL))?;
-            // If the parent has already ended, there will be no signal.
-            if getppid() == Some(parent) {
-                Ok(())
-            } else {
-                Err(io::ErrorKind::BrokenPipe.into())
-            }
+            Ok(move_into_link_name_space(
+                inside.as_fd(),
+                Some(LinkNameSpaceType::Network),
+            )?)
         };
-        // SAFETY: between fork and exec it only makes system calls.
+        // SAFETY: between fork and exec it only makes a system call.
         unsafe { command.pre_exec(enter) };
+        kill_with_thread(&mut command);
         Ok(command)
     }
 
-    /// Runs `ip` of iproute2 in the namespace. The arguments are separated by white space.
+    /// Runs `ip` of iproute2 in the namespace, and returns its output. The arguments are separated by white space.
     ///
     /// # Errors
-    /// If `ip` fails, with its output.
-    pub fn ip(&self, arguments: &str) -> anyhow::Result<()> {
-        let mut command = self.command("ip")?;
-        let output = command
-            .args(arguments.split_whitespace())
-            .output()
-            .context("running `ip`, which sets up the network: install iproute2")?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        anyhow::ensure!(output.status.success(), "ip {arguments}: {}", said.trim());
-        Ok(())
+    /// If `ip` is missing or fails, with its message.
+    pub fn ip(&self, arguments: &str) -> io::Result<String> {
+        let output = self.enter(|| {
+            Command::new("ip")
+                .args(arguments.split_whitespace())
+                .output()
+        });
+        let output = output.map_err(|error| {
+            io::Error::other(format!(
+                "running `ip`, which sets up the network: install iproute2: {error}"
+            ))
+        })?;
+        if !output.status.success() {
+            let message = String::from_utf8_lossy(&output.stderr);
+            return Err(io::Error::other(format!(
+                "ip {arguments}: {}",
+                message.trim()
+            )));
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     /// Returns a path that `ip` accepts as the name of this namespace, for as long as `self` lives.
     pub fn path(&self) -> String {
         format!("/proc/{}/fd/{}", std::process::id(), self.0.as_raw_fd())
     }
+}
+
+/// Has the kernel kill the command's process when the thread that starts it ends. Otherwise it would keep its namespace alive.
+pub fn kill_with_thread(command: &mut Command) {
+    let parent = getpid();
+    let arm = move || {
+        set_parent_process_death_signal(Some(Signal::KILL))?;
+        // If the parent has already ended, there will be no signal.
+        if getppid() == Some(parent) {
+            Ok(())
+        } else {
+            Err(io::ErrorKind::BrokenPipe.into())
+        }
+    };
+    // SAFETY: between fork and exec it only makes system calls.
+    unsafe { command.pre_exec(arm) };
 }
 
 /// Runs work on a new thread, because a thread that has moved to another namespace cannot be used for anything else.
