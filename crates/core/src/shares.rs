@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use crate::mix;
+
 /// How many bits of a member's number tell its weight.
 const WEIGHT_BITS: u32 = 4;
 
@@ -73,13 +75,6 @@ fn score(member: u64, target: u64) -> u64 {
     let more = member % u64::from(MOST_WEIGHT);
     let scores = (0..=more).map(|number| mix((member - more) ^ number << 32 ^ target >> 32));
     scores.max().unwrap_or_default()
-}
-
-/// Returns the mixer of `SplitMix64` (Steele, Lea and Flood, 2014).
-fn mix(mixed: u64) -> u64 {
-    let mixed = (mixed ^ mixed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ mixed >> 31
 }
 
 #[cfg(test)]

@@ -21,6 +21,8 @@ mod suspect;
 pub mod wire;
 mod zones;
 
+use heartprobe_core::mix;
+
 pub use self::{
     hosts::{AgentCounts, Liveness},
     judge::WatchedPath,
@@ -33,13 +35,6 @@ pub const PERIOD: u32 = 10;
 
 /// An assignment expires after so many reports. The agent asks for a new one after half of them.
 const LEASE: u32 = 18;
-
-/// Spreads the bits of a number (the finaliser of SplitMix64). All monitors of a cluster must compute the same.
-const fn mix(mut value: u64) -> u64 {
-    value = (value ^ value >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    value = (value ^ value >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-    value ^ value >> 31
-}
 
 #[cfg(test)]
 mod tests;

@@ -114,12 +114,9 @@ pub fn beats(number: u32, at: Duration) -> bool {
     !dice.is_multiple_of(HANGS_ONE_IN) || now < begins || now >= begins + HANGS
 }
 
-/// SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014).
-fn mix(seed: u64) -> u64 {
-    let mut z = seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    z = (z ^ z >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ z >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ z >> 31
+/// Returns the output of SplitMix64 with this number.
+const fn mix(seed: u64) -> u64 {
+    heartprobe_core::mix(seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
 #[cfg(test)]
