@@ -70,7 +70,6 @@ pub struct Shared {
     counts: [AtomicU64; Reflection::ALL.len()],
     witnessed: [AtomicU64; WitnessResult::ALL.len()],
     overflows: AtomicU64,
-    mesh_peers: AtomicU64,
     stop: AtomicBool,
 }
 
@@ -88,11 +87,6 @@ impl Shared {
     /// Pings that the kernel dropped because the socket's buffer was full.
     pub fn overflows(&self) -> u64 {
         self.overflows.load(Relaxed)
-    }
-
-    /// The hosts that it pings in the mesh.
-    pub fn mesh_peers(&self) -> u64 {
-        self.mesh_peers.load(Relaxed)
     }
 
     fn count(&self, fate: Reflection) {
@@ -148,7 +142,6 @@ impl SocketReflector {
             counts: Default::default(),
             witnessed: Default::default(),
             overflows: AtomicU64::new(0),
-            mesh_peers: AtomicU64::new(0),
             stop: AtomicBool::new(false),
         });
         let waker = Waker::new()?;
@@ -224,7 +217,7 @@ fn serve(
                     &mut mesh,
                     shared,
                 );
-                send(socket, &mut outbox);
+                socket.flush(&mut outbox);
                 if count < BATCH {
                     break;
                 }
@@ -233,10 +226,10 @@ fn serve(
             while let Some(report) = witness.end_next(now) {
                 shared.push(&report, &mut outbox);
                 if outbox.len() == BATCH {
-                    send(socket, &mut outbox);
+                    socket.flush(&mut outbox);
                 }
             }
-            send(socket, &mut outbox);
+            socket.flush(&mut outbox);
             shared.add_overflows(socket);
         }
         stamp.answer(shared)?;
@@ -295,21 +288,6 @@ fn answer(
         };
         shared.count(fate);
     }
-}
-
-/// Sends what can be sent: a pong that cannot is for the monitor to miss.
-fn send<const ROOM: usize>(socket: &Socket, outbox: &mut Outbox<ROOM>) {
-    let mut next = 0;
-    while next < outbox.len() {
-        next += match socket.send(outbox, next) {
-            Ok(count) => count.max(1),
-            Err(error) => {
-                tracing::debug!("a pong could not be sent: {error}");
-                1
-            }
-        };
-    }
-    outbox.clear();
 }
 
 #[cfg(test)]

@@ -123,7 +123,7 @@ impl BeatSockets {
                             && let Some(key) = packet.signer(keys)
                         {
                             if answers.len() == BATCH {
-                                send(socket, answers);
+                                socket.flush(answers);
                             }
                             let bytes = answer.encode(key).to_bytes();
                             answers.push(datagram.source, datagram.local, bytes);
@@ -143,7 +143,7 @@ impl BeatSockets {
                 }
                 counters.count_beat(fate);
             })?;
-            send(socket, answers);
+            socket.flush(answers);
             progress.until = progress.until.min(until);
             if lost > 0 {
                 self.metrics.pings.overflows.inc_by(lost.into());
@@ -159,21 +159,6 @@ fn verify(datagram: &ReceivedDatagram<'_>, keys: &[Key; 2]) -> Result<(Packet, B
     let packet = Packet::from_bytes(datagram.bytes).map_err(|_| BeatFate::Malformed)?;
     let beat = Beat::verify(&packet, keys)?;
     Ok((packet, beat))
-}
-
-/// Sends the answers. If one cannot be sent, its sender notices that it is missing.
-fn send(socket: &Socket, answers: &mut Outbox) {
-    let mut next = 0;
-    while next < answers.len() {
-        next += match socket.send(answers, next) {
-            Ok(count) => count.max(1),
-            Err(error) => {
-                tracing::debug!("an answer to a beat could not be sent: {error}");
-                1
-            }
-        };
-    }
-    answers.clear();
 }
 
 fn socket(address: SocketAddr) -> io::Result<Socket> {

@@ -91,12 +91,7 @@ impl WitnessSockets {
                 let packet = message.encode(&settings.keys[0]);
                 self.outbox.push(*to, None, packet.to_bytes());
             }
-            let mut next = 0;
-            while next < self.outbox.len() {
-                // One that does not leave holds up none behind it.
-                next += socket.send(&mut self.outbox, next).unwrap_or(1).max(1);
-            }
-            self.outbox.clear();
+            socket.flush(&mut self.outbox);
         }
         Ok(())
     }

@@ -180,18 +180,7 @@ fn send_due(
             failed += u64::from(now - pong.due > patience);
             outbox.push(pong.to, pong.from, pong.bytes);
         }
-        let mut next = 0;
-        while next < outbox.len() {
-            next += match socket.send(outbox, next) {
-                Ok(count) => count.max(1),
-                Err(error) => {
-                    tracing::warn!("a late pong could not be sent: {error}");
-                    failed += 1;
-                    1
-                }
-            };
-        }
-        outbox.clear();
+        failed += socket.flush(outbox) as u64;
     }
     failed
 }

@@ -193,6 +193,23 @@ impl Socket {
         self.persist(|| outbox.empty_into(self.inner.as_fd(), from))
     }
 
+    /// Sends all messages of `outbox` and empties it. One that fails does not hold up the others. Returns how many failed.
+    pub fn flush<const ROOM: usize>(&self, outbox: &mut Outbox<ROOM>) -> usize {
+        let (mut next, mut failed) = (0, 0);
+        while next < outbox.len() {
+            next += match self.send(outbox, next) {
+                Ok(count) => count.max(1),
+                Err(error) => {
+                    tracing::debug!(to = ?outbox.destination(next), %error, "cannot send a datagram");
+                    failed += 1;
+                    1
+                }
+            };
+        }
+        outbox.clear();
+        failed
+    }
+
     /// Repeats a call if its error may belong to something else: the kernel returns the ICMP error of an earlier ping from the
     /// next call, before it does anything.
     fn persist<T>(&self, mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {

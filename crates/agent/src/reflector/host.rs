@@ -132,11 +132,6 @@ impl HostReflector {
         self.reflector.shared.witnessed()
     }
 
-    /// The hosts that it pings in the mesh.
-    pub fn mesh_peers(&self) -> u64 {
-        self.reflector.shared.mesh_peers()
-    }
-
     /// Pings that the kernel dropped because a socket's buffer was full.
     pub fn overflows(&self) -> u64 {
         self.reflector.shared.overflows()

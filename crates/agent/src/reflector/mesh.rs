@@ -5,7 +5,6 @@
 use std::{
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
-    sync::atomic::Ordering::Relaxed,
 };
 
 use heartprobe_core::time::Moment;
@@ -30,6 +29,8 @@ pub(super) struct MeshPinger {
     pinger: PeerPinger,
     /// The source ports of IPv4, then of IPv6. They are open only while there are peers.
     ports: [Option<Socket>; 2 * PORTS],
+    /// The number of peers in the last round.
+    peers: usize,
     inbox: Inbox,
     outbox: Outbox<{ wire::LONGEST }>,
 }
@@ -41,6 +42,7 @@ impl MeshPinger {
             agent: MeshAgent::new((!policy.refuses_mesh).then_some(secret)),
             pinger,
             ports: Default::default(),
+            peers: 0,
             inbox: Inbox::new(BATCH),
             outbox: Outbox::with_room(1),
         })
@@ -102,8 +104,8 @@ impl MeshPinger {
             outbox: &mut self.outbox,
         };
         self.agent.round(now, &keys, &mut transport);
-        let peers = self.agent.peers() as u64;
-        match (shared.mesh_peers.swap(peers, Relaxed), peers) {
+        let peers = self.agent.peers();
+        match (std::mem::replace(&mut self.peers, peers), peers) {
             (0, 1..) => tracing::info!(peers, "joined the mesh"),
             (1.., 0) => {
                 self.ports = Default::default();
@@ -177,6 +179,6 @@ impl Transport for SocketTransport<'_> {
     fn report(&mut self, route: &Route, bytes: &[u8]) {
         self.outbox.clear();
         self.outbox.push(route.monitor, route.local, bytes);
-        super::send(&self.sockets[route.socket], self.outbox);
+        self.sockets[route.socket].flush(self.outbox);
     }
 }

@@ -35,6 +35,6 @@ pub(super) fn answer(
     pong.resize(datagram.length, 0);
     let mut outbox = Outbox::<LONGEST>::with_room(1);
     outbox.push(datagram.source, datagram.local, pong);
-    super::send(socket, &mut outbox);
+    socket.flush(&mut outbox);
     Reflection::Answered
 }

@@ -13,7 +13,7 @@ use probe_common::{
     stamp::{SHORTEST_REQUEST, STAMP, StampPacket},
 };
 
-use super::{MOST_READS, Shared, send};
+use super::{MOST_READS, Shared};
 
 /// Requests that are answered at once.
 const BATCH: usize = 16;
@@ -56,7 +56,7 @@ impl StampReflector {
                     let fate = answer(&request, &identity, &mut self.limits, &mut self.outbox);
                     shared.count(fate);
                 }
-                send(socket, &mut self.outbox);
+                socket.flush(&mut self.outbox);
                 if count < BATCH {
                     break;
                 }
