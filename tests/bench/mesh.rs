@@ -77,7 +77,7 @@ fn monitor(hosts: u32) {
         )
     };
     let agents = SimulatedAgents::start(&fleet.net.fleet, hosts);
-    let mut daemon = Daemon::run_in(folder, &fleet.net.monitor, &config(""));
+    let mut daemon = Daemon::run_unready(folder, &fleet.net.monitor, &config(""));
     let mut rows = table::new(&[
         "",
         "agents",
@@ -94,7 +94,7 @@ fn monitor(hosts: u32) {
         if !mesh.is_empty() {
             // A reload would keep a second fleet for a while.
             daemon.configure(&config(mesh));
-            daemon = daemon.restart(rustix::process::Signal::TERM);
+            daemon = daemon.restart_unready(rustix::process::Signal::TERM, || {});
         }
         let reporting = || {
             daemon

@@ -1,5 +1,7 @@
 //! For each pair of leaves, how many links are measured, and their delay. A link is a host and one of its peers.
 
+use std::hint::black_box;
+
 use foldhash::HashMap;
 use heartprobe_core::baseline::SlowPolicy;
 
@@ -55,7 +57,7 @@ impl Cell {
 
 /// Returns whether a delay is much longer than the usual one, both in µs.
 pub(crate) fn is_slow(delay: f32, usual: f32, policy: &SlowPolicy) -> bool {
-    let limit = (usual * policy.factor as f32).max(usual + policy.margin.as_micros() as f32);
+    let limit = (usual * policy.factor as f32).max(usual + policy.margin.as_micros() as u64 as f32);
     usual > 0.0 && delay > limit
 }
 
@@ -141,6 +143,15 @@ impl Cells {
                 self.rows[from as usize] = row;
             }
         }
+    }
+
+    /// Loads the cells of a leaf into the CPU's cache.
+    pub fn prefetch(&self, from: ZoneId) {
+        black_box(
+            self.rows[from as usize]
+                .iter()
+                .fold(0, |all, cell| all ^ cell.to),
+        );
     }
 
     pub fn get(&self, from: ZoneId, to: ZoneId) -> Option<&Cell> {

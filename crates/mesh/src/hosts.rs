@@ -1,6 +1,6 @@
 //! What the monitor knows of each host of the mesh.
 
-use std::net::IpAddr;
+use std::{hint::black_box, net::IpAddr};
 
 use probe_common::index::TargetIndex;
 
@@ -65,6 +65,7 @@ const SAMPLES: u8 = 32;
 
 /// One host. Times are rounds; 0 is never.
 #[derive(Clone, Copy, Debug, Default)]
+#[repr(C)]
 pub(crate) struct Host {
     /// Of its IP address: its place in the ring of its zone. 0: the number belongs to no host of the mesh.
     pub hash: u32,
@@ -218,6 +219,15 @@ impl Hosts {
     pub fn find(&self, number: u32) -> Option<HostId> {
         let host = self.0.get(number as usize >> 8)?;
         (host.hash != 0 && host.hash as u8 == number as u8).then_some(number >> 8)
+    }
+
+    /// Loads hosts into the CPU's cache. Invalid numbers are ignored.
+    pub fn prefetch(&self, hosts: impl Iterator<Item = HostId>) {
+        let hosts = hosts.filter_map(|host| self.0.get(host as usize));
+        // The first and the last field: a host can span two cache lines.
+        black_box(hosts.fold(0, |all, host| {
+            all ^ host.hash ^ u32::from(host.slow_samples)
+        }));
     }
 
     /// Begins a period, and counts the hosts.

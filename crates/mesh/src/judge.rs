@@ -56,7 +56,7 @@ pub struct WatchedPath {
     pub kind: IncidentKind,
     /// Its scope.
     pub scope: MeshScope,
-    /// The usual delay when a `slow` incident opened, µs. A restarted monitor would learn the slow one.
+    /// The usual delay that a `slow` incident names, µs. A restarted monitor would learn the slow one.
     pub usual_micros: Option<u32>,
     /// For how long it has been open.
     pub age: Duration,

@@ -131,17 +131,17 @@ impl Mesh {
             }
             zone
         });
-        Ok(self.between(from, to))
+        Ok(self.between(from, to, true))
     }
 
-    /// Returns the matrix of the coarsest level of the topology, if there is one with at most so many zones.
+    /// Returns the matrix of the coarsest level of the topology, if there is one with at most so many zones. It lists no pairs of hosts.
     pub fn sites(&self, most: usize) -> Option<Matrix> {
         (1..=most)
             .contains(&self.evidence.zones[ROOT].children.len())
-            .then(|| self.between(ROOT, ROOT))
+            .then(|| self.between(ROOT, ROOT, false))
     }
 
-    fn between(&self, from: ZoneId, to: ZoneId) -> Matrix {
+    fn between(&self, from: ZoneId, to: ZoneId, has_pairs: bool) -> Matrix {
         let zones = &self.evidence.zones;
         let [rows, columns] = [from, to].map(|zone| {
             let mut parts: Vec<_> = zones[zone].children.clone().collect();
@@ -167,7 +167,11 @@ impl Mesh {
             rows: describe(&rows),
             columns: describe(&columns),
             cells: self.cells(place),
-            pairs: self.pairs(|leaves| place(leaves).is_some()),
+            pairs: if has_pairs {
+                self.pairs(|leaves| place(leaves).is_some())
+            } else {
+                Vec::new()
+            },
             agents: self.agents,
             loss_threshold: self.settings().loss_threshold,
         }

@@ -1,6 +1,6 @@
 //! The monitor's side of the mesh: it invites agents, assigns peers, takes in reports, and has them judged.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{hint::black_box, net::SocketAddr, sync::Arc};
 
 use heartprobe_core::{fleet::Fleet, time::Moment};
 use heartprobe_incidents::{IncidentSettings, MeshFindings};
@@ -205,9 +205,10 @@ impl Mesh {
         self.cursor < self.evidence.hosts.0.len()
     }
 
-    /// Sends up to `most` invitations to hosts that do not report.
-    pub fn invite(&mut self, mut most: usize, mut send: impl FnMut(SocketAddr, &[u8])) {
-        while most > 0 && self.is_inviting() {
+    /// Returns up to `most` invitations to hosts that do not report.
+    pub fn invite(&mut self, most: usize) -> Vec<(SocketAddr, Vec<u8>)> {
+        let mut invitations = Vec::new();
+        while invitations.len() < most && self.is_inviting() {
             let id = self.cursor as HostId;
             self.cursor += 1;
             let host = &mut self.evidence.hosts[id];
@@ -215,13 +216,11 @@ impl Mesh {
                 && std::mem::take(&mut host.needs_invitation)
                 && let Some(address) = self.address_of(id)
             {
-                send(
-                    address,
-                    &wire::encode(&self.header(id), &Body::Invitation, &self.keys[0]),
-                );
-                most -= 1;
+                let bytes = wire::encode(&self.header(id), &Body::Invitation, &self.keys[0]);
+                invitations.push((address, bytes));
             }
         }
+        invitations
     }
 
     fn address_of(&self, host: HostId) -> Option<SocketAddr> {
@@ -230,7 +229,7 @@ impl Mesh {
 
     /// Returns the turn of a leaf. Leaves change at different times, which spreads the assignments.
     fn turn(&self, leaf: ZoneId) -> u64 {
-        let rounds = Duration::from_millis(self.time).as_nanos() as u64 / self.interval();
+        let rounds = self.time.wrapping_mul(1_000_000) / self.interval();
         (rounds + self.evidence.zones[leaf].key % TURN) / TURN
     }
 
@@ -281,11 +280,19 @@ impl Mesh {
             settings,
             ..
         } = &self.evidence;
-        let peers = self.peers_of(host).into_iter();
+        let peers = self.peers_of(host);
+        // Otherwise each address waits for the cache miss before it.
+        black_box(
+            peers
+                .iter()
+                .filter(|&&peer| self.fleet.target(TargetIndex(peer)).is_some())
+                .count(),
+        );
         let assignment = Assignment {
             interval: settings.interval.as_millis() as u32,
             zone: zones.tag(hosts[host].zone),
             peers: peers
+                .into_iter()
                 .filter_map(|peer| Some((hosts.number(peer), self.address_of(peer)?)))
                 .collect(),
         };
@@ -295,6 +302,30 @@ impl Mesh {
             ..self.header(host)
         };
         wire::encode(&header, &Body::Assignment(assignment), &self.keys[0])
+    }
+
+    /// Loads the state that a batch of datagrams will need into the CPU's cache. A report names eleven hosts anywhere in the fleet,
+    /// and [`Mesh::receive`] alone would wait for each cache miss in turn.
+    pub fn prefetch<'a>(&self, batch: impl Iterator<Item = &'a [u8]>) {
+        let Evidence {
+            zones,
+            hosts,
+            cells,
+            ..
+        } = &self.evidence;
+        let (mut named, mut senders) = (Vec::with_capacity(1_024), Vec::with_capacity(64));
+        for bytes in batch {
+            senders.extend(wire::hosts_of_report(bytes).next());
+            named.extend(wire::hosts_of_report(bytes));
+        }
+        hosts.prefetch(named.iter().map(|number| number >> 8));
+        let leaves = senders
+            .iter()
+            .filter_map(|&number| Some(hosts[hosts.find(number)?].zone));
+        for leaf in leaves {
+            black_box(zones[leaf].key);
+            cells.prefetch(leaf);
+        }
     }
 
     /// Takes in a datagram that the kernel has `received`. Returns its fate, and the answer to its source.

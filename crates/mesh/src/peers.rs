@@ -3,6 +3,8 @@
 //! The hosts of a leaf share their partner leaves, so that a pair of leaves has enough pairs of hosts to be judged. The partners
 //! change with each turn until all pairs have been covered. Inside a leaf a peer is found by consistent hashing.
 
+use std::hint::black_box;
+
 use crate::{
     hosts::{HostId, Hosts, Participation},
     mix,
@@ -15,9 +17,6 @@ pub(crate) const TURN: u64 = 300;
 /// From this size on, the two halves of a leaf have different partners.
 const SPLIT: usize = 16;
 
-/// A peer is the best of so many neighbours on the ring, which evens out how often each host is chosen.
-const CHOICES: usize = 48;
-
 /// A host gets at most so many further peers for paths in trouble.
 const MOST_PINNED: usize = 2;
 
@@ -26,7 +25,18 @@ pub(crate) struct PeerChoice<'a> {
     zones: &'a Zones,
     hosts: &'a Hosts,
     host: HostId,
+    /// The peers that are still to be chosen.
+    draws: Vec<Draw>,
     peers: Vec<HostId>,
+}
+
+/// The choice of one peer in a leaf.
+#[derive(Clone, Copy)]
+struct Draw {
+    /// The zone of the pinging host, and the one that it is to ping.
+    ends: [ZoneId; 2],
+    leaf: ZoneId,
+    salt: u64,
 }
 
 impl<'a> PeerChoice<'a> {
@@ -42,6 +52,7 @@ impl<'a> PeerChoice<'a> {
             zones,
             hosts,
             host,
+            draws: Vec::with_capacity(count as usize),
             peers: Vec::with_capacity(count as usize + MOST_PINNED),
         };
         let leaf = hosts[host].zone;
@@ -53,8 +64,9 @@ impl<'a> PeerChoice<'a> {
             let slots = (count - local + at) / levels.len() as u32;
             choice.add_level(zone, slots.into(), turn);
         }
+        choice.resolve();
         // Successors on the ring, so that every host is pinged.
-        for (next, _) in zones
+        for next in zones
             .ring_after(leaf, hosts[host].hash)
             .take(8 * count as usize)
         {
@@ -69,6 +81,7 @@ impl<'a> PeerChoice<'a> {
         for &[from, to] in pinned.take(MOST_PINNED) {
             choice.add_in(from, to, u64::from(leaf - zones[from].leaves.start), 0);
         }
+        choice.resolve();
         choice.peers
     }
 
@@ -97,23 +110,43 @@ impl<'a> PeerChoice<'a> {
 
     /// Adds a peer in the `nth` leaf of `to`, counted in a circle.
     fn add_in(&mut self, from: ZoneId, to: ZoneId, nth: u64, salt: u64) {
+        let leaves = &self.zones[to].leaves;
+        self.draws.push(Draw {
+            ends: [from, to],
+            leaf: leaves.start + (nth % leaves.len() as u64) as ZoneId,
+            salt,
+        });
+    }
+
+    /// Returns the seed of a draw; `None` if this host is left out. A large zone must not flood a small one, so only a sample of its
+    /// hosts pings there.
+    fn seed(&self, Draw { ends, leaf, salt }: Draw) -> Option<u64> {
         let zones = self.zones;
-        let leaves = &zones[to].leaves;
-        let leaf = leaves.start + (nth % leaves.len() as u64) as ZoneId;
         let seed = mix(u64::from(self.hosts[self.host].hash) ^ zones[leaf].key ^ salt << 32);
-        // A large zone must not flood a small one: only a sample of its hosts pings there.
-        let room = 2 * zones.members(leaf).len() * leaves.len().min(zones[from].leaves.len());
-        if ((seed >> 32) * zones.members(from).len() as u64) >> 32 >= room as u64 {
-            return;
+        let leaves = ends.map(|zone| zones[zone].leaves.len());
+        let room = 2 * zones.members(leaf).len() * leaves[0].min(leaves[1]);
+        (((seed >> 32) * zones.members(ends[0]).len() as u64) >> 32 < room as u64).then_some(seed)
+    }
+
+    /// Chooses the peers of all draws. Zone, ring and host of each are cache misses, so each step is taken for all draws at once.
+    fn resolve(&mut self) {
+        let (zones, draws) = (self.zones, std::mem::take(&mut self.draws));
+        black_box(draws.iter().fold(0, |all, draw| all ^ zones[draw.leaf].key));
+        for draw in &draws {
+            zones.prefetch(draw.leaf);
         }
-        let mut best = None;
-        for (other, hash) in zones.ring_after(leaf, seed as u32).take(CHOICES) {
-            let rival = Some((mix(seed ^ u64::from(hash)), other));
-            if rival > best && self.is_eligible(other) {
-                best = rival;
-            }
+        let favourites = draws.iter().filter_map(|&draw| {
+            let seed = self.seed(draw)?;
+            Some((draw.leaf, seed, zones.best(draw.leaf, seed, |_| true)?))
+        });
+        let favourites: Vec<_> = favourites.collect();
+        self.hosts
+            .prefetch(favourites.iter().map(|&(.., host)| host));
+        for (leaf, seed, favourite) in favourites {
+            let peer = Some(favourite).filter(|&other| self.is_eligible(other));
+            let peer = peer.or_else(|| zones.best(leaf, seed, |other| self.is_eligible(other)));
+            self.peers.extend(peer);
         }
-        self.peers.extend(best.map(|(_, peer)| peer));
     }
 
     fn is_eligible(&self, other: HostId) -> bool {

@@ -43,7 +43,7 @@ impl MeshSettings {
 
     /// Returns how many rounds it takes for this time to pass.
     pub(crate) fn rounds(&self, time: Duration) -> u32 {
-        time.as_nanos().div_ceil(self.interval.as_nanos()) as u32
+        (time.as_nanos() as u64).div_ceil(self.interval.as_nanos() as u64) as u32
     }
 }
 

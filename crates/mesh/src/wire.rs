@@ -17,6 +17,12 @@ const INVITATION: u8 = 8;
 const REPORT: u8 = 9;
 const ASSIGNMENT: u8 = 10;
 
+/// The offsets of these fields in a report, and the length of each of its peers.
+const PEER_COUNT: usize = 6;
+const HOST: usize = 12;
+const BODY: usize = 40;
+const PEER_REPORT: usize = 14;
+
 /// The flag of a ping that an agent sends to its peer.
 const MESH_PING: u8 = 0x40;
 
@@ -133,6 +139,14 @@ pub enum WireError {
 pub fn is_mesh(bytes: &[u8]) -> bool {
     bytes.starts_with(&MAGIC.to_be_bytes())
         && matches!(bytes.get(4), Some(&(INVITATION..=ASSIGNMENT)))
+}
+
+/// Returns the numbers of the host and the peers that a report names, without verifying it.
+pub(crate) fn hosts_of_report(bytes: &[u8]) -> impl Iterator<Item = u32> {
+    let peers = bytes.get(PEER_COUNT).map_or(0, |&count| usize::from(count));
+    let places = (0..peers.min(MOST_ENTRIES)).map(|peer| BODY + peer * PEER_REPORT);
+    let places = std::iter::once(HOST).chain(places);
+    places.map_while(|at| Some(u32::from_be_bytes(*bytes.get(at..)?.first_chunk()?)))
 }
 
 /// Marks a ping as one of the mesh, from this zone. Every reflector answers it like any other ping.

@@ -2,7 +2,7 @@
 //!
 //! Zones and hosts are ordered by hashes of labels and addresses, so all monitors of a cluster build the same tree.
 
-use std::{iter, net::IpAddr, ops::Range};
+use std::{hint::black_box, iter, net::IpAddr, ops::Range};
 
 use foldhash::{HashMap, HashMapExt as _};
 use heartprobe_core::fleet::{Fleet, Target};
@@ -21,6 +21,9 @@ pub(crate) type ZoneId = u32;
 type ZonePath = Vec<(u64, Box<str>)>;
 
 pub(crate) const ROOT: ZoneId = 0;
+
+/// A peer is the best of so many neighbours on the ring, which evens out how often each host is chosen.
+const CHOICES: usize = 48;
 
 #[derive(Debug, Default)]
 pub(crate) struct Zone {
@@ -220,13 +223,50 @@ impl Zones {
         &self.ring[start as usize..end as usize]
     }
 
-    /// Returns the hosts of a leaf with their hashes, once round the ring, beginning after a hash.
-    pub fn ring_after(&self, leaf: ZoneId, hash: u32) -> impl Iterator<Item = (HostId, u32)> {
-        let [start, end] = [self[leaf].members.start, self[leaf].members.end].map(|at| at as usize);
-        let next = start + self.hashes[start..end].partition_point(|&other| other <= hash);
-        (next..end)
-            .chain(start..next)
-            .map(|at| (self.ring[at], self.hashes[at]))
+    /// Returns the hosts of a leaf once round the ring, beginning after a hash.
+    pub fn ring_after(&self, leaf: ZoneId, hash: u32) -> impl Iterator<Item = HostId> {
+        let (hosts, hashes) = (self.members(leaf), self.hashes(leaf));
+        let next = hashes.partition_point(|&other| other <= hash);
+        (next..hosts.len()).chain(0..next).map(|at| hosts[at])
+    }
+
+    /// Returns the accepted host with the highest score for a seed, of those that follow the seed on the ring of a leaf.
+    pub fn best(
+        &self,
+        leaf: ZoneId,
+        seed: u64,
+        accepts: impl Fn(HostId) -> bool,
+    ) -> Option<HostId> {
+        let (hosts, hashes) = (self.members(leaf), self.hashes(leaf));
+        let first = if hashes.len() > CHOICES {
+            hashes.partition_point(|&other| other <= seed as u32)
+        } else {
+            0
+        };
+        let last = first + hashes.len().min(CHOICES);
+        let places = (first..last.min(hashes.len())).chain(0..last.saturating_sub(hashes.len()));
+        // Score and place in one word, whose maximum needs no branch.
+        let scores = places
+            .filter(|&at| accepts(hosts[at]))
+            .map(|at| mix(seed ^ u64::from(hashes[at])) >> 24 << 24 | at as u64);
+        Some(hosts[scores.max()? as usize % Hosts::MOST])
+    }
+
+    fn hashes(&self, leaf: ZoneId) -> &[u32] {
+        let Range { start, end } = self[leaf].members;
+        &self.hashes[start as usize..end as usize]
+    }
+
+    /// Loads the ring of a leaf into the CPU's cache, as far as a rack reaches.
+    pub fn prefetch(&self, leaf: ZoneId) {
+        for words in [self.members(leaf), self.hashes(leaf)] {
+            let lines = words
+                .iter()
+                .step_by(16)
+                .take(CHOICES / 16)
+                .chain(words.last());
+            black_box(lines.fold(0, |all, word| all ^ word));
+        }
     }
 
     /// Returns what the pings of a leaf's hosts carry.

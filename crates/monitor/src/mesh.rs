@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
     sync::{Arc, atomic::Ordering::Relaxed, mpsc},
     thread::{self, JoinHandle},
     time::Duration,
@@ -220,6 +220,7 @@ impl MeshDriver {
                     has_received = true;
                     break;
                 };
+                mesh.prefetch(self.inbox.datagrams().map(|datagram| datagram.bytes));
                 for datagram in self.inbox.datagrams() {
                     let (fate, answer) =
                         mesh.receive(datagram.bytes, datagram.source, datagram.received);
@@ -228,7 +229,7 @@ impl MeshDriver {
                         self.outbox.push(datagram.source, None, answer);
                     }
                 }
-                flush(socket, &mut self.outbox);
+                socket.flush(&mut self.outbox);
                 has_received |= count > 0;
                 if count < BATCH {
                     break;
@@ -239,22 +240,14 @@ impl MeshDriver {
     }
 
     fn invite(&mut self, mesh: &mut Mesh) {
-        mesh.invite(INVITATIONS, |to: SocketAddr, bytes| {
-            if let Some(socket) = self.sockets.get(usize::from(to.is_ipv6())) {
-                self.outbox.push(to, None, bytes);
-                flush(socket, &mut self.outbox);
+        let invitations = mesh.invite(INVITATIONS);
+        for (socket, is_ipv6) in self.sockets.iter().zip([false, true]) {
+            for (to, bytes) in invitations.iter().filter(|(to, _)| to.is_ipv6() == is_ipv6) {
+                self.outbox.push(*to, None, bytes);
             }
-        });
+            socket.flush(&mut self.outbox);
+        }
     }
-}
-
-/// Sends what can be sent. An agent that gets no assignment asks again.
-fn flush(socket: &Socket, outbox: &mut Outbox<LONGEST>) {
-    let mut next = 0;
-    while next < outbox.len() {
-        next += socket.send(outbox, next).unwrap_or(1).max(1);
-    }
-    outbox.clear();
 }
 
 /// Returns the hosts that are not simply `up`.

@@ -32,6 +32,9 @@ const RENEWAL: u64 = 9 * PERIOD;
 /// Leads from one host to the next that reports, so that a rack does not report at once: a prime above the number of hosts.
 const STRIDE: u64 = 1_299_709;
 
+/// Room for the default number of peers, and the pinned ones.
+const PEERS: usize = 12;
+
 /// The thread, which ends when this is dropped.
 pub struct SimulatedAgents {
     control: Arc<Control>,
@@ -48,13 +51,16 @@ struct Session {
     header: Header,
     zone: u32,
     /// The monitor's number and the rack of each peer.
-    peers: Vec<[u32; 2]>,
+    peers: [Option<[u32; 2]>; PEERS],
 }
 
 struct Simulation {
     socket: Socket,
     outbox: Outbox<LONGEST>,
+    /// In the order in which they report, or else cache misses would take the simulation a core.
     sessions: Vec<Session>,
+    /// The place of each host in that order.
+    places: Vec<u32>,
     monitor: Option<SocketAddr>,
     random: SmallRng,
     /// The rack that is cut off, and since when, ms.
@@ -71,7 +77,12 @@ impl SimulatedAgents {
         };
         let socket =
             namespace.enter(|| Socket::bind((Ipv4Addr::UNSPECIFIED, 4862).into(), &options));
+        let mut places = vec![0; hosts as usize];
+        for place in 0..hosts {
+            places[(u64::from(place) * STRIDE % u64::from(hosts)) as usize] = place;
+        }
         let simulation = Simulation {
+            places,
             socket: socket.expect("the namespace is ours"),
             outbox: Outbox::with_room(BATCH),
             sessions: vec![Session::default(); hosts as usize],
@@ -123,12 +134,12 @@ impl Simulation {
             for datagram in inbox.datagrams() {
                 self.hear(&datagram, now);
             }
-            self.flush();
+            self.socket.flush(&mut self.outbox);
             let due = (now * hosts / PERIOD).min(next + BATCH as u64);
             for turn in next..due {
-                self.report((turn * STRIDE % hosts) as u32, now);
+                self.report((turn * STRIDE % hosts) as u32, (turn % hosts) as usize, now);
             }
-            self.flush();
+            self.socket.flush(&mut self.outbox);
             if received < BATCH && due - next < BATCH as u64 {
                 thread::sleep(Duration::from_millis(1));
             }
@@ -136,20 +147,12 @@ impl Simulation {
         }
     }
 
-    fn flush(&mut self) {
-        let mut next = 0;
-        while next < self.outbox.len() {
-            next += self.socket.send(&mut self.outbox, next).unwrap_or(1).max(1);
-        }
-        self.outbox.clear();
-    }
-
     fn hear(&mut self, datagram: &ReceivedDatagram<'_>, now: u64) {
         let (source, local) = (datagram.source, datagram.local);
-        let session = local
+        let place = local
             .and_then(host_at)
-            .and_then(|host| self.sessions.get_mut(host as usize));
-        match (wire::decode(datagram.bytes, &KEYS), session) {
+            .and_then(|host| self.places.get(host as usize));
+        match (wire::decode(datagram.bytes, &KEYS), place) {
             (Ok((header, Body::Invitation, key)), _) => {
                 let hello = Report {
                     flags: Report::HELLO,
@@ -168,15 +171,15 @@ impl Simulation {
                     ),
                 );
             }
-            (Ok((header, Body::Assignment(assignment), _)), Some(session)) => {
-                let peers = assignment
+            (Ok((header, Body::Assignment(assignment), _)), Some(&place)) => {
+                let mut peers = assignment
                     .peers
                     .iter()
                     .filter_map(|(number, peer)| Some([*number, host_at(peer.ip())? / RACK]));
-                *session = Session {
+                self.sessions[place as usize] = Session {
                     header,
                     zone: assignment.zone,
-                    peers: peers.collect(),
+                    peers: std::array::from_fn(|_| peers.next()),
                 };
                 self.monitor = Some(source);
             }
@@ -194,12 +197,12 @@ impl Simulation {
         }
     }
 
-    fn report(&mut self, host: u32, now: u64) {
-        let session = &self.sessions[host as usize];
-        let Some(monitor) = self.monitor.filter(|_| !session.peers.is_empty()) else {
+    fn report(&mut self, host: u32, place: usize, now: u64) {
+        let session = &self.sessions[place];
+        let Some(monitor) = self.monitor.filter(|_| session.peers[0].is_some()) else {
             return;
         };
-        let peers = session.peers.iter().map(|&[peer, rack]| {
+        let peers = session.peers.iter().flatten().map(|&[peer, rack]| {
             let is_cut = (rack == self.cut.0) != (host / RACK == self.cut.0);
             let streak = if is_cut {
                 ((now - self.cut.1) / 1_000).saturating_sub(1).min(200) as u8

@@ -180,8 +180,7 @@ fn paused_agent_reports_no_loss() {
 fn monitor_accepts_a_report_once_and_only_from_its_host() {
     let mut mesh = Mesh::new(MeshSettings::default(), KEYS, 1, START);
     mesh.set_fleet(Shape::new(1, 1, 5).fleet(), &IncidentSettings::default());
-    let (mut agent, mut invitation) = (agent(), Vec::new());
-    mesh.invite(1, |_, bytes| invitation = bytes.to_vec());
+    let (mut agent, (_, invitation)) = (agent(), mesh.invite(1).remove(0));
     let mut tell = |bytes: &[u8]| {
         let (header, body, _) = wire::decode(bytes, &KEYS).unwrap();
         agent.hear((header, body), route(), START, |_| true)

@@ -70,6 +70,14 @@ fn messages_survive_and_every_byte_is_signed() {
 }
 
 #[test]
+fn hosts_of_a_report_are_found_without_decoding_it() {
+    let bytes = wire::encode(&HEADER, &samples()[1], &KEYS[0]);
+    let hosts = |bytes| wire::hosts_of_report(bytes).collect::<Vec<_>>();
+    assert_eq!(hosts(&bytes), [&[2][..], &[9; wire::MOST_ENTRIES]].concat());
+    assert_eq!((hosts(&bytes[..57]), hosts(&[])), (vec![2, 9], vec![]));
+}
+
+#[test]
 fn header_is_as_documented() {
     let bytes = wire::encode(&HEADER, &Body::Invitation, &KEYS[0]);
     let words = [0x4842_5431, 0x0800_0000, 1, 2, 3, 4, 0, 5, 0, 6_u32];

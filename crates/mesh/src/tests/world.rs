@@ -218,14 +218,10 @@ impl World {
             unwell: &unwell,
             watched: &watched,
         });
-        let mut invitations = Vec::new();
         // Over a whole period, as agents that start at random times.
         let most = self.shape.hosts().div_ceil(10) as usize;
-        self.mesh.invite(most, |to, bytes| {
-            invitations.push((host(to), bytes.to_vec()));
-        });
-        for (host, bytes) in invitations {
-            self.tell_agent(host, &bytes, now);
+        for (to, bytes) in self.mesh.invite(most) {
+            self.tell_agent(host(to), &bytes, now);
         }
         let mut tracker = std::mem::replace(
             &mut self.tracker,
