@@ -7,7 +7,7 @@ use heartprobe_tests::{
     cluster::{Cluster, configure, folder_with_key},
     daemon::{Daemon, State, folder, heartprobe},
     net::Net,
-    process::poll,
+    process::{Process, poll},
     prometheus::Prometheus,
     require_root,
     sites::{HOSTS, Sites, host, rack, site, write_key},
@@ -306,6 +306,38 @@ fn cluster_has_one_incident_and_survives_its_leader() {
     drop(monitors.remove(leader.unwrap()));
     sites.drop_packets(&cut_off(9));
     agree(&monitors, "partition rack=r9<>*");
+}
+
+#[test]
+fn cut_is_named_over_ipv6() {
+    require_root!("nft");
+    let (net, folder) = (Net::new(), folder());
+    write_key(folder.path());
+    let hosts = (1..=4)
+        .flat_map(|rack| (1..=4).map(move |nth| (rack, format!("2001:db8:1:{rack}::{nth}"))));
+    let (_reflectors, targets): (Vec<_>, Vec<_>) = hosts
+        .map(|(rack, address)| {
+            let mut reflect = heartprobe();
+            reflect.args(["reflect", "--listen", &format!("[{address}]:4862"), "--key"]);
+            (
+                Process::start(&net.fleet, reflect.arg(folder.path().join("key"))),
+                format!("{{address: '{address}', labels: {{rack: r{rack}}}}}"),
+            )
+        })
+        .unzip();
+    let config = format!(
+        "{FAST}{MESH}keys: {{current: key}}\ntopology: [rack]\ngroups: [{{name: web, targets: [{}]}}]\n",
+        targets.join(", ")
+    );
+    let daemon = Daemon::run_in(folder, &net.monitor, &config);
+    daemon.until("all pairs of racks are measured", WITHIN, |scrape| {
+        scrape.count("heartprobe_mesh_agents", &[("state", "reporting")]) == Some(16)
+            && scrape.all("heartprobe_mesh_rtt_seconds", &[]).count() == 16
+    });
+    let script = "add table inet fault; add chain inet fault in { type filter hook input priority 0; }; \
+        add rule inet fault in ip6 saddr 2001:db8:1:2::/64 ip6 daddr 2001:db8:1:3::/64 drop";
+    net.fleet.run("nft", &[script]);
+    until_open(&daemon, &["partition rack=r2<>rack=r3"]);
 }
 
 #[test]
