@@ -197,6 +197,15 @@ fn certificates_are_verified_and_their_expiry_is_a_metric() {
     };
     assert_eq!(expiries(), [Some(VALID_UNTIL), Some(1_609_459_200), None]);
 
+    // Each reload reads the certificates again, which must not reset a verdict.
+    daemon.reload(&trusting);
+    daemon.until_logged("configuration reloaded");
+    daemon.holds(valid, State::Up, 3);
+    let changes = daemon
+        .scrape()
+        .sum("heartprobe_state_changes_total", &[("state", "up")]);
+    assert_eq!(changes, 1, "{}", daemon.log());
+
     daemon.reload(&config("ca_file: ca.pem"));
     expect(&daemon, valid, State::Zombie, "for another name");
     daemon
@@ -332,6 +341,35 @@ fn cluster_agrees_on_a_zombie_and_names_the_status() {
     for monitor in &monitors {
         expect(monitor, SERVER, State::Zombie, "HTTP status 500");
     }
+}
+
+#[test]
+fn monitor_that_does_not_observe_a_target_invents_no_cause() {
+    require_root!();
+    let cluster = Cluster::new(3);
+    let server = Server::start(&cluster.net.fleet, SERVER, None);
+    server.answer(Answer::Status(500));
+    let rest = format!("  observers: 2\n{}", group(&["probe: http"], &[SERVER]));
+    let monitors = [0, 1, 2].map(|number| {
+        cluster.start_by(
+            heartprobe(),
+            number,
+            &configure(number, &cluster.addresses(), &rest),
+        )
+    });
+    let count = |cause| {
+        let targets = |monitor: &Daemon<'_>| monitor.get("/api/v1/targets").unwrap().body;
+        monitors
+            .iter()
+            .filter(|monitor| targets(monitor).contains(cause))
+            .count()
+    };
+    let causes = || ["HTTP status 500", "its HTTP probe fails"].map(count);
+    assert!(
+        poll(after(100), || (causes() == [2, 1]).then_some(())).is_some(),
+        "{:?}",
+        causes()
+    );
 }
 
 #[test]

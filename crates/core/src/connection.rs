@@ -54,13 +54,15 @@ pub enum Failure {
     ClientCertificate,
     /// Another error of TLS.
     Handshake,
+    /// Only the monitors of the cluster that probe it know the reason.
+    Elsewhere,
     /// A status outside of 200 to 399.
     Status(u16),
 }
 
 impl Failure {
     /// All but statuses. Their positions are saved on disk: add new ones at the end.
-    const NUMBERED: [Self; 12] = [
+    const NUMBERED: [Self; 13] = [
         Self::Refused,
         Self::Closed,
         Self::Timeout,
@@ -73,6 +75,7 @@ impl Failure {
         Self::CertificateInvalid,
         Self::ClientCertificate,
         Self::Handshake,
+        Self::Elsewhere,
     ];
 
     /// Returns its number: a status stands for itself, and the others are below 100.
@@ -110,6 +113,7 @@ impl fmt::Display for Failure {
             Self::CertificateInvalid => "the certificate is invalid",
             Self::ClientCertificate => "the client certificate is missing or refused",
             Self::Handshake => "the TLS handshake failed",
+            Self::Elsewhere => "its HTTP probe fails; the monitors that observe it show the reason",
             Self::Status(status) => return write!(f, "HTTP status {status}"),
         })
     }

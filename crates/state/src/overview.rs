@@ -283,7 +283,8 @@ impl Overview<'_> {
                 // Only who observes it knows more than a word.
                 let own = self.own.target(&self.fleet.id_of(target));
                 let own = own.filter(|own| own.verdict.state() == verdict.state());
-                let cause = own.map_or_else(|| self.cause(index, verdict), |own| own.cause());
+                let cause =
+                    own.map_or_else(|| self.cause(index, target, verdict), |own| own.cause());
                 (cause, flapping.contains(&self.fleet.key_of(target)))
             }
         };
@@ -301,11 +302,12 @@ impl Overview<'_> {
         })
     }
 
-    fn cause(&self, index: TargetIndex, verdict: Verdict) -> Cause {
+    fn cause(&self, index: TargetIndex, target: &Target, verdict: Verdict) -> Cause {
         let service = |(number, service): (ServiceIndex, &Service)| {
             (self.service_verdict(number), service.name.clone())
         };
-        cause_with_service(verdict, self.fleet.services_of(index).map(service))
+        let probe = self.fleet.class_of(target).probe;
+        cause_with_service(verdict, probe, self.fleet.services_of(index).map(service))
     }
 
     fn maintenance_of(&self, index: TargetIndex) -> Option<&MaintenanceWindow> {

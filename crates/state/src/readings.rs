@@ -5,7 +5,8 @@ use std::{cmp::Reverse, sync::Arc, time::Duration};
 use heartprobe_core::{
     baseline::RttBaseline,
     cause::Cause,
-    fleet::{Class, Service, Target},
+    connection::Failure,
+    fleet::{Class, Probe, Service, Target},
     loss::LossHistory,
     time::Moment,
     verdict::State,
@@ -79,6 +80,7 @@ pub struct ServiceReading<'a> {
 /// several dead ones that of the first that died.
 pub fn cause_with_service(
     verdict: Verdict,
+    probe: Probe,
     services: impl Iterator<Item = (Verdict, Arc<str>)>,
 ) -> Cause {
     let mut reason = None;
@@ -100,7 +102,7 @@ pub fn cause_with_service(
         let cause = service.bare_cause();
         matches!(cause, Cause::FailureReported(_))
     });
-    match (cause, has_failed) {
+    let cause = match (cause, has_failed) {
         (Cause::ServiceSilent(name) | Cause::HostSilent(name), Some(true)) => {
             Cause::FailureReported(name)
         }
@@ -110,6 +112,11 @@ pub fn cause_with_service(
         (Cause::FailureReported(name), Some(false)) => Cause::HostSilent(name),
         // Without services nothing else makes a zombie.
         (Cause::ServiceSilent(_), None) if reason.is_none() => Cause::PortClosed,
+        (cause, _) => cause,
+    };
+    // Votes carry no cause, and an HTTP probe also fails on an open port.
+    match (cause, probe) {
+        (Cause::PortClosed, Probe::Http) => Cause::Failed(Failure::Elsewhere),
         (cause, _) => cause,
     }
 }
@@ -180,7 +187,7 @@ impl<'a> TargetReading<'a> {
     pub fn cause(&self) -> Cause {
         let services = self.services();
         let services = services.map(|service| (service.verdict, service.service.name.clone()));
-        let cause = cause_with_service(self.verdict, services);
+        let cause = cause_with_service(self.verdict, self.class.probe, services);
         if matches!(cause, Cause::Failed(_) | Cause::PortClosed)
             && self.class.probe.is_connection()
             && let Some(failure) = self.snapshot.live.observed.connections.failure(self.index)
@@ -418,13 +425,20 @@ mod tests {
             for cause in [reported("backup"), silent("backup")] {
                 let zombie = verdict(State::Zombie, cause, 5);
                 let services = [(backup, "backup".into()), (db, "db".into())];
-                assert_eq!(cause_with_service(zombie, services.into_iter()), expected);
+                assert_eq!(
+                    cause_with_service(zombie, Probe::Heartprobe, services.into_iter()),
+                    expected
+                );
             }
         }
         let zombie = verdict(State::Zombie, silent(""), 5);
         assert_eq!(
-            cause_with_service(zombie, [].into_iter()),
-            Cause::PortClosed
+            [Probe::Tcp, Probe::Http].map(|probe| cause_with_service(
+                zombie,
+                probe,
+                [].into_iter()
+            )),
+            [Cause::PortClosed, Cause::Failed(Failure::Elsewhere)]
         );
     }
 

@@ -77,7 +77,10 @@ impl Number {
                 let services = fleet.services_of(index);
                 let services =
                     services.map(|(number, service)| (verdicts.get(number), service.name.clone()));
-                cause_with_service(verdict, services)
+                let probe = fleet
+                    .target(index)
+                    .map(|target| fleet.class_of(target).probe);
+                cause_with_service(verdict, probe.unwrap_or_default(), services)
             }
             Self::Service(index) => {
                 let name = |service: &Service| service.name.clone();
