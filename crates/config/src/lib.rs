@@ -36,7 +36,7 @@ mod transmit;
 use std::{mem, net::IpAddr, path, sync::Arc};
 
 use heartprobe_actions::ActionRules;
-use heartprobe_core::fleet::{Class, Detail, Fleet, Group, LabelSet};
+use heartprobe_core::fleet::{Class, Detail, Fleet, Group, LabelSet, Probe};
 use heartprobe_incidents::IncidentSettings;
 use heartprobe_mesh::MeshSettings;
 use heartprobe_state::{jobs::Job, maintenance::MaintenanceWindows};
@@ -288,6 +288,20 @@ impl Config {
     pub fn detail(&self) -> Detail {
         self.detail
             .unwrap_or_else(|| Detail::of(self.targets.len()))
+    }
+
+    /// Returns whether it has no key although it trusts signed messages. ICMP, STAMP, TCP and HTTP probes need none.
+    pub fn lacks_key(&self) -> bool {
+        let is_signed =
+            |class: &Class| class.probe == Probe::Heartprobe || !class.services.is_empty();
+        let may_be_signed = |source: &Arc<TargetSource>| {
+            source.rules.settings.is_signed() || !source.rules.overrides.is_empty()
+        };
+        !self.keyed
+            && (self.beats.adopt > 0
+                || !self.jobs.is_empty()
+                || self.classes.iter().any(is_signed)
+                || self.sources.iter().any(may_be_signed))
     }
 
     /// Returns how many services its targets have.

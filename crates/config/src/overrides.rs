@@ -48,6 +48,10 @@ struct Override {
 }
 
 impl Overrides {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.list.is_empty()
+    }
+
     /// Reads a list of overrides.
     pub(super) fn read(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Self {
         let known = [&[KEY][..], crate::settings::PROBE_KEYS].concat();

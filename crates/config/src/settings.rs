@@ -78,7 +78,7 @@ macro_rules! settings {
 }
 
 settings! {
-    probe: Probe = words(Probe::WORDS),
+    probe: Probe = values::probe,
     interval: Duration = time(INTERVALS),
     timeout: Duration = time(TIMEOUTS),
     late_after: Duration = time(LATES),
@@ -179,6 +179,11 @@ impl ProbeSettings {
             self.check_confirmation(&class, problems);
         }
         (class, self.port_for(probe))
+    }
+
+    /// Returns whether pings or beats carry the fleet's signature.
+    pub(super) fn is_signed(&self) -> bool {
+        value(self.probe.as_ref(), Probe::default()) == Probe::Heartprobe || self.services.is_some()
     }
 
     /// Returns what `probe: http` asks.

@@ -18,7 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_core::{fleet::Probe, verdict::Policy};
+use heartprobe_core::verdict::Policy;
 use probe_common::index::ClassIndex;
 use proptest::prelude::*;
 
@@ -62,6 +62,28 @@ groups:
     targets: [192.0.2.10, "web-2.example.org:4862", 198.51.100.0/29, "[2001:db8::7]:4863"]
     overrides: [{match: 192.0.2.10, late_after: 50ms}]
 "#;
+
+#[test]
+fn key_is_missed_only_for_signed_messages() {
+    let list = "file_sd_configs: [{files: [hosts.json]}]";
+    for (group, lacks_key) in [
+        ("targets: [192.0.2.1]".to_owned(), true),
+        ("probe: icmp, targets: [192.0.2.1]".to_owned(), false),
+        (
+            "probe: icmp, services: [db], targets: [192.0.2.1]".to_owned(),
+            true,
+        ),
+        (list.to_owned(), true),
+        (format!("probe: tcp, port: 22, {list}"), false),
+        (
+            format!("probe: icmp, {list}, overrides: [{{match: 192.0.2.1, probe: heartprobe}}]"),
+            true,
+        ),
+    ] {
+        let config = read(&format!("groups: [{{name: a, {group}}}]")).unwrap();
+        assert_eq!(config.lacks_key(), lacks_key, "{group}");
+    }
+}
 
 #[test]
 fn complete_example_is_read() {

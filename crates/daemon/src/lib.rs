@@ -104,7 +104,7 @@ pub struct Daemon {
 }
 
 fn warn_of_missing_key(config: &Config) {
-    if !config.keyed {
+    if config.lacks_key() {
         tracing::warn!(
             "no keys in the configuration: with the all-zero key, anyone can answer for a host; create one with: heartprobe keygen --out key, and add to the configuration: keys: {{current: key}}"
         );

@@ -191,6 +191,8 @@ impl fmt::Display for ConfigReport<'_> {
         self.mass_failures(f)?;
         let keyed = if config.keyed {
             "key: yes, only hosts with the fleet's key are trusted"
+        } else if !config.lacks_key() {
+            "key: none, and these probes need none"
         } else {
             "key: none, anyone can answer for a host; create one with: heartprobe keygen --out key, and add here: keys: {current: key}"
         };

@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, ops::RangeInclusive, sync::Arc, time::Duration};
 
-use heartprobe_core::mass_failure::MassFailureMode;
+use heartprobe_core::{fleet::Probe, mass_failure::MassFailureMode};
 use heartprobe_yaml::{
     Node, Value, duration,
     interfaces::read_interface,
@@ -31,6 +31,15 @@ pub(super) fn time(range: RangeInclusive<Duration>) -> impl Reader<Duration> {
 
 pub(super) fn words<T: Copy>(words: &[(&'static str, T)]) -> impl Reader<T> {
     move |node, path, problems| word(node, path, words, problems)
+}
+
+pub(super) fn probe(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Probe> {
+    if text(node, path, problems)?.eq_ignore_ascii_case("https") {
+        let advice = "unknown value \"https\"; write probe: http, with https:// targets or http: {scheme: https}";
+        problems.add(node.place, path, advice);
+        return None;
+    }
+    word(node, path, Probe::WORDS, problems)
 }
 
 pub(super) fn count(range: RangeInclusive<u32>) -> impl Reader<u32> {

@@ -94,6 +94,11 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
 /// Reads a CIDR network.
 fn network(text: &str) -> Result<IpNet, String> {
     let (address, length) = text.split_once('/').unwrap_or((text, ""));
+    if length.starts_with(char::is_alphabetic) {
+        return Err(format!(
+            "{text:?} is neither a network nor a URL; for probe: http, write http://{text}"
+        ));
+    }
     let address: IpAddr = address
         .parse()
         .map_err(|_| format!("invalid address {address:?}; write a network as 198.51.100.0/24"))?;

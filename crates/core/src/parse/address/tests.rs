@@ -102,6 +102,10 @@ fn invalid_addresses_are_refused() {
         ),
         ("0.0.0.0", "0.0.0.0 is not the address of a host"),
         (
+            "a:80/healthz",
+            r#""a:80/healthz" is neither a network nor a URL; for probe: http, write http://a:80/healthz"#,
+        ),
+        (
             "a/24",
             r#"invalid address "a"; write a network as 198.51.100.0/24"#,
         ),
