@@ -118,7 +118,7 @@ fn page() -> SocketAddr {
     let at = listener.local_addr().expect("it is bound");
     thread::spawn(move || {
         for mut client in listener.incoming().flatten() {
-            // Whoever only wants to see the port open asks for nothing.
+            // A check of the port alone asks for nothing.
             let _ = client.set_read_timeout(Some(Duration::from_secs(1)));
             if client.read(&mut [0; 1024]).is_ok_and(|length| length > 0) {
                 let _ = client.write_all(b"HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n");

@@ -148,7 +148,7 @@ fn number(value: Option<String>) -> Result<u64, String> {
     number.ok_or_else(|| USAGE.into())
 }
 
-/// Tells whoever waits what is being measured.
+/// Prints what is being measured.
 fn progress(what: &str, targets: u32) {
     eprintln!("measuring {what}: {targets} targets");
 }

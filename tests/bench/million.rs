@@ -1,4 +1,4 @@
-//! A million rows: how long it takes to start with them and to read them anew, what they take in memory, and what a scrape
+//! A million rows: how long it takes to start with them and to read them again, what they take in memory, and what a scrape
 //! of them costs at each detail; and what both do to the pings meanwhile.
 
 use std::{

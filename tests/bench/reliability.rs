@@ -173,7 +173,7 @@ struct Scene<'a> {
     fping: &'a Fping,
 }
 
-/// `fping`, again and again.
+/// `fping`, repeatedly.
 #[derive(Default)]
 struct Fping {
     running: Mutex<Option<u32>>,

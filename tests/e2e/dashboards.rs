@@ -142,7 +142,7 @@ fn queries_of_alerts() -> Vec<Query> {
         .collect()
 }
 
-/// Tells its time, load and boot, and boots anew each 50 pings.
+/// Tells its time, load and boot, and boots again each 50 pings.
 fn talkative(passes: impl Fn(u16) -> bool + Send + 'static) -> Behaviour {
     let mut pings = 0;
     Box::new(move |ping| {

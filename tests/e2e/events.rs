@@ -126,7 +126,7 @@ fn hanging_disk_affects_only_the_history() {
     let folder = folder();
     let events = folder.path().join("events");
     fs::create_dir(&events).unwrap();
-    // Whoever opens it waits for somebody at the other end.
+    // Opening it blocks until the other end is opened.
     mkfifoat(CWD, events.join("1.events"), Mode::RWXU).unwrap();
     let mut daemon = Daemon::run_in(folder, &net.monitor, &fleet(&[DEAD]));
     daemon.until_state(DEAD, State::Dead);

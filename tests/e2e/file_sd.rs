@@ -251,7 +251,7 @@ fn hanging_source_delays_nothing_else() {
     );
     daemon.holds(HOSTS[0], State::Up, 4);
 
-    // Whoever waited goes on.
+    // The blocked reader continues.
     fs::write(&configuration, config(&HOSTS[2..])).unwrap();
     until_only(&daemon, "the configuration comes", &HOSTS[2..]);
     fs::rename(files.0.join("t/b.yml"), files.0.join("t/c.yml")).unwrap();

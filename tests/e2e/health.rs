@@ -1,4 +1,4 @@
-//! Programs that ask for the hosts in service: Prometheus by a file, others by Consul's API, and whoever asks for one host.
+//! Programs that ask for the hosts in service: Prometheus by a file, others by Consul's API, and by a query for one host.
 
 use heartprobe_tests::{
     behaviour::{answer, silent},

@@ -96,7 +96,7 @@ fn monitor_and_agent_survive_any_failure_of_their_log() {
 fn reflector_and_beat_survive_any_failure_of_their_log() {
     for log in [full_disk, closed_pipe, || {
         let (reader, stuck) = stuck_pipe();
-        // Whoever inherits it does not read either.
+        // The child that inherits it does not read either.
         std::mem::forget(reader);
         stuck
     }] {

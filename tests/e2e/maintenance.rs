@@ -164,7 +164,7 @@ fn hanging_disk_delays_neither_start_nor_stop() {
         "counters.gz",
         "actions/restart.json",
     ] {
-        // Whoever reads it waits for somebody who writes.
+        // Reading it blocks until there is a writer.
         mkfifoat(CWD, path.join(file), Mode::RUSR | Mode::WUSR).unwrap();
     }
     fs::write(path.join("template"), "").unwrap();

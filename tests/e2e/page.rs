@@ -273,7 +273,7 @@ fn changes_of_the_configuration_are_explained() {
     browser.until("document.querySelector('#beside th a')?.innerText === 'test'");
     browser.until("document.querySelector('#changes').innerText.includes('removed')");
 
-    // Nobody asks again and again for what is not there, and the map returns afterwards.
+    // Nobody asks repeatedly for what is not there, and the map returns afterwards.
     for (address, told, asked, most) in [
         ("?group=gone", "There is no group “gone”", "group=gone", 0),
         ("?state=ded", "ded", "state=ded", 2),

@@ -278,7 +278,7 @@ fn zombie_keeps_its_verdict_with_its_next_observer() {
         assert_eq!(state, Some(State::Zombie), "after {:?}", since.elapsed());
         None::<()>
     });
-    // Whoever is asked knows the verdict, why it is so, and who says so.
+    // Every monitor knows the verdict, why it is so, and who says so.
     for daemon in monitors.iter().flatten() {
         let page = daemon.get("/api/v1/cluster/votes?target=web-1");
         let page = page.expect("it answers");

@@ -287,5 +287,5 @@ fn flapping_host_is_logged_once() {
     daemon.until_logged(&format!("{other}: critical -> dead"));
     let deaths = daemon.lines_with(&format!("{HOST}: critical -> dead"));
     assert!(deaths.len() < 4, "{deaths:?}");
-    daemon.logged_once("goes down again and again");
+    daemon.logged_once("is flapping");
 }

@@ -171,7 +171,7 @@ fn soak(time: Duration, seed: u64, targets: Targets) -> Report {
         }
         deaths_end.store(true, Relaxed);
         let _ = deaths.join();
-        // Whoever is dead now must be up in the end.
+        // Hosts that are dead now must be up in the end.
         thread::sleep(rules.recovers() + rules.grace);
         report::add_events(&mut recorded, &net.monitor, &truth, targets, read);
         watch_ends.store(true, Relaxed);

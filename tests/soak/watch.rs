@@ -1,4 +1,4 @@
-//! Asks the monitor again and again for the state of every target, and notes each change.
+//! Asks the monitor repeatedly for the state of every target, and notes each change.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},

@@ -1,4 +1,4 @@
-//! A file that hangs whoever opens it, as one on a dead network disk does.
+//! A file that blocks its readers, as one on a dead network disk does.
 
 use std::{
     fs::{File, OpenOptions},
@@ -9,7 +9,7 @@ use std::{
 /// Which signal tells of leases (fcntl(2)); libc has no name for it.
 const F_SETSIG: i32 = 10;
 
-/// Holds a file back: whoever opens it waits until this is dropped, or for the kernel's `fs.lease-break-time` of 45 s.
+/// Holds a file back: opening it blocks until this is dropped, or for the kernel's `fs.lease-break-time` of 45 s.
 #[derive(Debug)]
 pub struct Lease(File);
 

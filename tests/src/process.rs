@@ -171,7 +171,7 @@ impl Lines {
     }
 }
 
-/// Looks again and again until there is something to see; `None` if there was nothing in time.
+/// Looks repeatedly until there is something to see; `None` if there was nothing in time.
 pub fn poll<T>(within: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
     let deadline = Instant::now() + within;
     loop {

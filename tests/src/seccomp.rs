@@ -32,7 +32,7 @@ pub fn deny(program: &mut Command, call: libc::c_long, first: libc::c_int, inste
     let answer = |value| filter(BPF_RET | BPF_K, 0, value);
     let (denied, flags) = match instead {
         Instead::Fail(errno) => (SECCOMP_RET_ERRNO | errno as u32, 0),
-        // Whoever listens may answer; here it is the program itself, which does not know.
+        // The listener may answer; here it is the program itself, which does not know.
         Instead::Hang => (SECCOMP_RET_USER_NOTIF, SECCOMP_FILTER_FLAG_NEW_LISTENER),
     };
     let filters = [

@@ -36,7 +36,7 @@ impl Notices {
         message.lines().next().unwrap_or_default().to_owned()
     }
 
-    /// Asserts that the program says it is ready, and then again and again that it lives.
+    /// Asserts that the program says it is ready, and then repeatedly that it lives.
     pub fn until_alive(&self) {
         assert_eq!(self.news(), "READY=1");
         for _ in 0..3 {

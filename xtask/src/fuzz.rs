@@ -56,7 +56,7 @@ pub fn run(root: &Path, options: &FuzzOptions) -> Result<()> {
     Ok(())
 }
 
-/// Runs the tests with random frames again and again, each time with other frames.
+/// Runs the tests with random frames repeatedly, each time with other frames.
 fn fuzz_programs(root: &Path, longest: Duration) -> Result<()> {
     let begin = Instant::now();
     while begin.elapsed() < longest {

@@ -32,7 +32,7 @@ impl SoakOptions {
     };
 }
 
-/// Builds as the tests do, so that whoever has run those waits for nothing, and runs the soak.
+/// Builds as the tests do, so that their build is reused, and runs the soak.
 pub fn run(root: &Path, options: &SoakOptions) -> Result<()> {
     let mut build = process::cargo();
     build.args([

@@ -254,7 +254,7 @@ async fn wait_for_change(catalog: &Catalog, query: &Parameters, concerns: impl F
     let mut changes = catalog.live.whole_events().subscribe();
     let generation = catalog.generation();
     let known: Option<u64> = query.get("index").and_then(|index| index.parse().ok());
-    // After a restart there are other numbers: whoever knows a later one knows nothing.
+    // After a restart the index begins again, so a client with a higher one is out of date.
     if known != Some(catalog.index()) {
         return;
     }

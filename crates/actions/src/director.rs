@@ -274,7 +274,7 @@ impl Director {
                     runner.release();
                     continue;
                 }
-                // Whoever is asked answers, leader or not.
+                // A rule that serves queries answers on every monitor, leader or not.
                 runner.leads = permission == Permission::Act || runner.server.is_some();
                 let dropped = match &runner.rule.clone().trigger {
                     Trigger::Verdicts => {

@@ -14,7 +14,7 @@ use probe_common::index::TargetIndex;
 /// How long a verdict takes at most until rules see it, ns.
 const MARGIN: u64 = 1_000_000_000;
 
-/// How long a rule waits for a beat at most, ns. A backup that beats once a day has hardly done so in a gap, and whoever is to
+/// How long a rule waits for a beat at most, ns. A backup that beats once a day has hardly done so in a gap, and a subject that is to
 /// hear of its death must not wait for a day.
 const LONGEST_BEAT: u64 = 60_000_000_000;
 

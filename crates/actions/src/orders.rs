@@ -193,7 +193,7 @@ impl Orders {
         changed
     }
 
-    /// Returns up to `room` orders to be carried out at `now`. Each is to be answered with [`Orders::finish`]. Whoever is to be
+    /// Returns up to `room` orders to be carried out at `now`. Each is to be answered with [`Orders::finish`]. A subject that is to be
     /// acted on waits until that `still_holds`; an end never waits.
     pub fn start(
         &mut self,

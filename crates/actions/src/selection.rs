@@ -169,7 +169,7 @@ impl Selection {
             let group = &subject.target().group;
             let taken = taken.entry(group.clone()).or_default();
             let kept = kept.entry(group.clone()).or_default();
-            // Whoever fails again has its own place.
+            // A subject that fails again has its own place.
             let own = usize::from(self.leaving.contains_key(&subject));
             let others = if is_new { *kept - own } else { 0 };
             let covered = groups.get(group).copied().unwrap_or_default();

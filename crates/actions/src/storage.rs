@@ -60,7 +60,7 @@ impl ActionStorage {
         let folder = folder.join("actions");
         if let Err(error) = fs::create_dir_all(&folder) {
             tracing::warn!(
-                "cannot create {}: {error}; after a restart actions begin anew. Choose another folder with --storage.path",
+                "cannot create {}: {error}; after a restart actions start from scratch. Choose another folder with --storage.path",
                 folder.display()
             );
         }

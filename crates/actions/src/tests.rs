@@ -169,7 +169,7 @@ struct ActingCluster {
     rule: Arc<ActionRule>,
     names: Vec<Arc<str>>,
     actors: Vec<Actor>,
-    /// The hosts that are acted on, whoever began it.
+    /// The hosts that are acted on, by any monitor.
     acted_on: [bool; HOSTS],
     /// How often somebody began to act.
     starts: u64,

@@ -129,7 +129,7 @@ pub struct LivenessQuestion {
 impl LivenessQuestion {
     /// Answers it.
     pub fn answer(self, answer: Liveness) {
-        // Whoever asked may be gone.
+        // The caller may be gone.
         let _ = self.answer.send(answer);
     }
 }

@@ -63,7 +63,7 @@ const MOST_READS: usize = 16;
 /// Without pings the loop turns as often as this, ns.
 const IDLE: u64 = 1_000_000_000;
 
-/// What the loop and whoever started it share.
+/// What the loop shares with its owner.
 pub struct Shared {
     /// Keys, health and boot of this host; may be changed while the loop runs.
     pub identity: ArcSwap<maps::Reflector>,

@@ -178,7 +178,7 @@ impl Agreement {
         self.review(changed)
     }
 
-    /// Notes at `now` that a monitor is no longer heard, or has begun anew, likewise.
+    /// Notes at `now` that a monitor is no longer heard, or has restarted, likewise.
     pub fn forget(&mut self, monitor: usize, now: Moment) -> Vec<u32> {
         let changed = self.votes.forget(monitor, now);
         self.review(changed)

@@ -1,4 +1,4 @@
-//! The election of a leader by etcd: whoever creates a certain key leads. The key is bound to a lease, and disappears when its
+//! The election of a leader by etcd: the monitor that creates a certain key leads. The key is bound to a lease, and disappears when its
 //! owner stops renewing that.
 //!
 //! ```text

@@ -49,9 +49,9 @@ use super::{
 const BEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Between two attempts to connect.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Ballots that may wait for whoever hears them. Beyond that the streams wait, and their senders keep only the newest votes.
+/// Ballots that may wait for their receiver. Beyond that the streams wait, and their senders keep only the newest votes.
 const WAITING: usize = 64;
-/// Connections that may be greeting. With more the oldest is closed, so whoever connects and says nothing keeps no monitor out.
+/// Connections that may be greeting. With more the oldest is closed, so a silent client keeps no monitor out.
 const GREETING: usize = 128;
 
 /// What is heard of another monitor.
@@ -69,7 +69,7 @@ pub enum PeerMessage {
     },
     /// The newest beats of services that the one with this number disagrees on.
     Beats(usize, Vec<HeardBeat>),
-    /// The one with this number is not heard any more, or has begun anew.
+    /// The one with this number is not heard any more, or has restarted.
     Silence(usize),
 }
 
@@ -357,7 +357,7 @@ impl VoteExchange {
         Ok(())
     }
 
-    /// Hears whoever connects.
+    /// Serves incoming connections.
     async fn accept(self: Arc<Self>, listener: TcpListener) {
         let listener = tokio::net::TcpListener::from_std(listener);
         let Ok(listener) = listener else { return };

@@ -344,7 +344,7 @@ impl Gossip {
     }
 
     /// Tells each monitor that is suspected so, until it has refuted that or is missing. foca itself tells it only when a
-    /// suspicion begins, and forgets the time limit of that when its own identity changes. Whoever was unreachable then would
+    /// suspicion begins, and forgets the time limit of that when its own identity changes. A member that was unreachable then would
     /// later be missing after one lost probe.
     fn warn_suspects(&mut self, now: Moment) {
         let members = self.foca.iter_membership_state();

@@ -59,7 +59,7 @@ pub struct Membership {
     pub own: usize,
     /// Where this one listens; `None`: everywhere, at its port.
     pub listen: Option<SocketAddr>,
-    /// The key that this one sends with, and another that it accepts. Whoever has the sender can change them at any time.
+    /// The key that this one sends with, and another that it accepts. The owner of the sender can change them at any time.
     pub keys: watch::Sender<[Key; 2]>,
     /// How many observe each target, and how many of these must agree.
     pub rules: VotingRules,

@@ -32,7 +32,7 @@ pub struct SealedStream {
 }
 
 impl SealedStream {
-    /// Greets whoever listens at the other end, and returns its name.
+    /// Greets the peer, and returns its name.
     ///
     /// # Errors
     /// When the other end has another key or version, or is gone.
@@ -49,7 +49,7 @@ impl SealedStream {
         Ok((Self::new(*key, stream, noise, buffer)?, name))
     }
 
-    /// Answers the greeting of whoever connected, who must have one of these keys, with this monitor's name.
+    /// Answers the greeting of a peer, which must have one of these keys, with this monitor's name.
     ///
     /// # Errors
     /// When the other end has another key or version, or is gone.

@@ -154,7 +154,7 @@ impl Named {
         problems: &mut Problems,
     ) -> ExpectedService {
         let timeout = self.timeout.or(timeout);
-        // Whoever sets a timeout alone means beats that go with it.
+        // A timeout alone implies a matching beat interval.
         let interval = self
             .interval
             .or(interval.filter(|_| self.timeout.is_none()));

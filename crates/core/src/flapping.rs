@@ -1,4 +1,4 @@
-//! Flapping: a target or service that goes down again and again, as routers judge their neighbours (RFC 2439).
+//! Flapping: a target or service that goes down repeatedly, as routers judge their neighbours (RFC 2439).
 //!
 //! Each outage adds a penalty of 1, and half of the penalty decays in 10 minutes. Three outages within a quarter of an hour are
 //! flapping, and so is one every nine minutes. It ends 10 to 20 minutes after the last one.

@@ -244,7 +244,7 @@ impl MassFailures {
         suspect.is_some_and(|suspect| now.since(suspect.since) <= location.policy.window)
     }
 
-    /// Counts all hosts anew, because there are others, or they are reached otherwise.
+    /// Counts all hosts again, because there are others, or they are reached otherwise.
     pub fn recount(&mut self, hosts: impl Iterator<Item = (TargetIndex, Location, Reach)>) {
         let before = std::mem::take(&mut self.stopped);
         self.locations.clear();

@@ -153,7 +153,7 @@ mod tests {
             prop_assert_eq!(new.count(), usize::from(observes(&all, all.members[gone])));
         }
 
-        /// Whoever is there has at least as many observers, whatever each of them knows of the others.
+        /// Each target has at least as many observers, whatever each of them knows of the others.
         #[test]
         fn targets_are_observed_while_views_differ(target: u64, views: [[bool; 5]; 5], observers in 1..=3_u8) {
             let names = assignment(observers, &[0, 1, 2, 3, 4]).members;

@@ -8,7 +8,7 @@ use std::{fmt, net::IpAddr};
 pub use self::known::KnownPaths;
 use super::{rejection::RejectionReason, time::Moment};
 
-/// A hop that has not answered after so long is asked again and again, ns.
+/// A hop that has not answered after so long is asked repeatedly, ns.
 const PATIENCE: u64 = 500_000_000;
 
 /// A hop is silent if it has not answered after so long, ns. Linux sends an address one ICMP error a second, and the monitor's
@@ -58,7 +58,7 @@ pub enum HopReply {
 }
 
 impl Sweep {
-    /// Returns the TTL of the next ping, if one is to be sent at `now`. Whoever calls this sets the pace at which a silent hop is
+    /// Returns the TTL of the next ping, if one is to be sent at `now`. The caller sets the pace at which a silent hop is
     /// asked.
     pub fn next_ttl(&mut self, now: Moment) -> Option<u8> {
         if self.asked.is_some_and(|asked| now >= asked + TIMEOUT) {

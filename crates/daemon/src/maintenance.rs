@@ -162,7 +162,7 @@ mod tests {
     async fn hanging_disk_delays_the_start_only_briefly() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join(FILE);
-        // Whoever opens it waits for somebody who writes.
+        // Opening it blocks until there is a writer.
         mkfifoat(CWD, &file, Mode::RUSR | Mode::WUSR).unwrap();
         let maintenance = Arc::<Maintenance>::default();
         keep(maintenance.clone(), folder.path()).await;
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn failed_write_is_reported_to_whoever_waits() {
+    async fn failed_write_is_reported_to_the_caller() {
         let folder = tempfile::tempdir().unwrap();
         let storage = folder.path().join("storage");
         let maintenance = Arc::<Maintenance>::default();

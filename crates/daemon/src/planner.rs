@@ -47,7 +47,7 @@ impl Planner {
 
     /// Begins to plan; one plan at a time.
     pub fn begin(&self, job: Job, desired: DesiredFleet) {
-        // That the thread has ended is noticed by whoever waits for the plan.
+        // The receiver of the plan notices that the thread has ended.
         let _ = self.tasks.send(PlanTask::Plan(Box::new((job, desired))));
     }
 

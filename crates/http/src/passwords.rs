@@ -1,4 +1,4 @@
-//! Checks passwords. To check one takes a CPU for some 50 ms, and anybody can send one. So results are remembered, and whoever sends
+//! Checks passwords. To check one takes a CPU for some 50 ms, and anybody can send one. So results are remembered, and a client that sends
 //! wrong ones holds up nobody else.
 
 use std::{

@@ -152,7 +152,7 @@ fn parse(
 ) -> Option<WebAccess> {
     let top = yaml::parse(source, problems)?;
     if matches!(top.value, Value::Null) {
-        // Whoever writes the file just now does not want to give up its protection.
+        // A file that is being written must not lose its protection.
         let what = "empty; write {} for a server without TLS and passwords";
         problems.add(top.place, Path::Top, what);
     }

@@ -32,7 +32,7 @@ pub trait FleetView {
         Vec::new()
     }
 
-    /// Returns what the mesh has found; `None` if there is no mesh.
+    /// Returns what the mesh has found; `None` if the mesh is off.
     fn mesh(&self) -> Option<Arc<MeshFindings>> {
         None
     }

@@ -168,7 +168,7 @@ impl JobRecord {
     fn trim(&mut self) {
         self.runs.sort_by_key(|run| (run.last(), run.id));
         while self.runs.len() > KEPT {
-            // A job that starts again and again without an end is judged by its last end and the first start after it.
+            // A job that starts repeatedly without an end is judged by its last end and the first start after it.
             let open = self.first_open();
             let dropped = self.runs.remove(if open > 1 { 0 } else { open + 1 });
             // A sender's clock that is far ahead must not make all later reports stale.

@@ -17,9 +17,9 @@ pub enum Liveness {
     Up,
     /// It may be dying. It is evidence only while it reports.
     Doubtful,
-    /// Dead or unknown: no evidence.
+    /// Dead or unknown: its links are ignored.
     Down,
-    /// In maintenance: no evidence, and its paths count as recovered.
+    /// In maintenance: its links are ignored, and its paths count as recovered.
     Maintenance,
 }
 
@@ -57,7 +57,7 @@ pub(crate) enum Participation {
 /// A host has not reported lately after so many rounds: one report may be lost.
 const OVERDUE: u32 = 2 * PERIOD + PERIOD / 2;
 
-/// The periods without a report after which a host is invited: exponential backoff, and then the last step again and again.
+/// The periods without a report after which a host is invited: exponential backoff, whose last step repeats.
 const INVITATIONS: [u8; 8] = [3, 4, 6, 10, 18, 34, 66, 130];
 
 /// Whether the delays of a host are usual is decided from so many samples, of which two may be slow.

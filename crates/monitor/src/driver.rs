@@ -235,7 +235,7 @@ impl Driver {
             } => {
                 let kernel = engines.kernel.as_mut();
                 let opened = kernel.map_or(Ok(()), |kernel| kernel.open(interface, mac, cpu_limit));
-                // Whoever asked may have given up.
+                // The caller may have given up.
                 let _ = answer.send(opened);
             }
             ProberCommand::Close(interface) => {

@@ -264,7 +264,7 @@ impl Monitor {
         )?;
         cluster.follow_leader(candidacy.leadership());
         self.cluster = Some((view.into(), candidacy));
-        // Whoever ended it is noticed by whoever waits for that.
+        // The task that waits for its end reports it.
         let _ = self
             .reports
             .send(PublisherMessage::Cluster(Box::new(cluster)));
@@ -422,7 +422,7 @@ impl Monitor {
     /// Runs the mesh with these settings and the current keys from now on; `None`: without one.
     ///
     /// # Errors
-    /// When its sockets cannot be opened. Then there is no mesh.
+    /// When its sockets cannot be opened. The mesh then stays off.
     pub fn set_mesh(&mut self, settings: Option<MeshSettings>) -> anyhow::Result<()> {
         let wanted = settings.map(|settings| (settings, self.settings.keys));
         if let (Some(mesh), Some((settings, keys))) = (&self.mesh, &wanted)

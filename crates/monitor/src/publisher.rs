@@ -147,7 +147,7 @@ impl Publisher {
                 Ok(PublisherMessage::Cluster(cluster)) => self.cluster = Some(cluster),
                 Ok(PublisherMessage::Network(network)) => self.suspects.set_network(network),
                 Ok(PublisherMessage::Votes(target, answer)) => {
-                    // Whoever asked may be gone.
+                    // The caller may be gone.
                     let _ = answer.send(self.votes(&target));
                 }
                 Ok(PublisherMessage::PathEnd(target, end)) => self.add_path_end(&target, end),

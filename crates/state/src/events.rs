@@ -45,7 +45,7 @@ pub struct Event {
     pub to: Option<State>,
     /// The reason.
     pub cause: Cause,
-    /// Whether the target or service goes down again and again. Then nobody is told of each change.
+    /// Whether the target or service is flapping. Its changes are then not logged.
     pub is_flapping: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Targets and services that go down again and again.
+//! Targets and services that are flapping.
 
 use std::{
     collections::HashSet,

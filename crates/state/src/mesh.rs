@@ -13,7 +13,7 @@ use heartprobe_mesh::{AgentCounts, Mesh, Received, matrix::Matrix};
 /// The mesh, and what its thread publishes.
 #[derive(Debug, Default)]
 pub struct MeshBoard {
-    /// `None`: there is no mesh. Reading it takes no lock.
+    /// `None`: the mesh is off. Reading it takes no lock.
     pub summary: ArcSwapOption<MeshSummary>,
     /// The datagrams to the mesh's port: `[received as usize]`.
     pub reports: [AtomicU64; Received::ALL.len()],
@@ -39,7 +39,7 @@ impl MeshBoard {
         self.mesh.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that there is no mesh any more. Its thread must have ended.
+    /// Notes that the mesh was turned off. Its thread must have ended.
     pub fn clear(&self) {
         self.summary.store(None);
         *self.lock() = None;

@@ -1,4 +1,4 @@
-//! What the actions of the leader have done and still have to do, as every monitor of a cluster knows it: so whoever leads next
+//! What the actions of the leader have done and still have to do, as every monitor of a cluster knows it: so the next leader
 //! continues there. A monitor alone uses it to continue after a restart.
 
 use std::{
@@ -187,7 +187,7 @@ impl SharedOrders {
         match before {
             Some(mut before) if !orders.supersede(&before.orders) => {
                 if before.orders.newest.action != orders.newest.action {
-                    // Whoever told this may not know it.
+                    // The sender may not know it.
                     Arc::make_mut(&mut before.orders).seen = heard;
                     self.change(&mut known, before);
                 }

@@ -46,7 +46,7 @@ pub struct SubjectReading<'a> {
     pub verdict: Verdict,
     /// Why it is so.
     pub cause: Cause,
-    /// Whether it goes down again and again.
+    /// Whether it is flapping.
     pub is_flapping: bool,
     /// The fraction of pings that a lossy target loses.
     pub loss: Option<f64>,

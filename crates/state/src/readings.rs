@@ -70,7 +70,7 @@ pub struct ServiceReading<'a> {
     pub lost: u32,
     /// How often its sender has restarted.
     pub restarts: u32,
-    /// Whether it goes down again and again.
+    /// Whether it is flapping.
     pub is_flapping: bool,
     snapshot: &'a Snapshot<'a>,
     row: &'a Row,
@@ -313,7 +313,7 @@ impl<'a> TargetReading<'a> {
             .certificate_expiry(self.index)
     }
 
-    /// Returns whether it goes down again and again.
+    /// Returns whether it is flapping.
     pub fn is_flapping(&self) -> bool {
         self.snapshot.flapping.contains(&RowIndex(self.index.0))
     }

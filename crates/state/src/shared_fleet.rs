@@ -14,7 +14,7 @@ use super::{events::Events, flapping::Flapping, verdicts::Verdicts};
 pub struct SharedFleet {
     /// The current fleet with its verdicts.
     pub judged: ArcSwap<JudgedFleet>,
-    /// Who goes down again and again, by the keys that all monitors know them by.
+    /// The flapping targets and services, by the keys that all monitors know them by.
     pub flapping: Flapping<u64>,
     /// Every change of these verdicts.
     pub events: Events,

@@ -112,7 +112,7 @@ pub struct Published {
     pub causes: Causes,
     /// Targets about which the monitors of a cluster disagree.
     pub disputes: Disputes,
-    /// Who goes down again and again.
+    /// The flapping targets and services.
     pub flapping: Flapping<RowIndex>,
     /// The mass failures that last. The publisher writes them.
     pub mass_failures: ArcSwap<Vec<MassFailure>>,

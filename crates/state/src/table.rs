@@ -4,7 +4,7 @@
 //! No lock guards a row, because each fact fits into one atomic word, and nobody needs two words of the same moment:
 //!
 //! * Every word but the windows has one writer at a time, see [`probe_common::row`]. The windows only change by `fetch_or` and
-//!   `fetch_and`, each of its own bit. So no change is lost, and whoever sets the bit of a ping first counts its pong.
+//!   `fetch_and`, each of its own bit. So no change is lost, and the first writer of a ping's bit counts its pong.
 //! * A pong's bit is read when its timeout is over, by the thread that opened the ping. If it is set at that very moment, the ping
 //!   is judged as if the pong had come just before or just after.
 //! * A number and the time that belongs to it are one word, as are a verdict, its cause and its beginning. A reader may combine
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn every_pong_counts_once_whoever_receives_it() {
+    fn every_pong_counts_once_on_any_thread() {
         const PINGS: u32 = 20_000;
         let table = Table::in_memory(1).unwrap();
         let row = &table.rows()[0];

@@ -1,4 +1,4 @@
-//! Clients that are served side by side. There is always room for the next one: it replaces the oldest one of whoever has the
+//! Clients that are served side by side. There is always room for the next one: it replaces the oldest one of the client that has the
 //! most, so that nobody keeps others out.
 
 use std::{collections::HashMap, hash::Hash, io, time::Duration};

@@ -35,7 +35,7 @@ pub fn read(file: &Path, most_bytes: u64) -> io::Result<Vec<u8>> {
     Err(io::Error::new(io::ErrorKind::FileTooLarge, what))
 }
 
-/// Replaces a file at once: whoever reads it sees the old text or the new one. It gets these permissions.
+/// Replaces a file at once: a reader sees the old text or the new one. It gets these permissions.
 ///
 /// # Errors
 /// If the file or another one beside it cannot be written.

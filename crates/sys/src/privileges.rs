@@ -1,4 +1,4 @@
-//! What a process gives up, so that whoever breaks into it gains little. Where the system has no such protection, the process
+//! What a process gives up, so that an intruder gains little. Where the system has no such protection, the process
 //! works as well, so nothing here fails.
 
 use std::path::PathBuf;

@@ -96,7 +96,7 @@ impl MonitorArgs {
     }
 }
 
-/// The last answer to a question that is asked again and again.
+/// The last answer to a question that is asked repeatedly.
 #[derive(Default)]
 pub struct LastAnswer {
     tag: Option<HeaderValue>,

@@ -102,7 +102,7 @@ impl From<ReflectMode> for XdpMode {
 }
 
 impl ReflectArgs {
-    /// Keeps whoever breaks into the reflector from files and programs of this host.
+    /// Keeps an intruder in the reflector from files and programs of this host.
     pub fn confine(&self) {
         privileges::confine(&self.key);
     }

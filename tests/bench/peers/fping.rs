@@ -1,4 +1,4 @@
-//! `fping`: many hosts, again and again.
+//! `fping`: many hosts, repeatedly.
 
 use std::{fmt::Write as _, fs, process::Command, time::Duration};
 

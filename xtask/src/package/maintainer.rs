@@ -1,4 +1,4 @@
-//! Who the Debian package names as its maintainer: whoever builds it.
+//! Takes the Debian package's maintainer from the builder's environment.
 
 use std::{env, process::Command};
 

@@ -55,7 +55,7 @@ impl SentNumbers {
         number <= self.last.max(MOST)
     }
 
-    /// Begins anew if another monitor has received a number that was not used yet: then the clock was set back before this
+    /// Starts over if another monitor has received a number that was not used yet: then the clock was set back before this
     /// monitor started. Returns whether that is so.
     pub fn skip_used(&mut self, received: u64) -> bool {
         let is_used = received > self.last;

@@ -38,7 +38,7 @@ fn key(target: u32) -> u64 {
 }
 
 impl BenchMonitor {
-    /// `decided` gets the targets whose verdicts were made anew, together, and when.
+    /// `decided` gets the targets whose verdicts were made again, together, and when.
     fn start(own: usize, decided: mpsc::Sender<(Vec<u32>, Instant)>) -> Self {
         let membership = membership(own, FIRST_PORT);
         let names: Vec<_> = membership
@@ -111,7 +111,7 @@ fn bare_time(work: Duration) -> Duration {
     since.elapsed()
 }
 
-/// Waits until this many verdicts were made anew.
+/// Waits until this many verdicts were made again.
 fn until_decided(decisions: &mpsc::Receiver<(Vec<u32>, Instant)>, mut count: usize) {
     while count > 0 {
         let (targets, _) = decisions.recv_timeout(QUIET).expect("each is heard");
@@ -151,7 +151,7 @@ fn aim(aim: &str, is_met: bool) -> String {
 fn cost_of_votes() {
     let (decided, decisions) = mpsc::channel();
     let monitors = [0, 1, 2].map(|own| BenchMonitor::start(own, decided.clone()));
-    // All verdicts are made anew when a monitor is heard for the first time. Later there are only signs of life.
+    // All verdicts are made again when a monitor is heard for the first time. Later there are only signs of life.
     until_decided(&decisions, 6 * TARGETS as usize);
 
     let mut latencies = Vec::new();

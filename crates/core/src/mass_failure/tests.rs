@@ -46,7 +46,7 @@ impl Hosts {
         }
     }
 
-    /// Has the hosts counted anew that `place` puts somewhere. It gets their numbers.
+    /// Has the hosts counted again that `place` puts somewhere. It gets their numbers.
     fn recount(&mut self, place: impl Fn(u32) -> Option<Location>) {
         let all = self.all.iter();
         let all = all.filter_map(|&(host, _, reach)| Some((host, place(host.0)?, reach)));

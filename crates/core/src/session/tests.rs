@@ -88,7 +88,7 @@ fn beats_lost_in_an_outage_are_not_missed() {
     };
     assert_eq!(judge(State::Up, outage, limits).0, State::Unknown);
     assert_eq!(judge(State::Dead, outage, limits), (State::Dead, None));
-    // It hears again: the last beat is as old as ever, but silence counts anew.
+    // It hears again: the last beat is as old as ever, but silence counts again.
     let again = |counted| silence(Some(60 * SECOND), counted);
     assert_eq!(
         judge(State::Unknown, again(SECOND), limits),
@@ -188,7 +188,7 @@ fn restarted_sender_is_accepted_and_a_replayed_one_is_not() {
     assert!(senders.admit(7, 100));
     senders.remember(7, 100);
     assert!(!senders.admit(7, 100) && !senders.admit(7, 50));
-    assert!(senders.admit(7, 101), "the service was started anew");
+    assert!(senders.admit(7, 101), "the service was started again");
     assert!(senders.admit(8, 1), "the host was restarted");
     senders.remember(8, 1);
     assert!(

@@ -255,7 +255,7 @@ proptest! {
     }
 
     #[test]
-    fn whoever_answers_every_ping_is_not_dead(
+    fn host_that_answers_every_ping_is_not_dead(
         history in proptest::collection::vec(outcome(), 0..60),
         answers in proptest::collection::vec(prop_oneof![Just(Good), Just(Loaded), Just(Late)], 5..20),
         policy in policy(),

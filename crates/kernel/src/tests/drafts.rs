@@ -52,7 +52,7 @@ pub struct Draft {
     key: usize,
     pub format: MessageFormat,
     is_ipv6: bool,
-    /// In place of that of whoever runs the program, and of the other end's.
+    /// Overrides for this end and for the other one.
     ports: [Option<u16>; 2],
     vlan: Vec<u16>,
     options: u8,

@@ -74,7 +74,7 @@ impl Peer {
             zone: self.zone,
         };
         let Some(sent) = transport.ping(&ping) else {
-            // Older results must not be reported again and again.
+            // Older results must not be reported twice.
             self.recent.pop_front();
             return;
         };

@@ -26,9 +26,7 @@ impl Publisher {
     pub(super) fn log_flapping(&mut self) {
         let new = std::mem::take(&mut self.new_flapping);
         for (subject, _) in self.first_of(&new) {
-            tracing::warn!(
-                "{subject} goes down again and again: its changes are not logged until it settles"
-            );
+            tracing::warn!("{subject} is flapping: its changes are not logged until it settles");
         }
         if new.len() > LINES {
             tracing::warn!("and {} more do", new.len() - LINES);

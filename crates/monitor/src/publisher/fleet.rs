@@ -7,7 +7,7 @@ use heartprobe_core::{cause::Cause, fleet::Fleet, time::Moment, verdict::State};
 use super::{Number, Publisher};
 
 impl Publisher {
-    /// Shows this fleet from `now` on. Whoever is new in it is pending before anybody sees it: under its name nobody reads or
+    /// Shows this fleet from `now` on. A new target is pending before it is visible: under its name nobody reads or
     /// hears of another one that had its number before.
     pub(super) fn set_fleet(&mut self, fleet: Arc<Fleet>, now: Moment) {
         let old = std::mem::replace(&mut self.fleet, fleet);
@@ -55,7 +55,7 @@ impl Publisher {
         }
         self.metrics.set_groups(&fleet.groups);
         self.live.fleet.store(fleet.clone());
-        // Whoever left comes first: its name may be another number's now.
+        // Removed targets come first: a name may be another number's now.
         for &number in &changed {
             let states = [Some(self.state(number)), None];
             self.publish_event(&old, number, states, Cause::Removed, now);

@@ -136,7 +136,7 @@ fn slow_reader_reaches_the_same_state() {
             publisher.publish(reports.collect());
             reader.read(1000);
         }
-        // Some come back, or die anew, while it still reads.
+        // Some come back, or die again, while it still reads.
         publisher.publish(vec![
             opinion(7, State::Critical, 9),
             opinion(8, State::Dead, 9),

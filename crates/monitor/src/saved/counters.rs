@@ -1,4 +1,4 @@
-//! Saves counters and histograms, so that Prometheus sees no reset, and what is known of the senders of beats: whoever has
+//! Saves counters and histograms, so that Prometheus sees no reset, and what is known of the senders of beats: an attacker who has
 //! recorded a beat cannot use it after a restart either.
 //!
 //! Only counters that are complete are used again. Those of a monitor that was killed would go back by some seconds. Prometheus

@@ -1,4 +1,4 @@
-//! The newest beats of services as other monitors of the cluster have heard them: whoever has missed one takes it over.
+//! The newest beats of services as other monitors of the cluster have heard them: a monitor that has missed one takes it over.
 
 use std::sync::Arc;
 

@@ -556,7 +556,7 @@ fn each_service_is_checked_once_when_due() {
     services.schedule_check(FIRST, Moment(60));
     assert_eq!(services.next_check(), Some(Moment(40)));
     assert_eq!(services.due(Moment(55)), Some(OTHER));
-    assert_eq!(services.due(Moment(55)), None, "planned anew for later");
+    assert_eq!(services.due(Moment(55)), None, "planned again for later");
     assert_eq!(services.due(Moment(60)), Some(FIRST));
     assert_eq!(services.due(Moment(99)), None);
 }

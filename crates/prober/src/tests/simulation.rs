@@ -461,7 +461,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Services of a host begin anew.
+    /// Services of a host begin again.
     fn restart(&mut self, host: u32, service: Option<usize>) {
         let draws = &mut self.network.hosts[host as usize].draws;
         let senders = self.senders.of_mut(host, service);

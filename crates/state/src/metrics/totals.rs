@@ -1,6 +1,6 @@
 //! Counters and histograms of the registry that go on where an earlier run of the monitor ended.
 //!
-//! The values of that run are added when metrics are gathered. So whoever counts something need not know of it.
+//! The values of that run are added when metrics are gathered. So the code that counts need not know of it.
 
 use std::{collections::HashMap, sync::OnceLock};
 
@@ -92,7 +92,7 @@ impl SeriesTotal {
 impl EarlierTotals {
     /// Sets them, once.
     pub fn set(&self, totals: HashMap<SeriesId, SeriesTotal>) {
-        // Whoever calls it twice has the first ones.
+        // A second call keeps the first values.
         let _ = self.0.set(totals);
     }
 

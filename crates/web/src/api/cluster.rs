@@ -19,7 +19,7 @@ use crate::WebState;
 /// The votes on a target; `None` if the monitor is stopping.
 pub type VoteAnswer = Pin<Box<dyn Future<Output = Option<Vec<VoteReport>>> + Send>>;
 
-/// Whoever knows the cluster.
+/// The source of the cluster's status.
 pub trait ClusterReader: Send + Sync {
     /// Returns what is known of its monitors.
     fn report(&self) -> ClusterReport;

@@ -58,7 +58,7 @@ pub struct TargetSummary {
     pub verdict: VerdictReport,
     /// Why it is in maintenance, if it is.
     pub maintenance: Option<String>,
-    /// Whether it goes down again and again.
+    /// Whether it is flapping.
     #[serde(default)]
     pub flapping: bool,
     /// Whether it lives, but loses too many pings.
@@ -119,7 +119,7 @@ pub struct ServiceReport {
     /// The verdict.
     #[serde(flatten)]
     pub verdict: VerdictReport,
-    /// Whether it goes down again and again.
+    /// Whether it is flapping.
     #[serde(default)]
     pub flapping: bool,
     /// The age of its last heartbeat, s.

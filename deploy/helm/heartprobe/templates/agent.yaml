@@ -67,7 +67,7 @@ spec:
           secret:
             secretName: {{ quote .Values.keySecret }}
             defaultMode: 0440
-            # Whoever has the cluster's key can vote, so the nodes do not get it.
+            # The cluster's key allows voting, so the nodes do not get it.
             items:
               {{- range (fromYaml $config).keys }}
               - {key: {{ base . | quote }}, path: {{ base . | quote }}}

@@ -48,7 +48,7 @@ fn agree(monitors: &mut [BeatWorld], now: Moment) {
 
 proptest! {
     #[test]
-    fn newest_beat_counts_whoever_has_heard_it(
+    fn newest_beat_counts_on_whichever_monitor_heard_it(
         beats in prop::collection::vec((any::<bool>(), any::<bool>(), any::<[bool; 3]>()), 1..20),
     ) {
         let mut monitors = [BeatWorld::new(), BeatWorld::new(), BeatWorld::new()];
@@ -103,7 +103,7 @@ fn beats_of_unknown_order_do_not_count() {
     assert_eq!(new.compare(&first, now), None);
     assert!(old.has_failed() && !new.has_failed());
 
-    // Whoever has heard of both boots knows which one is the later.
+    // A monitor that has heard of both boots knows which one is the later.
     let [mut old, mut new] = [BeatWorld::new(), BeatWorld::new()];
     for world in [&mut old, &mut new] {
         world.receive(of_boot(7, 3, 50).with_failure(), 9);

@@ -168,7 +168,7 @@ impl ReloadWorld {
         }
     }
 
-    /// Adopts whoever was heard that nobody configured.
+    /// Adopts the unknown services that were heard.
     fn adopt(&mut self) {
         while let Ok(service) = self.unknown_services.try_recv() {
             if self

@@ -1,4 +1,4 @@
-//! Restarts of the monitor: whoever has recorded beats cannot use them after one either.
+//! Restarts of the monitor: recorded beats cannot be replayed after one either.
 
 use proptest::{prelude::*, sample::Index};
 

@@ -134,7 +134,7 @@ impl SimulatedHost {
                 if let Trouble::Moved(_) = cause {
                     change(&mut self.moved);
                 }
-                // By which interface it answers is found out anew.
+                // By which interface it answers is found out again.
                 self.answered = 0;
                 return self.forget(now);
             }
@@ -215,7 +215,7 @@ impl SimulatedHost {
         }
     }
 
-    /// It is configured anew: what its pings were before may count or not.
+    /// It is configured again: what its pings were before may count or not.
     pub fn forget(&mut self, now: u64) {
         (self.reached, self.forgotten) = ([0; 2], now);
         for ping in &mut self.pings {

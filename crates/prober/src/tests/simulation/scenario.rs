@@ -49,7 +49,7 @@ impl Draws {
 /// What is done, and to whom. Hosts are numbers; a service is its host's first or second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
-    /// The host is off, and its services with it. It boots anew after that.
+    /// The host is off, and its services with it. It boots again after that.
     Off(u32),
     /// Pings do not reach the host; its beats come.
     Blocked(u32),

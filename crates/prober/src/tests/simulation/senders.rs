@@ -1,4 +1,4 @@
-//! Who beats for the services, and whoever sends recorded beats again.
+//! The senders of the services' beats, and replays of recorded beats.
 
 use std::{cmp::Reverse, collections::BinaryHeap, time::Duration};
 

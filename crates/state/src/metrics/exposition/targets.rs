@@ -158,7 +158,7 @@ const SPARSE: [PerTarget; 7] = [
     PerTarget {
         name: "heartprobe_target_flapping",
         kind: "gauge",
-        help: "1 while the target goes down again and again; else missing.",
+        help: "1 while the target is flapping; else missing.",
         value: |reading| reading.is_flapping().then_some(SampleValue::Number(1)),
     },
     PerTarget {
