@@ -16,7 +16,7 @@ use probe_common::{
 
 use self::{arrivals::Arrivals, peer::Peer};
 use crate::{
-    LEASE, MeshSettings, PERIOD,
+    LEASE, MeshSettings, PERIOD, RENEWAL,
     wire::{self, Assignment, Body, Header, Report},
 };
 
@@ -319,7 +319,7 @@ impl MeshAgent {
                 peers: peers.collect(),
                 arrivals: self.arrivals.report(now, interval),
             };
-            if now.since(session.assigned) >= session.period() * u64::from(LEASE / 2) {
+            if now.since(session.assigned) >= session.period() * u64::from(RENEWAL) {
                 report.flags |= Report::RENEW;
             }
             if std::mem::take(&mut session.is_interrupted) {

@@ -31,8 +31,6 @@ pub(crate) struct Cell {
     /// The mean of the last period.
     pub delay: f32,
     pub usual: f32,
-    /// The periods that have ended since it is measured.
-    pub age: u8,
 }
 
 impl Cell {
@@ -145,13 +143,11 @@ impl Cells {
         }
     }
 
-    /// Loads the cells of a leaf into the CPU's cache.
-    pub fn prefetch(&self, from: ZoneId) {
-        black_box(
-            self.rows[from as usize]
-                .iter()
-                .fold(0, |all, cell| all ^ cell.to),
-        );
+    /// Loads the cells of these leaves into the CPU's cache: first where they are, since the length of each loop depends on that.
+    pub fn prefetch(&self, leaves: &[ZoneId]) {
+        let rows = leaves.iter().map(|&leaf| &self.rows[leaf as usize]);
+        black_box(rows.clone().map(Vec::len).sum::<usize>());
+        black_box(rows.flatten().fold(0, |all, cell| all ^ cell.to));
     }
 
     pub fn get(&self, from: ZoneId, to: ZoneId) -> Option<&Cell> {
@@ -206,7 +202,6 @@ impl Cells {
                     history: cell.history,
                     delay,
                     usual: baseline.usual,
-                    age: cell.age.saturating_add(1),
                     ..Cell::default()
                 };
             }

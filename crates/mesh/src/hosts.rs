@@ -63,38 +63,39 @@ const INVITATIONS: [u8; 8] = [3, 4, 6, 10, 18, 34, 66, 130];
 /// Whether the delays of a host are usual is decided from so many samples, of which two may be slow.
 const SAMPLES: u8 = 32;
 
-/// One host. Times are rounds; 0 is never.
+/// One host. Times are rounds; 0 is never. What the reports of other hosts touch comes first.
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(C)]
 pub(crate) struct Host {
     /// Of its IP address: its place in the ring of its zone. 0: the number belongs to no host of the mesh.
     pub hash: u32,
     pub zone: ZoneId,
-    /// The `issued` and `time` of its last report.
-    last_report: [u32; 2],
-    pub reported: u32,
     /// When it last may have left pings unanswered for a reason of its own.
     pub disturbed: u32,
-    /// When two different hosts last reached it, and the one that did so later.
-    reached: [u32; 2],
+    /// When it was last reached, by which host, and how many rounds earlier by another one.
+    last_reached: u32,
     pub reached_by: HostId,
+    reach_gap: u8,
     /// How many hosts have reported on it in the last period, and in this one.
     pub inbound: [u8; 2],
-    /// How many peers its last report had.
-    pub outbound: u8,
-    pub liveness: Liveness,
     pub participation: Participation,
-    idle_periods: u8,
-    pub needs_invitation: bool,
     pub is_ipv6: bool,
     /// Whether its delays have been like those of its zone. A host that has always been far away is not slow.
     pub has_usual_delay: bool,
     samples: u8,
     slow_samples: u8,
+    /// The `issued` and `time` of its last report.
+    last_report: [u32; 2],
+    pub reported: u32,
+    /// How many peers its last report had.
+    pub outbound: u8,
+    pub liveness: Liveness,
+    idle_periods: u8,
+    pub needs_invitation: bool,
 }
 
 // There can be a million of them.
-const _: () = assert!(size_of::<Host>() == 48);
+const _: () = assert!(size_of::<Host>() == 44);
 
 pub(crate) fn hash_of(ip: IpAddr) -> u32 {
     let bits = match ip {
@@ -163,19 +164,25 @@ impl Host {
     }
 
     pub fn note_reach(&mut self, by: HostId, round: u32) {
-        let [latest, second] = self.reached;
-        if by == self.reached_by {
-            self.reached[0] = latest.max(round);
-        } else if round >= latest {
-            (self.reached, self.reached_by) = ([round, latest], by);
-        } else {
-            self.reached[1] = second.max(round);
-        }
+        let (latest, second) = (self.last_reached, self.reached());
+        let second = match (by == self.reached_by, round >= latest) {
+            (true, _) => second,
+            (false, true) => {
+                self.reached_by = by;
+                latest
+            }
+            (false, false) => second.max(round),
+        };
+        self.last_reached = latest.max(round);
+        self.reach_gap = (self.last_reached - second).try_into().unwrap_or(u8::MAX);
     }
 
     /// Returns when it was last reached by two hosts, so that one liar cannot keep it alive.
     pub const fn reached(&self) -> u32 {
-        self.reached[1]
+        match self.reach_gap {
+            u8::MAX => 0,
+            gap => self.last_reached - gap as u32,
+        }
     }
 
     pub const fn note_delay(&mut self, is_slow: bool) {
@@ -224,7 +231,7 @@ impl Hosts {
     /// Loads hosts into the CPU's cache. Invalid numbers are ignored.
     pub fn prefetch(&self, hosts: impl Iterator<Item = HostId>) {
         let hosts = hosts.filter_map(|host| self.0.get(host as usize));
-        // The first and the last field: a host can span two cache lines.
+        // These fields can be in two cache lines.
         black_box(hosts.fold(0, |all, host| {
             all ^ host.hash ^ u32::from(host.slow_samples)
         }));

@@ -33,8 +33,12 @@ pub use self::{
 /// The rounds between two reports of an agent.
 pub const PERIOD: u32 = 10;
 
-/// An assignment expires after so many reports. The agent asks for a new one after half of them.
-const LEASE: u32 = 18;
+/// An assignment expires after so many reports.
+const LEASE: u32 = 24;
+
+/// The agent asks for a new one after so many. An assignment costs the monitor as much as five reports, and with more than half a
+/// turn there is only one renewal in each.
+pub const RENEWAL: u32 = 16;
 
 #[cfg(test)]
 mod tests;

@@ -240,7 +240,8 @@ impl Mesh {
         let cell = cells
             .get(hosts[ends[0]].zone, hosts[ends[1]].zone)
             .filter(|cell| is_current(cell))?;
-        let pings = usize::from(cell.age).clamp(1, PERIODS) as f32 * PERIOD as f32;
+        let oldest = cell.history().iter().rposition(|&links| links > 0.0);
+        let pings = (oldest.unwrap_or(0) + 1).min(PERIODS) as f32 * PERIOD as f32;
         Some(if link.is_cut(*round) {
             1.0
         } else {

@@ -319,13 +319,14 @@ impl Mesh {
             named.extend(wire::hosts_of_report(bytes));
         }
         hosts.prefetch(named.iter().map(|number| number >> 8));
-        let leaves = senders
+        let senders = senders
             .iter()
-            .filter_map(|&number| Some(hosts[hosts.find(number)?].zone));
-        for leaf in leaves {
-            black_box(zones[leaf].key);
-            cells.prefetch(leaf);
-        }
+            .filter_map(|&number| Some(&hosts[hosts.find(number)?]));
+        let leaves: Vec<_> = senders.clone().map(|sender| sender.zone).collect();
+        black_box(senders.fold(0, |all, sender| {
+            all ^ zones[sender.zone].key ^ u64::from(sender.reported)
+        }));
+        cells.prefetch(&leaves);
     }
 
     /// Takes in a datagram that the kernel has `received`. Returns its fate, and the answer to its source.

@@ -15,6 +15,9 @@ const MOST_FINDINGS: usize = 100;
 /// A suspect must fail at least this fraction as badly as the worst one; for a known suspect half of that suffices.
 const COMPARABLE: f32 = 0.7;
 
+/// The factor on the thresholds of a known suspect.
+const LENIENCY: f32 = 0.5;
+
 /// A suspect is clearly narrower than another if it fails so many times as often.
 const NARROWER: f32 = 1.5;
 
@@ -119,7 +122,7 @@ impl Finding {
     }
 
     const fn leniency(&self) -> f32 {
-        if self.is_known { 0.5 } else { 1.0 }
+        if self.is_known { LENIENCY } else { 1.0 }
     }
 }
 
@@ -198,10 +201,11 @@ impl<'a> Search<'a> {
                 sketch[slot(suspect)] += failure.weight;
             });
         }
+        let least = self.thresholds.failures * if known.is_empty() { 1.0 } else { LENIENCY };
         let (mut candidates, mut numbers) = (Vec::new(), HashMap::new());
         for (number, failure) in (0..).zip(self.failures) {
             self.each_suspect(failure, |suspect, side| {
-                if sketch[slot(suspect)] < self.thresholds.failures / 2.0 {
+                if sketch[slot(suspect)] < least {
                     return;
                 }
                 let at = *numbers.entry(suspect).or_insert_with(|| {

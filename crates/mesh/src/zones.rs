@@ -260,12 +260,8 @@ impl Zones {
     /// Loads the ring of a leaf into the CPU's cache, as far as a rack reaches.
     pub fn prefetch(&self, leaf: ZoneId) {
         for words in [self.members(leaf), self.hashes(leaf)] {
-            let lines = words
-                .iter()
-                .step_by(16)
-                .take(CHOICES / 16)
-                .chain(words.last());
-            black_box(lines.fold(0, |all, word| all ^ word));
+            let last = words.len().saturating_sub(1);
+            black_box([0, 16, 32, CHOICES - 1].map(|at| words.get(at.min(last)).copied()));
         }
     }
 

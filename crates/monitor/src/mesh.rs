@@ -16,7 +16,7 @@ use heartprobe_mesh::{
 };
 use heartprobe_state::{mesh::MeshSummary, overview::Overview, snapshot::Live};
 use heartprobe_sys::{
-    clock, random, threads,
+    clock, memory, random, threads,
     udp::{Inbox, Outbox, Socket, SocketOptions, Waker, wait},
 };
 use probe_common::{index::TargetIndex, siphash::Key};
@@ -26,13 +26,13 @@ const BATCH: usize = 64;
 const MOST_READS: usize = 32;
 
 /// The pause after a pass that had work, in which reports gather into batches.
-const GATHER: Duration = Duration::from_millis(1);
+const GATHER: Duration = Duration::from_millis(2);
 
 /// The invitations of one pass: at most 20,000 a second.
-const INVITATIONS: usize = 20;
+const INVITATIONS: usize = 40;
 
-/// Room for the reports of a million agents during a search, bytes.
-const BUFFER: usize = 16 << 20;
+/// Room for a second's reports of a million agents, bytes: a search takes half of that. The kernel allocates only what is used.
+const BUFFER: usize = 64 << 20;
 
 /// With more sites there are no series for their pairs.
 const MOST_SITES: usize = 64;
@@ -167,6 +167,7 @@ impl MeshDriver {
                 .is_some_and(|known| Arc::ptr_eq(known, &settings));
         if !is_arranged && began >= self.next_arrangement {
             mesh.set_fleet(overview.fleet.clone(), &settings);
+            memory::trim();
             let period = mesh.settings().interval * PERIOD;
             let pause =
                 (ARRANGE_PAUSE * clock::monotonic().since(began)).min(6 * period.as_nanos() as u64);

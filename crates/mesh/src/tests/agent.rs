@@ -85,14 +85,14 @@ fn agent_stops_without_its_monitor() {
     let sent = run(&mut agent, 3_600, true);
     assert_eq!(
         (sent.pings.len(), agent.next_round(), agent.peers()),
-        (1_800, None, 0)
+        (2_400, None, 0)
     );
     let reports: Vec<_> = sent
         .reports
         .iter()
         .map(|bytes| report(bytes, KEYS[0]).1)
         .collect();
-    assert!(!reports[7].has(Report::RENEW) && reports[9].has(Report::RENEW));
+    assert!(!reports[14].has(Report::RENEW) && reports[16].has(Report::RENEW));
     // Without the time for which the peer held the ping.
     assert!(
         reports[1]

@@ -329,7 +329,8 @@ fn refusing_host_is_not_pinged() {
     world
         .faults
         .push(Box::new(|packet| (packet.to == 5).into()));
-    world.run(120);
+    // Until all assignments are renewed.
+    world.run(((crate::RENEWAL + 3) * crate::PERIOD).into());
     world.faults.push(Box::new(|packet| {
         panic_if(packet.to == 5 || packet.from == 5)
     }));
