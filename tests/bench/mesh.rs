@@ -6,6 +6,7 @@ mod agents;
 use std::{
     fs,
     net::Ipv4Addr,
+    path::Path,
     thread,
     time::{Duration, Instant},
 };
@@ -17,6 +18,7 @@ use heartprobe_tests::{
     process::poll,
     sites::{HOSTS, Sites, write_key},
 };
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use serde_json::json;
 
 use self::agents::{FIRST, RACK, SimulatedAgents};
@@ -31,8 +33,10 @@ use crate::{
 
 const SITES: u32 = 5;
 
-/// A whole turn of the mesh is five minutes, and assignments are renewed every 90 s.
 const WINDOW: Duration = Duration::from_secs(90);
+
+/// A whole turn of the mesh. Agents that have joined together renew their assignments together, so a shorter time is not typical.
+const TURN: Duration = Duration::from_mins(5);
 const WITHIN: Duration = Duration::from_mins(5);
 
 /// Measures and prints.
@@ -57,27 +61,51 @@ fn thread_time(pid: u32, name: &str) -> f64 {
     times.sum::<f64>() / 1e9
 }
 
-fn monitor(hosts: u32) {
-    progress("the mesh", hosts);
-    let (fleet, folder) = (Fleet::without_reflector(), folder());
-    write_key(folder.path());
+/// Confines this thread, and the threads and processes that it starts from now on.
+fn run_on(cpus: &CpuSet) {
+    sched_setaffinity(None, cpus).expect("they were allowed");
+}
+
+/// Starts the agents on the first of `all` CPUs, and moves this thread to the others. Real agents have machines of their own: on one
+/// core with them, the mesh's thread would starve for its low priority.
+fn start_agents(fleet: &Fleet, hosts: u32, all: &CpuSet) -> SimulatedAgents {
+    let (mut of_agents, mut of_monitor) = (CpuSet::new(), *all);
+    let first = (0..CpuSet::MAX_CPU)
+        .find(|&cpu| all.is_set(cpu))
+        .unwrap_or(0);
+    of_agents.set(first);
+    if all.count() > 1 {
+        of_monitor.unset(first);
+    }
+    run_on(&of_agents);
+    let agents = SimulatedAgents::start(&fleet.net.fleet, hosts);
+    run_on(&of_monitor);
+    agents
+}
+
+fn write_list(list: &Path, hosts: u32) {
     let racks = (0..hosts.div_ceil(RACK)).map(|rack| {
         let addresses = (rack * RACK..hosts.min((rack + 1) * RACK)).map(|host| Ipv4Addr::from_bits(FIRST + host));
         json!({"targets": addresses.collect::<Vec<_>>(), "labels": {"site": format!("s{}", rack % SITES), "rack": format!("r{rack}")}})
     });
-    fs::write(
-        folder.path().join("hosts.json"),
-        json!(racks.collect::<Vec<_>>()).to_string(),
-    )
-    .expect("the folder is ours");
+    fs::write(list, json!(racks.collect::<Vec<_>>()).to_string()).expect("the folder is ours");
+}
+
+fn monitor(hosts: u32) {
+    progress("the mesh", hosts);
+    let (fleet, lists) = (Fleet::without_reflector(), folder());
+    let list = lists.path().join("hosts.json");
+    write_list(&list, hosts);
     let config = |mesh: &str| {
         format!(
             "{mesh}keys: {{current: key}}\nengine: socket\ntopology: [site, rack]\nmetrics: {{detail: groups}}\n\
-             defaults: {{interval: 30s, timeout: 4s, late_after: 4s, history: off}}\ngroups: [{{name: fleet, file_sd_configs: [{{files: [hosts.json]}}]}}]\n"
+             defaults: {{interval: 60s, timeout: 4s, late_after: 4s, history: off}}\ngroups: [{{name: fleet, file_sd_configs: [{{files: [{}], refresh_interval: 1h}}]}}]\n",
+            list.display()
         )
     };
-    let agents = SimulatedAgents::start(&fleet.net.fleet, hosts);
-    let mut daemon = Daemon::run_unready(folder, &fleet.net.monitor, &config(""));
+    let all = sched_getaffinity(None).expect("a thread has CPUs");
+    let agents = start_agents(&fleet, hosts, &all);
+    let mut last_run = None;
     let mut rows = table::new(&[
         "",
         "agents",
@@ -90,12 +118,19 @@ fn monitor(hosts: u32) {
         "series",
     ]);
     let mut memory = Vec::new();
-    for (name, mesh) in [("without a mesh", ""), ("with it", "mesh: {}\n")] {
-        if !mesh.is_empty() {
-            // A reload would keep a second fleet for a while.
-            daemon.configure(&config(mesh));
-            daemon = daemon.restart_unready(rustix::process::Signal::TERM, || {});
-        }
+    for (name, mesh, window) in [
+        ("without a mesh", "", WINDOW),
+        ("with it", "mesh: {}\n", TURN),
+    ] {
+        // Each starts with an empty storage: a reload or saved state would take memory of its own.
+        drop(last_run.take());
+        let storage = folder();
+        write_key(storage.path());
+        let daemon = &*last_run.insert(Daemon::run_unready(
+            storage,
+            &fleet.net.monitor,
+            &config(mesh),
+        ));
         let reporting = || {
             daemon
                 .scrape()
@@ -104,11 +139,10 @@ fn monitor(hosts: u32) {
         daemon.until("all are up", WITHIN, |scrape| {
             scrape.sum("heartprobe_targets", &[("state", "up")]) == u64::from(hosts)
         });
-        poll(WITHIN, || {
+        poll(WITHIN / 2, || {
             thread::sleep(Duration::from_secs(1));
             (mesh.is_empty() || reporting() == u64::from(hosts)).then_some(())
         });
-        thread::sleep(WINDOW / 2);
         let (pid, reports) = (daemon.id(), || {
             daemon
                 .scrape()
@@ -121,9 +155,9 @@ fn monitor(hosts: u32) {
                 100.0 * run_time(pid).as_secs_f64(),
             ]
         };
-        let (before, first) = (Counts::of(&daemon), read());
-        thread::sleep(WINDOW);
-        let (after, last) = (Counts::of(&daemon), read());
+        let (before, first) = (Counts::of(daemon), read());
+        thread::sleep(window);
+        let (after, last) = (Counts::of(daemon), read());
         let [reports, own, all] = [0, 1, 2]
             .map(|at| digits((last[at] - first[at]) / (after.at - before.at).as_secs_f64()));
         memory.push(Memory::of(pid).unwrap_or_default().own);
@@ -144,21 +178,28 @@ fn monitor(hosts: u32) {
             series.to_string(),
         ]);
     }
-    let (false_incidents, cut) = (daemon.lines_with("incident opened").len(), Instant::now());
-    agents.cut_off(7);
-    let named = poll(Duration::from_mins(1), || {
-        daemon
-            .lines_with("incident opened: rack=r7<>*")
-            .pop()
-            .map(|_| cut.elapsed())
-    });
+    run_on(&all);
+    let daemon = last_run.expect("it has run");
+    let false_incidents = daemon.lines_with("incident opened").len();
+    let named = time_to_name_a_cut(&agents, &daemon);
     println!(
         "## The mesh at its monitor\n\n{rows}\n\n{} bytes for each of {hosts} simulated agents in racks of {RACK}, which lose 0.01 % of their pings. The \
-         monitor pings each every 30 s. The kernel's work to receive a report counts for its sender. {false_incidents} false incidents; a rack that is \
+         monitor pings each every 60 s. The kernel's work to receive a report counts for its sender. {false_incidents} false incidents; a rack that is \
          cut off is named after: {}.\n",
         digits((memory[1] - memory[0]) / f64::from(hosts)),
         named.map_or("never".to_owned(), |after| time(after.as_secs_f64())),
     );
+}
+
+fn time_to_name_a_cut(agents: &SimulatedAgents, daemon: &Daemon<'_>) -> Option<Duration> {
+    let cut = Instant::now();
+    agents.cut_off(7);
+    poll(Duration::from_mins(1), || {
+        daemon
+            .lines_with("incident opened: rack=r7<>*")
+            .pop()
+            .map(|_| cut.elapsed())
+    })
 }
 
 fn real_agents() {

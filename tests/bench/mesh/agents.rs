@@ -27,7 +27,7 @@ const BATCH: usize = 64;
 
 /// Between two reports of an agent, and until it asks for a new assignment, ms.
 const PERIOD: u64 = 10_000;
-const RENEWAL: u64 = 9 * PERIOD;
+const RENEWAL: u64 = heartprobe_mesh::RENEWAL as u64 * PERIOD;
 
 /// Leads from one host to the next that reports, so that a rack does not report at once: a prime above the number of hosts.
 const STRIDE: u64 = 1_299_709;
