@@ -52,6 +52,14 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
         let host = host.rsplit('@').next().unwrap_or(host);
         return Err(format!("this is a URL; write only the host: {host:?}"));
     }
+    if let Some((host, path)) = text.split_once('/')
+        && path.starts_with(char::is_alphabetic)
+    {
+        // The path can have a token.
+        return Err(format!(
+            "only a URL can have a path; for probe: http, write http://{host}/PATH"
+        ));
+    }
     let (host, port) = if let Some(rest) = text.strip_prefix('[') {
         let Some((host, rest)) = rest.split_once(']') else {
             return Err(format!("{text:?} has no closing bracket; write [{rest}]"));
@@ -94,11 +102,6 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
 /// Reads a CIDR network.
 fn network(text: &str) -> Result<IpNet, String> {
     let (address, length) = text.split_once('/').unwrap_or((text, ""));
-    if length.starts_with(char::is_alphabetic) {
-        return Err(format!(
-            "{text:?} is neither a network nor a URL; for probe: http, write http://{text}"
-        ));
-    }
     let address: IpAddr = address
         .parse()
         .map_err(|_| format!("invalid address {address:?}; write a network as 198.51.100.0/24"))?;

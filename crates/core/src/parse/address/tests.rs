@@ -103,7 +103,7 @@ fn invalid_addresses_are_refused() {
         ("0.0.0.0", "0.0.0.0 is not the address of a host"),
         (
             "a:80/healthz",
-            r#""a:80/healthz" is neither a network nor a URL; for probe: http, write http://a:80/healthz"#,
+            "only a URL can have a path; for probe: http, write http://a:80/PATH",
         ),
         (
             "a/24",
