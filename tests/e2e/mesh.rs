@@ -100,6 +100,9 @@ fn cut_off_rack_is_one_incident_that_everything_shows() {
     let row = racks.lines().find(|line| line.starts_with("r4")).unwrap();
     assert!(row.contains(" %") || row.contains("cut"), "{racks}");
     assert!(racks.contains("web/h5-"), "{racks}");
+    assert!(racks.contains("heartprobe incidents"), "{racks}");
+    let inside = printed(&net.monitor, "mesh rack=r5");
+    assert!(inside.contains("mesh 'site=fra,rack=r5' '*'"), "{inside}");
     mesh_queries_return_data(&Prometheus::start(&net.monitor, ""), &daemon);
 
     let browser = Browser::start(&net.monitor);

@@ -26,6 +26,7 @@ const LISTED: usize = 20;
   heartprobe mesh                       sites against sites
   heartprobe mesh site=fra              the racks of a site
   heartprobe mesh site=fra site=lon     the racks of one site against those of another
+  heartprobe mesh rack=r5 '*'           a rack against all sites
   heartprobe mesh rack=r5 rack=r9       the pairs of hosts that fail")]
 pub struct MeshArgs {
     /// The zone of the rows, by labels of topology [default: the whole mesh]
@@ -107,6 +108,18 @@ fn show(matrix: &Matrix) -> (String, bool) {
     if !matrix.pairs.is_empty() && (!is_well || matrix.cells.len() == 1) {
         text += "\n";
         text += &worst_pairs(&matrix.pairs);
+    }
+    if let [zone] = &matrix.rows[..]
+        && !zone.zone.is_empty()
+        && matrix.from == matrix.to
+    {
+        let zone = &zone.zone;
+        let _ = writeln!(
+            text,
+            "\nthese are the paths inside {zone}; for its uplink: heartprobe mesh '{zone}' '*'"
+        );
+    } else if !is_well {
+        text += "\nfor the cause: heartprobe incidents; for the parts of a zone: heartprobe mesh LABEL=VALUE\n";
     }
     (text, is_well)
 }
