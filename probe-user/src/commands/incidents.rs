@@ -131,7 +131,7 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
     match &incident.until {
         Some(until) => {
             let open = if incident.ended.is_none() {
-                ", still open"
+                ", recovered, not ended yet"
             } else {
                 ""
             };
@@ -173,7 +173,7 @@ mod tests {
         assert_eq!(at("2026-01-30T22:00:00Z", None), "since 22:05");
         assert_eq!(
             at("2026-01-30T22:00:00Z", Some("2026-01-30T21:13:00Z")),
-            "22:05 to 22:13, still open"
+            "22:05 to 22:13, recovered, not ended yet"
         );
         assert_eq!(
             at("2026-01-31T06:00:00Z", Some("2026-01-30T23:13:00Z")),

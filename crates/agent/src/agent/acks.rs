@@ -23,8 +23,8 @@ impl Agent {
             let refused = |error| {
                 let path = path.display();
                 tracing::warn!(
-                    "heartprobe guard runs nothing on this host: cannot open {path}: {error}; create its directory, or set another \
-                     socket:"
+                    "cannot open {path}: {error}; only heartprobe guard needs this socket. Create its directory, or change the key \
+                     \"socket\""
                 );
             };
             opened.map_err(refused).ok()
