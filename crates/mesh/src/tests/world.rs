@@ -62,6 +62,8 @@ pub struct World {
     pub opened: Vec<(u64, Arc<Incident>)>,
     pub random: SmallRng,
     start: u64,
+    /// The pings of this second, by the racks of their receivers. Delivered one by one, their cache misses double the time of a run.
+    arrivals: Vec<Vec<(u32, Message)>>,
 }
 
 #[derive(Default)]
@@ -133,6 +135,7 @@ impl World {
             lossy: HashMap::new(),
             second: 100,
             opened: Vec::new(),
+            arrivals: vec![Vec::new(); shape.racks() as usize],
             start: random.random_range(1_000_000..2_000_000),
             random,
         };
@@ -183,6 +186,12 @@ impl World {
             self.run_monitor();
             for host in 0..self.shape.hosts() {
                 self.run_agent(host, &mut sent);
+            }
+            let now = Moment(self.second * SECOND);
+            for (to, ping) in self.arrivals.iter_mut().flat_map(|rack| rack.drain(..)) {
+                if let Some(peer) = &mut self.agents[to as usize] {
+                    peer.hear_ping(&ping, now, now);
+                }
             }
         }
     }
@@ -301,9 +310,7 @@ impl World {
             }) {
                 continue;
             }
-            if let Some(peer) = &mut self.agents[to as usize] {
-                peer.hear_ping(&ping, now, now);
-            }
+            self.arrivals[self.shape.rack(to) as usize].push((to, ping));
             let [one, other] = [from, to].map(|host| u64::from(self.shape.site(host)));
             let micros = 200 + 1_000 * (20 * one.abs_diff(other) + (self.delay)(from, to));
             if self.passes(Packet {
