@@ -7,7 +7,9 @@ use std::hash::BuildHasher as _;
 
 use foldhash::{HashMap, HashMapExt as _};
 
-use crate::{PERIOD, evidence::Evidence, hosts::HostId, links::WINDOW, suspect::Suspect};
+use crate::{
+    PERIOD, evidence::Evidence, hosts::HostId, links::WINDOW, suspect::Suspect, zones::ZoneId,
+};
 
 /// The limit of findings in one search.
 const MOST_FINDINGS: usize = 100;
@@ -163,7 +165,8 @@ impl<'a> Search<'a> {
         if search.candidates.is_empty() {
             return Vec::new();
         }
-        search.count_trials(None);
+        let cells = search.merged_cells();
+        search.count_trials(&cells, None);
         let mut findings = Vec::new();
         // A host that only reports failures costs a step, too.
         for _ in 0..2 * MOST_FINDINGS {
@@ -176,7 +179,7 @@ impl<'a> Search<'a> {
                 search.is_open[number as usize] &= !is_confirmed && side == 1;
             }
             if is_confirmed {
-                search.count_trials(Some(finding.suspect));
+                search.count_trials(&cells, Some(finding.suspect));
                 findings.push(finding);
             }
         }
@@ -236,23 +239,49 @@ impl<'a> Search<'a> {
         (self.candidates, self.numbers) = (candidates, numbers);
     }
 
-    /// Adds the trials of all unexplained cells to their suspects, or subtracts those that a new finding explains.
-    fn count_trials(&mut self, found: Option<Suspect>) {
+    /// Returns the trials between leaves. A million hosts have half a million cells, so those that no suspect can tell apart are merged
+    /// into the first of them.
+    fn merged_cells(&self) -> Vec<([ZoneId; 2], f32)> {
         let Evidence { zones, cells, .. } = self.evidence;
-        if matches!(found, Some(Suspect::Host(_))) {
-            return;
+        let mut classes: Vec<_> = (0..zones.len() as ZoneId)
+            .map(|zone| zones[zone].parent)
+            .collect();
+        for zone in self
+            .numbers
+            .keys()
+            .chain(&self.taken)
+            .flat_map(|suspect| suspect.zones())
+        {
+            classes[zone as usize] = zone;
         }
+        let (mut merged, mut places) = (Vec::new(), HashMap::new());
         for (from, cell) in cells.iter() {
             let ends = [from, cell.to];
-            let covers = |suspect: &Suspect| suspect.side(zones, ends).is_some();
-            if found.is_some_and(|found| !covers(&found)) || self.taken.iter().any(covers) {
-                continue;
-            }
-            let trials = if self.thresholds.counts_pings {
+            let class = (ends.map(|leaf| classes[leaf as usize]), from == cell.to);
+            let at = *places.entry(class).or_insert_with(|| {
+                merged.push((ends, 0.0));
+                merged.len() - 1
+            });
+            merged[at].1 += if self.thresholds.counts_pings {
                 cell.history().iter().sum::<f32>() * PERIOD as f32
             } else {
                 cell.links()
             };
+        }
+        merged
+    }
+
+    /// Adds the trials of all unexplained cells to their suspects, or subtracts those that a new finding explains.
+    fn count_trials(&mut self, cells: &[([ZoneId; 2], f32)], found: Option<Suspect>) {
+        let zones = &self.evidence.zones;
+        if matches!(found, Some(Suspect::Host(_))) {
+            return;
+        }
+        for &(ends, trials) in cells {
+            let covers = |suspect: &Suspect| suspect.side(zones, ends).is_some();
+            if found.is_some_and(|found| !covers(&found)) || self.taken.iter().any(covers) {
+                continue;
+            }
             let trials = if found.is_some() { -trials } else { trials };
             self.trials += trials;
             Suspect::of_cell(zones, ends, |suspect, side| {

@@ -83,14 +83,24 @@ impl Suspect {
         }
     }
 
+    /// Returns the zones that it names.
+    pub fn zones(self) -> Vec<ZoneId> {
+        match self {
+            Self::Host(_) => Vec::new(),
+            Self::Pair(one, other) => vec![one, other],
+            Self::Uplink(zone) | Self::Fabric(zone) | Self::Zone(zone) => vec![zone],
+        }
+    }
+
     /// Returns the hosts at each of its named ends.
     pub fn ends<'a>(&'a self, zones: &'a Zones) -> Vec<&'a [HostId]> {
         match self {
             Self::Host(host) => vec![std::slice::from_ref(host)],
-            Self::Pair(one, other) => vec![zones.members(*one), zones.members(*other)],
-            Self::Uplink(zone) | Self::Fabric(zone) | Self::Zone(zone) => {
-                vec![zones.members(*zone)]
-            }
+            _ => self
+                .zones()
+                .into_iter()
+                .map(|zone| zones.members(zone))
+                .collect(),
         }
     }
 
