@@ -21,17 +21,15 @@ use heartprobe_sys::{
 };
 use probe_common::{index::TargetIndex, siphash::Key};
 
-/// Datagrams of one system call, and such calls for each socket in one pass.
+/// Datagrams of one system call, and such calls for each socket in one pass. A full pass must take much longer than the pause after
+/// it, or a backlog would never be cleared.
 const BATCH: usize = 64;
-const MOST_READS: usize = 32;
+const MOST_READS: usize = 256;
 
 /// The pause after a pass that had work, in which reports gather into batches.
-const GATHER: Duration = Duration::from_millis(2);
+const GATHER: Duration = Duration::from_millis(3);
 
-/// The invitations of one pass: at most 20,000 a second.
-const INVITATIONS: usize = 40;
-
-/// Room for a second's reports of a million agents, bytes: a search takes half of that. The kernel allocates only what is used.
+/// Room for a second's reports of a million agents, bytes, which wait while the mesh is judged. The kernel allocates only what is used.
 const BUFFER: usize = 64 << 20;
 
 /// With more sites there are no series for their pairs.
@@ -240,8 +238,9 @@ impl MeshDriver {
         has_received
     }
 
+    /// Sends as many invitations as fit into the outbox. With the pause after each pass that is at most 22,000 a second.
     fn invite(&mut self, mesh: &mut Mesh) {
-        let invitations = mesh.invite(INVITATIONS);
+        let invitations = mesh.invite(BATCH);
         for (socket, is_ipv6) in self.sockets.iter().zip([false, true]) {
             for (to, bytes) in invitations.iter().filter(|(to, _)| to.is_ipv6() == is_ipv6) {
                 self.outbox.push(*to, None, bytes);
