@@ -45,8 +45,8 @@ enum XtaskCommand {
     },
     /// Measures what heartprobe costs, beside similar tools, and prints tables (needs root; about an hour)
     Bench {
-        /// --quick: shorter, and without the million; --targets N[,N...]: numbers of targets; --only
-        /// rate|probers|peers|outage|rtt|scrape|beats|flood|agent|million|restart|api|page|cluster|kernel|votes: one part; --plot FILE.svg: draw the rates;
+        /// --quick: shorter, and without the million; --targets N[,N...]: numbers of targets;
+        /// --only PART: one part (--only alone lists them); --plot FILE.svg: draw the rates;
         /// --against COMMIT: compare with the daemon of that commit instead (with --quick in five minutes), and with
         /// --emulated in an emulator that counts instructions;
         /// --reliability: count false alarms under faults instead, beside similar tools (twelve minutes)
