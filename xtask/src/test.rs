@@ -42,7 +42,7 @@ pub enum TestPart {
 const E2E: &str = "heartprobe-tests";
 
 /// How many end-to-end tests nextest runs at once, whatever the number of cores: they mostly wait.
-const SIDE_BY_SIDE: &str = "4";
+const SIDE_BY_SIDE: &str = "6";
 
 /// The files of tests that hold for every engine. Their small fleets get sockets, and they run again with each engine for raw frames.
 const OF_ALL_ENGINES: [&str; 8] = [
