@@ -130,8 +130,13 @@ fn worked_examples_compile() {
         "use crate::checks::UnixCheck;",
     );
 
+    // These describe the tests' own package. Build scripts watch them, so this build and the next would compile ring and all its users.
+    let is_inherited =
+        |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
+        .env_clear()
+        .envs(env::vars_os().filter(|(name, _)| !is_inherited(&name.to_string_lossy())))
         .current_dir(&copy.0)
         .args(["check", "--quiet", "--workspace", "--lib"])
         .arg("--offline")
