@@ -205,7 +205,8 @@ fn probers_share_the_fleet() {
     let pumps: Vec<String> = (0..cpus.min(2)).map(|cpu| cpu.to_string()).collect();
     let hosts = ["198.19.0.1", "2001:db8:1::1"];
     let _hosts = hosts.map(|host| Host::start(&net.fleet, host));
-    let crowd = "  - {name: crowd, interval: 100ms, timeout: 100ms, targets: [198.18.64.0/22]}\n";
+    // At a rate that an emulator keeps up with. Otherwise the probers take both of its CPUs.
+    let crowd = "  - {name: crowd, interval: 2s, retries: off, targets: [198.18.64.0/22]}\n";
     let config = format!(
         "engine: kernel\npumps: [{}]\n{}{crowd}",
         pumps.join(", "),
@@ -216,7 +217,7 @@ fn probers_share_the_fleet() {
         daemon.until_state(host, State::Up);
     }
     let in_crowd = [("group", "crowd")];
-    let scrape = daemon.until("all of the crowd is dead", after(4), |scrape| {
+    let scrape = daemon.until("all of the crowd is dead", 6 * AGAIN, |scrape| {
         let dead = [("group", "crowd"), ("state", "dead")];
         scrape.metric("heartprobe_targets", &dead) == Some(1022.0)
     });
