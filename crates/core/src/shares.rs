@@ -47,7 +47,7 @@ impl Assignment {
             .members
             .iter()
             .filter(|&&other| score(other, target) > own);
-        higher.count() < self.observers.into()
+        higher.take(self.observers.into()).count() < self.observers.into()
     }
 }
 
