@@ -197,7 +197,7 @@ fn serve(
     shared: &Shared,
     waker: &Waker,
 ) -> io::Result<()> {
-    let (mut inbox, mut outbox) = (Inbox::with_room(BATCH), Outbox::new(BATCH));
+    let (mut inbox, mut outbox) = (Inbox::with_room(BATCH), Outbox::new());
     while !shared.stop.load(Relaxed) {
         let ends = witnesses
             .iter()
@@ -225,7 +225,7 @@ fn serve(
             let now = clock::monotonic();
             while let Some(report) = witness.end_next(now) {
                 shared.push(&report, &mut outbox);
-                if outbox.len() == BATCH {
+                if outbox.len() >= BATCH {
                     socket.flush(&mut outbox);
                 }
             }

@@ -65,7 +65,7 @@ impl BeatSockets {
         };
         let channel = |socket| BeatChannel {
             socket,
-            answers: Outbox::new(BATCH),
+            answers: Outbox::new(),
         };
         let channels: Vec<_> = [Some(v4), v6].into_iter().flatten().map(channel).collect();
         Ok(Self {
@@ -122,7 +122,7 @@ impl BeatSockets {
                         if let Some(answer) = answer
                             && let Some(key) = packet.signer(keys)
                         {
-                            if answers.len() == BATCH {
+                            if answers.len() >= BATCH {
                                 socket.flush(answers);
                             }
                             let bytes = answer.encode(key).to_bytes();

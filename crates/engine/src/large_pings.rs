@@ -56,7 +56,7 @@ impl LargePings {
     pub fn new() -> Self {
         Self {
             sockets: HashMap::new(),
-            outbox: Outbox::with_room(1),
+            outbox: Outbox::default(),
             inbox: Inbox::new(BATCH),
         }
     }

@@ -371,7 +371,7 @@ impl PingChannel {
             probe,
             ports,
             socket,
-            outbox: Outbox::new(BATCH),
+            outbox: Outbox::new(),
             staged: Vec::new(),
         }
     }

@@ -84,7 +84,7 @@ impl TraceSocket {
             to,
             port,
             settings,
-            outbox: Outbox::new(1),
+            outbox: Outbox::new(),
             inbox: Inbox::new(1),
         }))))
     }

@@ -41,7 +41,7 @@ impl WitnessSockets {
         Self {
             sockets: [None, None],
             inbox: Inbox::new(BATCH),
-            outbox: Outbox::new(BATCH),
+            outbox: Outbox::new(),
             failures: LogLimit::default(),
         }
     }

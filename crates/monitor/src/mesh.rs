@@ -62,7 +62,7 @@ impl MeshThread {
             live,
             sockets,
             inbox: Inbox::with_room(BATCH),
-            outbox: Outbox::with_room(BATCH),
+            outbox: Outbox::default(),
             arranged_with: None,
             next_arrangement: Moment(0),
             sites: None,
@@ -238,7 +238,7 @@ impl MeshDriver {
         has_received
     }
 
-    /// Sends as many invitations as fit into the outbox. With the pause after each pass that is at most 22,000 a second.
+    /// Sends one batch of invitations. With the pause after each pass that is at most 22,000 a second.
     fn invite(&mut self, mesh: &mut Mesh) {
         let invitations = mesh.invite(BATCH);
         for (socket, is_ipv6) in self.sockets.iter().zip([false, true]) {

@@ -125,7 +125,7 @@ fn serve(
     shared: &LateQueue,
     waker: &Waker,
 ) -> io::Result<()> {
-    let (mut inbox, mut outbox) = (Inbox::new(BATCH), Outbox::new(BATCH));
+    let (mut inbox, mut outbox) = (Inbox::new(BATCH), Outbox::new());
     // All wait equally long, so they are due in the order of their arrival.
     let mut waiting: VecDeque<LatePong> = VecDeque::new();
     while !shared.stop.load(Relaxed) {

@@ -84,7 +84,7 @@ impl SimulatedAgents {
         let simulation = Simulation {
             places,
             socket: socket.expect("the namespace is ours"),
-            outbox: Outbox::with_room(BATCH),
+            outbox: Outbox::default(),
             sessions: vec![Session::default(); hosts as usize],
             monitor: None,
             random: SmallRng::seed_from_u64(1),

@@ -44,7 +44,7 @@ impl MeshPinger {
             ports: Default::default(),
             peers: 0,
             inbox: Inbox::new(BATCH),
-            outbox: Outbox::with_room(1),
+            outbox: Outbox::default(),
         })
     }
 

@@ -33,7 +33,7 @@ pub(super) fn answer(
         Err(fate) => return fate,
     };
     pong.resize(datagram.length, 0);
-    let mut outbox = Outbox::<LONGEST>::with_room(1);
+    let mut outbox = Outbox::<LONGEST>::default();
     outbox.push(datagram.source, datagram.local, pong);
     socket.flush(&mut outbox);
     Reflection::Answered

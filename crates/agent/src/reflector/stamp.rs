@@ -42,7 +42,7 @@ impl StampReflector {
             sockets,
             limits: iter::repeat_n(Limit::default(), SOURCE_LIMITS as usize).collect(),
             inbox: Inbox::with_room(BATCH),
-            outbox: Outbox::with_room(BATCH),
+            outbox: Outbox::default(),
         })
     }
 

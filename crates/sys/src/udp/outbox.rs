@@ -14,11 +14,11 @@ use super::Via;
 /// Space for two control messages: an address, and a traffic class.
 const CONTROL: usize = 64;
 
-/// A batch of messages to send, whose memory is reused. Each has up to `ROOM` bytes.
+/// A batch of messages to send, whose memory is reused. Each has up to `ROOM` bytes. It grows to the largest batch that it has held.
+#[derive(Default)]
 pub struct Outbox<const ROOM: usize = ECHO> {
     /// They are created when they are needed: each port has an outbox, and in a small fleet only a few messages.
     slots: Vec<SendSlot<ROOM>>,
-    size: usize,
     headers: Vec<libc::mmsghdr>,
     vectors: Vec<libc::iovec>,
     filled: usize,
@@ -37,31 +37,19 @@ struct SendSlot<const ROOM: usize> {
 unsafe impl<const ROOM: usize> Send for Outbox<ROOM> {}
 
 impl Outbox {
-    /// Creates it with room for `size` messages.
-    pub fn new(size: usize) -> Self {
-        Self::with_room(size)
+    /// Creates it for messages of the size of a ping.
+    pub fn new() -> Self {
+        Self::default()
     }
 }
 
 impl<const ROOM: usize> Outbox<ROOM> {
-    /// Creates it with room for `size` datagrams.
-    pub fn with_room(size: usize) -> Self {
-        Self {
-            slots: Vec::new(),
-            size,
-            headers: Vec::new(),
-            vectors: Vec::new(),
-            filled: 0,
-        }
-    }
-
     /// Returns the number of its messages.
     pub fn len(&self) -> usize {
         self.filled
     }
 
-    /// Adds a message to `to`, from the local address `from` if there is one. Does nothing if the outbox is full, or has no room
-    /// for a message of this length.
+    /// Adds a message to `to`, from the local address `from` if there is one. Does nothing if it has more than `ROOM` bytes.
     pub fn push(&mut self, to: SocketAddr, from: Option<IpAddr>, bytes: impl AsRef<[u8]>) {
         let via = Via {
             source: from,
@@ -73,7 +61,7 @@ impl<const ROOM: usize> Outbox<ROOM> {
     /// Adds a message likewise, which may also have an interface and a traffic class of its own.
     pub fn push_via(&mut self, to: SocketAddr, via: &Via, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
-        if self.filled == self.size || bytes.len() > ROOM {
+        if bytes.len() > ROOM {
             return;
         }
         if self.filled == self.slots.len() {

@@ -29,7 +29,7 @@ use crate::clock;
 fn batch_arrives_with_its_times() {
     for local in ["127.0.0.1:0", "[::1]:0"] {
         let (from, to) = (socket(local), socket(local));
-        let mut outbox = Outbox::new(8);
+        let mut outbox = Outbox::new();
         for n in 0..8 {
             outbox.push(to.local_addr().unwrap(), None, [n; LEN]);
         }
@@ -57,7 +57,7 @@ fn batch_arrives_with_its_times() {
 #[test]
 fn message_leaves_from_the_requested_address() {
     let (from, to) = (socket("0.0.0.0:0"), socket("127.0.0.1:0"));
-    let mut outbox = Outbox::new(1);
+    let mut outbox = Outbox::new();
     let source: IpAddr = "127.9.8.7".parse().unwrap();
     outbox.push(to.local_addr().unwrap(), Some(source), [0; LEN]);
     assert_eq!(from.send(&mut outbox, 0).unwrap(), 1);
@@ -86,7 +86,7 @@ fn closed_port_is_reported_for_its_address_only() {
         let from = socket(local);
         let closed = socket(local).local_addr().unwrap();
         let open = socket(local);
-        let mut outbox = Outbox::new(1);
+        let mut outbox = Outbox::new();
         outbox.push(closed, None, [0; LEN]);
         from.send(&mut outbox, 0).unwrap();
         // The error is already pending, because loopback is synchronous. The next ping must leave nevertheless.
@@ -108,7 +108,7 @@ fn closed_port_is_reported_for_its_address_only() {
 fn closed_port_hides_no_waiting_messages() {
     for local in ["127.0.0.1:0", "[::1]:0"] {
         let (from, friend) = (socket(local), socket(local));
-        let mut outbox = Outbox::new(1);
+        let mut outbox = Outbox::new();
         outbox.push(from.local_addr().unwrap(), None, [7; LEN]);
         friend.send(&mut outbox, 0).unwrap();
         let closed = socket(local).local_addr().unwrap();
@@ -126,7 +126,7 @@ fn closed_port_hides_no_waiting_messages() {
 #[test]
 fn destination_without_route_fails_alone() {
     let (from, to) = (socket("127.0.0.1:0"), socket("127.0.0.1:0"));
-    let mut outbox = Outbox::new(3);
+    let mut outbox = Outbox::new();
     let good = to.local_addr().unwrap();
     // A socket on loopback cannot reach other machines, so nothing leaves this one.
     for address in [good, "192.0.2.1:4862".parse().unwrap(), good] {
@@ -135,6 +135,22 @@ fn destination_without_route_fails_alone() {
     assert_eq!(from.send(&mut outbox, 0).unwrap(), 1);
     assert!(from.send(&mut outbox, 1).is_err());
     assert_eq!(from.send(&mut outbox, 2).unwrap(), 1);
+}
+
+#[test]
+fn outbox_keeps_every_message_of_a_large_batch() {
+    let (from, to) = (socket("127.0.0.1:0"), socket("127.0.0.1:0"));
+    let mut outbox = Outbox::new();
+    // More than the kernel takes in one call.
+    let count = 1500;
+    for _ in 0..count {
+        outbox.push(to.local_addr().unwrap(), None, [0; LEN]);
+    }
+    let mut sent = 0;
+    while let more @ 1.. = from.send(&mut outbox, sent).unwrap() {
+        sent += more;
+    }
+    assert_eq!(sent, count);
 }
 
 #[test]
@@ -155,7 +171,7 @@ fn wait_ends_for_each_reason() {
     wait([&to], &waker, far()).unwrap();
     thread.join().unwrap();
 
-    let mut outbox = Outbox::new(1);
+    let mut outbox = Outbox::new();
     outbox.push(to.local_addr().unwrap(), None, [0; LEN]);
     from.send(&mut outbox, 0).unwrap();
     wait([&to], &waker, far()).unwrap();

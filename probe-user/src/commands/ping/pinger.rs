@@ -148,7 +148,7 @@ impl<W: Write> Pinger<W> {
             stopper: PingStopper::new()?,
             via: Via::default(),
             flights: PingsInFlight::default(),
-            outbox: Outbox::new(1),
+            outbox: Outbox::new(),
             count: pace.count,
             interval: u64::try_from(pace.interval.as_nanos()).unwrap_or(u64::MAX),
             quiet,
