@@ -10,7 +10,6 @@ use std::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
-    thread::JoinHandle,
     time::{Duration, Instant, SystemTime},
 };
 
@@ -20,7 +19,10 @@ use heartprobe_state::{
     incidents::IncidentBoard, jobs::JobBoard, maintenance::Maintenance, metrics::ClusterMetrics,
     orders::SharedOrders,
 };
-use heartprobe_sys::{clock, threads};
+use heartprobe_sys::{
+    clock,
+    threads::{self, OwnedThread},
+};
 use tokio::{
     net::TcpStream,
     sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
@@ -78,17 +80,8 @@ pub struct Cluster {
     votes: mpsc::UnboundedSender<Announcement>,
     members: Arc<watch::Sender<Members>>,
     own: usize,
-    /// Dropped after `votes`, which ends the thread.
-    _thread: ClusterThread,
-}
-
-/// Waits for the cluster's thread when it is dropped, so that this monitor has said goodbye before the process ends.
-struct ClusterThread(Option<JoinHandle<()>>);
-
-impl Drop for ClusterThread {
-    fn drop(&mut self) {
-        let _ = self.0.take().map(JoinHandle::join);
-    }
+    /// Dropped after `votes`, which ends the thread. This monitor has then said goodbye, and the process may end.
+    _thread: OwnedThread,
 }
 
 impl Cluster {
@@ -152,7 +145,7 @@ impl Cluster {
             votes,
             members,
             own,
-            _thread: ClusterThread(Some(thread)),
+            _thread: thread.into(),
         })
     }
 

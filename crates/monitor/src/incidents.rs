@@ -13,7 +13,7 @@ use std::{
     io,
     path::Path,
     sync::{Arc, mpsc},
-    thread::{self, JoinHandle},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -23,7 +23,10 @@ use heartprobe_state::{
     metrics::{MonitorMetrics, Unfit},
     snapshot::Live,
 };
-use heartprobe_sys::{clock, threads};
+use heartprobe_sys::{
+    clock,
+    threads::{self, OwnedThread},
+};
 
 use self::{gray::GrayFailures, storage::IncidentStorage, view::LiveView};
 use crate::cluster::ClusterView;
@@ -37,8 +40,8 @@ const IDLE_PAUSE: u32 = 19;
 
 /// The thread, which ends when this is dropped.
 pub struct IncidentThread {
-    stop: Option<mpsc::Sender<Infallible>>,
-    thread: Option<JoinHandle<()>>,
+    _stop: mpsc::Sender<Infallible>,
+    thread: OwnedThread,
 }
 
 impl IncidentThread {
@@ -89,21 +92,13 @@ impl IncidentThread {
             .name("incidents".into())
             .spawn(move || driver.run(&stopped))?;
         Ok(Self {
-            stop: Some(stop),
-            thread: Some(thread),
+            _stop: stop,
+            thread: thread.into(),
         })
     }
 
     pub fn has_ended(&self) -> bool {
-        self.thread.as_ref().is_none_or(JoinHandle::is_finished)
-    }
-}
-
-impl Drop for IncidentThread {
-    fn drop(&mut self) {
-        self.stop = None;
-        // A panic has been logged.
-        let _ = self.thread.take().map(JoinHandle::join);
+        self.thread.has_ended()
     }
 }
 

@@ -4,7 +4,7 @@ use std::{
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
     sync::{Arc, atomic::Ordering::Relaxed, mpsc},
-    thread::{self, JoinHandle},
+    thread,
     time::Duration,
 };
 
@@ -16,7 +16,8 @@ use heartprobe_mesh::{
 };
 use heartprobe_state::{mesh::MeshSummary, overview::Overview, snapshot::Live};
 use heartprobe_sys::{
-    clock, memory, random, threads,
+    clock, memory, random,
+    threads::{self, OwnedThread},
     udp::{Inbox, Outbox, Socket, SocketOptions, Waker, wait},
 };
 use probe_common::{index::TargetIndex, siphash::Key};
@@ -43,7 +44,7 @@ pub struct MeshThread {
     pub settings: MeshSettings,
     keys: Option<mpsc::Sender<[Key; 2]>>,
     waker: Waker,
-    thread: Option<JoinHandle<()>>,
+    thread: OwnedThread,
 }
 
 impl MeshThread {
@@ -75,7 +76,7 @@ impl MeshThread {
             settings,
             keys: Some(keys),
             waker,
-            thread: Some(thread.context("starting the thread of the mesh")?),
+            thread: thread.context("starting the thread of the mesh")?.into(),
         })
     }
 
@@ -86,7 +87,7 @@ impl MeshThread {
     }
 
     pub fn has_ended(&self) -> bool {
-        self.thread.as_ref().is_none_or(JoinHandle::is_finished)
+        self.thread.has_ended()
     }
 }
 
@@ -94,8 +95,6 @@ impl Drop for MeshThread {
     fn drop(&mut self) {
         self.keys = None;
         self.waker.wake();
-        // A panic has been logged.
-        let _ = self.thread.take().map(JoinHandle::join);
     }
 }
 

@@ -4,7 +4,7 @@
 use std::{
     io,
     net::{SocketAddr, ToSocketAddrs as _},
-    thread,
+    thread::{self, JoinHandle},
 };
 
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
@@ -15,6 +15,30 @@ pub static SEARCHES: Semaphore = Semaphore::const_new(2);
 
 /// How much nicer (sched(7)) such threads are than those of probers: they get a ninth of a busy CPU.
 const NICENESS: i32 = 10;
+
+/// A thread whose owner waits for its end when it is dropped. Declare it after the field whose drop stops the thread.
+#[derive(Debug)]
+pub struct OwnedThread(Option<JoinHandle<()>>);
+
+impl OwnedThread {
+    /// Returns whether the thread has returned or panicked.
+    pub fn has_ended(&self) -> bool {
+        self.0.as_ref().is_none_or(JoinHandle::is_finished)
+    }
+}
+
+impl From<JoinHandle<()>> for OwnedThread {
+    fn from(thread: JoinHandle<()>) -> Self {
+        Self(Some(thread))
+    }
+}
+
+impl Drop for OwnedThread {
+    fn drop(&mut self) {
+        // A panic has been logged.
+        let _ = self.0.take().map(JoinHandle::join);
+    }
+}
 
 /// Gives the calling thread a lower priority than probers: scrapes and plans can wait longer than a ping.
 pub fn lower_priority() {
