@@ -11,6 +11,7 @@ mod latency;
 mod log;
 mod mesh;
 mod mtu;
+mod options;
 mod publisher;
 mod raw_frames;
 mod restored;
@@ -27,13 +28,12 @@ use std::{
 use anyhow::Context;
 use heartprobe_cluster::{Membership, leader::Candidacy, members::Members};
 use heartprobe_core::{
-    fleet::{Fleet, FleetChange, Stage, UnknownServices},
+    fleet::{Fleet, FleetChange, Stage},
     outages::{FrameLoss, Interface},
     time::Moment,
 };
 use heartprobe_engine::{BeatSockets, ConnectionEngine, Engines, SocketEngine};
 use heartprobe_incidents::text::Locale;
-use heartprobe_kernel::Pages;
 use heartprobe_mesh::MeshSettings;
 use heartprobe_prober::{Prober, ProberShare};
 use heartprobe_state::{
@@ -69,56 +69,9 @@ pub use self::{
     cluster_verdicts::OwnShare,
     latency::LatencyRecorder,
     log::log_changes,
+    options::{BeatOptions, PingOptions},
     saved::{SavedCounters, SavedState, SavedVerdicts, StateSaver, lock_folder},
 };
-
-/// How pings leave.
-#[derive(Clone, Debug, Default)]
-pub struct PingOptions {
-    /// How many probers share the fleet; 0 is 1.
-    pub probers: u8,
-    /// The CPUs that they are bound to, as far as there are any.
-    pub cpus: Vec<u32>,
-    /// The first of the monitor's ports; `None`: wherever there are enough free ones in a row.
-    pub first_port: Option<u16>,
-    /// Over how many of them a target's pings go in turn, see [`Ports::paths`].
-    pub paths: u8,
-}
-
-/// How beats are received.
-#[derive(Debug, Default)]
-pub struct BeatOptions {
-    /// The UDP port that they come to; 0: any.
-    pub port: u16,
-    /// Whether it is an error if the port is taken. Otherwise that is logged, and no beats are received.
-    pub needed: bool,
-    /// The kernel's directory of services, where it takes beats in.
-    pub kernel: Option<Arc<Pages>>,
-    /// Gets unknown services whose beats have a valid tag.
-    pub unknown_services: UnknownServices,
-}
-
-impl BeatOptions {
-    fn open(
-        &self,
-        counters: Arc<ReceiveCounters>,
-        metrics: Arc<MonitorMetrics>,
-    ) -> anyhow::Result<Option<BeatSockets>> {
-        match BeatSockets::open(self.port, counters, metrics) {
-            Ok(sockets) => Ok(Some(sockets)),
-            Err(error) if self.needed => Err(error).with_context(|| {
-                format!(
-                    "receiving beats on UDP port {} (choose another with services.port)",
-                    self.port
-                )
-            }),
-            Err(error) => {
-                tracing::info!("cannot receive beats: UDP port {}: {error}", self.port);
-                Ok(None)
-            }
-        }
-    }
-}
 
 /// The probers' threads and what they share.
 pub struct Monitor {
