@@ -6,7 +6,7 @@ use chacha20poly1305::{KeyInit as _, XChaCha20Poly1305, XNonce, aead::Aead as _}
 use heartprobe_sys::random;
 use probe_common::siphash::Key;
 
-use super::sealed::secret;
+use super::secret::{Purpose, secret};
 
 /// The largest datagram, bytes: it fits into every network that carries IPv6.
 pub const MOST_BYTES: usize = 1_200;
@@ -14,8 +14,6 @@ pub const MOST_BYTES: usize = 1_200;
 const NONCE: usize = 24;
 /// What sealing adds to a message, bytes: a nonce and a tag.
 pub const SEAL: usize = NONCE + 16;
-/// Keeps the secret of datagrams apart from that of streams.
-const PURPOSE: u64 = 1;
 
 /// Seals with the first key, and opens with both.
 pub struct DatagramCipher([XChaCha20Poly1305; 2]);
@@ -23,7 +21,7 @@ pub struct DatagramCipher([XChaCha20Poly1305; 2]);
 impl DatagramCipher {
     /// Makes a cipher from the current key of the cluster and another one that is accepted.
     pub fn new(keys: &[Key; 2]) -> Self {
-        Self(keys.map(|key| XChaCha20Poly1305::new(&secret(&key, PURPOSE).into())))
+        Self(keys.map(|key| XChaCha20Poly1305::new(&secret(&key, Purpose::Datagrams).into())))
     }
 
     /// Returns a datagram that contains a message.

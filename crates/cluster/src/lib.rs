@@ -30,6 +30,7 @@ pub mod orders;
 pub mod quorum;
 mod report;
 mod sealed;
+mod secret;
 pub mod votes;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};

@@ -4,19 +4,19 @@
 use std::io;
 
 use anyhow::Context;
-use probe_common::siphash::{Key, siphash24};
+use probe_common::siphash::Key;
 use snow::{Builder, HandshakeState, TransportState};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
 };
 
+use super::secret::{Purpose, secret};
+
 /// Both sides draw a new key for each stream, so nothing that was recorded can be replayed or, with the cluster's key, be read.
 const PROTOCOL: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
 /// What is said over it: another version does not get past the greeting.
 const PROLOGUE: &[u8] = b"heartprobe votes 1";
-/// Keeps the secret of streams apart from that of datagrams.
-const PURPOSE: u64 = 0;
 /// The most that Noise has in a message, bytes.
 const MAX_MESSAGE: usize = 65_535;
 /// What sealing adds to a message, bytes.
@@ -37,7 +37,7 @@ impl SealedStream {
     /// # Errors
     /// When the other end has another key or version, or is gone.
     pub async fn open(mut stream: TcpStream, key: &Key) -> anyhow::Result<(Self, Vec<u8>)> {
-        let mut noise = builder(&secret(key, PURPOSE))?.build_initiator()?;
+        let mut noise = builder(&secret(key, Purpose::Streams))?.build_initiator()?;
         let mut buffer = vec![0; MAX_MESSAGE].into_boxed_slice();
         let length = noise.write_message(&[], &mut buffer)?;
         write(&mut stream, &buffer[..length]).await?;
@@ -61,7 +61,7 @@ impl SealedStream {
         let greeting = read(&mut stream).await?;
         let mut buffer = vec![0; MAX_MESSAGE].into_boxed_slice();
         for key in keys {
-            let mut noise = builder(&secret(key, PURPOSE))?.build_responder()?;
+            let mut noise = builder(&secret(key, Purpose::Streams))?.build_responder()?;
             if noise.read_message(&greeting, &mut buffer).is_ok() {
                 let length = noise.write_message(name, &mut buffer)?;
                 write(&mut stream, &buffer[..length]).await?;
@@ -106,15 +106,6 @@ impl SealedStream {
 }
 
 const _: () = assert!(super::ballot::Ballot::MOST_BYTES + TAG <= MAX_MESSAGE);
-
-/// Returns a secret of 256 bits from the 128 of a key: another one for each purpose.
-pub fn secret(key: &Key, purpose: u64) -> [u8; 32] {
-    let mut secret = [0; 32];
-    for (part, number) in secret.as_chunks_mut::<8>().0.iter_mut().zip(0..) {
-        *part = siphash24(key, [number, purpose, 0, 0, 0, 0, 0]).to_le_bytes();
-    }
-    secret
-}
 
 fn builder(secret: &[u8; 32]) -> Result<Builder<'_>, snow::Error> {
     Builder::new(PROTOCOL.parse()?)
