@@ -30,7 +30,7 @@ use tokio::{
 
 use super::{
     ActionLimits,
-    health::{as_json, status},
+    health_status::{as_json, status},
 };
 
 /// How long a blocking query waits for a change unless it says otherwise, and at most.

@@ -5,19 +5,22 @@ use std::{cmp::Reverse, sync::Arc};
 use axum::{
     Router,
     extract::{Path, State as Shared},
-    http::{StatusCode, header::CONTENT_TYPE},
+    http::StatusCode,
     response::{IntoResponse, Response},
     routing::get,
 };
-use heartprobe_core::{fleet::TargetId, verdict::State};
+use heartprobe_core::fleet::TargetId;
 use heartprobe_state::{
     events::Subject,
     overview::{Overview, SubjectReading},
     snapshot::Live,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::consul;
+use super::{
+    consul,
+    health_status::{as_json, status},
+};
 
 /// Returns the pages that answer questions about health.
 pub fn router(live: Arc<Live>) -> Router {
@@ -26,22 +29,6 @@ pub fn router(live: Arc<Live>) -> Router {
         .route("/health/{group}/{target}", get(health))
         .with_state(live.clone())
         .merge(consul::router(live))
-}
-
-/// Whether a target serves, as far as anybody can tell: one whose state is not known is not condemned. One that goes down again
-/// and again is not to be relied on before it settles.
-pub(super) fn status(reading: &SubjectReading<'_>) -> (StatusCode, &'static str) {
-    match reading.verdict.state() {
-        State::Up | State::Pending | State::Unknown if !reading.is_flapping => {
-            (StatusCode::OK, "passing")
-        }
-        State::Up | State::Pending | State::Unknown | State::Overloaded => {
-            (StatusCode::TOO_MANY_REQUESTS, "warning")
-        }
-        State::Critical | State::Dead | State::Zombie => {
-            (StatusCode::SERVICE_UNAVAILABLE, "critical")
-        }
-    }
 }
 
 /// The target of this name. If several groups have one, that which is worst: the host works only if all of them do.
@@ -92,8 +79,4 @@ fn tell(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &str)
         "maintenance": reading.maintenance.map(|window| &window.reason),
     });
     (status(reading).0, as_json(&body)).into_response()
-}
-
-pub(super) fn as_json(body: &Value) -> Response {
-    ([(CONTENT_TYPE, "application/json")], body.to_string()).into_response()
 }

@@ -18,6 +18,7 @@ mod file;
 mod format;
 mod haproxy;
 mod health;
+mod health_status;
 mod kind;
 mod listen;
 mod notices;
