@@ -8,7 +8,12 @@ use std::hash::BuildHasher as _;
 use foldhash::{HashMap, HashMapExt as _};
 
 use crate::{
-    PERIOD, evidence::Evidence, hosts::HostId, links::WINDOW, suspect::Suspect, zones::ZoneId,
+    PERIOD,
+    evidence::Evidence,
+    hosts::HostId,
+    links::WINDOW,
+    suspect::{Suspect, merge_cells},
+    zones::ZoneId,
 };
 
 /// The limit of findings in one search.
@@ -239,36 +244,18 @@ impl<'a> Search<'a> {
         (self.candidates, self.numbers) = (candidates, numbers);
     }
 
-    /// Returns the trials between leaves. A million hosts have half a million cells, so those that no suspect can tell apart are merged
-    /// into the first of them.
+    /// Returns the trials between leaves, merged as far as the suspects allow.
     fn merged_cells(&self) -> Vec<([ZoneId; 2], f32)> {
-        let Evidence { zones, cells, .. } = self.evidence;
-        let mut classes: Vec<_> = (0..zones.len() as ZoneId)
-            .map(|zone| zones[zone].parent)
-            .collect();
-        for zone in self
-            .numbers
-            .keys()
-            .chain(&self.taken)
-            .flat_map(|suspect| suspect.zones())
-        {
-            classes[zone as usize] = zone;
-        }
-        let (mut merged, mut places) = (Vec::new(), HashMap::new());
-        for (from, cell) in cells.iter() {
-            let ends = [from, cell.to];
-            let class = (ends.map(|leaf| classes[leaf as usize]), from == cell.to);
-            let at = *places.entry(class).or_insert_with(|| {
-                merged.push((ends, 0.0));
-                merged.len() - 1
-            });
-            merged[at].1 += if self.thresholds.counts_pings {
+        let cells = self.evidence.cells.iter().map(|(from, cell)| {
+            let trials = if self.thresholds.counts_pings {
                 cell.history().iter().sum::<f32>() * PERIOD as f32
             } else {
                 cell.links()
             };
-        }
-        merged
+            ([from, cell.to], trials)
+        });
+        let suspects = self.numbers.keys().chain(&self.taken).copied();
+        merge_cells(&self.evidence.zones, suspects, cells)
     }
 
     /// Adds the trials of all unexplained cells to their suspects, or subtracts those that a new finding explains.

@@ -1,5 +1,6 @@
 //! The parts of a network that can explain failing links.
 
+use foldhash::{HashMap, HashMapExt as _};
 use heartprobe_core::fleet::Fleet;
 use heartprobe_incidents::MeshScope;
 use probe_common::index::TargetIndex;
@@ -162,4 +163,28 @@ impl Suspect {
             Self::Zone(zone) => Self::Zone(new(zone)?),
         })
     }
+}
+
+/// Sums the trials of cells that none of the `suspects` can tell apart into the first of them: a million hosts have half a million cells.
+pub(crate) fn merge_cells(
+    zones: &Zones,
+    suspects: impl Iterator<Item = Suspect>,
+    cells: impl Iterator<Item = ([ZoneId; 2], f32)>,
+) -> Vec<([ZoneId; 2], f32)> {
+    let mut classes: Vec<_> = (0..zones.len() as ZoneId)
+        .map(|zone| zones[zone].parent)
+        .collect();
+    for zone in suspects.flat_map(Suspect::zones) {
+        classes[zone as usize] = zone;
+    }
+    let (mut merged, mut places) = (Vec::new(), HashMap::new());
+    for (ends, trials) in cells {
+        let class = (ends.map(|leaf| classes[leaf as usize]), ends[0] == ends[1]);
+        let at = *places.entry(class).or_insert_with(|| {
+            merged.push((ends, 0.0));
+            merged.len() - 1
+        });
+        merged[at].1 += trials;
+    }
+    merged
 }

@@ -4,6 +4,7 @@ mod agent;
 mod faults;
 mod incidents;
 mod peers;
+mod suspects;
 mod wire;
 mod world;
 
