@@ -18,6 +18,9 @@ const HOST: &str = "198.19.0.1";
 /// Until an interface that could not send is asked again.
 const AGAIN: Duration = Duration::from_secs(5);
 
+/// The deadline of what takes long on an emulated machine that a crowd keeps busy.
+const UNDER_LOAD: Duration = Duration::from_secs(30);
+
 /// Whether the fleet's end of the wire takes frames from XDP, as a card's driver does or does not.
 fn set_driver(net: &Net, takes: bool) {
     let gro = if takes { "on" } else { "off" };
@@ -40,8 +43,7 @@ fn with_crowd(rate: u32) -> String {
 
 fn until_engines(daemon: &Daemon<'_>, expected: [&str; 4]) {
     let labels = ["transmit", "transmit_reason", "receive", "receive_reason"];
-    // An emulated machine is busy with such a crowd.
-    daemon.until(&format!("{expected:?}"), 6 * AGAIN, |scrape| {
+    daemon.until(&format!("{expected:?}"), UNDER_LOAD, |scrape| {
         labels.map(|label| scrape.engine(label)) == expected.map(Some)
     });
 }
@@ -123,7 +125,7 @@ fn af_xdp_that_is_not_available_is_a_fatal_error() {
         "--web.listen-address=127.0.0.1:9863",
     ]);
     let mut second = Process::start(&net.monitor, &mut second);
-    assert_eq!(second.exit(6 * AGAIN).code(), Some(1));
+    assert_eq!(second.exit(UNDER_LOAD).code(), Some(1));
     let why = format!("engine: af-xdp: {WIRE}: other AF_XDP sockets hold all of its queues");
     assert!(second.stderr().contains(&why), "{}", second.stderr());
 }
@@ -217,7 +219,7 @@ fn probers_share_the_fleet() {
         daemon.until_state(host, State::Up);
     }
     let in_crowd = [("group", "crowd")];
-    let scrape = daemon.until("all of the crowd is dead", 6 * AGAIN, |scrape| {
+    let scrape = daemon.until("all of the crowd is dead", UNDER_LOAD, |scrape| {
         let dead = [("group", "crowd"), ("state", "dead")];
         scrape.metric("heartprobe_targets", &dead) == Some(1022.0)
     });
