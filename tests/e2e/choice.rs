@@ -31,14 +31,20 @@ fn transmits(scrape: &Scrape, by: &str) -> bool {
     scrape.engine("transmit") == Some(by)
 }
 
-/// Returns a fleet of one host that answers, and of a silent crowd that is asked for at least so many pings a second.
+/// Returns a fleet of one host that answers, with one prober. In an emulator, more would take both CPUs for a crowd, and starve
+/// scrapes and reloads, which have a lower priority.
+fn without_crowd() -> String {
+    format!("probers: 1\n{}", fleet(&[HOST]))
+}
+
+/// Returns the same with a silent crowd that is asked for at least so many pings a second.
 fn with_crowd(rate: u32) -> String {
     let targets = (rate / 100 + 2).next_power_of_two();
     let length = 32 - targets.ilog2();
     // Retries would only add load to an emulator that is already behind.
     let timing = "interval: 10ms, timeout: 10ms, late_after: 9ms, retries: off";
     let crowd = format!("{timing}, targets: [198.18.64.0/{length}]");
-    format!("{}  - {{name: crowd, {crowd}}}\n", fleet(&[HOST]))
+    format!("{}  - {{name: crowd, {crowd}}}\n", without_crowd())
 }
 
 fn until_engines(daemon: &Daemon<'_>, expected: [&str; 4]) {
@@ -55,7 +61,7 @@ fn engines_follow_the_rate_of_pings() {
     // Live frames do not work on this wire, whatever the kernel.
     set_driver(&net, false);
     let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
+    let daemon = Daemon::run(&net.monitor, &without_crowd());
     until_engines(&daemon, ["socket", "low-rate", "tc", "low-rate"]);
     daemon.until_logged("sockets: enough for this rate; pongs are received in the kernel, TC");
     daemon.reload(&with_crowd(20_000));
@@ -64,7 +70,7 @@ fn engines_follow_the_rate_of_pings() {
     daemon.reload(&with_crowd(200_000));
     until_engines(&daemon, ["af-xdp", "high-rate", "xdp-native", "high-rate"]);
     // Detaching XDP would reset the NIC again.
-    daemon.reload(&fleet(&[HOST]));
+    daemon.reload(&without_crowd());
     until_engines(&daemon, ["socket", "low-rate", "xdp-native", "high-rate"]);
     daemon.until_state(HOST, State::Up);
 }
