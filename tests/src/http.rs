@@ -8,8 +8,8 @@ use std::{
 
 use crate::net::Namespace;
 
-/// Nothing that a test asks for takes longer than this.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// Ends a request that hangs. Scrapes and reloads run at a low priority, so on a busy machine they can take many seconds.
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// An answer.
 #[derive(Debug)]
