@@ -157,6 +157,7 @@ fn verdict_combines_pings_and_beats() {
     let host = Host::start(&net.fleet, HOST);
     let daemon = Daemon::run(&net.monitor, &watched(&[HOST]));
     let service = Service::of(HOST, "web").start(&net.fleet);
+    until_up(&daemon, HOST, "web");
     // Whether the host answers, whether the service beats, and what that makes of the target.
     let steps = [
         (true, true, State::Up),
