@@ -41,8 +41,9 @@ pub enum TestPart {
 /// The package of the end-to-end tests.
 const E2E: &str = "heartprobe-tests";
 
-/// How many end-to-end tests nextest runs at once, whatever the number of cores: they mostly wait. More would only queue for two cores.
-const SIDE_BY_SIDE: &str = "8";
+/// How many end-to-end tests nextest runs at once, whatever the number of cores: they mostly wait. More would delay the daemons
+/// under test on two cores.
+const SIDE_BY_SIDE: &str = "6";
 
 /// The files of tests that hold for every engine. Their small fleets get sockets, and they run again with each engine for raw frames.
 const OF_ALL_ENGINES: [&str; 8] = [
