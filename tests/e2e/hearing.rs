@@ -60,12 +60,12 @@ fn figures(scrape: &Scrape) -> [Option<u64>; 3] {
         .map(|figure| scrape.service(figure, HOST, "web"))
 }
 
-/// Waits until beats, lost ones and restarts are these.
+/// Waits until beats, lost ones and restarts are these, and returns the next scrape: one that was under way while the beats arrived
+/// can have older counts of their fates.
 fn until_figures(daemon: &Daemon<'_>, beats: u64, lost: u64, restarts: u64) -> Scrape {
     let expected = [beats, lost, restarts].map(Some);
     let seen = poll(after(4), || {
-        let scrape = daemon.scrape();
-        (figures(&scrape) == expected).then_some(scrape)
+        (figures(&daemon.scrape()) == expected).then(|| daemon.scrape())
     });
     seen.unwrap_or_else(|| {
         let now = figures(&daemon.scrape());
