@@ -320,7 +320,9 @@ fn unpinged_targets_are_judged_by_their_beats() {
     let [nginx, cron] = ["nginx", "cron"].map(|name| start("web-1", name));
     let _others = ["nginx", "cron"].map(|name| start("web-2", name));
     for host in ["web-1", "web-2"] {
-        daemon.until_state(host, State::Up);
+        for service in ["nginx", "cron"] {
+            until_up(&daemon, host, service);
+        }
     }
     let last = nginx.stop();
     let scrape = until_session_ends(&daemon, "web-1", State::Zombie, last);
