@@ -60,17 +60,11 @@ fn figures(scrape: &Scrape) -> [Option<u64>; 3] {
         .map(|figure| scrape.service(figure, HOST, "web"))
 }
 
-/// Waits until beats, lost ones and restarts are these, and returns the next scrape: one that was under way while the beats arrived
-/// can have older counts of their fates.
+/// Waits until beats, lost ones and restarts are these.
 fn until_figures(daemon: &Daemon<'_>, beats: u64, lost: u64, restarts: u64) -> Scrape {
     let expected = [beats, lost, restarts].map(Some);
-    let seen = poll(after(4), || {
-        (figures(&daemon.scrape()) == expected).then(|| daemon.scrape())
-    });
-    seen.unwrap_or_else(|| {
-        let now = figures(&daemon.scrape());
-        panic!("{now:?} in place of {expected:?}\n{}", daemon.log())
-    })
+    let what = format!("{beats} beats, {lost} lost, {restarts} restarts");
+    daemon.until(&what, after(4), |scrape| figures(scrape) == expected)
 }
 
 fn until_fate(daemon: &Daemon<'_>, fate: &str, count: u64) -> Scrape {

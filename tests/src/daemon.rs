@@ -290,19 +290,24 @@ impl<'net> Daemon<'net> {
     }
 
     /// Waits until its metrics satisfy `condition`, and returns them; panics with all that is known otherwise.
+    ///
+    /// A scrape is no snapshot: the first one that shows a change can have older values of other series. So this returns the next
+    /// scrape, unless the condition no longer holds in it.
     pub fn until(
         &self,
         what: &str,
         within: Duration,
         condition: impl Fn(&Scrape) -> bool,
     ) -> Scrape {
-        poll(within, || Some(self.scrape()).filter(&condition)).unwrap_or_else(|| {
+        let matching = || Some(self.scrape()).filter(&condition);
+        let first = poll(within, matching).unwrap_or_else(|| {
             panic!(
                 "not within {within:?}: {what}\n{}\n{}",
                 self.picture(),
                 self.log()
             )
-        })
+        });
+        matching().unwrap_or(first)
     }
 
     /// Waits until a target is in this state, no longer than the policy and some slack allow.
