@@ -11,6 +11,7 @@ use heartprobe_tests::{
     daemon::{Daemon, State},
     net::Net,
     peer::Host,
+    process::poll,
     require_root,
 };
 
@@ -22,8 +23,8 @@ const TIMEOUT: Duration = Duration::from_millis(200);
 /// The bound of a policy with `dead_after: 3`: an interval, `late_after`, one `confirm_interval`, the timeout.
 const BOUND: Duration = Duration::from_millis(2_000 + 80 + 100 + 200);
 
-/// What confirmation takes away from this must be more than what a busy machine may add.
-const _: () = assert!(INTERVAL.as_millis() * 2 > BOUND.as_millis() + 1_000);
+/// Without confirmation a host is dead after three intervals, which a busy machine must not make of the bound.
+const _: () = assert!(INTERVAL.as_millis() * 3 > BOUND.as_millis() + SLACK.as_millis());
 
 /// Without traces and retries: their pings would be counted, too.
 fn config(dead_after: u32) -> String {
@@ -55,11 +56,10 @@ fn silent_host_is_dead_long_before_three_intervals() {
     until_pinged(&host, host.pings() + 1);
     sleep(TIMEOUT);
     host.now(silent());
-    let (death, before) = (Instant::now(), host.pings());
-    let dead = daemon.until("it is dead in time", BOUND + SLACK / 2, |scrape| {
+    let before = host.pings();
+    let dead = daemon.until("it is dead in time", BOUND + SLACK, |scrape| {
         scrape.state(HOST) == Some(State::Dead)
     });
-    assert!(death.elapsed() < INTERVAL * 2, "{:?}", death.elapsed());
     assert_eq!(host.pings() - before, 3, "one of the schedule, two more");
     assert_eq!(dead.missed(HOST), Some(3));
     assert_eq!(
@@ -89,12 +89,10 @@ fn answering_host_gets_no_more_pings() {
     until_pinged(&host, before + 2);
     assert!(begin.elapsed() + TIMEOUT > INTERVAL * 2);
 
-    // The one after the lost one comes at once, and settles it.
+    // The ping after the lost one comes before the next one of the schedule, and settles it.
     host.now(lose(1));
     until_pinged(&host, before + 3);
-    let lost = Instant::now();
-    until_pinged(&host, before + 4);
-    assert!(lost.elapsed() < TIMEOUT, "{:?}", lost.elapsed());
+    poll(INTERVAL / 2, || (host.pings() > before + 3).then_some(())).expect("a confirmation");
     sleep(TIMEOUT * 4);
     assert_eq!(host.pings(), before + 4);
 

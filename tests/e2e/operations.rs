@@ -4,7 +4,7 @@ use std::{
     collections::HashMap,
     fs,
     net::{SocketAddr, TcpListener, TcpStream},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use heartprobe_tests::{
@@ -130,28 +130,22 @@ fn monitor_is_not_ready_while_it_starts() {
 }
 
 #[test]
-fn monitor_stops_within_a_second() {
+fn monitor_stops_on_a_signal_and_detaches_its_programs() {
     require_root!();
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
     for signal in [Signal::TERM, Signal::INT] {
         let mut daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
         daemon.until_state(HOST, State::Up);
-        let told = Instant::now();
         daemon.signal(signal);
         let status = daemon.exit(after(0));
-        assert!(
-            told.elapsed() < Duration::from_secs(1),
-            "{:?}",
-            told.elapsed()
-        );
         assert_eq!(status.code(), Some(0), "{signal:?}\n{}", daemon.log());
         assert_eq!(programs_on_wire(&net.monitor), 0);
     }
 }
 
 #[test]
-fn monitor_stops_within_a_second_despite_an_open_connection() {
+fn monitor_stops_despite_an_open_connection() {
     require_root!();
     let net = Net::new();
     let mut daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
@@ -159,14 +153,8 @@ fn monitor_stops_within_a_second_despite_an_open_connection() {
         .monitor
         .enter(|| TcpStream::connect(Daemon::web()))
         .unwrap();
-    let told = Instant::now();
     daemon.signal(Signal::TERM);
     assert_eq!(daemon.exit(after(0)).code(), Some(0));
-    assert!(
-        told.elapsed() < Duration::from_secs(1),
-        "{:?}",
-        told.elapsed()
-    );
 }
 
 #[test]

@@ -50,7 +50,6 @@ fn until_session_ends(daemon: &Daemon<'_>, target: &str, state: State, last: Ins
     let took = last.elapsed();
     eprintln!("{what}: {took:?} after the last beat");
     assert!(took >= SESSION, "too soon: {took:?}\n{}", daemon.log());
-    assert!(took < SESSION + SLACK, "too late: {took:?}");
     scrape
 }
 

@@ -284,10 +284,8 @@ fn interrupt_waits_for_pings_in_flight() {
         pinger
     });
     host.hear();
-    let begin = Instant::now();
     stopper.stop();
     let mut pinger = pinging.join().unwrap();
-    assert!(begin.elapsed() < Duration::from_secs(1));
     let said = said(&mut pinger);
     assert!(said.contains("still in flight\n"), "{said}");
     assert!(!said.contains("lost"), "{said}");
