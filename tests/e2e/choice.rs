@@ -158,8 +158,7 @@ fn kernel_engine_sends_icmp() {
 /// The daemon does not start with this configuration, and says why.
 fn is_refused(mut daemon: Daemon<'_>, why: &str) {
     // An emulated machine verifies eBPF programs for some seconds.
-    let patience = Duration::from_secs(30);
-    assert_eq!(daemon.exit(patience).code(), Some(1), "{}", daemon.log());
+    assert_eq!(daemon.exit(UNDER_LOAD).code(), Some(1), "{}", daemon.log());
     daemon.logged_once(why);
 }
 
