@@ -54,18 +54,28 @@ fn five_monitors_notice_failures_and_returns() {
     let cluster = Cluster::new(5);
     let mut monitors: Vec<_> = (0..5).map(|number| cluster.start(number)).collect();
     until_all_live(&monitors);
+    for monitor in &monitors[..4] {
+        monitor.until_logged("monitor mon-4 is connected");
+    }
 
     monitors[4].signal(Signal::KILL);
     monitors[3].signal(Signal::STOP);
     for monitor in &monitors[..3] {
         until_members(monitor, "silent", 2);
+        monitor.until_logged("monitor mon-4 is disconnected");
     }
     monitors[3].signal(Signal::CONT);
     monitors[4] = cluster.start(4);
     until_all_live(&monitors);
 
-    let silent = |monitor: &Daemon<'_>| monitor.lines_with("mon-4 is not heard").len();
-    let before: Vec<_> = monitors[..4].iter().map(silent).collect();
+    // Only the end of a stream is logged, so each monitor needs one from the new process.
+    for monitor in &monitors[..4] {
+        monitor.until("mon-4 is connected again", after(8) + SILENCE, |_| {
+            monitor.lines_with("monitor mon-4 is connected").len() >= 2
+        });
+    }
+    let warnings = |monitor: &Daemon<'_>| monitor.lines_with("mon-4 is disconnected").len();
+    let before: Vec<_> = monitors[..4].iter().map(warnings).collect();
     let mut last = monitors.pop().expect("there are five");
     last.signal(Signal::TERM);
     assert!(last.exit(after(8)).success());
@@ -79,7 +89,7 @@ fn five_monitors_notice_failures_and_returns() {
         });
         monitor.until_logged("monitor mon-4 has been stopped");
     }
-    let after: Vec<_> = monitors.iter().map(silent).collect();
+    let after: Vec<_> = monitors.iter().map(warnings).collect();
     assert_eq!(before, after, "nobody is warned");
     let back = cluster.start(4);
     monitors.push(back);

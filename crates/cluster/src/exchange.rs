@@ -4,7 +4,7 @@
 use std::{
     collections::VecDeque,
     convert::Infallible,
-    mem,
+    io, mem,
     net::TcpListener,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -51,6 +51,8 @@ use super::{
 const BEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Between two attempts to connect.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// How long after the end of a monitor's stream its goodbye may arrive, which travels by gossip.
+const GOODBYE_DELAY: Duration = Duration::from_secs(1);
 /// Ballots that may wait for their receiver. Beyond that the streams wait, and their senders keep only the newest votes.
 const WAITING: usize = 64;
 /// Connections that may be greeting. With more the oldest is closed, so a silent client keeps no monitor out.
@@ -240,6 +242,13 @@ impl VoteExchange {
             .send_modify(|members| update(&mut Arc::make_mut(members)[member]));
     }
 
+    /// Tells whether a monitor whose stream has just ended was stopped by its operator.
+    async fn says_goodbye(&self, member: usize) -> bool {
+        let mut members = self.members.subscribe();
+        let left = members.wait_for(|members| members[member].has_left());
+        timeout(GOODBYE_DELAY, left).await.is_ok()
+    }
+
     fn reporter(&self) -> Reporter {
         Reporter::new(
             self.membership.clone(),
@@ -257,13 +266,15 @@ impl VoteExchange {
             let Err(error) = self.stream_votes(to, &mut has_connected).await;
             self.broadcast().disconnect(to);
             let reason = format!("{error:#}");
-            // The end of a stream is followed by what keeps the next one from being opened.
+            let backoff = sleep(RETRY_INTERVAL);
             let has_left = self.members.borrow()[to].has_left();
+            let has_left = has_left || (has_connected && self.says_goodbye(to).await);
+            // The end of a stream is followed by what keeps the next one from being opened.
             if !has_left && (has_connected || reason != reported) {
                 tracing::warn!("cannot send to monitor {name}: {reason}");
                 reported = reason;
             }
-            sleep(RETRY_INTERVAL).await;
+            backoff.await;
         }
     }
 
@@ -417,9 +428,11 @@ impl VoteExchange {
             self.orders.set_heard(from, Moment(0));
             (self.on_message)(PeerMessage::Silence(from));
             let name = &members[from].name;
-            if self.members.borrow()[from].has_left() {
+            let Err(ref error) = ended;
+            let has_left = self.members.borrow()[from].has_left();
+            if has_left || (error.is::<io::Error>() && self.says_goodbye(from).await) {
                 tracing::info!("monitor {name} has been stopped");
-            } else if let Err(error) = &ended {
+            } else if is_last() {
                 tracing::warn!("monitor {name} is disconnected: {error:#}");
             }
         }
