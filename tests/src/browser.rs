@@ -109,12 +109,19 @@ impl<'net> Browser<'net> {
     /// Waits until an expression is true on the page; panics with the page's text and errors otherwise.
     pub fn until(&self, expression: &str) {
         let script = format!("return Boolean({expression})");
-        let is_true = || (self.run(&script) == true).then_some(());
+        let path = format!("{}/execute/sync", self.session);
+        let body = json!({"script": script, "args": []});
+        let mut last = Ok(Value::Null);
+        // An expression about an element that is not there yet throws.
+        let is_true = || {
+            last = self.ask("POST", &path, &body);
+            (last == Ok(Value::Bool(true))).then_some(())
+        };
         poll(PATIENCE, is_true).unwrap_or_else(|| {
             let page = self.run("return `${location}\\n${document.body.innerText}`");
             let errors = self.log("browser").join("\n");
             panic!(
-                "not true on the page: {expression}\n{}\n{errors}",
+                "not true on the page: {expression}: {last:?}\n{}\n{errors}",
                 text(&page)
             )
         });
@@ -154,8 +161,9 @@ impl<'net> Browser<'net> {
         entries.map(|entry| text(&entry["message"])).collect()
     }
 
-    /// Returns the path of a command for an element.
+    /// Waits for an element, and returns the path of a command for it. The parts of a view arrive one after the other.
     fn element(&self, selector: &str, command: &str) -> String {
+        self.until(&format!("document.querySelector({})", json!(selector)));
         let wanted = json!({"using": "css selector", "value": selector});
         let found = self.command("/element", &wanted);
         let id = found.as_object().and_then(|found| found.values().next());
