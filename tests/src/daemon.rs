@@ -291,8 +291,8 @@ impl<'net> Daemon<'net> {
 
     /// Waits until its metrics satisfy `condition`, and returns them; panics with all that is known otherwise.
     ///
-    /// A scrape is no snapshot: the first one that shows a change can have older values of other series. So this returns the next
-    /// scrape, unless the condition no longer holds in it.
+    /// A scrape is not atomic: when one series shows a change, others can still have older values. This function therefore returns
+    /// the next scrape, unless the condition no longer holds in it.
     pub fn until(
         &self,
         what: &str,
