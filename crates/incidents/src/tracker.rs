@@ -33,7 +33,7 @@ const LONGEST_STEP: u64 = 5_000;
 /// How much longer than the leader a follower waits before it opens an incident, ms.
 const FOLLOWER_DELAY: u64 = 2_000;
 
-/// How long a monitor that could not judge listens to the others before it opens an incident, ms.
+/// How long a monitor that was paused or could not judge listens to the others before it opens an incident, ms.
 const CATCH_UP: u64 = 3_000;
 
 /// Of two incidents for one outage that opened within this time, the first stays, ms. Otherwise the older one is left over from
@@ -96,7 +96,7 @@ pub struct Tracker {
     clock: u64,
     /// The last step, if the monitor could judge then.
     last: Option<Moment>,
-    /// The clock when it last could not.
+    /// The clock when it last could not, or was paused.
     interrupted: u64,
 }
 
@@ -181,8 +181,7 @@ impl Tracker {
             return Changes::default();
         }
         if let Some(last) = self.last.replace(step.now) {
-            self.clock +=
-                ((step.now.0 / 1_000_000).saturating_sub(last.0 / 1_000_000)).min(LONGEST_STEP);
+            self.advance((step.now.0 / 1_000_000).saturating_sub(last.0 / 1_000_000));
         }
         if !Arc::ptr_eq(&self.fleet, step.view.fleet()) {
             self.fleet = step.view.fleet().clone();
@@ -253,11 +252,26 @@ impl Tracker {
         changes
     }
 
+    /// Advances the clock by the time since the last step, ms.
+    fn advance(&mut self, elapsed: u64) {
+        // A pause uses up a follower's wait before it has heard the leader. Slow steps must not extend the catch-up for ever.
+        let was_paused = elapsed > FOLLOWER_DELAY && !self.is_catching_up();
+        self.clock += elapsed.min(LONGEST_STEP);
+        if was_paused {
+            self.interrupted = self.clock;
+        }
+    }
+
+    /// Returns whether other monitors may have incidents that this one has not heard of yet.
+    const fn is_catching_up(&self) -> bool {
+        self.clock - self.interrupted < CATCH_UP
+    }
+
     /// Returns how much longer than usual new symptoms wait, ms; `None`: no incident is opened yet.
     fn delay(&self, role: Role) -> Option<u64> {
         match role {
             Role::Alone => Some(0),
-            _ if self.clock - self.interrupted < CATCH_UP => None,
+            _ if self.is_catching_up() => None,
             Role::Leader => Some(0),
             Role::Follower | Role::Unable => Some(FOLLOWER_DELAY),
         }

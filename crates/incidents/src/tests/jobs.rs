@@ -126,3 +126,41 @@ fn monitors_that_both_opened_an_incident_keep_the_first() {
     assert_eq!(step(&mut one, 10, Role::Leader, fault, &second), first);
     assert_eq!(step(&mut other, 10, Role::Follower, fault, &first), first);
 }
+
+#[test]
+fn resumed_follower_adopts_the_incident_that_opened_during_its_pause() {
+    let (mut leader, mut follower, fault) = (tracker(), tracker(), Some(("failed", false)));
+    for second in 1..=10 {
+        let fault = fault.filter(|_| second == 10);
+        step(&mut leader, second, Role::Leader, fault, &[]);
+        step(&mut follower, second, Role::Follower, fault, &[]);
+    }
+    let opened = leader.open();
+    assert_eq!(opened.len(), 1);
+    // It steps before its streams from the other monitors are open again.
+    for second in [20, 21] {
+        assert_eq!(step(&mut follower, second, Role::Follower, fault, &[]), []);
+    }
+    assert_eq!(
+        step(&mut follower, 22, Role::Follower, fault, &opened),
+        opened
+    );
+}
+
+#[test]
+fn leader_whose_steps_are_all_slow_still_opens_an_incident() {
+    let mut leader = tracker();
+    for second in [0, 4, 8, 12] {
+        step(&mut leader, second, Role::Leader, None, &[]);
+    }
+    for second in [16, 20] {
+        step(
+            &mut leader,
+            second,
+            Role::Leader,
+            Some(("failed", false)),
+            &[],
+        );
+    }
+    assert_eq!(leader.open().len(), 1);
+}
