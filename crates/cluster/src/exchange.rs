@@ -37,6 +37,7 @@ use super::{
     connect::{connect, listen},
     discovery::Discovery,
     fleet_digest::FleetDigest,
+    goodbye::was_stopped,
     incidents::{self, AnnouncedIncidents},
     jobs::{self, AnnouncedJobs},
     maintenance::{self, AnnouncedMaintenance},
@@ -51,8 +52,6 @@ use super::{
 const BEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Between two attempts to connect.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// How long after the end of a monitor's stream its goodbye may arrive, which travels by gossip.
-const GOODBYE_DELAY: Duration = Duration::from_secs(1);
 /// Ballots that may wait for their receiver. Beyond that the streams wait, and their senders keep only the newest votes.
 const WAITING: usize = 64;
 /// Connections that may be greeting. With more the oldest is closed, so a silent client keeps no monitor out.
@@ -242,13 +241,6 @@ impl VoteExchange {
             .send_modify(|members| update(&mut Arc::make_mut(members)[member]));
     }
 
-    /// Tells whether a monitor whose stream has just ended was stopped by its operator.
-    async fn says_goodbye(&self, member: usize) -> bool {
-        let mut members = self.members.subscribe();
-        let left = members.wait_for(|members| members[member].has_left());
-        timeout(GOODBYE_DELAY, left).await.is_ok()
-    }
-
     fn reporter(&self) -> Reporter {
         Reporter::new(
             self.membership.clone(),
@@ -267,8 +259,7 @@ impl VoteExchange {
             self.broadcast().disconnect(to);
             let reason = format!("{error:#}");
             let backoff = sleep(RETRY_INTERVAL);
-            let has_left = self.members.borrow()[to].has_left();
-            let has_left = has_left || (has_connected && self.says_goodbye(to).await);
+            let has_left = was_stopped(self.members.subscribe(), to, has_connected).await;
             // The end of a stream is followed by what keeps the next one from being opened.
             if !has_left && (has_connected || reason != reported) {
                 tracing::warn!("cannot send to monitor {name}: {reason}");
@@ -429,8 +420,7 @@ impl VoteExchange {
             (self.on_message)(PeerMessage::Silence(from));
             let name = &members[from].name;
             let Err(ref error) = ended;
-            let has_left = self.members.borrow()[from].has_left();
-            if has_left || (error.is::<io::Error>() && self.says_goodbye(from).await) {
+            if was_stopped(self.members.subscribe(), from, error.is::<io::Error>()).await {
                 tracing::info!("monitor {name} has been stopped");
             } else if is_last() {
                 tracing::warn!("monitor {name} is disconnected: {error:#}");

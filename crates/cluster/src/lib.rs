@@ -18,6 +18,7 @@ mod discovery;
 pub mod etcd;
 mod exchange;
 pub mod fleet_digest;
+mod goodbye;
 pub mod gossip;
 mod handover;
 mod incidents;
