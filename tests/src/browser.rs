@@ -103,18 +103,22 @@ impl<'net> Browser<'net> {
 
     /// Runs the body of a function on the page, and returns what it returns.
     pub fn run(&self, script: &str) -> Value {
-        self.command("/execute/sync", &json!({"script": script, "args": []}))
+        self.execute(script)
+            .unwrap_or_else(|error| panic!("{script}: {error}"))
+    }
+
+    fn execute(&self, script: &str) -> Result<Value, String> {
+        let path = format!("{}/execute/sync", self.session);
+        self.ask("POST", &path, &json!({"script": script, "args": []}))
     }
 
     /// Waits until an expression is true on the page; panics with the page's text and errors otherwise.
     pub fn until(&self, expression: &str) {
         let script = format!("return Boolean({expression})");
-        let path = format!("{}/execute/sync", self.session);
-        let body = json!({"script": script, "args": []});
         let mut last = Ok(Value::Null);
         // An expression about an element that is not there yet throws.
         let is_true = || {
-            last = self.ask("POST", &path, &body);
+            last = self.execute(&script);
             (last == Ok(Value::Bool(true))).then_some(())
         };
         poll(PATIENCE, is_true).unwrap_or_else(|| {
