@@ -40,9 +40,7 @@ fn cluster_changes_its_key_without_a_restart() {
             let reloads = monitor.lines_with("configuration reloaded").len();
             monitor.write("new-key", &"2".repeat(32));
             monitor.reload(&config.replace("current: cluster-key", keys));
-            monitor.until("it reloads", after(8), |_| {
-                monitor.lines_with("configuration reloaded").len() > reloads
-            });
+            monitor.until_logged_times("configuration reloaded", reloads + 1, after(8));
             for monitor in &monitors {
                 until_heard(monitor, 2);
                 monitor.holds(HOST, State::Dead, 1);

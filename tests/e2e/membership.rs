@@ -70,9 +70,7 @@ fn five_monitors_notice_failures_and_returns() {
 
     // Only the end of a stream is logged, so each monitor needs one from the new process.
     for monitor in &monitors[..4] {
-        monitor.until("mon-4 is connected again", after(8) + SILENCE, |_| {
-            monitor.lines_with("monitor mon-4 is connected").len() >= 2
-        });
+        monitor.until_logged_times("monitor mon-4 is connected", 2, after(8) + SILENCE);
     }
     let warnings = |monitor: &Daemon<'_>| monitor.lines_with("mon-4 is disconnected").len();
     let before: Vec<_> = monitors[..4].iter().map(warnings).collect();

@@ -339,8 +339,15 @@ impl<'net> Daemon<'net> {
 
     /// Waits until it has logged a line that contains this, and returns the line.
     pub fn until_logged(&self, text: &str) -> String {
-        let line = || self.lines_with(text).pop();
-        poll(after(4), line).unwrap_or_else(|| panic!("not logged: {text}\n{}", self.log()))
+        self.until_logged_times(text, 1, after(4))
+    }
+
+    /// Waits until it has logged at least `count` lines that contain this, and returns the last of them.
+    pub fn until_logged_times(&self, text: &str, count: usize, within: Duration) -> String {
+        let enough = |lines: &Vec<String>| lines.len() >= count;
+        let line = || Some(self.lines_with(text)).filter(enough)?.pop();
+        poll(within, line)
+            .unwrap_or_else(|| panic!("not logged {count} times: {text}\n{}", self.log()))
     }
 
     /// Waits until it has logged a line that contains this, and returns the line. Panics if there is more than one.
