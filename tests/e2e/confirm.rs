@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_millis(200);
 /// The bound of a policy with `dead_after: 3`: an interval, `late_after`, one `confirm_interval`, the timeout.
 const BOUND: Duration = Duration::from_millis(2_000 + 80 + 100 + 200);
 
-/// Without confirmation a host is dead after three intervals, which a busy machine must not make of the bound.
+/// Detection without confirmation takes three intervals. It must exceed the bound and its slack, or the tests prove nothing.
 const _: () = assert!(INTERVAL.as_millis() * 3 > BOUND.as_millis() + SLACK.as_millis());
 
 /// Without traces and retries: their pings would be counted, too.
