@@ -191,11 +191,20 @@ impl LossFinder {
             let Some(best) = best(&candidates) else {
                 break;
             };
+            let mut established: Vec<_> = candidates.iter().map(|one| one.domain).collect();
+            established.retain(|&domain| known.contains(&domains.all[domain].scope));
             // One scan of the fleet serves all candidates, and only a later one needs another.
             let members: &mut BTreeMap<_, _> = members.get_or_insert_default();
-            if !members.contains_key(&best) {
+            if !established
+                .iter()
+                .chain([&best])
+                .all(|domain| members.contains_key(domain))
+            {
                 *members = members_of(domains, &candidates);
             }
+            let mut evidence = members[&best].clone();
+            evidence.retain(|host| losing.contains_key(host) && !done.contains(host));
+            let best = narrower(domains, best, &evidence, &established).unwrap_or(best);
             for host in members.remove(&best).unwrap_or_default() {
                 if done.insert(host) {
                     remove(&mut tallies, host, losing.get(&host).copied().unwrap_or(0));
@@ -221,6 +230,22 @@ fn best(candidates: &[Candidate]) -> Option<Domain> {
             .max_by(|one, other| one.gain.total_cmp(&other.gain))?
             .domain,
     )
+}
+
+/// Returns a scope of the last search that is no larger than `wider` and has nearly all its `losing` hosts. Known scopes are scored
+/// against a higher baseline, so a site of one lossy rack and a healthy router would otherwise outscore the rack.
+fn narrower(
+    domains: &Domains,
+    wider: Domain,
+    losing: &[TargetIndex],
+    established: &[Domain],
+) -> Option<Domain> {
+    established.iter().copied().find(|&domain| {
+        let is_outside = |host: &&TargetIndex| domains.of(**host).all(|own| own != domain);
+        let mut outside = losing.iter().filter(is_outside);
+        domains.all[domain].size <= domains.all[wider].size
+            && outside.nth(LEAST_HOSTS as usize - 1).is_none()
+    })
 }
 
 fn members_of(domains: &Domains, candidates: &[Candidate]) -> BTreeMap<Domain, Vec<TargetIndex>> {

@@ -257,6 +257,38 @@ fn each_cause_has_its_own_scope() {
     }
 }
 
+/// Returns the seeds for which the loss of a rack spreads to the only other host of its row, such as a router, which loses `pings`.
+fn seeds_that_blame_the_neighbour(pings: u64) -> Vec<u64> {
+    let domains = Domains::new(&fleet(2 * ROW * RACK, false), |_| None);
+    let neighbour = TargetIndex(RACK);
+    let excluded: Vec<_> = (RACK + 1..2 * ROW * RACK).map(TargetIndex).collect();
+    let is_blamed = |&seed: &u64| {
+        let (mut random, mut finder) = (SmallRng::seed_from_u64(seed), LossFinder::default());
+        let mut hosts: Vec<_> = rack(0).map(|host| (TargetIndex(host), 0)).collect();
+        let mut is_known = false;
+        (0..40).any(|_| {
+            for (_, pings) in &mut hosts {
+                *pings = *pings << 1 | u64::from(random.random_bool(0.3));
+            }
+            let mut losing = hosts.clone();
+            losing.push((neighbour, if is_known { pings } else { 0 }));
+            losing.retain(|&(_, pings)| has_recent_loss(pings));
+            let found = finder.find(&domains, &losing, &excluded, 2);
+            let was_known = std::mem::replace(&mut is_known, found.len() == RACK as usize);
+            was_known && found.contains(&neighbour)
+        })
+    };
+    (0..50).filter(is_blamed).collect()
+}
+
+#[test]
+fn lossy_rack_does_not_grow_into_a_scope_with_one_more_host() {
+    assert_eq!(
+        [0, 0b1, 0b10_0001].map(seeds_that_blame_the_neighbour),
+        [[0; 0]; 3]
+    );
+}
+
 #[test]
 fn few_bad_hosts_do_not_make_their_rack_lossy() {
     let mut run = Run::new(1);
