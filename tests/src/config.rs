@@ -6,10 +6,20 @@ use std::{env, time::Duration};
 pub const INTERVAL: Duration = Duration::from_millis(250);
 /// After which a ping is missed.
 pub const TIMEOUT: Duration = Duration::from_millis(200);
+/// After which a pong is late.
+const LATE_AFTER: Duration = Duration::from_millis(80);
 /// A pong between `late_after` and the timeout.
 pub const LATE: Duration = Duration::from_millis(130);
 /// What a busy machine may add to any bound.
 pub const SLACK: Duration = Duration::from_secs(2);
+
+/// The variable with a factor for the times of [`fleet`] and [`after`], which emulated machines set.
+const SLOWDOWN: &str = "HEARTPROBE_TEST_SLOWDOWN";
+
+fn stretched(time: Duration) -> Duration {
+    let factor = env::var(SLOWDOWN).map_or(Ok(1), |factor| factor.parse::<u32>());
+    time * factor.unwrap_or_else(|error| panic!("{SLOWDOWN}: {error}"))
+}
 
 /// Returns a configuration with one group, called `test`, of these targets.
 pub fn fleet(targets: &[&str]) -> String {
@@ -17,8 +27,10 @@ pub fn fleet(targets: &[&str]) -> String {
         .iter()
         .map(|target| format!("\"{target}\""))
         .collect();
+    let [interval, timeout, late_after] =
+        [INTERVAL, TIMEOUT, LATE_AFTER].map(|time| stretched(time).as_millis());
     format!(
-        "defaults: {{interval: 250ms, timeout: 200ms, late_after: 80ms}}\n\
+        "defaults: {{interval: {interval}ms, timeout: {timeout}ms, late_after: {late_after}ms}}\n\
          groups:\n\
          \x20 - name: test\n\
          \x20   targets: [{}]\n",
@@ -28,7 +40,7 @@ pub fn fleet(targets: &[&str]) -> String {
 
 /// Returns the policy's bound: the time in which `pings` pings are sent and judged, and some slack.
 pub fn after(pings: u32) -> Duration {
-    INTERVAL * pings + TIMEOUT + SLACK
+    stretched(INTERVAL * pings + TIMEOUT) + SLACK
 }
 
 /// The variable with the engine for tests that do not ask for one. Without it, their small fleets get sockets.

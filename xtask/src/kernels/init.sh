@@ -3,6 +3,8 @@
 
 /bin/busybox --install -s /bin
 export PATH=/sbin:/bin HOME=/tmp CI=true HEARTPROBE_BIN=/bin/heartprobe NO_COLOR=1
+# The emulator runs its two CPUs in turns of 100 ms, so a reply can take longer than the tests' usual `late_after`.
+export HEARTPROBE_TEST_SLOWDOWN=4
 
 mount -t proc proc /proc
 mount -t sysfs sysfs /sys
