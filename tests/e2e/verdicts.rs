@@ -60,11 +60,10 @@ fn every_pong_is_counted_once_and_timed() {
     // The last ones may not be judged yet.
     let pongs = scrape.pongs(HOST).map(|pongs| pongs.saturating_sub(2));
     assert!(of_target(&scrape) >= pongs, "{pongs:?}");
-    let (sent, answered) = (scrape.pings(HOST), scrape.pongs(HOST));
-    assert!(
-        sent == answered || sent == answered.map(|pongs| pongs + 1),
-        "{sent:?} {answered:?}"
-    );
+    // A scrape can fall between a ping and its pong, but a miscounted pong would keep the counters apart for good.
+    daemon.until("as many pongs as pings", after(2), |scrape| {
+        scrape.pings(HOST) >= Some(10) && scrape.pings(HOST) == scrape.pongs(HOST)
+    });
     assert!(host.pings() >= 10);
     let timed = scrape.count("heartprobe_rtt_seconds_count", &[("group", "test")]);
     assert!(
@@ -102,7 +101,7 @@ fn dead_host_is_critical_first_and_recovers() {
 
     host.now(silent());
     let death = Instant::now();
-    let within = (INTERVAL * 3 + TIMEOUT + Duration::from_secs(1)).saturating_sub(death.elapsed());
+    let within = INTERVAL * 3 + TIMEOUT + Duration::from_secs(1);
     daemon.until("it is dead in the policy's time", within, |scrape| {
         scrape.state(HOST) == Some(State::Dead)
     });
@@ -207,6 +206,7 @@ fn single_lost_pong_changes_nothing() {
     });
     let scrape = daemon.holds(HOST, State::Up, 4);
     assert_eq!(scrape.changes(), before.changes());
+    assert_eq!(scrape.count("heartprobe_pings_missed_total", &[]), Some(1));
 }
 
 #[test]
