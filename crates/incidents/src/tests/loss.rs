@@ -265,8 +265,8 @@ fn seeds_that_blame_the_neighbour(pings: u64) -> Vec<u64> {
     let is_blamed = |&seed: &u64| {
         let (mut random, mut finder) = (SmallRng::seed_from_u64(seed), LossFinder::default());
         let mut hosts: Vec<_> = rack(0).map(|host| (TargetIndex(host), 0)).collect();
-        let mut is_known = false;
-        (0..40).any(|_| {
+        let (mut is_known, mut was_found) = (false, false);
+        let is_blamed = (0..40).any(|_| {
             for (_, pings) in &mut hosts {
                 *pings = *pings << 1 | u64::from(random.random_bool(0.3));
             }
@@ -275,8 +275,11 @@ fn seeds_that_blame_the_neighbour(pings: u64) -> Vec<u64> {
             losing.retain(|&(_, pings)| has_recent_loss(pings));
             let found = finder.find(&domains, &losing, &excluded, 2);
             let was_known = std::mem::replace(&mut is_known, found.len() == RACK as usize);
+            was_found |= was_known;
             was_known && found.contains(&neighbour)
-        })
+        });
+        assert!(was_found, "the rack is not found with seed {seed}");
+        is_blamed
     };
     (0..50).filter(is_blamed).collect()
 }
