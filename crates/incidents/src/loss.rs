@@ -182,30 +182,21 @@ impl LossFinder {
                 .candidate(domain, threshold, threshold / 3.0)
                 .filter(|found| found.gain > penalty)
         };
-        let mut members = None;
+        let mut choice = ScopeChoice {
+            domains,
+            known: &known,
+            members: BTreeMap::new(),
+        };
         let mut found = Vec::new();
         let losing: BTreeMap<_, _> = losing.iter().copied().collect();
         let mut done: BTreeSet<_> = excluded.iter().copied().collect();
         for _ in 0..MOST_SCOPES {
             let candidates: Vec<_> = tallies.iter().filter_map(candidate).collect();
-            let Some(best) = best(&candidates) else {
+            let is_losing = |host| losing.contains_key(&host) && !done.contains(&host);
+            let Some((best, hosts)) = choice.take(&candidates, is_losing) else {
                 break;
             };
-            let mut established: Vec<_> = candidates.iter().map(|one| one.domain).collect();
-            established.retain(|&domain| known.contains(&domains.all[domain].scope));
-            // One scan of the fleet serves all candidates, and only a later one needs another.
-            let members: &mut BTreeMap<_, _> = members.get_or_insert_default();
-            if !established
-                .iter()
-                .chain([&best])
-                .all(|domain| members.contains_key(domain))
-            {
-                *members = members_of(domains, &candidates);
-            }
-            let mut evidence = members[&best].clone();
-            evidence.retain(|host| losing.contains_key(host) && !done.contains(host));
-            let best = narrower(domains, best, &evidence, &established).unwrap_or(best);
-            for host in members.remove(&best).unwrap_or_default() {
+            for host in hosts {
                 if done.insert(host) {
                     remove(&mut tallies, host, losing.get(&host).copied().unwrap_or(0));
                     found.push(host);
@@ -232,20 +223,53 @@ fn best(candidates: &[Candidate]) -> Option<Domain> {
     )
 }
 
-/// Returns a scope of the last search that is no larger than `wider` and has nearly all its `losing` hosts. Known scopes are scored
-/// against a higher baseline, so a site of one lossy rack and a healthy router would otherwise outscore the rack.
-fn narrower(
-    domains: &Domains,
-    wider: Domain,
-    losing: &[TargetIndex],
-    established: &[Domain],
-) -> Option<Domain> {
-    established.iter().copied().find(|&domain| {
-        let is_outside = |host: &&TargetIndex| domains.of(**host).all(|own| own != domain);
-        let mut outside = losing.iter().filter(is_outside);
-        domains.all[domain].size <= domains.all[wider].size
-            && outside.nth(LEAST_HOSTS as usize - 1).is_none()
-    })
+/// Chooses the scopes of one search from its candidates.
+struct ScopeChoice<'a> {
+    domains: &'a Domains,
+    /// The scopes of the last search.
+    known: &'a HashSet<IncidentScope>,
+    members: BTreeMap<Domain, Vec<TargetIndex>>,
+}
+
+impl ScopeChoice<'_> {
+    /// Returns the candidate that explains the loss best, and its hosts.
+    fn take(
+        &mut self,
+        candidates: &[Candidate],
+        is_losing: impl Fn(TargetIndex) -> bool,
+    ) -> Option<(Domain, Vec<TargetIndex>)> {
+        let best = best(candidates)?;
+        self.scan_for(best, candidates);
+        let chosen = self.narrower(best, candidates, is_losing).unwrap_or(best);
+        self.scan_for(chosen, candidates);
+        Some((chosen, self.members.remove(&chosen)?))
+    }
+
+    /// One scan of the fleet serves all candidates, and only a later one needs another.
+    fn scan_for(&mut self, domain: Domain, candidates: &[Candidate]) {
+        if !self.members.contains_key(&domain) {
+            self.members = members_of(self.domains, candidates);
+        }
+    }
+
+    /// Returns a known scope that is no larger than `wider` and has nearly all its losing hosts. Known scopes are scored against a
+    /// higher baseline, so a site of one lossy rack and a healthy router would otherwise outscore the rack.
+    fn narrower(
+        &self,
+        wider: Domain,
+        candidates: &[Candidate],
+        is_losing: impl Fn(TargetIndex) -> bool,
+    ) -> Option<Domain> {
+        let domains = self.domains;
+        candidates.iter().map(|one| one.domain).find(|&domain| {
+            let is_outside = |host| domains.of(host).all(|own| own != domain);
+            let members = self.members[&wider].iter();
+            let mut outside = members.filter(|&&host| is_losing(host) && is_outside(host));
+            self.known.contains(&domains.all[domain].scope)
+                && domains.all[domain].size <= domains.all[wider].size
+                && outside.nth(LEAST_HOSTS as usize - 1).is_none()
+        })
+    }
 }
 
 fn members_of(domains: &Domains, candidates: &[Candidate]) -> BTreeMap<Domain, Vec<TargetIndex>> {
