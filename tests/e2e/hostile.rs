@@ -54,7 +54,7 @@ fn changes_nothing(hostile: Hostile, fate: &str) {
         daemon.until_state(HOST, State::Dead);
         let dead = daemon.holds(HOST, State::Dead, 3);
         assert!(dead.fate(fate) > counted.fate(fate));
-        assert_eq!(dead.changes_to("up"), 1, "never raised from the dead");
+        assert_eq!(dead.changes_to("up"), 1, "up again: {}", daemon.log());
     }
 }
 
@@ -158,7 +158,8 @@ fn pong_of_another_epoch_is_stale() {
 #[test]
 fn pong_of_an_unsent_ping_is_stale() {
     require_root!();
-    changes_nothing(|| signed_lie(|pong| pong.seq += 1), "stale");
+    // Not the very next number: a retry may have been sent with it before this pong arrives.
+    changes_nothing(|| signed_lie(|pong| pong.seq += 1_000), "stale");
 }
 
 #[test]
