@@ -155,6 +155,22 @@ impl VoteCount {
         }
     }
 
+    /// Returns the verdict on a target whose verdict was `before`.
+    ///
+    /// Monitors count their last miss at different times. If one that voted `dead` drops out meanwhile, that is no sign of life,
+    /// and `critical` would resolve the alert for a moment.
+    pub fn verdict_after(self, before: State, rules: VotingRules) -> State {
+        let dead = self.of(&[State::Dead]);
+        let missing = rules.observers.saturating_sub(self.judged());
+        let needed = rules.quorum.size(rules.observers.max(self.judged()));
+        let stays_dead =
+            before == State::Dead && !self.is_alive() && dead > 0 && dead + missing >= needed;
+        match self.verdict(rules) {
+            State::Critical if stays_dead => State::Dead,
+            verdict => verdict,
+        }
+    }
+
     /// Returns whether a service has failed by its own report: as many monitors have heard that last as have heard a good beat
     /// last. Usually all have heard the same: they tell each other the [newest beat](heartprobe_core::heard_beat). Where nobody can
     /// tell which one that is, most monitors have heard it.

@@ -122,6 +122,36 @@ fn verdicts_match_the_documented_table() {
 }
 
 #[test]
+fn lost_vote_does_not_end_a_death() {
+    let [up, critical, dead, unknown] =
+        [State::Up, State::Critical, State::Dead, State::Unknown].map(Some);
+    for (of, expected) in [
+        ([dead, critical, None], State::Dead),
+        ([dead, critical, unknown], State::Dead),
+        // Without the lost vote there would be no quorum either.
+        ([dead, critical, critical], State::Critical),
+        ([critical, critical, None], State::Critical),
+        ([dead, up, None], State::Up),
+        ([dead, None, None], State::Unknown),
+    ] {
+        let opinions = opinions(of);
+        assert_eq!(
+            opinions.verdict_after(State::Dead, RULES),
+            expected,
+            "{of:?}"
+        );
+        let first = opinions.verdict_after(State::Critical, RULES);
+        assert_eq!(first, opinions.verdict(RULES), "{of:?}");
+    }
+    let witnessed = Some(HeldState {
+        state: State::Critical,
+        is_alive: true,
+    });
+    let opinions = held([Some(State::Dead.into()), witnessed, None]);
+    assert_eq!(opinions.verdict_after(State::Dead, RULES), State::Critical);
+}
+
+#[test]
 fn undecided_death_has_a_reason() {
     let [dead, unknown] = [State::Dead, State::Unknown].map(Some);
     for (of, why) in [

@@ -239,22 +239,28 @@ impl ClusterVerdicts {
     }
 
     /// Returns the verdict of the cluster on a target or a service at `now`, why, and whether some monitors reach it and others
-    /// do not.
-    pub fn verdict(&mut self, number: u32, now: Moment) -> (State, Cause, bool) {
+    /// do not. Its verdict was `before`.
+    pub fn verdict(&mut self, number: u32, before: State, now: Moment) -> (State, Cause, bool) {
         let Some(opinions) = self.agreement.opinions(number, now) else {
             return (State::Pending, Cause::NoResult, false);
         };
         let own = self.agreement.own_opinion(number);
         let own_cause = || self.causes.get(&number).cloned();
         let is_service = number as usize >= self.first_service;
-        let (state, cause) = self.conclude(opinions, is_service, own, own_cause);
+        let (state, cause) = self.conclude(opinions, is_service, before, own, own_cause);
         (state, cause, !is_service && opinions.differ())
     }
 
     /// Returns the verdict of the cluster at `now` on something that only other monitors observe, by its key, and why.
-    pub fn verdict_elsewhere(&self, key: u64, is_service: bool, now: Moment) -> (State, Cause) {
+    pub fn verdict_elsewhere(
+        &self,
+        key: u64,
+        is_service: bool,
+        before: State,
+        now: Moment,
+    ) -> (State, Cause) {
         let opinions = self.agreement.opinions_elsewhere(key, now);
-        match self.conclude(opinions, is_service, State::Pending, || None) {
+        match self.conclude(opinions, is_service, before, State::Pending, || None) {
             // Which one is found among those of the host.
             (State::Zombie, _) => (State::Zombie, Cause::ServiceSilent(Arc::default())),
             verdict => verdict,
@@ -266,6 +272,7 @@ impl ClusterVerdicts {
         &self,
         opinions: VoteCount,
         is_service: bool,
+        before: State,
         own: State,
         own_cause: impl Fn() -> Option<Cause>,
     ) -> (State, Cause) {
@@ -284,7 +291,7 @@ impl ClusterVerdicts {
             });
             return (state, cause);
         }
-        let state = opinions.verdict(rules);
+        let state = opinions.verdict_after(before, rules);
         let cause = match state {
             State::Pending => Cause::NoResult,
             State::Up => Cause::Answers,

@@ -97,7 +97,8 @@ impl Publisher {
 
     /// Makes the verdict that the cluster may hold something new on, at `now`.
     pub(super) fn update_from_cluster(&mut self, number: Number, now: Moment) {
-        let Some((state, cause, is_disputed)) = self.verdict_of_cluster(number, now) else {
+        let before = self.state(number);
+        let Some((state, cause, is_disputed)) = self.verdict_of_cluster(number, before, now) else {
             return;
         };
         let row = number.row(&self.live);
@@ -115,7 +116,6 @@ impl Publisher {
             }
             self.last_run.verdicts.remove(row);
         }
-        let before = self.state(number);
         self.judge(number, state, cause, now);
         match number {
             Number::Target(target) => self.live.published.disputes.set(target, is_disputed, now),
@@ -133,10 +133,11 @@ impl Publisher {
     pub(super) fn verdict_of_cluster(
         &mut self,
         number: Number,
+        before: State,
         now: Moment,
     ) -> Option<(State, Cause, bool)> {
         let row = number.row(&self.live);
-        let (mut state, mut cause, is_disputed) = self.cluster.as_mut()?.verdict(row, now);
+        let (mut state, mut cause, is_disputed) = self.cluster.as_mut()?.verdict(row, before, now);
         match number {
             Number::Target(target) if state.is_up() || state == State::Zombie => {
                 if let Some(dead) = self.cause_of_zombie(target, now)
@@ -171,7 +172,8 @@ impl Publisher {
         let cluster = self.cluster.as_mut()?;
         let mut services = self.fleet.services_of(target);
         services.find_map(|(number, service)| {
-            match cluster.verdict(Number::Service(number).row(&self.live), now) {
+            let before = self.live.published.service_verdicts.get(number).state();
+            match cluster.verdict(Number::Service(number).row(&self.live), before, now) {
                 (State::Dead, Cause::FailureReported(_), _) => {
                     Some(Cause::FailureReported(service.name.clone()))
                 }

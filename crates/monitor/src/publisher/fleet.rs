@@ -92,7 +92,7 @@ impl Publisher {
     fn first_verdict(&mut self, number: Number, now: Moment) -> (State, Cause) {
         let is_shared = self.fleet.part.is_some();
         match is_shared
-            .then(|| self.verdict_of_cluster(number, now))
+            .then(|| self.verdict_of_cluster(number, State::Pending, now))
             .flatten()
         {
             Some((state, cause, _)) => (state, cause),

@@ -210,7 +210,7 @@ impl Publisher {
             self.verdict(Number::of_row(row, &self.live))
         } else {
             let is_service = matches!(number, Number::Service(_));
-            let (state, cause) = cluster.verdict_elsewhere(key, is_service, now);
+            let (state, cause) = cluster.verdict_elsewhere(key, is_service, before.state(), now);
             Verdict::new(state, &cause, now)
         };
         (verdict.state() != before.state()).then_some((before, verdict))

@@ -138,6 +138,23 @@ fn monitor_keeps_its_opinions_over_a_restart() {
 }
 
 #[test]
+fn host_dies_once_when_a_voter_drops_out() {
+    let mut slow = Clustered::after(State::Pending, State::Pending);
+    slow.publisher
+        .publish(vec![opinion(0, State::Critical, 2_000_000)]);
+    slow.hear(1, State::Dead, State::Pending);
+    slow.hear(2, State::Dead, State::Pending);
+    assert_eq!(slow.verdicts()[0], State::Dead);
+    let mut events = slow.publisher.live.events.subscribe();
+    slow.publisher.receive(PeerMessage::Silence(2));
+    slow.publisher
+        .publish(vec![opinion(0, State::Dead, 3_000_000)]);
+    assert_eq!(Clustered::causes(&mut events), []);
+    slow.hear(1, State::Up, State::Pending);
+    assert_eq!(slow.verdicts()[0], State::Up);
+}
+
+#[test]
 fn restored_verdict_waits_for_the_others_but_not_for_long() {
     let mut alone = Clustered::after(State::Dead, State::Pending);
     assert_eq!(alone.verdicts()[0], State::Dead);
