@@ -24,7 +24,10 @@ use std::{
 
 use aya::{Ebpf, util::KernelVersion};
 use heartprobe_core::in_flight::Departure;
-use heartprobe_sys::{clock, threads};
+use heartprobe_sys::{
+    clock,
+    threads::{self, CpuPin},
+};
 use memmap2::{MmapOptions, MmapRaw};
 use probe_common::{
     batch::{Batch, LIVE_MARK, MAX_TARGETS, SendResult, TRIAL},
@@ -296,6 +299,7 @@ impl Transmitter {
         mut done: impl FnMut(&Batch, &[TargetIndex]),
     ) -> Result<(), TransmitError> {
         let mut idle = false;
+        let mut pin = None;
         while !targets.is_empty() {
             let batch = self.batch()?;
             batch.fill(interface, targets);
@@ -310,9 +314,13 @@ impl Transmitter {
                 Err(error) => return Err(TransmitError::Run(error)),
                 Ok(()) if taken > 0 => idle = false,
                 Ok(()) if idle => return Err(TransmitError::Silent),
-                // This thread was moved to another CPU, which has another batch.
+                // This thread was moved to another CPU, which has another batch. On a busy machine that can happen in every
+                // try, so a thread without a CPU of its own stays on this one until all targets are done.
                 Ok(()) => {
                     self.bind()?;
+                    if self.cpu.is_none() && pin.is_none() {
+                        pin = CpuPin::here().ok();
+                    }
                     idle = true;
                 }
             }

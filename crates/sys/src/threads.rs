@@ -3,11 +3,12 @@
 
 use std::{
     io,
+    marker::PhantomData,
     net::{SocketAddr, ToSocketAddrs as _},
     thread::{self, JoinHandle},
 };
 
-use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use tokio::sync::{Semaphore, oneshot};
 
 /// The places for [searches](run_in_turn) through a whole fleet.
@@ -108,6 +109,36 @@ pub fn bind(cpu: u32) -> io::Result<()> {
     bind_to([cpu])
 }
 
+/// Keeps the calling thread on the CPU that it runs on. Dropping it gives the thread its former CPUs back.
+#[derive(Debug)]
+pub struct CpuPin {
+    former: CpuSet,
+    /// It must be dropped by the same thread.
+    _not_send: PhantomData<*const ()>,
+}
+
+impl CpuPin {
+    /// Pins the calling thread.
+    ///
+    /// # Errors
+    /// If this process may not choose its CPUs.
+    pub fn here() -> io::Result<Self> {
+        let former = sched_getaffinity(None)?;
+        bind(sched_getcpu() as u32)?;
+        Ok(Self {
+            former,
+            _not_send: PhantomData,
+        })
+    }
+}
+
+impl Drop for CpuPin {
+    fn drop(&mut self) {
+        // It fails only if the process has lost all of these CPUs; the kernel has then chosen others.
+        let _ = sched_setaffinity(None, &self.former);
+    }
+}
+
 /// Restricts the calling thread to those of its CPUs whose numbers are below `limit`.
 ///
 /// # Errors
@@ -147,6 +178,15 @@ pub fn cpus() -> io::Result<Vec<u32>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pinned_thread_gets_its_cpus_back() {
+        let all = cpus().unwrap();
+        let pin = CpuPin::here().unwrap();
+        assert_eq!(cpus().unwrap(), [sched_getcpu() as u32]);
+        drop(pin);
+        assert_eq!(cpus().unwrap(), all);
+    }
 
     #[test]
     fn thread_keeps_below_a_cpu() {

@@ -1,9 +1,11 @@
 //! The transmit program under the real verifier: first frame by frame, then over a veth pair.
 
 use std::{
-    env,
+    env, fs,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     num::NonZeroU16,
+    sync::mpsc::{self, TryRecvError},
+    thread,
 };
 
 use heartprobe_state::table::Table;
@@ -437,6 +439,33 @@ fn migrated_thread_returns_to_its_cpu() {
         result.unwrap();
         assert_eq!((departures.len(), rest.len()), (10, 0));
         wait_for("the pongs", || pair.pongs() == 10);
+    });
+}
+
+/// Before several runs of a program that is attached nowhere, the caller sleeps. If its CPU is then busy, it wakes on another.
+#[test]
+fn unbound_thread_sends_however_often_it_is_moved() {
+    Pair::with(10, None, |mut pair| {
+        pair.assign_fleet(10);
+        let due: Vec<_> = (0..10).map(TargetIndex).collect();
+        ip("link del probe0");
+        let cpus = threads::cpus().unwrap();
+        let stat = fs::canonicalize("/proc/thread-self/stat").unwrap();
+        let results = thread::scope(|scope| {
+            let (_running, ended) = mpsc::channel::<()>();
+            scope.spawn(move || {
+                while ended.try_recv() == Err(TryRecvError::Empty) {
+                    // `processor` of proc_pid_stat(5), counted from the end of the thread's name.
+                    let stat = fs::read_to_string(&stat).unwrap();
+                    let cpu = stat.rsplit(") ").next().unwrap().split(' ').nth(36);
+                    threads::bind(cpu.unwrap().parse().unwrap()).unwrap();
+                }
+            });
+            [(); 20].map(|()| pair.send(&due).2)
+        });
+        let reasons = results.map(|result| result.unwrap_err().to_string());
+        assert_eq!(reasons, ["it is gone"; 20]);
+        assert_eq!(threads::cpus().unwrap(), cpus);
     });
 }
 
