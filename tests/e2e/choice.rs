@@ -100,7 +100,8 @@ fn kernel_engine_leaves_an_interface_to_the_sockets_while_it_fails() {
         daemon.until(engine, AGAIN + after(1), |scrape| transmits(scrape, engine));
         daemon.holds(HOST, State::Up, 3);
     }
-    daemon.until_logged("its driver cannot send frames of XDP");
+    // The rest of the reason differs before Linux 6.3.
+    daemon.until_logged("pings are sent through sockets: its driver");
     let changes = daemon.scrape().changes();
     assert_eq!(changes, 1, "up, and nothing else: {}", daemon.log());
 }
@@ -173,7 +174,7 @@ fn unavailable_engine_is_a_fatal_error() {
     drop(daemon);
 
     set_driver(&net, false);
-    let why = format!("engine: kernel: {WIRE}: its driver cannot send frames of XDP");
+    let why = format!("engine: kernel: {WIRE}: its driver");
     is_refused(Daemon::try_run(&net.monitor, &config), &why);
     let on_loopback = format!("engine: kernel\n{}", fleet(&["127.0.0.1"]));
     let why = "engine: kernel: lo: it is not an Ethernet interface";

@@ -113,9 +113,11 @@ pub fn run(root: &Path, cargo: Command, options: &KernelOptions) -> Result<()> {
     let programs = GuestPrograms::build(cargo, root, &TESTS)?;
     let mut table = KernelTable::default();
     if options.write || !options.drivers {
-        let last = options.series.last();
+        let last = options.series.last().map(|series| format!("{series}."));
         let test = |kernel: &DebianKernel| {
-            let is_last = last.is_some_and(|series| kernel.release.starts_with(series));
+            let is_last = last
+                .as_ref()
+                .is_some_and(|series| kernel.release.starts_with(series));
             let steps = match (options.write, is_last) {
                 (true, _) => STEPS[..1].to_vec(),
                 (false, false) => STEPS.to_vec(),
