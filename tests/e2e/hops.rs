@@ -34,7 +34,8 @@ fn is_raw(ping: &Captured) -> bool {
     !ping.unfinished_checksum
 }
 
-/// Waits until the last ping to each of these has become so.
+/// Waits until the last ping to each target has met a condition. They need not meet it at the same time: silent targets get every
+/// third ping from a socket.
 fn until(
     wire: &Responder,
     daemon: &Daemon<'_>,
@@ -48,12 +49,13 @@ fn until(
         let mut pings = wire.pings(0, Duration::ZERO).into_iter().rev();
         pings.find(|ping| Some(ping.datagram.destination.ip()) == target)
     };
+    let mut pending = targets.to_vec();
     let all = || {
-        let is_so = |target: &&str| last(target).is_some_and(|ping| is_so(&ping));
-        targets.iter().all(is_so).then_some(())
+        pending.retain(|target| !last(target).is_some_and(|ping| is_so(&ping)));
+        pending.is_empty().then_some(())
     };
     poll(within, all).unwrap_or_else(|| {
-        let last: Vec<_> = targets.iter().map(|target| last(target)).collect();
+        let last: Vec<_> = pending.iter().map(|target| last(target)).collect();
         panic!("not within {within:?}: {what}\n{last:?}\n{}", daemon.log());
     });
 }
