@@ -173,6 +173,21 @@ fn host_whose_beats_arrived_survives_an_outage() {
     assert_eq!(hold(scenario).deaths, 0);
 }
 
+/// The host is dead by its pings, `critical` by its overdue beats after the reload, and dead again when its session ends.
+#[test]
+fn beats_alone_decide_after_pings_are_turned_off() {
+    let unpinged = Class {
+        pinged: false,
+        ..usual_settings(60)
+    };
+    let events = [
+        event(50, 400, Trouble::Off(0)),
+        event(100, 400, Trouble::Retuned(0)),
+    ];
+    let deaths = |after| hold(Scenario::history([usual_settings(60), after], &events)).deaths;
+    assert_eq!(deaths(unpinged), deaths(usual_settings(60)) + 1);
+}
+
 #[test]
 fn beat_from_before_a_death_proves_nothing() {
     let policy = Policy {

@@ -57,6 +57,10 @@ pub fn is_target_justified(
             let is_outlived = !class.pinged || has_answered_since(host, service.heard);
             service.may_have_failed(now) || has_ended(service) && is_outlived
         }),
+        // A reload has turned its pings off, so beats alone decide, and a session has not ended yet.
+        State::Critical if from == State::Dead && !class.pinged => {
+            services.iter().any(|service| !service.is_held_dead)
+        }
         // A beat came after the first of the pings that were missed.
         State::Critical if from == State::Dead => {
             let since = first_missed(host, now).saturating_sub(timeout);
