@@ -39,6 +39,7 @@ defaults:
   dead_after: 3           # missed in a row
   up_after: 1             # good in a row, to be up again
   confirm_interval: off   # or 500ms: ping a silent host again at once; detected within 7s, see docs/verdicts.md
+  incident_after: 0s      # or 2m: a single host pages only when it has been down this long, see docs/routine.md
   port: 4862              # UDP port of the reflectors
 
 groups:

@@ -109,6 +109,7 @@ settings! {
     loss_recovery: u8 = percentage(0),
     mtu: Option<u32> = or_off(count((*mtu::SIZES.start()).into()..=(*mtu::SIZES.end()).into())),
     mtu_every: u32 = count(1..=10_000),
+    incident_after: Duration = time(Duration::ZERO..=Duration::from_hours(24)),
     history: Option<bool> = words(&[("auto", None), ("on", Some(true)), ("true", Some(true)), ("off", Some(false)), ("false", Some(false))]),
 }
 
@@ -170,6 +171,7 @@ impl ProbeSettings {
                 .map(|size| size as u16),
             mtu_every: value(self.mtu_every.as_ref(), usual.mtu_every),
             history: value(self.history.as_ref(), usual.history),
+            incident_after: value(self.incident_after.as_ref(), usual.incident_after),
             ..usual
         };
         if !self.broken {

@@ -148,6 +148,8 @@ pub struct Class {
     pub mtu_every: u32,
     /// Whether each of its targets has a history of delay and loss; `None`: if the fleet is small enough.
     pub history: Option<bool>,
+    /// How long a single target or service must be down before its incident opens.
+    pub incident_after: Duration,
 }
 
 impl Default for Class {
@@ -177,6 +179,7 @@ impl Default for Class {
             mtu: None,
             mtu_every: 12,
             history: None,
+            incident_after: Duration::ZERO,
         }
     }
 }

@@ -11,6 +11,9 @@ defaults:
   timeout: 1s             # a later answer does not count
   critical_after: 2       # missed in a row
   dead_after: 3           # missed in a row
+  # Not a default: a single host pages only when it has been down this long, so that a reboot wakes nobody.
+  # Racks and other shared outages, verdicts and actions never wait. See docs/routine.md.
+  incident_after: 2m
 
 groups:
   - name: example
