@@ -224,6 +224,44 @@ impl Domains {
             .is_some_and(|domain| self.all[domain].size as usize <= 2 * hosts)
     }
 
+    /// Returns whether most hosts of a scope with `total` hosts can be behind this parent.
+    pub(crate) fn is_parent_of_scope(&self, parent: TargetIndex, total: u32) -> bool {
+        self.as_parent(parent)
+            .is_some_and(|domain| 2 * self.all[domain].size > total)
+    }
+
+    /// Returns the narrowest label or network that has all these hosts, or else the fleet.
+    pub(crate) fn narrowest(&self, hosts: &[TargetIndex], topology: &[String]) -> IncidentScope {
+        let mut common: Vec<_> = hosts
+            .iter()
+            .take(1)
+            .flat_map(|&host| self.of(host))
+            .collect();
+        for &host in hosts {
+            common.retain(|&domain| self.of(host).any(|own| own == domain));
+        }
+        let common = common.into_iter().map(|domain| &self.all[domain]);
+        let ranked = common
+            .filter(|info| info.size < self.hosts)
+            .filter_map(|info| {
+                let rank = match &info.scope {
+                    IncidentScope::Labels(labels) => u8::from(!topology.contains(&labels[0].0)),
+                    IncidentScope::Network(_) => 2,
+                    _ => return None,
+                };
+                Some(((info.size, rank, info.scope.to_string()), &info.scope))
+            });
+        let narrowest = ranked.min_by(|one, other| one.0.cmp(&other.0));
+        narrowest.map_or(IncidentScope::Fleet, |(_, scope)| scope.clone())
+    }
+
+    /// Returns the number of hosts in a domain.
+    pub(crate) fn size_of(&self, scope: &IncidentScope) -> u32 {
+        self.numbers
+            .get(scope)
+            .map_or(0, |&domain| self.all[domain].size)
+    }
+
     pub(crate) fn extent(&self, scope: &IncidentScope) -> Extent {
         let find = |scope: &IncidentScope| self.numbers.get(scope).copied();
         let extent = match scope {

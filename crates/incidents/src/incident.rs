@@ -1,13 +1,48 @@
 //! An incident as readers see it. These types are saved on disk: add fields with a default, and rename none. Times are in ms since
 //! the Unix epoch.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use heartprobe_core::fleet::TargetId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::{IncidentKind, IncidentScope, Measurement, Severity};
+
+/// How many milestones an incident keeps.
+const MILESTONES: usize = 100;
+
+/// Changes within this time are one milestone, ms.
+const MILESTONE_STEP: u64 = 10_000;
+
+/// What the members of an incident have in common, besides their symptom and scope.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Pattern {
+    /// They failed together.
+    #[default]
+    Outage,
+    /// They are stale inventory.
+    NeverAnswered,
+    /// They restart one after another.
+    Restarts,
+    /// They are in two zones that different monitors miss.
+    Monitors,
+}
+
+impl Pattern {
+    /// Returns the cause of a ticket for routine work; `None` for an outage.
+    pub const fn ticket(self) -> Option<&'static str> {
+        match self {
+            Self::NeverAnswered => Some("never answered"),
+            Self::Restarts => Some("rolling restart"),
+            Self::Outage | Self::Monitors => None,
+        }
+    }
+}
 
 /// The part of an incident that is fixed when it opens. The monitors of a cluster share it, so that their series are equal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +65,7 @@ pub struct Headline {
     pub opened: u64,
     /// The number of hosts in its scope; 0 for `other`.
     pub total: u32,
-    /// The dead parent, the first measurement, or the cause of a single host's verdict; may be empty.
+    /// The dead parent, the first measurement, the names of a few hosts, or the cause of a single host's verdict; may be empty.
     pub cause: String,
     /// The labels that all hosts of its scope share.
     pub labels: BTreeMap<String, String>,
@@ -38,6 +73,18 @@ pub struct Headline {
     pub url: String,
     /// When it was closed.
     pub ended: Option<u64>,
+    /// What else its members have in common.
+    #[serde(default)]
+    pub pattern: Pattern,
+    /// The number of affected members when it opened; 0 if that is not known.
+    #[serde(default)]
+    pub count: u32,
+    /// Distinguishes incidents of one kind and scope that are open together. The first has 0.
+    #[serde(default)]
+    pub wave: u32,
+    /// The ids of the earlier incidents whose members it includes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub absorbs: Vec<String>,
 }
 
 impl Headline {
@@ -63,6 +110,10 @@ impl Headline {
             labels: BTreeMap::new(),
             url: String::new(),
             ended: None,
+            pattern: Pattern::Outage,
+            count: 0,
+            wave: 0,
+            absorbs: Vec::new(),
         }
     }
 
@@ -78,8 +129,19 @@ impl Headline {
 
     /// Returns whether both describe the same outage.
     pub(crate) fn is_alike(&self, other: &Self) -> bool {
-        (self.kind, &self.service, &self.scope, self.severity)
-            == (other.kind, &other.service, &other.scope, other.severity)
+        (self.kind, self.severity, self.pattern, self.wave)
+            == (other.kind, other.severity, other.pattern, other.wave)
+            && (&self.service, &self.scope) == (&other.service, &other.scope)
+    }
+
+    /// Returns whether its members are hosts, and not jobs or a path.
+    pub const fn is_of_hosts(&self) -> bool {
+        !matches!(self.scope, IncidentScope::Job(_) | IncidentScope::Mesh(_))
+    }
+
+    /// Returns whether it is about one host.
+    pub(crate) const fn is_single(&self) -> bool {
+        matches!(self.scope, IncidentScope::Target(_))
     }
 
     pub(crate) fn reference(&self) -> Reference {
@@ -102,7 +164,7 @@ pub struct Incident {
     pub affected: u32,
     /// The most that were affected at once.
     pub peak: u32,
-    /// When its last host recovered, or got an incident of its own.
+    /// When its last host recovered. Hosts that continue in another incident do not count.
     pub recovered: Option<u64>,
     /// How many affected hosts went into maintenance or were removed.
     pub withdrawn: u32,
@@ -123,6 +185,21 @@ pub struct Incident {
     pub follows: Vec<Reference>,
     /// The incidents of members that did not recover with the others.
     pub successors: Vec<Reference>,
+    /// How often its members went down again together. For a rolling restart, how many hosts restarted.
+    #[serde(default)]
+    pub repeats: u32,
+    /// When that last happened.
+    #[serde(default)]
+    pub repeated: u64,
+    /// When a member last recovered, once most of them have.
+    #[serde(default)]
+    pub eased: Option<u64>,
+    /// What has happened since it opened, such as `down 8 times in 5 min`; may be empty. Labels cannot carry that.
+    #[serde(default)]
+    pub note: String,
+    /// The [keys](heartprobe_core::fleet::Fleet::key_of) of all affected members, while it is open.
+    #[serde(skip)]
+    pub keys: Arc<[u64]>,
 }
 
 impl Incident {
@@ -143,7 +220,55 @@ impl Incident {
             evidence: Evidence::default(),
             follows: Vec::new(),
             successors: Vec::new(),
+            repeats: 0,
+            repeated: 0,
+            eased: None,
+            note: String::new(),
+            keys: Arc::default(),
         }
+    }
+
+    /// Returns what was last known to be wrong with a job or a path.
+    pub(crate) fn detail(&self) -> &str {
+        match self.headline.kind {
+            IncidentKind::Job => &self.summary,
+            _ => &self.headline.cause,
+        }
+    }
+
+    /// Records the group and the labels of a member.
+    pub(crate) fn note_labels<'a>(
+        &mut self,
+        group: Option<&str>,
+        labels: impl Iterator<Item = (&'a str, &'a str)>,
+    ) {
+        if let Some(group) = group.filter(|&group| !self.groups.contains(group)) {
+            self.groups.insert(group.to_owned());
+        }
+        labels.for_each(|(name, value)| self.values.insert(name, value));
+    }
+
+    /// Adds a milestone. Quick changes in one direction replace each other, and the first one always stays.
+    pub(crate) fn add_milestone(&mut self, next: Milestone) {
+        match &mut self.timeline[..] {
+            [.., before, last]
+                if next.time < last.time + MILESTONE_STEP
+                    && (before.affected < last.affected) == (last.affected < next.affected) =>
+            {
+                last.affected = next.affected;
+            }
+            _ => self.timeline.push(next),
+        }
+        if self.timeline.len() > MILESTONES {
+            self.timeline.remove(1);
+        }
+    }
+
+    /// Returns when the number of affected members last rose.
+    pub(crate) fn last_growth(&self) -> u64 {
+        let mut steps = self.timeline.windows(2).rev();
+        let rise = steps.find(|step| step[1].affected > step[0].affected);
+        rise.map_or(self.headline.opened, |step| step[1].time)
     }
 }
 

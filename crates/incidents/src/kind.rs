@@ -27,7 +27,7 @@ pub enum IncidentKind {
     Disputed,
     /// A job failed, did not start or runs too long. No host has this symptom.
     Job,
-    /// Hosts of the mesh cannot reach each other. No host has this symptom.
+    /// Zones cannot reach each other. No host has this symptom.
     Partition,
 }
 
@@ -60,6 +60,11 @@ impl IncidentKind {
             Self::Job => "job",
             Self::Partition => "partition",
         }
+    }
+
+    /// Returns whether a host with this symptom is out of service.
+    pub const fn is_outage(self) -> bool {
+        matches!(self, Self::Down | Self::Zombie | Self::Service)
     }
 
     /// Returns its severity unless the configuration sets another.

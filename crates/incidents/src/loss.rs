@@ -139,7 +139,7 @@ impl LossFinder {
         is_needed
     }
 
-    /// Returns the hosts of all scopes that lose more than `threshold` percent. `losing` are the hosts with recent loss, and
+    /// Returns the hosts of each scope that loses more than `threshold` percent. `losing` are the hosts with recent loss, and
     /// `excluded` those whose pings say nothing, such as dead ones.
     pub fn find(
         &mut self,
@@ -147,7 +147,7 @@ impl LossFinder {
         losing: &[LostPings],
         excluded: &[TargetIndex],
         threshold: u8,
-    ) -> Vec<TargetIndex> {
+    ) -> Vec<Vec<TargetIndex>> {
         let threshold = f64::from(threshold) / 100.0;
         let mut tallies: BTreeMap<Domain, Tally> = BTreeMap::new();
         for &(host, pings) in losing {
@@ -193,15 +193,14 @@ impl LossFinder {
         for _ in 0..MOST_SCOPES {
             let candidates: Vec<_> = tallies.iter().filter_map(candidate).collect();
             let is_losing = |host| losing.contains_key(&host) && !done.contains(&host);
-            let Some((best, hosts)) = choice.take(&candidates, is_losing) else {
+            let Some((best, mut hosts)) = choice.take(&candidates, is_losing) else {
                 break;
             };
-            for host in hosts {
-                if done.insert(host) {
-                    remove(&mut tallies, host, losing.get(&host).copied().unwrap_or(0));
-                    found.push(host);
-                }
+            hosts.retain(|&host| done.insert(host));
+            for &host in &hosts {
+                remove(&mut tallies, host, losing.get(&host).copied().unwrap_or(0));
             }
+            found.push(hosts);
             self.known.insert(domains.all[best].scope.clone());
         }
         found

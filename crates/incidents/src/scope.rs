@@ -25,9 +25,9 @@ pub enum IncidentScope {
     Fleet,
     /// Hosts that exceed the limit of open incidents.
     Other,
-    /// A job: `NAME` or `HOST/NAME`.
+    /// A job: `NAME` or `HOST/NAME`, or `*/NAME` for all hosts that have it.
     Job(String),
-    /// Paths of the mesh.
+    /// Paths between hosts.
     Mesh(MeshScope),
 }
 
@@ -37,6 +37,20 @@ impl IncidentScope {
         match self {
             Self::Mesh(scope) => Some(scope),
             _ => None,
+        }
+    }
+
+    /// Returns whether any host can be in it.
+    pub(crate) const fn is_unbounded(&self) -> bool {
+        matches!(self, Self::Fleet | Self::Other)
+    }
+
+    /// Returns whether it can have several incidents of one kind at a time, each with other members.
+    pub(crate) fn has_waves(&self) -> bool {
+        match self {
+            Self::Target(_) | Self::Mesh(_) => false,
+            Self::Job(id) => id.starts_with("*/"),
+            _ => true,
         }
     }
 

@@ -17,7 +17,7 @@ pub struct IncidentSettings {
     pub topology: Vec<String>,
     /// How long the members of an incident must be well before it ends.
     pub resolve_after: Duration,
-    /// The limit of open incidents, without those of the scope `other`.
+    /// How many incidents can open within five minutes, without those of the scope `other`.
     pub max_open: usize,
     /// The first rule that matches a host sets its severity.
     pub severities: Vec<SeverityRule>,

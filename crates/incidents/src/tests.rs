@@ -1,8 +1,10 @@
-//! The six rules, and the choice of scopes, in virtual time.
+//! The guarantees, and the choice of scopes, in virtual time.
 
 mod fleet;
 mod jobs;
 mod loss;
+mod messy;
+mod routine;
 mod rules;
 mod scenarios;
 mod scopes;

@@ -3,7 +3,7 @@
 use jiff::{Timestamp, tz::TimeZone};
 use probe_common::siphash::identity;
 
-use crate::{Headline, Incident, IncidentKind, IncidentScope, Measurement};
+use crate::{Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern};
 
 /// What texts and links depend on.
 #[derive(Clone, Debug)]
@@ -35,17 +35,47 @@ impl Locale {
         }
     }
 
-    /// Returns an incident in one sentence, such as `rack=r7: 81 of 81 hosts down since 22:05 UTC, behind tor-r7`.
-    pub(crate) fn summary(&self, incident: &Incident) -> String {
+    /// Writes the summary and the note of an incident. `detail` is what is wrong now with a job or a path.
+    pub(crate) fn describe(&self, incident: &mut Incident, detail: &str) {
         let headline = &incident.headline;
-        let is_single = matches!(headline.scope, IncidentScope::Target(_));
+        let (scope, since) = (headline.scope_text(), &headline.since_text);
+        let repeats = repeats(incident);
+        let mut summary = match (&headline.scope, incident.recovered, &repeats) {
+            (IncidentScope::Job(_), None, _) => detail.to_owned(),
+            (IncidentScope::Job(_), Some(end), _) => {
+                format!("{detail}; ended at {}", self.time_of_day(end))
+            }
+            (IncidentScope::Mesh(_), None, _) => format!("{scope}: {detail}, since {since}"),
+            (IncidentScope::Mesh(_), Some(end), _) => {
+                let end = self.time_of_day(end);
+                format!("{scope}: {}, from {since} to {end}", headline.cause)
+            }
+            (_, _, Some(restarts)) if headline.pattern == Pattern::Restarts => {
+                format!("{scope}: {restarts}, since {since}")
+            }
+            (_, _, Some(flaps)) => format!("{}; {flaps}", self.hosts_summary(incident)),
+            (_, _, None) => self.hosts_summary(incident),
+        };
+        summary += &afterword(incident);
+        let recovery = incident.eased.map(|eased| {
+            let part = if incident.affected > 0 { "mostly " } else { "" };
+            format!("{part}recovered at {}", self.time_of_day(eased))
+        });
+        let notes: Vec<_> = repeats.into_iter().chain(recovery).collect();
+        (incident.summary, incident.note) = (summary, notes.join("; "));
+    }
+
+    /// Returns a sentence such as `rack=r7: 81 of 81 hosts down since 22:05 UTC, behind tor-r7`.
+    fn hosts_summary(&self, incident: &Incident) -> String {
+        let headline = &incident.headline;
+        let is_single = headline.is_single();
         let symptom = match (headline.kind, &headline.service) {
             (IncidentKind::Service, Some(service)) if !is_single => format!("without {service}"),
             (IncidentKind::Down | IncidentKind::Service, _) => "down".to_owned(),
             (IncidentKind::Zombie, _) => "alive but not serving".to_owned(),
             (IncidentKind::Loss, _) => "losing pings".to_owned(),
             (IncidentKind::Mtu, _) => "dropping large packets".to_owned(),
-            (IncidentKind::Job | IncidentKind::Partition, _) => return incident.summary.clone(),
+            (IncidentKind::Job | IncidentKind::Partition, _) => "failing".to_owned(),
             (IncidentKind::Flapping, _) => "flapping".to_owned(),
             (IncidentKind::Slow, _) => "overloaded".to_owned(),
             (IncidentKind::Disputed, _) => "only partly reachable".to_owned(),
@@ -59,14 +89,15 @@ impl Locale {
             None => (incident.affected, format!("since {since}")),
         };
         let hosts = match headline.scope {
-            _ if is_single && incident.peak <= 1 => String::new(),
+            // Several targets with one address are one host.
+            _ if is_single && incident.evidence.behind == 0 => String::new(),
             IncidentScope::Target(_) | IncidentScope::Other => format!("{} ", hosts(count)),
             _ => format!("{} of {} ", number(count), hosts(headline.total.max(count))),
         };
         let scope = headline.scope_text();
         let among = format!(" ({})", hosts.trim_end());
         let among = if hosts.is_empty() { "" } else { &among };
-        let mut summary = match incident
+        match incident
             .measurement
             .filter(|_| headline.scope != IncidentScope::Other)
         {
@@ -74,28 +105,54 @@ impl Locale {
             Some(measured) => format!("{scope}: {measured}, {time}{among}"),
             None if headline.cause.is_empty() => format!("{scope}: {hosts}{symptom} {time}"),
             None => format!("{scope}: {hosts}{symptom} {time}, {}", headline.cause),
-        };
-        if incident.withdrawn > 0 {
-            summary = format!(
-                "{summary}; {} not recovered, but in maintenance or removed",
-                number(incident.withdrawn)
-            );
         }
-        if !incident.successors.is_empty() {
-            let scopes: Vec<_> = incident
-                .successors
-                .iter()
-                .map(
-                    |next| match next.kind.filter(|&kind| kind != headline.kind) {
-                        Some(kind) => format!("{} ({})", next.scope, kind.name()),
-                        None => next.scope.clone(),
-                    },
-                )
-                .collect();
-            summary = format!("{summary}; continued as {}", scopes.join(" and "));
-        }
-        summary
     }
+}
+
+/// Returns `down 8 times in 5 min` or `45 hosts restarted in 12 min`, if that applies.
+fn repeats(incident: &Incident) -> Option<String> {
+    let headline = &incident.headline;
+    let minutes = (incident.repeated.saturating_sub(headline.since)).div_ceil(60_000);
+    let time = match minutes {
+        ..120 => format!("{} min", minutes.max(1)),
+        _ => format!("{} h", (minutes + 30) / 60),
+    };
+    (incident.repeats > 0).then(|| match (headline.pattern, &headline.service) {
+        (Pattern::Restarts, Some(service)) => {
+            format!("{} restarted {service} in {time}", hosts(incident.repeats))
+        }
+        (Pattern::Restarts, None) => format!("{} restarted in {time}", hosts(incident.repeats)),
+        _ => format!("down {} times in {time}", incident.repeats + 1),
+    })
+}
+
+/// Returns what became of the members that did not recover.
+fn afterword(incident: &Incident) -> String {
+    let withdrawn = (incident.withdrawn > 0).then(|| {
+        let count = number(incident.withdrawn);
+        format!("; {count} not recovered, but in maintenance or removed")
+    });
+    let successors = incident.successors.iter().map(|next| {
+        match next.kind.filter(|&kind| kind != incident.headline.kind) {
+            Some(kind) => format!("{} ({})", next.scope, kind.name()),
+            None => next.scope.clone(),
+        }
+    });
+    let successors: Vec<_> = successors.collect();
+    let successors =
+        (!successors.is_empty()).then(|| format!("; continued as {}", successors.join(" and ")));
+    withdrawn.into_iter().chain(successors).collect()
+}
+
+/// Returns the first `most` names of a list: `web-1, web-2 and 16 more`.
+pub(crate) fn names(mut names: impl ExactSizeIterator<Item = String>, most: usize) -> String {
+    let mut shown: Vec<_> = names.by_ref().take(most).collect();
+    let last = match names.len() {
+        0 if shown.len() < 2 => return shown.concat(),
+        0 => shown.pop().unwrap_or_default(),
+        more => format!("{} more", number(more as u32)),
+    };
+    format!("{} and {last}", shown.join(", "))
 }
 
 /// Returns a number with commas: `1,054`.

@@ -18,6 +18,31 @@ pub trait FleetView {
     /// Returns at least all hosts that are silent or have a symptom.
     fn unwell(&self) -> Vec<TargetIndex>;
 
+    /// Returns the hosts whose condition may have changed since the last step; `None`: any may have.
+    fn changed(&self) -> Option<Vec<TargetIndex>> {
+        None
+    }
+
+    /// Returns the hosts that the monitor's last run did not have; `None` if that is not known.
+    fn new_hosts(&self) -> Option<Vec<TargetIndex>> {
+        None
+    }
+
+    /// Returns whether a new host that counts as well has answered. In a cluster it counts as well until the others know it.
+    fn has_answered(&self, _host: TargetIndex) -> bool {
+        true
+    }
+
+    /// Returns the names of the monitors that miss a disputed host.
+    fn missed_by(&self, _host: TargetIndex) -> Option<Arc<str>> {
+        None
+    }
+
+    /// Returns the hosts of each scope that loses pings, in ascending order.
+    fn lossy_scopes(&self) -> &[Vec<TargetIndex>] {
+        &[]
+    }
+
     /// Returns the condition of a host.
     fn condition(&self, host: TargetIndex) -> HostCondition;
 
@@ -71,6 +96,12 @@ pub struct Symptom {
 pub struct FailingJob {
     /// `NAME` or `HOST/NAME`.
     pub id: String,
+    /// Its name without the host.
+    pub name: String,
+    /// How many hosts have a job of this name.
+    pub hosts: u32,
+    /// What is wrong, as a verb: `failed`.
+    pub fault: &'static str,
     /// What is wrong, in a sentence that names the job.
     pub summary: String,
     /// When that began, ms since the Unix epoch.

@@ -336,19 +336,12 @@ impl ClusterVerdicts {
         self.agreement.is_inherited(number)
     }
 
-    /// Describes at `now` which monitors reach a target, and which do not.
-    pub fn describe_sides(&self, number: u32, now: Moment) -> String {
+    /// Returns the names of the monitors that vote for one of these states on a target at `now`.
+    pub fn voters(&self, number: u32, states: &[State], now: Moment) -> String {
         let votes = self.agreement.votes(number, now);
-        let names = |states: &[State]| {
-            let side = votes.iter().filter(|(_, state)| states.contains(state));
-            let names: Vec<&str> = side.map(|(monitor, _)| &*self.names[*monitor]).collect();
-            names.join(", ")
-        };
-        format!(
-            "reached by {}, not by {}",
-            names(&[State::Up, State::Overloaded, State::Zombie]),
-            names(&[State::Critical, State::Dead])
-        )
+        let side = votes.iter().filter(|(_, state)| states.contains(state));
+        let names: Vec<&str> = side.map(|(monitor, _)| &*self.names[*monitor]).collect();
+        names.join(", ")
     }
 
     /// Returns the opinion of each monitor that observes a target at `now`, by the numbers of the monitors.

@@ -63,21 +63,15 @@ impl IncidentThread {
             Some(folder) => storage::read(folder).await,
             None => Default::default(),
         };
-        let mut tracker = Tracker::new(
-            locale,
-            saved.open,
-            ended
-                .iter()
-                .map(|incident| incident.headline.id.clone())
-                .collect(),
-        );
-        tracker.restore_jobs(saved.jobs);
-        tracker.restore_mesh(saved.mesh);
+        let has_state = saved.is_some();
+        let (saved, paths) = saved.map(|saved| (saved.incidents, saved.paths)).unzip();
+        let ids = ended.iter().map(|incident| incident.headline.id.clone());
+        let tracker = Tracker::new(locale, saved, ids.collect());
         live.incidents.publish(tracker.open(), ended);
         let storage = folder
-            .map(|folder| IncidentStorage::start(folder, tracker.open()))
+            .map(|folder| IncidentStorage::start(folder, has_state.then(|| tracker.open())))
             .transpose()?;
-        let gray = GrayFailures::new(saved.paths, &live, clock::unix_millis());
+        let gray = GrayFailures::new(paths.unwrap_or_default(), &live, clock::unix_millis());
         let driver = IncidentDriver {
             live,
             metrics,
@@ -86,6 +80,7 @@ impl IncidentThread {
             storage,
             gray,
             started: Instant::now(),
+            has_judged: false,
         };
         let (stop, stopped) = mpsc::channel();
         let thread = thread::Builder::new()
@@ -110,6 +105,7 @@ struct IncidentDriver {
     storage: Option<IncidentStorage>,
     gray: GrayFailures,
     started: Instant,
+    has_judged: bool,
 }
 
 impl IncidentDriver {
@@ -128,7 +124,7 @@ impl IncidentDriver {
                     began + (began.elapsed() * IDLE_PAUSE).clamp(IDLE_INTERVAL, 4 * IDLE_INTERVAL);
             }
         }
-        if let Some(storage) = &mut self.storage {
+        if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {
             storage.save_last(&self.tracker, &|| self.gray.save(&self.live));
         }
     }
@@ -163,7 +159,13 @@ impl IncidentDriver {
         self.live.jobs.listen(time, role != Role::Unable);
         let (overview, settings) = (self.live.overview(), board.settings.load_full());
         self.gray.refresh(&self.live, &overview, &settings, time);
-        let view = LiveView::new(overview, board, &self.gray, time, self.started.elapsed());
+        let view = LiveView::new(
+            overview,
+            &self.live,
+            &self.gray,
+            time,
+            self.started.elapsed(),
+        );
         let changes = self.tracker.step(&Step {
             view: &view,
             settings: &settings,
@@ -173,7 +175,9 @@ impl IncidentDriver {
             peers: &board.peers(now),
         });
         board.keep_domains_of(view.fleet());
-        if let Some(storage) = &mut self.storage {
+        // The file tells the next run that the hosts have been judged.
+        self.has_judged |= role != Role::Unable;
+        if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {
             storage.save(&self.tracker, &changes, &|| self.gray.save(&self.live));
         }
         log(&changes);

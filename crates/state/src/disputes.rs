@@ -2,7 +2,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use heartprobe_core::time::Moment;
@@ -16,21 +16,31 @@ pub struct Disputes(Mutex<HashMap<TargetIndex, Dispute>>);
 struct Dispute {
     /// When it began.
     since: Moment,
+    /// The names of the monitors that do not reach the target.
+    missed_by: Arc<str>,
     is_reported: bool,
 }
 
 impl Disputes {
-    /// Notes whether monitors disagree about a target at `now`.
-    pub fn set(&self, target: TargetIndex, is_disputed: bool, now: Moment) {
+    /// Notes which monitors miss a target that others reach at `now`; `None`: they agree.
+    pub fn set(&self, target: TargetIndex, missed_by: Option<Arc<str>>, now: Moment) {
         let mut disputes = self.lock();
-        if is_disputed {
-            disputes.entry(target).or_insert(Dispute {
-                since: now,
-                is_reported: false,
-            });
-        } else {
-            disputes.remove(&target);
+        let before = disputes.remove(&target);
+        if let Some(missed_by) = missed_by {
+            let (since, is_reported) =
+                before.map_or((now, false), |before| (before.since, before.is_reported));
+            let dispute = Dispute {
+                since,
+                missed_by,
+                is_reported,
+            };
+            disputes.insert(target, dispute);
         }
+    }
+
+    /// Returns the names of the monitors that miss a target, if others reach it.
+    pub fn missed_by(&self, target: TargetIndex) -> Option<Arc<str>> {
+        Some(self.lock().get(&target)?.missed_by.clone())
     }
 
     /// Returns since when monitors disagree about each target, as of now: the publisher must not wait for a reader.

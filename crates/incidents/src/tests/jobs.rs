@@ -7,10 +7,10 @@ use probe_common::index::TargetIndex;
 
 use crate::{text::Locale, *};
 
-/// No hosts, and at most one job with a fault.
+/// No hosts, and some jobs with a fault.
 struct Jobs {
     fleet: Arc<Fleet>,
-    failing: Option<FailingJob>,
+    failing: Vec<FailingJob>,
 }
 
 impl FleetView for Jobs {
@@ -39,7 +39,7 @@ impl FleetView for Jobs {
     }
 
     fn failing_jobs(&self) -> Vec<FailingJob> {
-        self.failing.iter().cloned().collect()
+        self.failing.clone()
     }
 }
 
@@ -49,7 +49,7 @@ fn tracker() -> Tracker {
             zone: TimeZone::UTC,
             url: String::new(),
         },
-        Vec::new(),
+        None,
         [].into(),
     )
 }
@@ -64,12 +64,25 @@ fn step(
 ) -> Vec<Arc<Incident>> {
     let failing = fault.map(|(summary, is_explained)| FailingJob {
         id: "backup".into(),
+        name: "backup".into(),
+        hosts: 1,
+        fault: "failed",
         summary: summary.into(),
         since: 0,
         severity: Severity::Critical,
         labels: [].into(),
         is_explained,
     });
+    step_with(tracker, second, role, failing.into_iter().collect(), peers)
+}
+
+fn step_with(
+    tracker: &mut Tracker,
+    second: u64,
+    role: Role,
+    failing: Vec<FailingJob>,
+    peers: &[Arc<Incident>],
+) -> Vec<Arc<Incident>> {
     tracker.step(&Step {
         view: &Jobs {
             fleet: Arc::default(),
@@ -163,4 +176,91 @@ fn leader_whose_steps_are_all_slow_still_opens_an_incident() {
         );
     }
     assert_eq!(leader.open().len(), 1);
+}
+
+/// Returns the job `dump` as failed on the first `count` of 20 hosts.
+fn dumps(count: u64) -> Vec<FailingJob> {
+    let job = |host| FailingJob {
+        id: format!("db-{host}/dump"),
+        name: "dump".into(),
+        hosts: 20,
+        fault: "failed",
+        summary: format!("dump on db-{host} failed"),
+        since: 0,
+        severity: Severity::Critical,
+        labels: [
+            ("target".into(), format!("db-{host}")),
+            ("group".into(), "db".into()),
+        ]
+        .into(),
+        is_explained: false,
+    };
+    (0..count).map(job).collect()
+}
+
+#[test]
+fn job_that_fails_on_many_hosts_is_one_incident_on_all_monitors() {
+    let (mut leader, mut follower) = (tracker(), tracker());
+    for second in 1..600_u64 {
+        let failing = dumps((second * 4).saturating_sub(40).min(20));
+        let open = step_with(
+            &mut leader,
+            second,
+            Role::Leader,
+            failing.clone(),
+            &follower.open(),
+        );
+        step_with(&mut follower, second, Role::Follower, failing, &open);
+    }
+    let [open] = &leader.open()[..] else {
+        panic!("{:?}", leader.open())
+    };
+    assert_eq!(open.headline.cause, "dump failed on 20 of 20 hosts");
+    assert_eq!(open.headline.labels.keys().collect::<Vec<_>>(), ["group"]);
+    assert_eq!(follower.open(), leader.open());
+    assert_eq!(
+        step_with(&mut leader, 600, Role::Leader, dumps(1), &[])[0].affected,
+        1
+    );
+    assert_eq!(step_with(&mut leader, 601, Role::Leader, dumps(0), &[]), []);
+}
+
+#[test]
+fn job_that_fails_on_one_host_after_another_pages_a_few_times() {
+    let mut tracker = tracker();
+    for second in 1..900 {
+        step_with(
+            &mut tracker,
+            second,
+            Role::Alone,
+            dumps((second / 20).min(20)),
+            &[],
+        );
+    }
+    let open = tracker.open();
+    assert_eq!(
+        open.iter()
+            .map(|open| &open.headline.cause)
+            .collect::<Vec<_>>(),
+        [
+            "dump on db-0 failed",
+            "dump on db-1 failed",
+            "dump failed on 3 of 20 hosts",
+            "dump failed on 13 of 20 hosts, was 3"
+        ]
+    );
+    assert_eq!(open[3].summary, "dump failed on 20 of 20 hosts");
+}
+
+#[test]
+fn job_incident_of_release_0_2_continues() {
+    let fault = Some(("failed", false));
+    let open = step(&mut tracker(), 1, Role::Alone, fault, &[]);
+    let saved = serde_json::json!({"open": [], "jobs": [&*open[0]]});
+    let locale = Locale {
+        zone: TimeZone::UTC,
+        url: String::new(),
+    };
+    let mut next = Tracker::new(locale, serde_json::from_value(saved).ok(), [].into());
+    assert_eq!(step(&mut next, 100, Role::Alone, fault, &[]), open);
 }

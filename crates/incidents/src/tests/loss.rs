@@ -31,6 +31,7 @@ struct LossyFleet {
     histories: Vec<LossHistory>,
     dead: Vec<TargetIndex>,
     finder: LossFinder,
+    scopes: Vec<Vec<TargetIndex>>,
     found: Vec<TargetIndex>,
     random: SmallRng,
 }
@@ -58,6 +59,10 @@ impl FleetView for LossyFleet {
             0,
         )
         .unwrap_or(HostCondition::Well)
+    }
+
+    fn lossy_scopes(&self) -> &[Vec<TargetIndex>] {
+        &self.scopes
     }
 
     fn cause(&self, _: TargetIndex) -> Option<Cause> {
@@ -99,10 +104,11 @@ impl Run {
                 histories: vec![LossHistory::default(); HOSTS as usize],
                 dead: Vec::new(),
                 finder: LossFinder::default(),
+                scopes: Vec::new(),
                 found: Vec::new(),
                 random: SmallRng::seed_from_u64(seed),
             },
-            tracker: Tracker::new(locale, Vec::new(), VecDeque::new()),
+            tracker: Tracker::new(locale, None, VecDeque::new()),
             seconds: 0,
             opened: Vec::new(),
         }
@@ -131,12 +137,13 @@ impl Run {
             let losing: Vec<_> = pings
                 .filter(|&(host, pings)| has_recent_loss(pings) && !fleet.dead.contains(&host))
                 .collect();
-            fleet.found = fleet.finder.find(
+            fleet.scopes = fleet.finder.find(
                 &fleet.domains,
                 &losing,
                 &fleet.dead,
                 settings.loss_threshold,
             );
+            fleet.found = fleet.scopes.concat();
             fleet.found.sort_unstable();
             self.seconds += step;
             let changes = self.tracker.step(&Step {
@@ -273,7 +280,7 @@ fn seeds_that_blame_the_neighbour(pings: u64) -> Vec<u64> {
             let mut losing = hosts.clone();
             losing.push((neighbour, if is_known { pings } else { 0 }));
             losing.retain(|&(_, pings)| has_recent_loss(pings));
-            let found = finder.find(&domains, &losing, &excluded, 2);
+            let found = finder.find(&domains, &losing, &excluded, 2).concat();
             let was_known = std::mem::replace(&mut is_known, found.len() == RACK as usize);
             was_found |= was_known;
             was_known && found.contains(&neighbour)
@@ -326,6 +333,24 @@ fn loss_that_grows_becomes_critical() {
         "{}",
         open.summary
     );
+}
+
+#[test]
+fn rack_with_heavy_loss_pages_inside_a_lossy_site() {
+    for seed in 0..2 {
+        let mut run = Run::new(seed);
+        run.pass_in_steps(400, INTERVAL, &[(site(1), 0.04)])
+            .pass_in_steps(600, INTERVAL, &[(rack(60), 0.4), (site(1), 0.04)]);
+        let expected = [
+            ("rack=60", Severity::Critical),
+            ("site=1", Severity::Warning),
+        ];
+        assert_eq!(
+            run.scopes(),
+            expected.map(|(scope, severity)| (scope.into(), severity))
+        );
+        assert!(run.opened[1].0 <= 400 + 120, "{} s", run.opened[1].0);
+    }
 }
 
 #[test]

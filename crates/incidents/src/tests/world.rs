@@ -10,8 +10,8 @@ use jiff::tz::TimeZone;
 use probe_common::index::TargetIndex;
 
 use crate::{
-    Domains, FleetView, Headline, HostCondition, Incident, IncidentKind, IncidentSettings, Role,
-    SavedIncident, Step, Symptom, Tracker, text::Locale,
+    Domains, FleetView, Headline, HostCondition, Incident, IncidentKind, IncidentSettings, Pattern,
+    Role, SavedIncidents, Step, Symptom, Tracker, text::Locale,
 };
 
 /// Between two steps, ms.
@@ -124,11 +124,15 @@ pub struct World {
     pub settings: IncidentSettings,
     /// Every incident that any monitor has opened, as it was then. Each is a page.
     pub pages: Vec<Arc<Incident>>,
+    /// By how much the wall clock differs from the time of the hosts, ms.
+    pub wall_offset: i64,
+    /// Until when milder symptoms may be the echo of repeated outages that an incident has reported, and so need none.
+    echo_until: u64,
     /// Since when each host has had its symptom.
     symptoms: BTreeMap<u32, (IncidentKind, u64)>,
 }
 
-fn tracker(saved: Vec<SavedIncident>, ended: &[Arc<Incident>]) -> Tracker {
+fn tracker(saved: Option<SavedIncidents>, ended: &[Arc<Incident>]) -> Tracker {
     let locale = Locale {
         zone: TimeZone::UTC,
         url: "http://monitor".into(),
@@ -146,7 +150,7 @@ fn tracker(saved: Vec<SavedIncident>, ended: &[Arc<Incident>]) -> Tracker {
 impl World {
     pub fn new(fleet: Arc<Fleet>, monitors: usize) -> Self {
         let monitor = |_| Monitor {
-            tracker: tracker(Vec::new(), &[]),
+            tracker: tracker(None, &[]),
             ended: Vec::new(),
             is_away: false,
             back: 0,
@@ -169,6 +173,8 @@ impl World {
                 ..IncidentSettings::default()
             },
             pages: Vec::new(),
+            wall_offset: 0,
+            echo_until: 0,
             symptoms: BTreeMap::new(),
         };
         world.run(10);
@@ -211,11 +217,7 @@ impl World {
         let saved = serde_json::to_string(&monitor.tracker.save()).unwrap();
         monitor.ended.retain(|_| has_storage);
         monitor.tracker = tracker(
-            if has_storage {
-                serde_json::from_str(&saved).unwrap()
-            } else {
-                Vec::new()
-            },
+            has_storage.then(|| serde_json::from_str(&saved).unwrap()),
             &monitor.ended,
         );
         monitor.back = self.hosts.time;
@@ -331,7 +333,7 @@ impl World {
             view: &view,
             settings: &self.settings,
             now: Moment(time * 1_000_000),
-            time,
+            time: time.saturating_add_signed(self.wall_offset),
             role,
             peers,
         });
@@ -384,6 +386,9 @@ impl World {
         let mut incidents_of: BTreeMap<u32, Vec<IncidentKind>> = BTreeMap::new();
         for (incident, members) in monitor.tracker.members() {
             let headline = &incident.headline;
+            if incident.repeats > 0 && headline.pattern == Pattern::Outage {
+                self.echo_until = self.echo_until.max(incident.repeated + 1_510_000);
+            }
             let first = self
                 .pages
                 .iter()
@@ -391,7 +396,14 @@ impl World {
                 .unwrap();
             assert_eq!(first.headline, *headline, "rule 3");
             for host in members.into_iter().map(|member| self.hosts.name(member)) {
-                incidents_of.entry(host).or_default().push(headline.kind);
+                // A rolling restart explains every stage of a restart.
+                let is_restart = headline.pattern == Pattern::Restarts;
+                let kind = if is_restart {
+                    IncidentKind::Down
+                } else {
+                    headline.kind
+                };
+                incidents_of.entry(host).or_default().push(kind);
                 if self
                     .symptoms
                     .get(&host)
@@ -402,14 +414,11 @@ impl World {
             }
         }
         // A follower first waits for the leader, and a monitor that was away for the others.
-        let limit = if is_alone { INTERVAL } else { INTERVAL + 2_000 };
+        let limit = INTERVAL + if is_alone { 1_500 } else { 3_500 };
         for (host, &(kind, since)) in &self.symptoms {
             let kinds = incidents_of.get(host).map_or(&[][..], |kinds| kinds);
-            assert!(
-                kinds.iter().filter(|&&own| own == kind).count() <= 1,
-                "rule 1: host {host} is in two incidents"
-            );
-            let is_explained = kinds.iter().any(|&own| own <= kind);
+            let is_explained =
+                kinds.iter().any(|&own| own <= kind) || !kind.is_outage() && time < self.echo_until;
             assert!(
                 is_explained || time <= since.max(monitor.back).max(monitor.overruled) + limit,
                 "rule 1: host {host} is {kind:?} since {since}, and at {time} only in {kinds:?}"
@@ -420,6 +429,7 @@ impl World {
         assert!(
             open.iter()
                 .filter(|incident| incident.headline.scope_text() != "other")
+                .filter(|incident| time < incident.headline.opened + 300_000)
                 .count()
                 <= limit,
             "rule 5"

@@ -1,116 +1,156 @@
-//! An open incident with its members.
+//! An open incident with its members, which are hosts, jobs or a path.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use heartprobe_core::fleet::Fleet;
 use probe_common::index::TargetIndex;
-use serde::{Deserialize, Serialize};
 
-use super::Step;
-use crate::{
-    Headline, HostCondition, Incident, IncidentKind, IncidentScope, Measurement, Milestone,
-    Severity,
-    search::{Question, search},
-    text::Locale,
-};
+use super::{Clock, START};
+use crate::{Headline, Incident, Milestone, Pattern, text::Locale};
 
 /// How many members an incident names.
 const NAMED: usize = 200;
 
-/// How many milestones and references it keeps.
-const MILESTONES: usize = 100;
+/// How many references it keeps.
 pub(super) const REFERENCES: usize = 10;
 
-/// Changes within this time are one milestone, ms.
-const MILESTONE_STEP: u64 = 10_000;
+/// Growth is news at this factor, and by at least so many members.
+const GROWTH_FACTOR: u32 = 4;
+const LEAST_GROWTH: u32 = 10;
 
-/// Members that stay down get at most this many incidents of their own. If they need more, the incident stays open.
-const MOST_SUCCESSORS: usize = 5;
+/// What can be a member of an incident.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Host(TargetIndex),
+    /// By its key: a job, a path, or a host that the fleet lacks while a list of targets is unread.
+    Key(u64),
+}
 
-/// For how long a trace of a member may still arrive, ms.
-const TRACE_TIME: u64 = 180_000;
+/// How a member is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Status {
+    /// It has the incident's symptom.
+    Failing,
+    /// It has the symptom again after the incident recovered, so the cause may be another.
+    Relapsed,
+    /// It has a milder symptom, which the incident explains for as long as it would wait for a relapse.
+    Milder {
+        is_affected: bool,
+    },
+    /// Its recovery cannot be observed.
+    Unclear,
+    Well,
+    /// It went into maintenance.
+    Withdrawn,
+}
 
-/// An open incident, for the next run. Members are stored by the keys of their targets.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct SavedIncident {
-    incident: Incident,
-    affected: Vec<u64>,
-    recovering: Vec<u64>,
+/// Whether an incident accounts for the symptom of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Claim {
+    None,
+    Explains,
+    /// The member stays until it has another incident.
+    Leaving,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Member {
-    /// Finds it in the next fleet.
-    key: u64,
-    /// When it last had the symptom or could not be seen to be well, by the tracker's clock.
-    last_bad: u64,
-    is_affected: bool,
-    /// Whether it waits for another incident.
-    is_leaving: bool,
+pub(super) struct Member {
+    /// Identifies it in the next run.
+    pub key: u64,
+    pub joined: Clock,
+    pub is_affected: bool,
+    pub claim: Claim,
+    well_since: Option<Clock>,
+}
+
+impl Member {
+    pub const fn new(key: u64, joined: Clock, is_affected: bool) -> Self {
+        Self {
+            key,
+            joined,
+            is_affected,
+            claim: Claim::Explains,
+            well_since: None,
+        }
+    }
+}
+
+/// How the failures of an incident arrive.
+#[derive(Clone, Copy, Debug, Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is an observation of its own"
+)]
+pub(super) struct Wave {
+    /// When a member last joined; `None` for a restored incident until the first step.
+    pub last_arrival: Option<Clock>,
+    /// Whether failures arrived in steps, so that more are to be expected.
+    pub is_spreading: bool,
+    /// Whether a later incident includes its members, and takes new ones in its place.
+    pub is_absorbed: bool,
+    /// Whether the steps were whole scopes, such as one rack after another.
+    pub has_parts: bool,
+    /// Whether members have joined since its size was last compared with its page.
+    pub has_grown: bool,
+    /// Whether nearly all members have been well since the last time that most were down.
+    pub has_ebbed: bool,
+    /// Whether most members are down, including those that are down again.
+    pub is_relapsing: bool,
+    /// Whether zombies are part of its outage.
+    pub is_mixed: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct OpenIncident {
     pub incident: Arc<Incident>,
-    members: BTreeMap<TargetIndex, Member>,
-    /// Members that the fleet lacks while a list of targets is unread.
-    absent: Vec<Member>,
-    /// When this monitor opened, adopted or restored it, by the tracker's clock.
-    began: u64,
+    pub members: BTreeMap<Subject, Member>,
+    pub wave: Wave,
+    /// When this monitor opened, adopted or restored it.
+    pub began: Clock,
+    /// When a timer of it expires.
+    pub next_review: Option<Clock>,
     /// Since when at most half as many members are affected as at its peak.
-    recovered: Option<u64>,
-    /// Whether it has become so much worse that its members move to a more urgent incident.
-    is_outgrown: bool,
+    pub recovered: Option<Clock>,
+    /// The number of affected members in its page; 0 until it is published.
+    pub paged: u32,
+    /// How many hosts a member stands for. Only a path stands for several.
+    pub weight: u32,
+    /// What is wrong now, for jobs and paths.
+    pub detail: String,
+    pub is_new: bool,
+    /// Whether readers have yet to see a change.
+    pub is_changed: bool,
 }
 
 impl OpenIncident {
-    pub fn new(headline: Headline, clock: u64) -> Self {
+    pub fn new(headline: Headline, clock: Clock) -> Self {
         Self {
-            incident: Incident::new(headline).into(),
-            members: BTreeMap::new(),
-            absent: Vec::new(),
+            is_new: true,
             began: clock,
-            is_outgrown: false,
-            recovered: None,
+            ..Self::restore(Incident::new(headline), BTreeMap::new())
         }
     }
 
-    pub fn restore(saved: SavedIncident) -> Self {
-        let members = |keys: Vec<u64>, is_affected| {
-            keys.into_iter().map(move |key| Member {
-                key,
-                last_bad: 0,
-                is_affected,
-                is_leaving: false,
-            })
-        };
+    pub fn restore(incident: Incident, members: BTreeMap<Subject, Member>) -> Self {
+        let headline = &incident.headline;
         Self {
-            incident: saved.incident.into(),
-            members: BTreeMap::new(),
-            absent: members(saved.affected, true)
-                .chain(members(saved.recovering, false))
-                .collect(),
-            began: 0,
-            is_outgrown: false,
+            members,
+            wave: Wave::default(),
+            began: START,
+            next_review: None,
             recovered: None,
-        }
-    }
-
-    pub fn save(&self) -> SavedIncident {
-        let keys = |is_affected: bool| {
-            let members = self.members.values().chain(&self.absent);
-            members
-                .filter(|member| member.is_affected == is_affected)
-                .map(|member| member.key)
-                .collect()
-        };
-        SavedIncident {
-            incident: Incident::clone(&self.incident),
-            affected: keys(true),
-            recovering: keys(false),
+            // Release 0.2.0 did not record it, and its past growth must not page now.
+            paged: Some(headline.count)
+                .filter(|&count| count > 0)
+                .unwrap_or(incident.peak),
+            weight: headline
+                .scope
+                .path()
+                .map_or(1, |_| incident.affected.max(1)),
+            detail: incident.detail().to_owned(),
+            is_new: false,
+            is_changed: true,
+            incident: incident.into(),
         }
     }
 
@@ -119,96 +159,103 @@ impl OpenIncident {
     }
 
     pub fn edit(&mut self) -> &mut Incident {
+        self.is_changed = true;
         Arc::make_mut(&mut self.incident)
     }
 
-    /// Returns the members that it explains.
-    pub fn affected(&self) -> impl Iterator<Item = TargetIndex> {
-        let members = self
-            .members
-            .iter()
-            .filter(|(_, member)| member.is_affected && !member.is_leaving);
-        members.map(|(&host, _)| host)
-    }
-
-    #[cfg(test)]
-    pub fn members(&self) -> impl Iterator<Item = TargetIndex> {
-        self.members.keys().copied()
-    }
-
-    pub fn affects(&self, host: TargetIndex) -> bool {
+    pub fn hosts(&self) -> impl Iterator<Item = (TargetIndex, &Member)> {
         self.members
-            .get(&host)
-            .is_some_and(|member| member.is_affected)
+            .iter()
+            .map_while(|(subject, member)| match subject {
+                Subject::Host(host) => Some((*host, member)),
+                Subject::Key(_) => None,
+            })
     }
 
-    pub const fn age(&self, clock: u64) -> u64 {
-        clock - self.began
+    /// Returns the hosts that are affected, and are not about to leave.
+    pub fn affected(&self) -> impl Iterator<Item = TargetIndex> {
+        self.hosts()
+            .filter(|(_, member)| member.is_affected && member.claim != Claim::Leaving)
+            .map(|(host, _)| host)
     }
 
-    /// Returns whether hosts can join it. After its scope has recovered, a new symptom there has another cause.
-    pub const fn is_joinable(&self) -> bool {
-        self.recovered.is_none() && !self.is_outgrown
+    pub fn member(&self, host: TargetIndex) -> Option<&Member> {
+        self.members.get(&Subject::Host(host))
+    }
+
+    /// Returns whether any of these sorted hosts is a member.
+    pub fn has_any(&self, hosts: &[TargetIndex]) -> bool {
+        if hosts.len() < self.members.len() {
+            return hosts.iter().any(|&host| self.member(host).is_some());
+        }
+        self.hosts()
+            .any(|(host, _)| hosts.binary_search(&host).is_ok())
+    }
+
+    /// Returns its members among `hosts`, which are sorted. The work follows the smaller of the two.
+    pub fn among(&self, hosts: &[TargetIndex]) -> Vec<(TargetIndex, Claim)> {
+        if hosts.len() <= self.members.len() {
+            let claim = |&host| Some((host, self.member(host)?.claim));
+            return hosts.iter().filter_map(claim).collect();
+        }
+        self.hosts()
+            .filter(|(host, _)| hosts.binary_search(host).is_ok())
+            .map(|(host, member)| (host, member.claim))
+            .collect()
+    }
+
+    pub fn count(&self) -> u32 {
+        let affected = self.members.values().filter(|member| member.is_affected);
+        affected.count() as u32 * self.weight
     }
 
     pub fn is_over(&self) -> bool {
-        self.members.is_empty() && self.absent.is_empty()
+        self.members.is_empty()
     }
 
-    /// Finds its members in a new fleet. Those that are no longer configured leave.
-    pub fn follow_fleet(&mut self, fleet: &Fleet) {
-        let known = std::mem::take(&mut self.members)
-            .into_iter()
-            .map(|(host, member)| (Some(host), member));
-        let absent = std::mem::take(&mut self.absent)
-            .into_iter()
-            .map(|member| (None, member));
-        for (before, member) in known.chain(absent) {
-            let has_key = |host: &TargetIndex| {
-                fleet
-                    .target(*host)
-                    .is_some_and(|target| fleet.key_of(target) == member.key)
-            };
-            match before
-                .filter(has_key)
-                .or_else(|| fleet.find_key(member.key))
-            {
-                Some(host) => drop(self.members.insert(host, member)),
-                None if before.is_none() && !fleet.unread.is_empty() => self.absent.push(member),
-                None => self.withdraw(member.is_affected.into()),
-            }
-        }
+    /// Returns whether new failures can join it: it has not recovered, and the last one arrived within `window`.
+    pub fn is_live(&self, clock: Clock, window: Duration) -> bool {
+        let is_recent = |last: Clock| clock.saturating_sub(last) <= window;
+        self.recovered.is_none()
+            && !self.wave.is_absorbed
+            && self.wave.last_arrival.is_some_and(is_recent)
     }
 
-    /// Counts affected members that leave without having recovered.
-    fn withdraw(&mut self, hosts: u32) {
-        if hosts > 0 {
-            let incident = self.edit();
-            incident.withdrawn = (incident.withdrawn + hosts).min(incident.peak);
-        }
+    /// Returns whether it has become so much larger than its page said that a successor must page again.
+    pub fn has_outgrown_its_page(&self) -> bool {
+        let least = (GROWTH_FACTOR * self.paged).max(self.paged + LEAST_GROWTH);
+        self.members.len() as u32 >= least
+            && self.paged > 0
+            && !self.wave.is_absorbed
+            && self.count() >= least
     }
 
-    pub fn add(&mut self, fleet: &Fleet, host: TargetIndex, clock: u64) {
+    /// Asks for a review at `due`, unless one is earlier.
+    pub fn review_at(&mut self, due: Clock) {
+        self.next_review = Some(self.next_review.map_or(due, |next| next.min(due)));
+    }
+
+    /// Adds a failing member. Returns whether it is new.
+    pub fn add(&mut self, subject: Subject, key: u64, clock: Clock) -> bool {
+        (self.is_changed, self.wave.has_grown) = (true, true);
+        self.review_at(clock);
+        let before = self.members.insert(subject, Member::new(key, clock, true));
+        before.is_none()
+    }
+
+    pub fn add_host(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
         let Some(target) = fleet.target(host) else {
             return;
         };
-        let member = Member {
-            key: fleet.key_of(target),
-            last_bad: clock,
-            is_affected: true,
-            is_leaving: false,
-        };
-        if self.members.insert(host, member).is_some() {
+        if !self.add(Subject::Host(host), fleet.key_of(target), clock) {
             return;
         }
         let incident = self.edit();
-        let group = &*fleet.group_of(target).name;
-        if !incident.groups.contains(group) {
-            incident.groups.insert(group.to_owned());
-        }
-        for (name, value) in fleet.all_labels_of(target) {
-            incident.values.insert(name, value);
-        }
+        let labels = fleet.all_labels_of(target);
+        incident.note_labels(
+            Some(&fleet.group_of(target).name),
+            labels.map(|(name, value)| (&**name, &**value)),
+        );
         if incident.members.len() < NAMED {
             let id = fleet.id_of(target);
             if !incident.members.contains(&id) {
@@ -217,237 +264,123 @@ impl OpenIncident {
         }
     }
 
-    /// Lets go of the leaving members among `hosts`, which now belong to `successor`.
-    pub fn hand_over(&mut self, hosts: &[TargetIndex], successor: &Headline) {
-        let leaving = self.members.extract_if(.., |host, member| {
-            member.is_leaving && hosts.binary_search(host).is_ok()
-        });
-        let (count, reference) = (leaving.count(), successor.reference());
-        let known = &self.incident.successors;
-        if count > 0 && known.len() < REFERENCES && !known.contains(&reference) {
-            self.edit().successors.push(reference);
+    /// Removes a member that now belongs to `successor`.
+    pub fn hand_over(&mut self, subject: Subject, successor: &Headline) {
+        self.members.remove(&subject);
+        let successors = &mut self.edit().successors;
+        if successors.len() < REFERENCES && successors.iter().all(|next| next.id != successor.id) {
+            successors.push(successor.reference());
         }
     }
 
-    /// Lets go of leaving members that have another incident already.
-    pub fn drop_explained(&mut self, explained: &BTreeSet<TargetIndex>) {
-        self.members
-            .retain(|host, member| !member.is_leaving || !explained.contains(host));
+    /// Counts affected members that leave without having recovered.
+    pub fn withdraw(&mut self, members: u32) {
+        if members > 0 {
+            let incident = self.edit();
+            incident.withdrawn = (incident.withdrawn + members).min(incident.peak);
+        }
     }
 
-    /// Reads the condition of each member, and adds those whose symptom it explains to `explained`.
-    pub fn refresh(&mut self, step: &Step<'_>, clock: u64, explained: &mut Vec<TargetIndex>) {
-        let resolve_after = step.settings.resolve_after.as_millis() as u64;
-        let Headline {
-            kind,
-            service,
-            scope,
-            ..
-        } = &self.incident.headline;
-        let (mut own, mut covered, mut withdrawn) = (Vec::new(), Vec::new(), 0);
-        // A host that fails again after the recovery may have another cause. If the scope is the same, it comes back.
-        let doubts_relapse = self.recovered.is_some()
-            && !matches!(scope, IncidentScope::Target(_) | IncidentScope::Other);
-        self.members.retain(|&host, member| {
-            let is_expired = clock - member.last_bad >= resolve_after;
-            member.is_leaving = false;
-            let condition = step.view.condition(host);
-            let is_own = match &condition {
-                HostCondition::Symptom(symptom) => {
-                    symptom.kind == *kind && symptom.service.as_deref() == service.as_deref()
-                }
-                HostCondition::Suspect(suspected) => suspected == kind,
-                condition => *condition == HostCondition::Silent && *kind == IncidentKind::Down,
+    /// Applies the status of each member at `time`. Members leave when they have been well for `linger`. Returns the hosts whose
+    /// claim has changed.
+    pub fn refresh(
+        &mut self,
+        (clock, time): (Clock, u64),
+        linger: Duration,
+        mut status: impl FnMut(Subject, &Member) -> Status,
+    ) -> Vec<TargetIndex> {
+        let (mut touched, mut withdrawn, mut has_recovery) = (Vec::new(), 0, false);
+        let (mut next_expiry, mut is_changed) = (None::<Clock>, false);
+        self.members.retain(|&subject, member| {
+            let (status, before) = (status(subject, member), *member);
+            member.well_since = match status {
+                Status::Failing | Status::Relapsed | Status::Unclear => None,
+                _ => member.well_since.or(Some(clock)),
             };
-            match condition {
-                _ if is_own && doubts_relapse && !member.is_affected => {
-                    (member.last_bad, member.is_leaving) = (clock, true);
-                }
-                _ if is_own => {
-                    (member.last_bad, member.is_affected) = (clock, true);
-                    if matches!(condition, HostCondition::Symptom(_)) {
-                        &mut own
-                    } else {
-                        &mut covered
-                    }
-                    .push(host);
-                }
-                // A host that boots is a zombie until its services have started: that is no second outage.
-                HostCondition::Symptom(symptom) if symptom.kind > *kind => {
-                    member.is_affected = symptom.kind.default_severity() == Severity::Critical;
-                    member.is_leaving = is_expired;
-                    covered.extend((!is_expired).then_some(host));
-                }
-                // Something worse hides whether it has recovered.
-                HostCondition::Symptom(symptom) if symptom.kind < *kind => member.last_bad = clock,
-                HostCondition::Silent | HostCondition::Unknown => member.last_bad = clock,
-                HostCondition::Symptom(_)
-                | HostCondition::Suspect(_)
-                | HostCondition::Well
-                | HostCondition::Maintenance => {
-                    withdrawn +=
-                        u32::from(member.is_affected && condition == HostCondition::Maintenance);
-                    member.is_affected = false;
-                    return !is_expired;
-                }
+            let expiry = member.well_since.map(|since| since + linger);
+            let is_expired = expiry.is_some_and(|expiry| expiry <= clock);
+            (member.is_affected, member.claim) = match status {
+                Status::Failing => (true, Claim::Explains),
+                Status::Relapsed => (false, Claim::Leaving),
+                Status::Milder { is_affected } if is_expired => (is_affected, Claim::Leaving),
+                Status::Milder { is_affected } => (is_affected, Claim::Explains),
+                Status::Unclear => (member.is_affected, Claim::None),
+                Status::Well | Status::Withdrawn => (false, Claim::None),
+            };
+            if before.is_affected && !member.is_affected {
+                withdrawn += u32::from(status == Status::Withdrawn);
+                has_recovery |= status != Status::Withdrawn;
             }
-            true
+            if let Subject::Host(host) = subject
+                && member.claim != before.claim
+            {
+                touched.push(host);
+            }
+            next_expiry = next_expiry
+                .into_iter()
+                .chain(expiry.filter(|_| !is_expired))
+                .min();
+            let stays = !is_expired || member.claim == Claim::Leaving;
+            is_changed |= !stays || member.is_affected != before.is_affected;
+            stays
         });
+        self.next_review = next_expiry;
+        self.is_changed |= is_changed;
         self.withdraw(withdrawn);
+        self.note_recovery(clock);
+        if has_recovery && self.recovered.is_some() {
+            self.edit().eased = Some(time);
+        }
+        touched
+    }
+
+    fn note_recovery(&mut self, clock: Clock) {
         let is_few = 2 * self.count() <= self.incident.peak;
         self.recovered = is_few.then(|| self.recovered.unwrap_or(clock));
-        explained.append(&mut covered);
-        self.is_outgrown = self.has_escalated(step, &own);
-        if self.is_outgrown
-            || self
-                .recovered
-                .is_some_and(|since| clock - since >= resolve_after)
-                && self.has_other_causes(step, &own)
-        {
-            for host in own {
-                self.members
-                    .entry(host)
-                    .and_modify(|member| member.is_leaving = true);
-            }
-        } else {
-            explained.append(&mut own);
+    }
+
+    /// Updates what readers see.
+    pub fn publish(&mut self, clock: Clock, time: u64, locale: &Locale) {
+        self.note_recovery(clock);
+        // If the wall clock was set back, it must not recover before it began.
+        let (affected, time) = (self.count(), time.max(self.headline().opened));
+        if self.paged == 0 {
+            self.paged = affected;
         }
-    }
-
-    /// Returns whether its loss has grown so much that it would be more urgent if it opened now. Its own severity cannot change.
-    fn has_escalated(&self, step: &Step<'_>, members: &[TargetIndex]) -> bool {
-        let headline = self.headline();
-        let usual = self
-            .incident
-            .measurement
-            .and_then(|measured| measured.severity(&headline.scope));
-        usual
-            .filter(|&usual| usual > headline.severity)
-            .is_some_and(|usual| {
-                let severity = |&host| {
-                    step.settings
-                        .severity(step.view.fleet(), host, headline.kind, usual)
-                };
-                members
-                    .iter()
-                    .map(severity)
-                    .any(|severity| severity > headline.severity)
-            })
-    }
-
-    /// Returns whether a few narrower scopes explain the members that have not recovered.
-    fn has_other_causes(&self, step: &Step<'_>, stragglers: &[TargetIndex]) -> bool {
-        if stragglers.is_empty() {
-            return false;
-        }
-        let question = Question {
-            bad: stragglers,
-            explained: &[],
-            topology: &step.settings.topology,
-            is_plain: false,
-            prefers_wider: true,
-            most: MOST_SUCCESSORS + 1,
-        };
-        let (findings, singles) = search(&step.view.domains(), &question);
-        findings.len() + singles.len() <= MOST_SUCCESSORS
-            && findings
-                .iter()
-                .all(|finding| 2 * finding.size <= self.incident.peak)
-    }
-
-    fn count(&self) -> u32 {
-        self.members
-            .values()
-            .chain(&self.absent)
-            .filter(|member| member.is_affected)
-            .count() as u32
-    }
-
-    /// Brings what readers see up to date.
-    pub fn update(&mut self, step: &Step<'_>, clock: u64, locale: &Locale) {
-        let affected = self.count();
-        if affected != self.incident.affected {
-            let incident = self.edit();
+        let incident = Arc::make_mut(&mut self.incident);
+        if affected != incident.affected {
             incident.affected = affected;
             incident.peak = incident.peak.max(affected);
             // They are back from maintenance.
             incident.withdrawn = incident.withdrawn.min(incident.peak - affected);
-            incident.recovered = (affected == 0).then_some(step.time);
-            add_milestone(
-                &mut incident.timeline,
-                Milestone {
-                    time: step.time,
-                    affected,
-                },
-            );
-        }
-        if self.headline().kind == IncidentKind::Down
-            && self.incident.evidence.path.is_none()
-            && self.age(clock) < TRACE_TIME
-        {
-            // Traces start in the order of deaths, so any member may have one.
-            let path = self
-                .affected()
-                .take(10 * NAMED)
-                .find_map(|host| Some(step.view.cause(host)?.path_end()?.to_string()));
-            if path.is_some() {
-                self.edit().evidence.path = path;
-            }
-        }
-        if self.recovered.is_none()
-            && matches!(
-                self.headline().kind,
-                IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow
-            )
-        {
-            let members: Vec<_> = self
-                .members
-                .iter()
-                .filter(|(_, member)| member.is_affected)
-                .map(|(&host, _)| host)
-                .collect();
-            let (shown, scope) = (self.incident.measurement, &self.headline().scope);
-            let is_news = |measured: &Measurement| {
-                shown.is_none_or(|shown| {
-                    measured.differs_from(shown) || measured.severity(scope) < shown.severity(scope)
-                })
+            // Members that stay down continue elsewhere, and must not prolong this outage.
+            let end = incident.eased.filter(|_| !incident.successors.is_empty());
+            incident.recovered = (affected == 0).then_some(end.unwrap_or(time));
+            // An adopted incident has its first figure since it opened elsewhere.
+            let time = if self.is_new {
+                incident.headline.opened
+            } else {
+                time
             };
-            if let Some(measured) = step
-                .view
-                .measure(self.headline().kind, &members)
-                .filter(is_news)
-            {
-                self.edit().measurement = Some(measured);
-            }
+            incident.add_milestone(Milestone { time, affected });
         }
-        let summary = locale.summary(&self.incident);
-        if summary != self.incident.summary {
-            self.edit().summary = summary;
+        if self.recovered.is_none() || incident.headline.pattern == Pattern::Restarts {
+            incident.eased = None;
         }
+        let keys = self.members.values().filter(|member| member.is_affected);
+        incident.keys = keys.map(|member| member.key).collect();
+        locale.describe(incident, &self.detail);
+        self.is_changed = false;
     }
 
     pub fn end(mut self, time: u64, locale: &Locale) -> Arc<Incident> {
-        let incident = self.edit();
+        let incident = Arc::make_mut(&mut self.incident);
         incident.headline.ended = Some(time);
+        let time = time.max(incident.headline.opened);
         incident.affected = 0;
+        incident.keys = Arc::default();
         incident.recovered.get_or_insert(time);
-        incident.summary = locale.summary(incident);
+        locale.describe(incident, &self.detail);
         self.incident
-    }
-}
-
-/// Adds a milestone. Quick changes in one direction replace each other, and the first one always stays.
-pub(super) fn add_milestone(timeline: &mut Vec<Milestone>, next: Milestone) {
-    match &mut timeline[..] {
-        [.., before, last]
-            if next.time < last.time + MILESTONE_STEP
-                && (before.affected < last.affected) == (last.affected < next.affected) =>
-        {
-            last.affected = next.affected;
-        }
-        _ => timeline.push(next),
-    }
-    if timeline.len() > MILESTONES {
-        timeline.remove(1);
     }
 }

@@ -1,275 +1,235 @@
-//! The incidents of the mesh: one for each broken path, unless an incident of hosts has the same cause.
+//! Findings about paths: one incident for each broken path, unless an incident of hosts has the same cause.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
-    sync::Arc,
+    collections::{BTreeMap, BTreeSet, HashMap},
+    time::Duration,
 };
 
 use probe_common::index::TargetIndex;
 
 use super::{
-    Changes, Step, adoptable,
-    open::{OpenIncident, add_milestone},
-    supersedes,
+    Clock, Step,
+    hosts::Hosts,
+    ledger::Ledger,
+    monitors,
+    open::{OpenIncident, Status, Subject},
 };
 use crate::{
-    BrokenPath, Headline, HostCondition, Incident, IncidentKind, IncidentScope, Measurement,
-    MeshScope, Milestone, Severity, text::Locale,
+    BrokenPath, Headline, Incident, IncidentKind, IncidentScope, Measurement, MeshFindings,
+    MeshScope, Pattern, Severity,
 };
+
+/// The key of the only member of a path's incident.
+pub(super) const KEY: u64 = 0;
+const PATH: Subject = Subject::Key(KEY);
 
 /// A lossy path explains hosts at its ends that lose up to so many times as much: the monitor's pings take only one of its routes.
 const LOSS_FACTOR: u32 = 3;
 
-/// Hosts stay lossy for a while after the repair. Their path's incident stays open for them, at most this long, ms.
-const AFTERMATH: u64 = 900_000;
+/// Hosts stay lossy for a while after the repair. Their path's incident stays open for them, at most this long.
+const AFTERMATH: Duration = Duration::from_mins(15);
 
-#[derive(Debug)]
-struct PathIncident {
-    incident: Arc<Incident>,
-    /// When it was last broken or not measured, by the tracker's clock.
-    last_bad: u64,
-    /// Whether it explains symptoms of hosts.
-    has_symptoms: bool,
-}
+/// How long monitors must miss each other's zones, so that both are known whole.
+const MONITORS_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
-pub(super) struct PathIncidents {
-    open: Vec<PathIncident>,
-    /// Since when paths have waited for an incident, by the tracker's clock.
-    waiting: HashMap<(IncidentKind, MeshScope), u64>,
+pub(super) struct Paths {
+    /// Since when paths have waited for an incident.
+    waiting: HashMap<(IncidentKind, MeshScope), Clock>,
+    /// The ids of the incidents that explain symptoms of hosts.
+    with_symptoms: Vec<String>,
+    /// Whether no incident of a path is open, and none may have been restored.
+    is_idle: bool,
 }
 
-/// What the incidents of paths depend on, besides the step.
-pub(super) struct Surroundings<'a> {
-    pub locale: &'a Locale,
-    pub of_hosts: &'a [OpenIncident],
-    pub ended: &'a VecDeque<String>,
-    pub clock: u64,
-    /// See [`Tracker::delay`](super::Tracker::delay).
-    pub delay: Option<u64>,
+fn is_about(headline: &Headline, kind: IncidentKind, scope: &MeshScope) -> bool {
+    headline.kind == kind && headline.scope.path() == Some(scope)
 }
 
-impl PathIncident {
-    fn is_about(&self, kind: IncidentKind, scope: &MeshScope) -> bool {
-        self.incident.headline.kind == kind && self.incident.headline.scope.path() == Some(scope)
-    }
-
-    /// Brings what readers see up to date; `None`: it has recovered.
-    fn update(&mut self, path: Option<&BrokenPath>, time: u64, locale: &Locale) {
-        let mut next = Incident::clone(&self.incident);
-        next.affected = path.map_or(0, |path| path.affected.clamp(1, next.headline.total.max(1)));
-        next.peak = next.peak.max(next.affected);
-        if next.affected != self.incident.affected {
-            add_milestone(
-                &mut next.timeline,
-                Milestone {
-                    time,
-                    affected: next.affected,
-                },
-            );
+impl Paths {
+    /// Returns the waiting hosts whose symptom, as the monitors' own pings see it, comes from a broken path.
+    pub fn explain(&mut self, step: &Step<'_>, ledger: &Ledger, hosts: &Hosts) -> Vec<TargetIndex> {
+        let (fleet, mut covered) = (step.view.fleet(), Vec::new());
+        self.with_symptoms.clear();
+        if self.is_idle {
+            return covered;
         }
-        let (scope, since) = (next.headline.scope_text(), &next.headline.since_text);
-        if let Some(path) = path {
-            (next.recovered, next.measurement) = (None, path.measurement);
-            next.summary = format!("{scope}: {}, since {since}", path.cause);
-        } else if next.recovered.is_none() {
-            next.recovered = Some(time);
-            next.summary = format!(
-                "{scope}: {}, from {since} to {}",
-                next.headline.cause,
-                locale.time_of_day(time)
-            );
-        }
-        if next != *self.incident {
-            self.incident = next.into();
-        }
-    }
-
-    fn end(mut self, time: u64, locale: &Locale) -> Arc<Incident> {
-        self.update(None, time, locale);
-        Arc::make_mut(&mut self.incident).headline.ended = Some(time);
-        self.incident
-    }
-}
-
-impl PathIncidents {
-    pub fn restore(&mut self, open: impl Iterator<Item = Incident>) {
-        let restored = |incident: Incident| PathIncident {
-            incident: incident.into(),
-            last_bad: 0,
-            has_symptoms: false,
-        };
-        self.open = open.map(restored).collect();
-    }
-
-    pub fn open(&self) -> impl Iterator<Item = &Arc<Incident>> {
-        self.open.iter().map(|open| &open.incident)
-    }
-
-    /// Adds the hosts to `explained` whose loss or delay, as the monitor's own pings see it, comes from a broken path.
-    pub fn explain(&mut self, step: &Step<'_>, explained: &mut BTreeSet<TargetIndex>) {
-        if self.open.is_empty() {
-            return;
-        }
-        let (view, unwell) = (step.view, step.view.unwell());
-        for open in &mut self.open {
+        for open in &ledger.open {
             let Incident {
                 headline,
                 measurement,
                 ..
             } = &*open.incident;
-            let is_at_end = |host: &TargetIndex| {
-                let ends = headline.scope.path().zip(view.fleet().target(*host));
-                ends.is_some_and(|(scope, target)| scope.end_of(view.fleet(), target).is_some())
+            let Some(scope) = headline.scope.path() else {
+                continue;
             };
-            let has_symptom = |host: &TargetIndex| matches!(view.condition(*host), HostCondition::Symptom(own) if own.kind == headline.kind);
-            let hosts = unwell
-                .iter()
-                .copied()
-                .filter(|host| !explained.contains(host));
-            let hosts: Vec<_> = hosts.filter(has_symptom).filter(is_at_end).collect();
-            let is_alike = match (view.measure(headline.kind, &hosts), *measurement) {
+            let is_cut = headline.kind == IncidentKind::Partition;
+            let kind = if is_cut {
+                IncidentKind::Disputed
+            } else {
+                headline.kind
+            };
+            let is_at_end = |host: &TargetIndex| {
+                let target = fleet.target(*host);
+                target.is_some_and(|target| scope.end_of(fleet, target).is_some())
+            };
+            let at_ends: Vec<_> = hosts.waiting_with(kind).filter(is_at_end).collect();
+            let is_alike = match (step.view.measure(kind, &at_ends), *measurement) {
+                _ if is_cut => open.recovered.is_none() || open.incident.affected > 0,
                 (
                     Some(Measurement::Loss { permille: own, .. }),
                     Some(Measurement::Loss { permille, .. }),
-                ) => {
-                    own <= LOSS_FACTOR * permille
-                        || matches!(headline.scope.path(), Some(MeshScope::Host(_)))
-                }
+                ) => own <= LOSS_FACTOR * permille || matches!(scope, MeshScope::Host(_)),
                 (own, _) => own.is_some(),
             };
-            open.has_symptoms = is_alike;
             if is_alike {
-                explained.extend(hosts);
+                self.with_symptoms
+                    .extend((!is_cut).then(|| headline.id.clone()));
+                covered.extend(at_ends);
             }
         }
+        covered.sort_unstable();
+        covered.dedup();
+        covered
     }
 
-    /// Advances to the next moment.
-    pub fn step(&mut self, step: &Step<'_>, around: &Surroundings<'_>) -> Changes {
-        let (findings, mut changes) = (step.view.mesh(), Changes::default());
-        let broken = findings
-            .as_ref()
-            .map_or(&[][..], |findings| &findings.broken);
-        let resolve_after = step.settings.resolve_after.as_millis() as u64;
-        for mut open in std::mem::take(&mut self.open) {
-            let path = broken
-                .iter()
-                .find(|path| open.is_about(path.kind, &path.scope));
-            let is_measured = findings.as_ref().is_none_or(|findings| {
-                findings
-                    .measured
-                    .iter()
-                    .any(|(kind, scope)| open.is_about(*kind, scope))
-            });
-            let is_well = path.is_none() && is_measured;
-            if path.is_some() || is_well {
-                open.update(path, step.time, around.locale);
-            }
-            if !is_well {
-                open.last_bad = around.clock;
-            }
-            let is_superseded = step
-                .peers
-                .iter()
-                .any(|peer| supersedes(peer, &open.incident.headline));
-            let wait = if open.has_symptoms {
-                resolve_after.max(AFTERMATH)
-            } else {
-                resolve_after
-            };
-            if is_superseded || is_well && around.clock - open.last_bad >= wait {
-                changes.ended.push(open.end(step.time, around.locale));
-            } else {
-                self.open.push(open);
+    pub fn step(&mut self, step: &Step<'_>, ledger: &mut Ledger, hosts: &Hosts) {
+        let mesh = step.view.mesh();
+        let (cuts, pattern);
+        let broken = if let Some(mesh) = &mesh {
+            pattern = Pattern::Outage;
+            &mesh.broken
+        } else {
+            (cuts, pattern) = (monitors::cuts(step, ledger, hosts), Pattern::Monitors);
+            &cuts
+        };
+        if self.is_idle && broken.is_empty() {
+            return;
+        }
+        self.is_idle = broken.is_empty();
+        let now = (ledger.clock, step.time);
+        for open in &mut ledger.open {
+            if open.headline().scope.path().is_some() {
+                self.is_idle = false;
+                self.review(open, now, step, broken, mesh.as_deref());
             }
         }
-        let waiting = std::mem::take(&mut self.waiting);
+        let before = std::mem::take(&mut self.waiting);
         for path in broken {
             let key = (path.kind, path.scope.clone());
-            let since = waiting.get(&key).copied().unwrap_or(around.clock);
-            if self.needs_incident(path, step, around)
-                && !self.open_new(path, since, step, around, &mut changes)
+            let since = before.get(&key).copied().unwrap_or(ledger.clock);
+            let due = since + mesh.as_ref().map_or(MONITORS_WAIT, |_| Duration::ZERO);
+            if needs_incident(path, step, ledger)
+                && !(mesh.is_some() && is_new_and_explained(path, step, ledger, hosts))
+                && !open_new(path, pattern, due, step, ledger)
             {
                 self.waiting.insert(key, since);
             }
         }
-        changes
     }
 
-    fn needs_incident(
+    fn review(
         &self,
-        path: &BrokenPath,
+        open: &mut OpenIncident,
+        now: (Clock, u64),
         step: &Step<'_>,
-        around: &Surroundings<'_>,
-    ) -> bool {
-        if let Some(open) = self
-            .open
+        broken: &[BrokenPath],
+        mesh: Option<&MeshFindings>,
+    ) {
+        let headline = open.headline();
+        let path = broken
             .iter()
-            .find(|open| open.is_about(path.kind, &path.scope))
-        {
-            let own = open.incident.headline.severity;
-            return usual_severity(path) > own
-                && describe(path, step).is_some_and(|new| new.headline.severity > own);
+            .find(|path| is_about(headline, path.kind, &path.scope));
+        let is_measured = mesh.is_none_or(|mesh| {
+            let mut measured = mesh.measured.iter();
+            measured.any(|(kind, scope)| is_about(headline, *kind, scope))
+        });
+        let mut linger = step.settings.resolve_after;
+        if self.with_symptoms.contains(&headline.id) {
+            linger = linger.max(AFTERMATH);
         }
-        // A path that comes and goes is one incident.
-        let is_cut = self
-            .open
-            .iter()
-            .any(|open| open.is_about(IncidentKind::Partition, &path.scope));
-        !is_cut
-            && self.open.len() < step.settings.max_open
-            && !is_explained(path, step, around.of_hosts)
-    }
-
-    /// Opens the incident of a path that has waited `since` then, if that is due. It replaces a less urgent one.
-    fn open_new(
-        &mut self,
-        path: &BrokenPath,
-        since: u64,
-        step: &Step<'_>,
-        around: &Surroundings<'_>,
-        changes: &mut Changes,
-    ) -> bool {
-        let Some(mut incident) = describe(path, step) else {
-            return false;
-        };
-        let has_ended = |id: &String| {
-            around.ended.contains(id) || changes.ended.iter().any(|over| over.headline.id == *id)
-        };
-        incident.headline = match adoptable(step.peers, |peer| {
-            peer.is_alike(&incident.headline) && !has_ended(&peer.id)
-        }) {
-            Some(headline) => headline,
-            None if around
-                .delay
-                .is_some_and(|delay| around.clock - since >= delay) =>
-            {
-                around.locale.complete(incident.headline)
+        let status = match path {
+            Some(path) => {
+                show(open, path);
+                Status::Failing
             }
-            None => return false,
+            None if is_measured => Status::Well,
+            None => Status::Unclear,
         };
-        for milder in self
-            .open
-            .extract_if(.., |open| open.is_about(path.kind, &path.scope))
-        {
-            let mut ended = milder.end(step.time, around.locale);
-            let edited = Arc::make_mut(&mut ended);
-            edited.summary += "; continued as ";
-            edited.summary += incident.headline.severity.name();
-            edited.successors.push(incident.headline.reference());
-            changes.ended.push(ended);
-        }
-        let mut open = PathIncident {
-            incident: incident.into(),
-            last_bad: around.clock,
-            has_symptoms: false,
-        };
-        open.update(Some(path), step.time, around.locale);
-        changes.opened.push(open.incident.clone());
-        self.open.push(open);
-        true
+        open.refresh(now, linger, |_, _| status);
     }
+}
+
+/// Copies the current figures of a path into its incident.
+fn show(open: &mut OpenIncident, path: &BrokenPath) {
+    let weight = path.affected.clamp(1, open.headline().total.max(1));
+    if (weight, &path.cause, path.measurement)
+        != (open.weight, &open.detail, open.incident.measurement)
+    {
+        (open.weight, open.detail) = (weight, path.cause.clone());
+        open.edit().measurement = path.measurement;
+    }
+}
+
+fn open_about<'a>(
+    ledger: &'a Ledger,
+    kind: IncidentKind,
+    scope: &MeshScope,
+) -> Option<&'a Headline> {
+    let mut open = ledger.open.iter().map(OpenIncident::headline);
+    open.find(|own| is_about(own, kind, scope))
+}
+
+fn needs_incident(path: &BrokenPath, step: &Step<'_>, ledger: &Ledger) -> bool {
+    if let Some(own) = open_about(ledger, path.kind, &path.scope) {
+        return usual_severity(path) > own.severity
+            && describe(path, step).is_some_and(|new| new.headline.severity > own.severity);
+    }
+    // A path that comes and goes is one incident.
+    open_about(ledger, IncidentKind::Partition, &path.scope).is_none()
+        && ledger.has_room(step, false)
+}
+
+fn is_new_and_explained(
+    path: &BrokenPath,
+    step: &Step<'_>,
+    ledger: &Ledger,
+    hosts: &Hosts,
+) -> bool {
+    open_about(ledger, path.kind, &path.scope).is_none() && is_explained(path, step, ledger, hosts)
+}
+
+/// Opens the incident of a path, if that is `due` or another monitor has one. It replaces a less urgent one.
+fn open_new(
+    path: &BrokenPath,
+    pattern: Pattern,
+    due: Clock,
+    step: &Step<'_>,
+    ledger: &mut Ledger,
+) -> bool {
+    let Some(mut incident) = describe(path, step) else {
+        return false;
+    };
+    incident.headline.pattern = pattern;
+    let at = match ledger.adopt(|offer| offer.is_alike(&incident.headline)) {
+        Some(at) => at,
+        None if ledger.is_due(due) => ledger.create(incident.headline.clone()),
+        None => return false,
+    };
+    let (clock, headline) = (ledger.clock, ledger.open[at].headline().clone());
+    for milder in &mut ledger.open[..at] {
+        if is_about(milder.headline(), path.kind, &path.scope) {
+            milder.hand_over(PATH, &headline);
+        }
+    }
+    let open = &mut ledger.open[at];
+    *open.edit() = Incident {
+        headline,
+        ..incident
+    };
+    open.add(PATH, KEY, clock);
+    show(open, path);
+    true
 }
 
 fn usual_severity(path: &BrokenPath) -> Severity {
@@ -280,13 +240,15 @@ fn usual_severity(path: &BrokenPath) -> Severity {
 }
 
 /// Returns whether most hosts at one end of a path have an incident with the same cause, or are about to get one.
-fn is_explained(path: &BrokenPath, step: &Step<'_>, of_hosts: &[OpenIncident]) -> bool {
-    let (view, fleet) = (step.view, step.view.fleet());
-    let hides =
-        |kind| kind == path.kind || matches!(kind, IncidentKind::Down | IncidentKind::Disputed);
-    let mut hosts: BTreeSet<_> = view.unwell().into_iter().collect();
-    hosts.retain(|&host| view.condition(host) == HostCondition::Silent);
-    for open in of_hosts.iter().filter(|open| hides(open.headline().kind)) {
+fn is_explained(path: &BrokenPath, step: &Step<'_>, ledger: &Ledger, hosts: &Hosts) -> bool {
+    let fleet = step.view.fleet();
+    let hides = |open: &&OpenIncident| {
+        let kind = open.headline().kind;
+        open.headline().is_of_hosts()
+            && (kind == path.kind || matches!(kind, IncidentKind::Down | IncidentKind::Disputed))
+    };
+    let mut hosts: BTreeSet<_> = hosts.silent().collect();
+    for open in ledger.open.iter().filter(hides) {
         if let (MeshScope::Zones(zones), IncidentScope::Labels(labels)) =
             (&path.scope, &open.headline().scope)
             && open.headline().kind == path.kind
@@ -334,10 +296,7 @@ fn describe(path: &BrokenPath, step: &Step<'_>) -> Option<Incident> {
         };
         let shared = shared.get_or_insert_with(|| labels().chain([("group", group)]).collect());
         shared.retain(|name, value| fleet.label_of(target, name) == Some(value));
-        labels().for_each(|(name, value)| incident.values.insert(name, value));
-        if !incident.groups.contains(group) {
-            incident.groups.insert(group.to_owned());
-        }
+        incident.note_labels(Some(group), labels());
         let headline = &mut incident.headline;
         headline.total += 1;
         headline.severity = headline

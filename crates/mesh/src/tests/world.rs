@@ -123,7 +123,7 @@ impl World {
                 ..IncidentSettings::default()
             },
             mesh: Mesh::new(MeshSettings::default(), KEYS, 0, Moment(0)),
-            tracker: Tracker::new(locale(), Vec::new(), [].into()),
+            tracker: Tracker::new(locale(), None, [].into()),
             agents: (0..shape.hosts())
                 .map(|_| Some(MeshAgent::new(Some(Key::from_bytes(random.random())))))
                 .collect(),
@@ -159,9 +159,7 @@ impl World {
             Moment(self.second * SECOND),
         );
         self.mesh.set_fleet(self.fleet.clone(), &self.settings);
-        let saved = self.tracker.save_mesh();
-        self.tracker = Tracker::new(locale(), self.tracker.save(), [].into());
-        self.tracker.restore_mesh(saved);
+        self.tracker = Tracker::new(locale(), Some(self.tracker.save()), [].into());
     }
 
     pub fn kill(&mut self, hosts: impl IntoIterator<Item = u32>) {
@@ -232,10 +230,8 @@ impl World {
         for (to, bytes) in self.mesh.invite(most) {
             self.tell_agent(host(to), &bytes, now);
         }
-        let mut tracker = std::mem::replace(
-            &mut self.tracker,
-            Tracker::new(locale(), Vec::new(), [].into()),
-        );
+        let mut tracker =
+            std::mem::replace(&mut self.tracker, Tracker::new(locale(), None, [].into()));
         let changes = tracker.step(&Step {
             view: self,
             settings: &self.settings,

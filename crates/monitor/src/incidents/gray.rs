@@ -35,6 +35,8 @@ const MOST_MEASURED: usize = 2_000;
 #[derive(Debug, Default)]
 pub struct GrayFailures {
     pub conditions: HashMap<TargetIndex, HostCondition>,
+    /// The hosts of each scope that loses pings.
+    pub lossy_scopes: Vec<Vec<TargetIndex>>,
     finder: LossFinder,
     /// The paths of the last run whose targets are not in the fleet yet.
     earlier: SavedPaths,
@@ -116,6 +118,7 @@ impl GrayFailures {
             })
         };
         self.conditions.clear();
+        self.lossy_scopes.clear();
         let mut losing = Vec::new();
         for index in (0..own.fleet.targets.len() as u32).map(TargetIndex) {
             let history = observed.target_states.loss(index);
@@ -150,17 +153,15 @@ impl GrayFailures {
         }
         if self.finder.is_needed(losing.len()) {
             let domains = live.incidents.domains(&overview.fleet);
-            let found = self.finder.find(
+            self.lossy_scopes = self.finder.find(
                 &domains,
                 &losing,
                 &without_evidence(overview),
                 settings.loss_threshold,
             );
-            self.conditions.extend(
-                found
-                    .into_iter()
-                    .map(|host| (host, symptom(IncidentKind::Loss))),
-            );
+            let found = self.lossy_scopes.iter().flatten();
+            self.conditions
+                .extend(found.map(|&host| (host, symptom(IncidentKind::Loss))));
         }
     }
 }

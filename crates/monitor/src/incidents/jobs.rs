@@ -1,7 +1,10 @@
 //! Finds the jobs that need an incident.
 
+use std::collections::HashMap;
+
 use heartprobe_core::fleet::label_texts;
 use heartprobe_incidents::{FailingJob, FleetView, HostCondition, IncidentKind};
+use heartprobe_jobs::JobState;
 use heartprobe_state::jobs::JobBoard;
 
 /// Returns the jobs that have a fault at `time`, ms since the Unix epoch.
@@ -12,8 +15,13 @@ pub(super) fn failing(board: &JobBoard, view: &impl FleetView, time: u64) -> Vec
         HostCondition::Symptom(symptom) => symptom.kind == IncidentKind::Down,
         _ => false,
     };
-    let failing = board.readings(time).into_iter().filter_map(|reading| {
-        let (job, fault) = (reading.job, reading.status.fault?);
+    let readings = board.readings(time);
+    let mut counts: HashMap<&str, u32> = HashMap::new();
+    for reading in &readings {
+        *counts.entry(&reading.job.name).or_default() += 1;
+    }
+    let failing = readings.iter().filter_map(|reading| {
+        let (job, fault) = (&reading.job, reading.status.fault.as_ref()?);
         let hosts = job
             .host
             .as_ref()
@@ -29,6 +37,13 @@ pub(super) fn failing(board: &JobBoard, view: &impl FleetView, time: u64) -> Vec
         labels.push(("job_name".to_owned(), job.name.clone()));
         Some(FailingJob {
             id: job.id(),
+            name: job.name.clone(),
+            hosts: counts[&*job.name],
+            fault: match reading.status.state {
+                JobState::Missed => "did not start",
+                JobState::Overrun => "runs too long",
+                _ => "failed",
+            },
             summary: format!("{job} {}", fault.text),
             since: fault.since,
             severity: job.severity,

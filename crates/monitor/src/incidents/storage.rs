@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use heartprobe_incidents::{Changes, Incident, SavedIncident, Tracker};
+use heartprobe_incidents::{Changes, Incident, SavedIncidents, Tracker};
 use heartprobe_state::incidents::{RECENT, archive};
 use heartprobe_sys::threads;
 use serde::{Deserialize, Serialize};
@@ -35,20 +35,17 @@ const PATIENCE: Duration = Duration::from_millis(300);
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The content of the file.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub struct OpenIncidents {
     format: u32,
-    pub open: Vec<SavedIncident>,
+    #[serde(flatten)]
+    pub incidents: SavedIncidents,
     #[serde(default)]
     pub paths: SavedPaths,
-    #[serde(default)]
-    pub jobs: Vec<Incident>,
-    #[serde(default)]
-    pub mesh: Vec<Incident>,
 }
 
 /// Returns the open incidents of the last run, and the last ones that ended, the oldest first.
-pub async fn read(folder: &Path) -> (OpenIncidents, Vec<Arc<Incident>>) {
+pub async fn read(folder: &Path) -> (Option<OpenIncidents>, Vec<Arc<Incident>>) {
     let open = FILE.read(folder, |content| {
         let saved: OpenIncidents = serde_json::from_slice(&content).context("invalid content")?;
         anyhow::ensure!(
@@ -66,10 +63,10 @@ pub async fn read(folder: &Path) -> (OpenIncidents, Vec<Arc<Incident>>) {
     let (open, ended) = tokio::join!(open, ended);
     // An archive that cannot be read cannot be continued either, and that is logged.
     let Ok(Ok(Ok(mut ended))) = ended else {
-        return (open.unwrap_or_default(), Vec::new());
+        return (open, Vec::new());
     };
     ended.reverse();
-    (open.unwrap_or_default(), ended)
+    (open, ended)
 }
 
 struct Job {
@@ -90,8 +87,8 @@ pub struct IncidentStorage {
 }
 
 impl IncidentStorage {
-    /// Starts the writing thread. `saved` is what the folder has already.
-    pub fn start(folder: PathBuf, saved: Vec<Arc<Incident>>) -> io::Result<Self> {
+    /// Starts the writing thread. `saved` is what the folder has already, if it has a file.
+    pub fn start(folder: PathBuf, saved: Option<Vec<Arc<Incident>>>) -> io::Result<Self> {
         let ((jobs, inbox), (done, results)) = (mpsc::channel::<Job>(), mpsc::channel());
         thread::Builder::new().name("incident-store".into()).spawn(move || {
             threads::lower_priority();
@@ -112,7 +109,7 @@ impl IncidentStorage {
             jobs,
             results,
             is_writing: false,
-            saved: Some(saved),
+            saved,
             unsaved: Vec::new(),
             last: Instant::now(),
         })
@@ -137,6 +134,8 @@ impl IncidentStorage {
     /// Saves the last state when the monitor ends.
     pub fn save_last(&mut self, tracker: &Tracker, paths: &dyn Fn() -> SavedPaths) {
         self.wait(PATIENCE);
+        // Hosts that are still booting are saved too, and change no incident.
+        self.saved = None;
         if self.begin(tracker, paths) {
             self.wait(PATIENCE);
         }
@@ -158,10 +157,8 @@ impl IncidentStorage {
             .send(Job {
                 open: OpenIncidents {
                     format: FORMAT,
-                    open: tracker.save(),
+                    incidents: tracker.save(),
                     paths,
-                    jobs: tracker.save_jobs(),
-                    mesh: tracker.save_mesh(),
                 },
                 ended: std::mem::take(&mut self.unsaved),
             })

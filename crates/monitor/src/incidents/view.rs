@@ -14,7 +14,7 @@ use heartprobe_core::{
 use heartprobe_incidents::{
     Domains, FailingJob, FleetView, HostCondition, IncidentKind, Measurement, MeshFindings, Symptom,
 };
-use heartprobe_state::{incidents::IncidentBoard, overview::Overview, verdicts::Verdict};
+use heartprobe_state::{overview::Overview, snapshot::Live, verdicts::Verdict};
 use probe_common::index::TargetIndex;
 
 use super::gray::{self, GrayFailures};
@@ -31,7 +31,7 @@ const SIBLING_WAIT: Duration = Duration::from_secs(5);
 /// The fleet at one step.
 pub struct LiveView<'a> {
     overview: Overview<'a>,
-    board: &'a IncidentBoard,
+    live: &'a Live,
     gray: &'a GrayFailures,
     flapping: HashSet<TargetIndex>,
     disputed: HashSet<TargetIndex>,
@@ -53,7 +53,7 @@ enum Cut {
 impl<'a> LiveView<'a> {
     pub fn new(
         overview: Overview<'a>,
-        board: &'a IncidentBoard,
+        live: &'a Live,
         gray: &'a GrayFailures,
         time: u64,
         uptime: Duration,
@@ -62,7 +62,7 @@ impl<'a> LiveView<'a> {
             flapping: overview.flapping_targets(),
             disputed: overview.disputed_targets(),
             overview,
-            board,
+            live,
             gray,
             time,
             uptime,
@@ -183,7 +183,7 @@ impl FleetView for LiveView<'_> {
     }
 
     fn domains(&self) -> Arc<Domains> {
-        self.board.domains(&self.overview.fleet)
+        self.live.incidents.domains(&self.overview.fleet)
     }
 
     fn failing_jobs(&self) -> Vec<FailingJob> {
@@ -212,6 +212,25 @@ impl FleetView for LiveView<'_> {
                 .chain(self.gray.conditions.keys()),
         );
         unwell
+    }
+
+    fn new_hosts(&self) -> Option<Vec<TargetIndex>> {
+        let new = self.live.last_run.new_targets.get()?.iter();
+        Some(new.filter_map(|id| self.overview.fleet.find(id)).collect())
+    }
+
+    fn has_answered(&self, host: TargetIndex) -> bool {
+        let own = self.overview.reading(host);
+        own.is_none_or(|own| !own.class.pinged || own.opinion().is_up())
+    }
+
+    fn missed_by(&self, host: TargetIndex) -> Option<Arc<str>> {
+        let own = self.overview.reading(host)?;
+        self.live.published.disputes.missed_by(own.index)
+    }
+
+    fn lossy_scopes(&self) -> &[Vec<TargetIndex>] {
+        &self.gray.lossy_scopes
     }
 
     fn condition(&self, host: TargetIndex) -> HostCondition {

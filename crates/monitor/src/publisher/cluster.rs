@@ -1,5 +1,7 @@
 //! What the other monitors of a cluster add to verdicts.
 
+use std::sync::Arc;
+
 use heartprobe_cluster::PeerMessage;
 use heartprobe_core::{cause::Cause, fleet::TargetId, time::Moment, verdict::State};
 use heartprobe_sys::clock;
@@ -85,8 +87,17 @@ impl Publisher {
         let disputed = self.live.published.disputes.report(lasts);
         for &index in disputed.iter().take(LINES) {
             if let (Some(cluster), Some(target)) = (&self.cluster, self.fleet.target(index)) {
-                let sides = cluster.describe_sides(index.0, now);
-                tracing::warn!("{}: {sides}", self.fleet.id_of(target));
+                let reached = [State::Up, State::Overloaded, State::Zombie];
+                tracing::warn!(
+                    "{}: reached by {}, not by {}",
+                    self.fleet.id_of(target),
+                    cluster.voters(index.0, &reached, now),
+                    self.live
+                        .published
+                        .disputes
+                        .missed_by(index)
+                        .unwrap_or_default()
+                );
             }
         }
         if disputed.len() > LINES {
@@ -118,7 +129,10 @@ impl Publisher {
         }
         self.judge(number, state, cause, now);
         match number {
-            Number::Target(target) => self.live.published.disputes.set(target, is_disputed, now),
+            Number::Target(target) => {
+                let missed_by = self.missed_by(target, state, is_disputed, now);
+                self.live.published.disputes.set(target, missed_by, now);
+            }
             Number::Service(_) if (before == State::Dead) != (state == State::Dead) => {
                 if let Some(target) = number.target_index(&self.fleet) {
                     self.update_from_cluster(Number::Target(target), now);
@@ -126,6 +140,35 @@ impl Publisher {
             }
             Number::Service(_) => {}
         }
+    }
+
+    /// Returns the names of the monitors that miss a target which others reach. A monitor that misses a parent votes `unknown` on
+    /// the hosts behind it, and misses these too.
+    fn missed_by(
+        &self,
+        target: TargetIndex,
+        state: State,
+        is_disputed: bool,
+        now: Moment,
+    ) -> Option<Arc<str>> {
+        let silent: &[State] = if is_disputed {
+            &[State::Critical, State::Dead]
+        } else if state.is_up() && self.has_disputed_ancestor(target) {
+            &[State::Unknown]
+        } else {
+            return None;
+        };
+        let names = self.cluster.as_ref()?.voters(target.0, silent, now);
+        (!names.is_empty()).then(|| names.into())
+    }
+
+    fn has_disputed_ancestor(&self, target: TargetIndex) -> bool {
+        let target = self.fleet.target(target);
+        let parents = target.map_or(&[][..], |target| self.fleet.parents(target.class));
+        parents.iter().flatten().any(|&parent| {
+            self.live.published.disputes.missed_by(parent).is_some()
+                || self.has_disputed_ancestor(parent)
+        })
     }
 
     /// Returns the verdict of the cluster at `now`, why, and whether some monitors reach the target and others do not; `None`:

@@ -50,7 +50,7 @@ impl Publisher {
             let (state, cause) = known.unwrap_or_else(|| self.first_verdict(number, now));
             self.set(number, state, &cause, now);
             if let Number::Target(target) = number {
-                self.live.published.disputes.set(target, false, now);
+                self.live.published.disputes.set(target, None, now);
             }
         }
         self.metrics.set_groups(&fleet.groups);

@@ -200,7 +200,7 @@ fn events_name_the_right_target_after_a_reload() {
         .live
         .published
         .disputes
-        .set(TargetIndex(0), true, Moment(0));
+        .set(TargetIndex(0), Some("mon-2".into()), Moment(0));
     let third = Report::Fleet(names([Some("c"), Some("b."), Some("a")]));
     assert_eq!(
         told(&mut publisher, vec![third]),

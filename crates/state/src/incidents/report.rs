@@ -5,7 +5,9 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use heartprobe_incidents::{Evidence, Incident, IncidentKind, MeshScope, Reference, Severity};
+use heartprobe_incidents::{
+    Evidence, Incident, IncidentKind, MeshScope, Pattern, Reference, Severity,
+};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -28,7 +30,7 @@ pub struct IncidentReport {
     pub total: u32,
     /// The incident in one sentence.
     pub summary: String,
-    /// The dead parent, the first measurement, or the cause of a single host's verdict; may be empty.
+    /// The dead parent, the first measurement, the names of hosts, or the cause of a single host's verdict; may be empty.
     pub cause: String,
     /// How bad it is or last was, such as `loses 30 % of pings`, for kinds that have a measure.
     #[serde(default)]
@@ -40,7 +42,7 @@ pub struct IncidentReport {
     /// When its first symptom began.
     #[schema(format = DateTime)]
     pub since: String,
-    /// When its last host recovered, or got an incident of its own; `null`: not yet.
+    /// When its last host recovered, apart from those that continue in another incident; `null`: not yet.
     #[schema(format = DateTime)]
     pub until: Option<String>,
     /// When it was closed; `null`: it is open.
@@ -66,6 +68,7 @@ pub fn rfc3339(time: u64) -> String {
 impl From<&Incident> for IncidentReport {
     fn from(incident: &Incident) -> Self {
         let headline = &incident.headline;
+        let path = (headline.scope.path()).filter(|_| headline.pattern != Pattern::Monitors);
         Self {
             id: headline.id.clone(),
             kind: headline.kind,
@@ -85,7 +88,7 @@ impl From<&Incident> for IncidentReport {
             evidence: incident.evidence.clone(),
             follows: incident.follows.clone(),
             successors: incident.successors.clone(),
-            mesh: headline.scope.path().map(|scope| match scope {
+            mesh: path.map(|scope| match scope {
                 MeshScope::Zones(zones) => zones.each_ref().map(|zone| {
                     if zone.is_empty() {
                         String::new()

@@ -10,6 +10,8 @@ use heartprobe_incidents::Incident;
 use super::text::Text;
 
 const NAME: &str = "heartprobe_incident_affected";
+const WAVE: &str = "incident_wave";
+const NOTE: &str = "heartprobe_incident_note";
 
 pub(super) fn write(
     text: &mut Text<'_, impl Write>,
@@ -37,6 +39,7 @@ pub(super) fn write(
             // As Prometheus resolves conflicts.
             let mut free = name.clone();
             while own.iter().any(|(own, _)| *own == free)
+                || free == WAVE
                 || free != *name && headline.labels.contains_key(&free)
             {
                 free.insert_str(0, "exported_");
@@ -44,13 +47,26 @@ pub(super) fn write(
             (free.into(), value.as_str().into())
         });
         text.push(&super::text::series(NAME, own));
-        text.labels(&shared.collect::<Vec<_>>());
+        // Without it the first wave has the labels that release 0.2.0 gave it.
+        let wave = (headline.wave > 0).then(|| (WAVE.into(), headline.wave.to_string().into()));
+        text.labels(&shared.chain(wave).collect::<Vec<_>>());
         text.number(if headline.ended.is_some() {
             0
         } else {
             incident.affected.max(1)
         });
         text.end()?;
+    }
+    text.family(
+        NOTE,
+        "gauge",
+        "What has happened in an open incident since it opened, in the label note. Always 1.",
+    );
+    for incident in incidents {
+        if incident.headline.ended.is_none() && !incident.note.is_empty() {
+            let labels = [("id", &*incident.headline.id), ("note", &*incident.note)];
+            text.sample(NOTE, labels, 1)?;
+        }
     }
     Ok(())
 }

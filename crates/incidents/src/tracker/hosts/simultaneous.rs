@@ -1,0 +1,124 @@
+//! Time is evidence too: hosts that fail at once have one cause, even if they share no label.
+
+use std::time::Duration;
+
+use probe_common::index::TargetIndex;
+
+use super::{
+    SIMULTANEOUS, assign::Assignment, interval_of, rate::is_unusual, sort, waiting::Topic,
+};
+use crate::{IncidentKind, search::Finding, tracker::Clock};
+
+/// So many machines that fail at once have one cause.
+pub(super) const LEAST_SIMULTANEOUS: usize = 4;
+
+/// So many scopes that partly fail at once have one cause.
+const LEAST_PARTIAL_SCOPES: usize = 3;
+
+impl Assignment<'_> {
+    fn waits_since(&self, host: TargetIndex) -> Option<Clock> {
+        self.hosts.waiting.get(host)?.since
+    }
+
+    /// Makes one finding of the hosts that failed at once, unless whole scopes explain them. Returns false if the remaining
+    /// `singles` must wait for the verdicts of others.
+    pub fn merge_simultaneous(
+        &self,
+        topic: &Topic,
+        findings: &mut Vec<Finding>,
+        singles: &mut Vec<TargetIndex>,
+        due: &[TargetIndex],
+    ) -> bool {
+        let due_singles = singles
+            .iter()
+            .filter(|host| due.binary_search(host).is_ok());
+        let first = due_singles
+            .filter_map(|&host| Some((self.waits_since(host)?, host)))
+            .min();
+        let is_partial = |finding: &Finding| {
+            topic.service.is_some()
+                || 10 * (finding.hosts.len() as u32) < 9 * finding.size
+                    && self.dead_parent(topic, &finding.hosts).is_none()
+        };
+        let partial: Vec<_> = findings
+            .iter()
+            .filter(|finding| is_partial(finding))
+            .collect();
+        let in_partial: usize = partial.iter().map(|finding| finding.hosts.len()).sum();
+        let Some((since, host)) = first.or_else(|| {
+            let hosts = partial
+                .iter()
+                .flat_map(|finding| &finding.hosts)
+                .chain(&*singles);
+            hosts
+                .filter_map(|&host| Some((self.waits_since(host)?, host)))
+                .min()
+        }) else {
+            return true;
+        };
+        let interval = interval_of(self.fleet(), host);
+        let window = interval * SIMULTANEOUS;
+        let is_near = |host: &TargetIndex| {
+            self.waits_since(*host)
+                .is_none_or(|own| own.abs_diff(since) <= window)
+        };
+        let mut loose: Vec<_> = singles.iter().copied().filter(is_near).collect();
+        let expected = (self.hosts.rate).expected(self.domains().hosts, window, self.ledger.clock);
+        let is_one_cause = |loose: &[TargetIndex]| {
+            let count = self.machines(topic, loose).len();
+            let spills = count >= 2 && !partial.is_empty() && 10 * count >= in_partial;
+            (spills || count >= LEAST_SIMULTANEOUS) && is_unusual(count, expected)
+        };
+        let has_loose = is_one_cause(&loose);
+        // Services give no warning, and a silent host may only have lost two pings. Within an interval all verdicts are in.
+        let is_open = match topic.kind {
+            IncidentKind::Down => {
+                has_loose && loose.iter().any(|&host| self.waits_since(host).is_none())
+            }
+            _ => loose.len() > 1,
+        };
+        if is_open
+            && !self
+                .ledger
+                .is_due(since + interval.min(Duration::from_secs(10)) * 11 / 10)
+        {
+            findings.retain(|finding| !(has_loose && is_partial(finding)));
+            return false;
+        }
+        loose.retain(|&host| self.waits_since(host).is_some());
+        if !is_one_cause(&loose) {
+            loose.clear();
+        }
+        let least = if topic.service.is_some() {
+            2
+        } else {
+            LEAST_PARTIAL_SCOPES
+        };
+        if partial.len() >= least || !loose.is_empty() && 10 * loose.len() >= in_partial {
+            loose.extend(
+                findings
+                    .extract_if(.., |finding| is_partial(finding))
+                    .flat_map(|finding| finding.hosts),
+            );
+        }
+        if !loose.is_empty() {
+            sort(&mut loose);
+            singles.retain(|host| loose.binary_search(host).is_err());
+            findings.push(self.common_finding(loose));
+        }
+        true
+    }
+
+    /// Returns a finding with the narrowest scope that has all these hosts.
+    pub fn common_finding(&self, hosts: Vec<TargetIndex>) -> Finding {
+        let domains = self.domains();
+        let scope = domains.narrowest(&hosts, &self.step.settings.topology);
+        let size = domains.size_of(&scope);
+        Finding {
+            scope,
+            hosts,
+            size,
+            elsewhere: [0, domains.hosts - size],
+        }
+    }
+}
