@@ -2,7 +2,7 @@
 # Replace the webhooks with your own receivers; the rest can stay as it is.
 route:
   receiver: tickets
-  group_by: [alertname, scope, group]     # a notification for each incident
+  group_by: [alertname, scope, group, incident_wave]     # a notification for each incident
   group_wait: 5s              # the monitor already waits for hosts that die together
   group_interval: 1m
   repeat_interval: 12h

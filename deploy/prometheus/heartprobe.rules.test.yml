@@ -26,6 +26,24 @@ tests:
               description: 'Hosts that have something in common do not answer. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
+  - name: 'The last text before an alert resolves has the peak and the time of recovery'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", severity="critical", id="a1", since="22:05 UTC", url="u", scope="rack=r07", total="81"}', values: '60 81 81 1x4 0x4'}
+      - {series: 'heartprobe_incident_note{instance="a", job="heartprobe", id="a1", note="recovered at 22:07 UTC"}', values: '_x3 1x4'}
+      - {series: 'heartprobe_incident_note{instance="b", job="heartprobe", id="a1", note="recovered at 22:07 UTC"}', values: '_x3 1x4'}
+      - {series: 'heartprobe_incident_note{instance="a", job="heartprobe", id="b2", note="down 8 times in 5 min"}', values: '1x8'}
+    alert_rule_test:
+      - alertname: HeartprobeHostsDown
+        eval_time: 3m30s
+        exp_alerts:
+          - exp_labels: {kind: 'down', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'u', scope: 'rack=r07', total: '81'}
+            exp_annotations:
+              summary: 'rack=r07: 81 of 81 hosts down since 22:05 UTC; recovered at 22:07 UTC'
+              description: 'Hosts that have something in common do not answer. u'
+              runbook_url: 'u'
+
   - name: 'HeartprobeTargetDead'
     interval: 30s
     input_series:

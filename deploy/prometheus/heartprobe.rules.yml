@@ -5,13 +5,16 @@ groups:
   #
   # last_over_time  An alert continues through failed scrapes, and for a day after its monitor has died.
   # min             An incident that has ended is 0 and its id is never used again, so one monitor that reports the end is enough.
+  # max_over_time   The text has the peak, because the message of a resolved alert repeats its last text.
+  # query           The note, such as the time of recovery, changes. As a label it would make a new alert each time.
   - name: heartprobe-outages
     rules:
       - alert: HeartprobeHostsDown
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="down", target="", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="down", target="", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="down", target="", scope!="other"}[1d])) > 0
         annotations:
-          summary: '{{ $labels.scope }}: {{ $value | printf "%.0f" }} of {{ $labels.total }} hosts down since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
+          summary: '{{ $labels.scope }}: {{ $value | printf "%.0f" }} of {{ $labels.total }} hosts down since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Hosts that have something in common do not answer. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -25,17 +28,19 @@ groups:
 
       - alert: HeartprobeTargetZombie
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="zombie", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="zombie", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="zombie", scope!="other"}[1d])) > 0
         annotations:
-          summary: '{{ $labels.scope }}: {{ if $labels.target }}alive but not serving{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts alive but not serving{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
+          summary: '{{ $labels.scope }}: {{ if $labels.target }}alive but not serving{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts alive but not serving{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Several services, or the reflector, are dead. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
       - alert: HeartprobeServiceDead
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="service", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="service", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="service", scope!="other"}[1d])) > 0
         annotations:
-          summary: '{{ $labels.scope }}: {{ if $labels.target }}down{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts without {{ $labels.service }}{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
+          summary: '{{ $labels.scope }}: {{ if $labels.target }}down{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts without {{ $labels.service }}{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'A service sends no heartbeats or reported a failure. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -57,7 +62,8 @@ groups:
 
       - alert: HeartprobeGroupLoss
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d])) > 0
         annotations:
           summary: '{{ $labels.scope }} {{ or $labels.cause "loses pings" }}, since {{ $labels.since }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts)'
           description: 'Hosts that have something in common are alive, but lose pings. {{ $labels.url }}'
@@ -73,7 +79,8 @@ groups:
 
       - alert: HeartprobeMtuBlackHole
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="mtu", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="mtu", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="mtu", scope!="other"}[1d])) > 0
         annotations:
           summary: '{{ $labels.scope }}: {{ or $labels.cause "large packets are lost" }}, since {{ $labels.since }}{{ if not $labels.target }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ end }}'
           description: 'Hosts answer small pings, but not large ones. {{ $labels.url }}'
@@ -81,7 +88,8 @@ groups:
 
       - alert: HeartprobeTargetFlapping
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="flapping", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="flapping", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="flapping", scope!="other"}[1d])) > 0
         annotations:
           summary: '{{ $labels.scope }}: {{ if $labels.target }}flapping{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts flapping{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
           description: 'Hosts go down repeatedly. {{ $labels.url }}'
@@ -89,7 +97,8 @@ groups:
 
       - alert: HeartprobeGroupSlow
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", cause=~".* ms, usually .*", target="", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="slow", cause=~".* ms, usually .*", target="", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", cause=~".* ms, usually .*", target="", scope!="other"}[1d])) > 0
         annotations:
           summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts)'
           description: 'Hosts that have something in common reply much more slowly than usual. {{ $labels.url }}'
@@ -106,7 +115,8 @@ groups:
       # for: longer than resolve_after, so that a short peak raises no alert
       - alert: HeartprobeTargetOverloaded
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", cause!~".* ms, usually .*", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="slow", cause!~".* ms, usually .*", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", cause!~".* ms, usually .*", scope!="other"}[1d])) > 0
         for: 10m
         annotations:
           summary: '{{ $labels.scope }}: {{ if $labels.target }}overloaded{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts overloaded{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
@@ -115,7 +125,8 @@ groups:
 
       - alert: HeartprobeTargetDisputed
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="disputed", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="disputed", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="disputed", scope!="other"}[1d])) > 0
         for: 10m
         annotations:
           summary: '{{ $labels.scope }}: {{ if $labels.target }}only partly reachable{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts only partly reachable{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
@@ -125,12 +136,15 @@ groups:
       # Hosts beyond max_open. The label doublings makes it a new alert whenever their number passes a power of two
       - alert: HeartprobeIncidentOverflow
         expr: |
-          (min without (instance, job) (last_over_time(heartprobe_incident_affected{scope="other"}[1d])) > 0)
+          (
+            max without (instance, job) (max_over_time(heartprobe_incident_affected{scope="other"}[1d]))
+            and min without (instance, job) (last_over_time(heartprobe_incident_affected{scope="other"}[1d])) > 0
+          )
           * on (id) group_left (doublings) count_values by (id) ("doublings",
             floor(log2(max by (id) (max_over_time(heartprobe_incident_affected{scope="other"}[1d]))))
           )
         annotations:
-          summary: 'other: {{ $value | printf "%.0f" }} more hosts with the symptom {{ $labels.kind }} since {{ $labels.since }}'
+          summary: 'other: {{ $value | printf "%.0f" }} more hosts with the symptom {{ $labels.kind }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
           description: 'These hosts are too many to have an incident each. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 

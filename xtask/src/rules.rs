@@ -35,6 +35,9 @@ const WARNINGS: [&str; 5] = [
     r#"kind="disputed""#,
 ];
 
+/// Begins the part of a summary that adds the note of an incident.
+const NOTE_QUERY: &str = "{{ range printf";
+
 #[derive(Deserialize)]
 struct RuleFile {
     groups: Vec<RuleGroup>,
@@ -110,6 +113,10 @@ impl Alert {
     fn for_grafana(&self) -> Value {
         // Grafana reads `$` as the beginning of a variable of the environment, in some versions; these names need none.
         let template = |(name, text): (&String, &String)| {
+            // Its templates cannot run queries.
+            let text = text
+                .split_once(NOTE_QUERY)
+                .map_or(&**text, |(text, _)| text);
             (
                 name.clone(),
                 text.replace("$labels", ".Labels")
