@@ -23,6 +23,7 @@ mod maintenance;
 mod mesh;
 mod ping;
 mod reflect;
+mod replay;
 mod report;
 mod run;
 mod status;
@@ -75,6 +76,7 @@ enum HeartprobeCommand {
     Mesh(mesh::MeshArgs),
     Events(events::EventsArgs),
     Report(report::ReportArgs),
+    Replay(replay::ReplayArgs),
     Ask(ask::AskArgs),
     Health(health::HealthArgs),
     Ping(ping::PingArgs),
@@ -123,6 +125,7 @@ impl Cli {
             HeartprobeCommand::Targets(args) => args.run(),
             HeartprobeCommand::Events(args) => args.run(),
             HeartprobeCommand::Report(args) => args.run(),
+            HeartprobeCommand::Replay(args) => args.run(),
             HeartprobeCommand::Ask(args) => args.run(),
             HeartprobeCommand::Health(args) => args.run(),
             HeartprobeCommand::Ping(args) => args.run(),
