@@ -8,7 +8,8 @@ use anyhow::Result;
 use crate::process::{self, cargo};
 
 /// The tests that simulate.
-const TESTS: [&str; 13] = [
+const TESTS: [&str; 14] = [
+    "pager_tests::messy_weeks_at_full_size",
     "tests::faults::faults_are_named_at_full_size",
     "tests::faults::quiet_network_at_full_size",
     "tests::loss::time_to_a_loss_incident",
@@ -46,6 +47,9 @@ pub struct SimulateOptions {
     /// Hours of such a mesh without a fault
     #[arg(long, value_name = "N", default_value_t = 1)]
     mesh_hours: u32,
+    /// Messy weeks of 1,000 hosts. Half as many have 10,000 hosts, and a tenth 100,000
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    weeks: u32,
 }
 
 /// Builds the simulation and runs it.
@@ -73,6 +77,7 @@ pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
         .env("HEARTPROBE_HOST_HOURS", options.hours.to_string())
         .env("HEARTPROBE_MESH_RUNS", options.mesh_runs.to_string())
         .env("HEARTPROBE_MESH_HOURS", options.mesh_hours.to_string())
+        .env("HEARTPROBE_WEEKS", options.weeks.to_string())
         .env("PROPTEST_CASES", options.histories.to_string());
     process::run(&mut command)
 }

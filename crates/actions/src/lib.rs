@@ -25,6 +25,8 @@ mod notices;
 mod observation;
 mod orders;
 mod pace;
+#[cfg(test)]
+mod pager_tests;
 mod permission;
 mod reasons;
 mod rule_targets;

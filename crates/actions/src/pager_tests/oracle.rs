@@ -1,0 +1,327 @@
+//! Judges the pages of a week by their text and the true causes. It knows nothing of the tracker.
+
+use std::fmt;
+
+use super::{
+    fleet::Layout,
+    pagers::Page,
+    week::{Cause, Sort, Week},
+};
+
+/// The seconds within which a rack or a site pages, and within which any other outage does.
+const RACK_DEADLINE: u64 = 22;
+const DEADLINE: u64 = 28;
+
+/// A death in a group that is rebooting pages once it is overdue.
+const REBOOT_DEADLINE: u64 = 900;
+
+/// A wave lasts so many seconds after its last strike.
+const WAVE: u64 = 60 + 16;
+
+/// How many pages each of some causes got.
+#[derive(Debug, Default)]
+pub struct Counts(Vec<usize>);
+
+impl Counts {
+    /// Returns the fraction of the causes with at most so many pages.
+    pub fn within(&self, pages: usize) -> f64 {
+        self.0.iter().filter(|&&own| own <= pages).count() as f64 / self.0.len() as f64
+    }
+
+    pub fn most(&self) -> usize {
+        self.0.iter().copied().max().unwrap_or(0)
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Score {
+    pub pages: usize,
+    pub all: Counts,
+    pub shared: Counts,
+    pub at_once: Counts,
+    pub reboots: Counts,
+    /// The causes that struck inside the scope of a page while its outage was still spreading, and got no page of their own.
+    pub in_wave: usize,
+    /// Hidden outages, and pages without a cause.
+    pub faults: Vec<String>,
+    /// The causes with more pages than their sort should have.
+    pub noisy: Vec<String>,
+}
+
+impl Score {
+    pub fn add(&mut self, other: &Self) {
+        (self.pages, self.in_wave) = (self.pages + other.pages, self.in_wave + other.in_wave);
+        self.faults.extend_from_slice(&other.faults);
+        self.noisy.extend_from_slice(&other.noisy);
+        self.all.0.extend(&other.all.0);
+        self.shared.0.extend(&other.shared.0);
+        self.at_once.0.extend(&other.at_once.0);
+        self.reboots.0.extend(&other.reboots.0);
+    }
+}
+
+impl fmt::Display for Score {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let percent = |counts: &Counts, pages| {
+            format!(
+                "{:.1} % of {}",
+                100.0 * counts.within(pages),
+                counts.0.len()
+            )
+        };
+        write!(
+            f,
+            "{} pages; at most three for {} causes, and for {} shared ones; one for {} that struck at once; \
+             at most {} for each of {} rolling reboots; {} causes joined a wave",
+            self.pages,
+            percent(&self.all, 3),
+            percent(&self.shared, 3),
+            percent(&self.at_once, 1),
+            self.reboots.most(),
+            self.reboots.0.len(),
+            self.in_wave
+        )
+    }
+}
+
+/// What a person reads in a page.
+struct Reading<'a> {
+    time: u64,
+    text: &'a str,
+    scope: &'a str,
+    count: usize,
+    named: Vec<u32>,
+}
+
+impl<'a> Reading<'a> {
+    fn new((time, text): &'a Page) -> Self {
+        let (scope, rest) = text.split_once(": ").unwrap();
+        let is_single = scope.starts_with("target=") || scope.starts_with("service=");
+        let names = match rest.split_once("namely ").or(rest.split_once("newest: ")) {
+            _ if is_single => scope.split('/').nth(1).unwrap(),
+            Some((_, names)) if names.ends_with(" more") => names.rsplit_once(" and ").unwrap().0,
+            names => names.map_or("", |(_, names)| names),
+        };
+        let count = rest.split(' ').next().unwrap().replace(',', "").parse();
+        Self {
+            time: *time,
+            text,
+            scope: if is_single { "" } else { scope },
+            count: count.unwrap_or(1),
+            named: names
+                .split([',', ' '])
+                .filter_map(|name| name.parse().ok())
+                .collect(),
+        }
+    }
+
+    /// Returns whether the page can be about a host.
+    fn covers(&self, layout: &Layout, host: u32) -> bool {
+        if self.named.contains(&host) || self.named.len() == self.count {
+            return self.named.contains(&host);
+        }
+        self.has_in_scope(layout, host)
+    }
+
+    fn has_in_scope(&self, layout: &Layout, host: u32) -> bool {
+        self.scope
+            .split(',')
+            .all(|label| match label.split_once('=') {
+                None => label == "fleet",
+                Some(("group", group)) => layout.group_of(host) == group,
+                Some(("network", prefix)) => {
+                    let prefix = prefix.trim_end_matches("0.0/16").trim_end_matches("0/24");
+                    layout.address_of(host).to_string().starts_with(prefix)
+                }
+                Some(("parent", parent)) => {
+                    std::iter::successors(Some(host), |&own| layout.parent_of(own))
+                        .any(|own| parent.ends_with(&format!("/{own}")))
+                }
+                Some((name, value)) => layout
+                    .labels_of(host)
+                    .contains(&(name, value.parse().unwrap())),
+            })
+    }
+
+    /// Returns whether it can be about most of these hosts. A sample is enough.
+    fn covers_most(&self, layout: &Layout, hosts: &[u32]) -> bool {
+        let sample = hosts.iter().step_by(hosts.len().div_ceil(50));
+        2 * sample
+            .clone()
+            .filter(|&&host| self.covers(layout, host))
+            .count()
+            > sample.count()
+    }
+}
+
+/// Returns the cause that a page is about: the one that has just struck its hosts, or else the one that keeps most of them down.
+fn cause_of(week: &Week, page: &Reading<'_>) -> Option<usize> {
+    let count = |hosts: &[u32]| {
+        let is_meant = |host: &&u32| match page.named[..] {
+            [] => page.has_in_scope(&week.layout, **host),
+            _ => page.named.contains(host),
+        };
+        hosts.iter().filter(is_meant).count()
+    };
+    let evidence = |(at, cause): (usize, &Cause)| {
+        let strikes = cause.strikes.iter().filter(|(time, _)| *time < page.time);
+        let (mut fresh, mut all) = (0, count(&cause.kept_down));
+        for (time, hosts) in
+            strikes.filter(|(time, _)| cause.sort != Sort::Reboot || page.time < time + 900)
+        {
+            let hits = count(hosts);
+            fresh += if page.time < time + 180 { hits } else { 0 };
+            all += hits;
+        }
+        (all > 0).then_some((fresh, all, at))
+    };
+    let causes = week.causes.iter().enumerate();
+    let active = causes.filter(|(_, cause)| (cause.start..cause.end + 30).contains(&page.time));
+    active.filter_map(evidence).max().map(|(.., at)| at)
+}
+
+pub fn score(week: &Week, pages: &[Page]) -> Score {
+    let pages: Vec<_> = pages.iter().map(Reading::new).collect();
+    let mut score = Score {
+        pages: pages.len(),
+        ..Score::default()
+    };
+    let mut own = vec![Vec::new(); week.causes.len()];
+    for page in &pages {
+        match cause_of(week, page) {
+            Some(cause) => own[cause].push(page),
+            None => score.faults.push(format!(
+                "no cause for the page at {}: {}",
+                page.time, page.text
+            )),
+        }
+    }
+    for (cause, own) in week
+        .causes
+        .iter()
+        .zip(&own)
+        .filter(|(cause, _)| !cause.strikes.is_empty())
+    {
+        match cause.sort {
+            Sort::Reboot => score.reboots.0.push(own.len() + 1),
+            Sort::Single | Sort::Stuck => {}
+            Sort::Steps => score.shared.0.push(own.len()),
+            Sort::Rack | Sort::Site | Sort::Burst => {
+                score.shared.0.push(own.len());
+                score.at_once.0.push(own.len());
+            }
+        }
+        if own.len()
+            > match cause.sort {
+                Sort::Reboot => 4,
+                Sort::Steps => 3,
+                _ => 1,
+            }
+        {
+            score.noisy.push(format!(
+                "{:?} {:?}: {:#?}",
+                cause.sort,
+                cause
+                    .strikes
+                    .iter()
+                    .take(5)
+                    .map(|(time, hosts)| (time, hosts.len()))
+                    .collect::<Vec<_>>(),
+                own.iter()
+                    .map(|page| format!("{} {}", page.time, page.text))
+                    .collect::<Vec<_>>()
+            ));
+        }
+        if cause.sort == Sort::Reboot {
+            continue;
+        }
+        score.all.0.push(own.len());
+        if is_announced(week, cause, &pages) {
+            continue;
+        }
+        if is_in_wave(week, cause, &pages) {
+            score.in_wave += 1;
+        } else {
+            let strikes: Vec<_> = cause
+                .strikes
+                .iter()
+                .map(|(time, hosts)| (time, hosts.len(), hosts[0]))
+                .collect();
+            let near = between(
+                &pages,
+                strikes[0].0.saturating_sub(300),
+                strikes[0].0 + REBOOT_DEADLINE,
+            );
+            let near: Vec<_> = near.iter().map(|page| (page.time, page.text)).collect();
+            score.faults.push(format!(
+                "hidden: {:?} {strikes:?}; pages: {near:#?}",
+                cause.sort
+            ));
+        }
+    }
+    score
+}
+
+fn between<'a, 'b>(pages: &'a [Reading<'b>], from: u64, to: u64) -> &'a [Reading<'b>] {
+    &pages[pages.partition_point(|page| page.time < from)
+        ..pages.partition_point(|page| page.time <= to)]
+}
+
+/// A cause is announced if its first strike pages in time, a single host by name, and its pages give a quarter of its size.
+fn is_announced(week: &Week, cause: &Cause, pages: &[Reading<'_>]) -> bool {
+    let (layout, (start, first)) = (&week.layout, &cause.strikes[0]);
+    let is_rebooting = |other: &Cause| {
+        other.sort == Sort::Reboot
+            && !other.strikes.is_empty()
+            && (other.start..other.end + 1_200).contains(start)
+            && first
+                .iter()
+                .any(|&host| layout.group_of(host) == layout.group_of(other.strikes[0].1[0]))
+    };
+    let deadline = match cause.sort {
+        Sort::Rack | Sort::Site => RACK_DEADLINE,
+        _ if cause.sort == Sort::Stuck || week.causes.iter().any(is_rebooting) => REBOOT_DEADLINE,
+        _ => DEADLINE,
+    };
+    let in_time = between(pages, *start, start + deadline);
+    if let [host] = first[..] {
+        return in_time.iter().any(|page| page.named.contains(&host));
+    }
+    let covered = |host: &&u32| in_time.iter().any(|page| page.covers(layout, **host));
+    let last = cause.strikes.last().unwrap().0;
+    let about = between(pages, *start, last + deadline + 120)
+        .iter()
+        .filter(|page| {
+            cause
+                .strikes
+                .iter()
+                .any(|(_, hosts)| hosts.iter().take(50).any(|&host| page.covers(layout, host)))
+        });
+    let size: usize = cause.strikes.iter().map(|(_, hosts)| hosts.len()).sum();
+    2 * first.iter().take(50).filter(covered).count() > first.len().min(50)
+        && 4 * about.map(|page| page.count).sum::<usize>() >= size
+}
+
+/// Returns whether a cause struck in the scope of a page while the cause of that page was still striking.
+fn is_in_wave(week: &Week, cause: &Cause, pages: &[Reading<'_>]) -> bool {
+    let (start, hosts) = &cause.strikes[0];
+    let others = week
+        .causes
+        .iter()
+        .filter(|other| !std::ptr::eq(*other, cause) && other.sort != Sort::Reboot);
+    others.into_iter().any(|other| {
+        let is_striking = other
+            .strikes
+            .iter()
+            .any(|(time, _)| (time.saturating_sub(16)..=time + WAVE).contains(start));
+        is_striking
+            && between(pages, other.strikes[0].0, start + DEADLINE)
+                .iter()
+                .any(|page| {
+                    page.covers_most(&week.layout, &other.strikes[0].1)
+                        && hosts
+                            .iter()
+                            .all(|&host| page.has_in_scope(&week.layout, host))
+                })
+    })
+}
