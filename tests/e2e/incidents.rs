@@ -11,7 +11,7 @@ use heartprobe_tests::{
     net::{Namespace, Net},
     peer::Host,
     process::poll,
-    racks::{Racks, host, rack},
+    racks::{FRA, Racks, host, rack},
     require_root,
     service::Service,
 };
@@ -354,4 +354,112 @@ fn page_leads_from_a_headline_to_the_incident_and_shows_labels_as_text() {
     browser.click("#views a[data-page=incidents]");
     shows("9 of 9 hosts were down");
     assert_eq!(browser.log("browser"), [""; 0]);
+}
+
+#[test]
+fn sites_that_are_cut_apart_are_one_incident_on_all_monitors() {
+    require_root!("nft");
+    let cluster = Cluster::new(3);
+    let fleet = Racks::start(&cluster.net, 6, 8);
+    let start = |number| {
+        let files = folder_with_key('1');
+        let rest = format!("{FAST}{}", fleet.configure(files.path()));
+        Daemon::run_in(
+            files,
+            cluster.namespace(number),
+            &configure(number, &cluster.addresses(), &rest),
+        )
+    };
+    let monitors: Vec<_> = (0..3).map(start).collect();
+    for monitor in &monitors {
+        until_heard(monitor, 2);
+        until_all_up(monitor, &fleet);
+    }
+    // mon-0 stands in fra, and mon-1 in ams. Only mon-2 still reaches both sites and both monitors.
+    for (from, site, peer) in [(0, "198.19.16.0/20", 1), (1, FRA, 0)] {
+        let rules = format!(
+            "add table inet cut{from} {{ chain in {{ type filter hook prerouting priority 0; \
+                 ip saddr 198.18.{from}.1 ip daddr {{ {site}, 198.18.{peer}.1 }} drop; }}; }}"
+        );
+        cluster.net.fleet.run("nft", &[&rules]);
+    }
+    let open = |monitor| until_open(monitor, &["partition site=ams<>site=fra"]).remove(0);
+    let open: Vec<_> = monitors.iter().map(open).collect();
+    for incident in &open {
+        assert_eq!(incident["id"], open[0]["id"]);
+        assert_eq!(
+            incident["cause"],
+            "mon-0 cannot reach site=ams (19 hosts) and mon-1 cannot reach site=fra (19 hosts)"
+        );
+    }
+    cluster.net.fleet.run("nft", &["flush ruleset"]);
+    for monitor in &monitors {
+        until_open(monitor, &[]);
+        assert_eq!(
+            json(monitor, "incidents?since=1h")["incidents"]
+                .as_array()
+                .unwrap()
+                .len(),
+            1,
+            "{}",
+            monitor.log()
+        );
+    }
+}
+
+#[test]
+fn replay_shows_what_would_have_paged_for_the_history_and_for_a_file() {
+    require_root!();
+    let net = Net::new();
+    let (fleet, files, other) = (Racks::start(&net, 6, 8), folder(), folder());
+    let config = format!("{FAST}{}", fleet.configure(files.path()));
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    until_all_up(&daemon, &fleet);
+    fleet.kill(&host(0, 1));
+    until_open(&daemon, &["down target=web/198.19.16.1"]);
+    fleet.kill(&rack(1));
+    until_open(&daemon, &["down rack=r01", "down target=web/198.19.16.1"]);
+    until_state(&daemon, &host(1, 8), State::Unknown);
+    fleet.revive(&host(0, 1));
+    until_state(&daemon, &host(0, 1), State::Up);
+
+    let replay = |incident_after: &str, arguments: &str| {
+        let file = other.path().join("new.yml");
+        let defaults = FAST.replace(
+            "defaults: {",
+            &format!("defaults: {{incident_after: {incident_after}, "),
+        );
+        fs::write(&file, defaults + &fleet.configure(other.path())).unwrap();
+        printed(
+            &net.monitor,
+            &format!("replay --config.file {} {arguments}", file.display()),
+        )
+    };
+    let (eager, patient) = (replay("0s", "--since 1h"), replay("10m", "--since 1h"));
+    assert!(
+        eager.contains("  page    target=web/198.19.16.1: down since "),
+        "{eager}"
+    );
+    assert!(
+        eager.contains("\n2 pages and 0 tickets for 10 outages of 10 hosts"),
+        "{eager}"
+    );
+    assert!(
+        patient.contains("  page    rack=r01: 9 of 9 hosts down since "),
+        "{patient}"
+    );
+    assert!(patient.contains("\n1 page and 0 tickets"), "{patient}");
+
+    let outages = other.path().join("outages.csv");
+    fs::write(
+        &outages,
+        "target,start,end\ntor-r02,1798000000,1798000300\ngone,1798000000,\n",
+    )
+    .unwrap();
+    let listed = replay("2m", outages.to_str().unwrap());
+    assert!(
+        listed.contains("lacks 1 of the targets, such as \"gone\"")
+            && listed.contains("page    target=switch/tor-r02: down"),
+        "{listed}"
+    );
 }

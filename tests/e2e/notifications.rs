@@ -17,13 +17,14 @@ use std::{
 use heartprobe_tests::{
     daemon::{Daemon, folder},
     net::{Namespace, Net},
-    process::poll,
+    process::{Process, poll},
     prometheus::{Prometheus, alertmanager},
     racks::{FRA, Racks, host, rack},
     require_root,
 };
 use rustix::process::Signal;
 use serde_json::Value;
+use tempfile::TempDir;
 
 /// Until a notification comes, on a busy machine.
 const WITHIN: Duration = Duration::from_secs(40);
@@ -153,6 +154,32 @@ impl Receivers {
         );
     }
 
+    /// Expects one page that begins with this.
+    #[track_caller]
+    fn expect_page(&mut self, beginning: &str) {
+        let pages = self.next("firing", 1);
+        assert!(
+            matches!(&pages[..], [page] if page.starts_with(beginning)),
+            "{beginning}: {:#?}",
+            self.of("pager")
+        );
+    }
+
+    /// Waits for a ticket that begins with this.
+    #[track_caller]
+    fn until_ticket(&self, beginning: &str) {
+        let has_it = || {
+            self.of("tickets")
+                .iter()
+                .any(|ticket| ticket.text.starts_with(beginning))
+        };
+        assert!(
+            poll(2 * WITHIN, || has_it().then_some(())).is_some(),
+            "{beginning}: {:#?}",
+            self.of("tickets")
+        );
+    }
+
     /// Waits until Alertmanager has sent to the dead man's switch once more, and all before it to the pager.
     fn expect_nothing(&self) {
         let rounds = || self.of("dead-mans-switch").len();
@@ -230,6 +257,28 @@ fn without_times(text: &str) -> String {
     )
 }
 
+/// Starts Prometheus and Alertmanager with the shipped files, once so many hosts are `up`.
+fn start_alerting(net: &Net, up: u32) -> (Prometheus<'_>, Process, TempDir) {
+    let folder = tempfile::tempdir().unwrap();
+    let rules = folder.path().join("heartprobe.rules.yml");
+    fs::write(&rules, sped_up("prometheus/heartprobe.rules.yml")).unwrap();
+    let alerting = "alerting: {alertmanagers: [{static_configs: [{targets: ['127.0.0.1:9093']}]}]}";
+    let prometheus = Prometheus::start(
+        &net.monitor,
+        &format!("rule_files: ['{}']\n{alerting}\n", rules.display()),
+    );
+    prometheus.until("sum(heartprobe_targets{state='up'})", &[&up.to_string()]);
+    // Until the first scrape, for five seconds, no monitor was there.
+    prometheus.until(
+        "count(ALERTS{alertname!='Watchdog', cause!='never answered'}) or vector(0)",
+        &["0"],
+    );
+    let routes = folder.path().join("alertmanager.yml");
+    fs::write(&routes, sped_up("alertmanager/alertmanager.yml")).unwrap();
+    let alertmanager = alertmanager(&net.monitor, &routes, folder.path());
+    (prometheus, alertmanager, folder)
+}
+
 #[test]
 fn one_outage_sends_one_page() {
     const RACK: &str = "rack=r07: 81 of 81 hosts down, behind tor-r07";
@@ -249,26 +298,17 @@ fn one_outage_sends_one_page() {
     let mut receivers = Receivers::start(&net.monitor);
     let daemon = Daemon::run_in(files, &net.monitor, &config);
 
-    let folder = tempfile::tempdir().unwrap();
-    let rules = folder.path().join("heartprobe.rules.yml");
-    fs::write(&rules, sped_up("prometheus/heartprobe.rules.yml")).unwrap();
-    let alerting = "alerting: {alertmanagers: [{static_configs: [{targets: ['127.0.0.1:9093']}]}]}";
-    let prometheus = Prometheus::start(
-        &net.monitor,
-        &format!("rule_files: ['{}']\n{alerting}\n", rules.display()),
-    );
-    prometheus.until("sum(heartprobe_targets{state='up'})", &["3243"]);
-    // Until the first scrape, for five seconds, no monitor was there.
-    prometheus.until("count(ALERTS{alertname!='Watchdog'}) or vector(0)", &["0"]);
-    let routes = folder.path().join("alertmanager.yml");
-    fs::write(&routes, sped_up("alertmanager/alertmanager.yml")).unwrap();
-    let _alertmanager = alertmanager(&net.monitor, &routes, folder.path());
+    let _alerting = start_alerting(&net, 3_243);
     receivers.expect_nothing();
 
     fleet.kill(&rack(7));
     receivers.expect("firing", &[RACK]);
     fleet.revive(&rack(7));
-    receivers.expect_resolved(&["rack=r07"]);
+    let closing = receivers.next("resolved", 1).remove(0);
+    assert!(
+        closing.starts_with(&format!("{RACK}; ")) && closing.contains("recovered at "),
+        "{closing}"
+    );
 
     // A host that was dead before two racks die stays in its own incident.
     fleet.kill(&host(1, 1));
@@ -316,4 +356,64 @@ fn one_outage_sends_one_page() {
             .any(|message| message.text == SITE.replace("1054", "1,054")),
         "{chat:#?}"
     );
+}
+
+#[test]
+fn fleet_that_is_never_healthy_hides_no_outage() {
+    const CONFIG: &str =
+        "defaults: {interval: 500ms, timeout: 450ms, late_after: 450ms, witnesses: off}\n";
+    require_root!("prometheus", "prometheus-alertmanager", "nft");
+    let net = Net::new();
+    let (fleet, files) = (Racks::start(&net, 15, 48), folder());
+    let kill =
+        |hosts: Vec<String>| fleet.lose(&format!("ip daddr {{ {} }}", hosts.join(", ")), 100);
+    let config = CONFIG.to_owned() + &fleet.configure(files.path());
+    let mut receivers = Receivers::start(&net.monitor);
+
+    // 3 % of the inventory is stale, and six hosts die one by one.
+    kill(
+        (0..22)
+            .map(|number| host(number % 15, 42 + number % 3 + number / 15 * 4))
+            .collect(),
+    );
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    let _alerting = start_alerting(&net, fleet.targets() - 22);
+    receivers.until_ticket("fleet: 22 of 738 hosts down, never answered");
+    for (rack, role) in (3..9).zip(["db", "cache", "batch"].into_iter().zip(2..).cycle()) {
+        fleet.kill(&host(rack, role.1));
+        receivers.expect_page(&format!("target={}/{}: down", role.0, host(rack, role.1)));
+    }
+
+    // Four hosts of a rack die, and later the rack with its switch.
+    kill((5..9).map(|number| host(1, number)).collect());
+    receivers.expect_page("rack=r01: 4 of 49 hosts down, namely 198.19.32.");
+    fleet.kill(&rack(1));
+    receivers.expect_page("rack=r01: 43 of 49 hosts down, behind tor-r01");
+
+    // Eight hosts of a group die, later many more, and later a single one.
+    let until_wave_is_over = || {
+        let pings = daemon.scrape().pings(&host(0, 2));
+        daemon.until("the wave is over", WITHIN, |scrape| {
+            scrape.pings(&host(0, 2)) > pings.map(|pings| pings + 26)
+        });
+    };
+    kill((2..10).map(|rack| host(rack, 1)).collect());
+    receivers.expect_page("group=web: 8 of 180 hosts down");
+    until_wave_is_over();
+    kill(
+        (2..15)
+            .flat_map(|rack| (5..36).step_by(4).map(move |number| host(rack, number)))
+            .collect(),
+    );
+    receivers.expect_page("group=web: 104 of 180 hosts down");
+    until_wave_is_over();
+    fleet.kill(&host(0, 1));
+    receivers.expect_page("target=web/198.19.16.1: down");
+
+    // A site loses a few pings, and then one of its racks many.
+    fleet.lose(&format!("ip daddr {FRA}"), 4);
+    receivers.until_ticket("site=fra loses ");
+    fleet.lose(&format!("ip daddr {}", rack(2)), 25);
+    receivers.expect_page("rack=r02 loses ");
+    receivers.expect_nothing();
 }
