@@ -31,7 +31,7 @@ jobs: [{name: backup, every: 1s, grace: 1s}]
 defaults: {interval: 100ms, timeout: 90ms, late_after: 40ms, session_timeout: 1s, retries: off}
 groups:
   - name: web
-    targets: [198.19.0.1, 198.19.0.2, 198.19.0.3, 198.19.0.4, 198.19.0.5, 198.19.0.6, 198.19.0.7, 203.0.113.1]
+    targets: [198.19.0.1, 198.19.0.2, 198.19.0.3, {address: 198.19.0.4, labels: {rack: r7}}, 198.19.0.5, 198.19.0.6, 198.19.0.7, 203.0.113.1]
     overrides:
       - {match: 198.19.0.1, services: [live, ended]}
       - {match: 198.19.0.4, services: [live]}
@@ -213,6 +213,18 @@ fn every_dashboard_query_returns_data() {
     open.extend(queries_of_alerts());
     assert!(open.len() > 80, "{}", open.len());
     until_answered(&prometheus, open, &daemon);
+
+    let fleet = grafana::file("dashboards/heartprobe/fleet.json");
+    let in_rack = |title: &str| {
+        let panel = list(&fleet["panels"]).find(|panel| panel["title"] == title);
+        let target = &panel.unwrap()["targets"][0];
+        let expression = grafana::filtered_expression(target, "5s", ("rack", "r7"));
+        prometheus.ask(&expression).unwrap()
+    };
+    assert_eq!(in_rack("Hosts")[0]["value"][1], "15");
+    let outages = in_rack("Newest outages");
+    let hosts: Vec<_> = outages.iter().map(|row| &row["metric"]["target"]).collect();
+    assert_eq!(hosts, ["198.19.0.4"]);
 }
 
 /// Waits until the dashboard of the mesh and the alert of a partition have data. The mesh of this daemon must have a partition.

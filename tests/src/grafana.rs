@@ -18,10 +18,17 @@ pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
 
 /// Returns what a panel's target asks of Prometheus, for all monitors, with rates over this time.
 pub fn expression(target: &Value, rate_interval: &str) -> String {
+    filtered_expression(target, rate_interval, ("group", ".*"))
+}
+
+/// Returns the same with a filter by a label and its value.
+pub fn filtered_expression(target: &Value, rate_interval: &str, filter: (&str, &str)) -> String {
     target["expr"]
         .as_str()
         .unwrap_or_default()
         .replace("$__rate_interval", rate_interval)
+        .replace("$label", filter.0)
+        .replace("$value", filter.1)
         .replace("$job", ".+")
         .replace("$instance", ".+")
 }

@@ -26,15 +26,6 @@ const DELETED: [&str; 8] = [
 /// The alerts that are about failed scrapes, and so must not bridge them.
 const ABOUT_SCRAPES: [&str; 2] = ["HeartprobeMonitorAbsent", "HeartprobeMonitorDown"];
 
-/// The kinds of incidents that do not page by default.
-const WARNINGS: [&str; 5] = [
-    r#"kind="loss", target!="""#,
-    r#"kind="mtu""#,
-    r#"kind="flapping""#,
-    r#"kind="slow""#,
-    r#"kind="disputed""#,
-];
-
 /// Begins the part of a summary that adds the note of an incident.
 const NOTE_QUERY: &str = "{{ range printf";
 
@@ -125,16 +116,14 @@ impl Alert {
             )
         };
         let annotations: serde_json::Map<_, _> = self.annotations.iter().map(template).collect();
-        let mut labels = self.labels.clone();
-        // A failed query has no series, and so no severity of an incident.
-        let pages = labels.get("severity").map_or(
-            !WARNINGS.iter().any(|kind| self.expr.contains(kind)),
-            |severity| severity == "critical",
-        );
-        let fallback = if pages { "critical" } else { "warning" };
-        labels.entry("severity".to_owned()).or_insert(format!(
-            "{{{{ with .Labels.severity }}}}{{{{ . }}}}{{{{ else }}}}{fallback}{{{{ end }}}}"
-        ));
+        let on_error = match &*self.name {
+            // Its `for` outlasts a restart of Prometheus.
+            "HeartprobeMonitorAbsent" => "Alerting",
+            // It has to stop, and `DatasourceError` names the error in a ticket.
+            "Watchdog" => "Error",
+            // `Alerting` and `Error` would page once for each critical rule, and `OK` would resolve open alerts.
+            _ => "KeepLast",
+        };
         let expression = match self.expr.trim() {
             expression if ABOUT_SCRAPES.contains(&&*self.name) => expression.to_owned(),
             expression => bridge_failed_scrapes(expression),
@@ -158,11 +147,10 @@ impl Alert {
                 },
             ],
             "for": self.pending.as_deref().unwrap_or("0s"),
-            "labels": labels,
+            "labels": self.labels,
             "annotations": annotations,
             "noDataState": "OK",
-            // `Error` raises DatasourceError with the rule's labels, and stops Watchdog.
-            "execErrState": if pages { "Alerting" } else { "Error" },
+            "execErrState": on_error,
             "isPaused": false,
         });
         if let Some(time) = &self.keep_firing_for {
@@ -216,27 +204,32 @@ mod tests {
     }
 
     #[test]
-    fn failed_query_of_a_paging_rule_pages() {
+    fn failed_query_pages_only_for_the_absent_monitor() {
         for rule in shipped() {
-            let pages = rule["labels"]["severity"]
-                .as_str()
-                .unwrap()
-                .contains("critical");
-            assert_eq!(
-                rule["execErrState"],
-                if pages { "Alerting" } else { "Error" },
-                "{rule}"
-            );
             assert!(
                 rule.get("missing_series_evals_to_resolve").is_none()
                     && !rule.to_string().contains('$'),
                 "{rule}"
             );
         }
-        let dead = shipped()
+        let others = shipped()
             .into_iter()
-            .find(|rule| rule["title"] == "HeartprobeHostsDown");
-        assert_eq!(dead.unwrap()["execErrState"], "Alerting");
+            .filter(|rule| rule["execErrState"] != "KeepLast");
+        let others: Vec<_> = others
+            .map(|rule| {
+                json!([
+                    rule["title"],
+                    rule["execErrState"],
+                    rule["for"],
+                    rule["labels"]["severity"]
+                ])
+            })
+            .collect();
+        let expected = [
+            json!(["HeartprobeMonitorAbsent", "Alerting", "1m", "critical"]),
+            json!(["Watchdog", "Error", "0s", "none"]),
+        ];
+        assert_eq!(others, expected);
     }
 
     #[test]

@@ -48,7 +48,8 @@ impl Dashboard {
                 datasource,
                 labelled("job", "Job", job),
                 labelled("instance", "Instance", instance),
-                json!({"name": "filters", "label": "Filter by label", "type": "adhoc", "datasource": self::datasource()}),
+                textbox("label", "Filter by label", "group"),
+                textbox("value", "Label value", ".*"),
             ],
             panels: Vec::new(),
             bottom: 0,
@@ -123,6 +124,14 @@ fn incident_annotations() -> Value {
     })
 }
 
+/// Returns a part of the filter. Grafana's ad hoc filter would empty every panel whose series lack the label.
+fn textbox(name: &str, label: &str, default: &str) -> Value {
+    json!({
+        "name": name, "label": label, "type": "textbox", "query": default, "current": {"text": default, "value": default},
+        "description": "The value is a regular expression. Totals that lack the label, such as the number of hosts for rack, are not filtered.",
+    })
+}
+
 fn variable(name: &str, label: &str, query: &str) -> Value {
     json!({
         "name": name, "label": label, "type": "query", "datasource": datasource(),
@@ -132,16 +141,20 @@ fn variable(name: &str, label: &str, query: &str) -> Value {
     })
 }
 
-/// Restricts every metric of an expression to the monitors that are chosen above the panels.
+/// Restricts every metric of an expression to the monitors and the filter that are chosen above the panels. Only hosts and services
+/// must have the filter's label: totals have no `rack`, and neither has the incident of a whole site.
 pub fn of_monitors(expression: &str) -> String {
     const CHOSEN: &str = "job=~\"$job\", instance=~\"$instance\"";
     let is_of_name = |char: char| char.is_ascii_alphanumeric() || char == '_';
     let chosen = |part: &str| {
         let end = part.find(|char| !is_of_name(char)).unwrap_or(part.len());
         let (name, rest) = part.split_at(end);
+        let is_of_host = name.starts_with("target_") || name.starts_with("service_");
+        let or_absent = if is_of_host { "" } else { "|" };
+        let matchers = format!("{CHOSEN}, $label=~\"$value{or_absent}\"");
         match rest.strip_prefix('{') {
-            Some(rest) => format!("{name}{{{CHOSEN}, {rest}"),
-            None => format!("{name}{{{CHOSEN}}}{rest}"),
+            Some(rest) => format!("{name}{{{matchers}, {rest}"),
+            None => format!("{name}{{{matchers}}}{rest}"),
         }
     };
     let mut parts = expression.split("heartprobe_");

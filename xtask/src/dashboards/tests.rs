@@ -196,9 +196,19 @@ fn links_keep_the_variables() {
 
 #[test]
 fn every_metric_is_restricted_to_the_selected_monitors() {
-    let chosen = "job=~\"$job\", instance=~\"$instance\"";
+    let chosen = "job=~\"$job\", instance=~\"$instance\", $label=~\"$value|\"";
     assert_eq!(
         of_monitors("rate(heartprobe_a_total[5m]) / heartprobe_b{c=\"d\"}"),
         format!("rate(heartprobe_a_total{{{chosen}}}[5m]) / heartprobe_b{{{chosen}, c=\"d\"}}")
     );
+}
+
+#[test]
+fn filter_empties_no_total() {
+    assert!(of_monitors("heartprobe_target_up").contains(r#"$label=~"$value"}"#));
+    assert!(of_monitors("heartprobe_targets").contains(r#"$label=~"$value|"}"#));
+    for dashboard in all() {
+        let mut variables = list(&dashboard["templating"], "list").iter();
+        assert!(variables.all(|variable| variable["type"] != "adhoc"));
+    }
 }
