@@ -166,7 +166,7 @@ impl IncidentDriver {
             time,
             self.started.elapsed(),
         );
-        let changes = self.tracker.step(&Step {
+        let mut changes = self.tracker.step(&Step {
             view: &view,
             settings: &settings,
             now,
@@ -175,6 +175,7 @@ impl IncidentDriver {
             peers: &board.peers(now),
         });
         board.keep_domains_of(view.fleet());
+        board.add_missed(&self.tracker.open(), &mut changes.ended);
         // The file tells the next run that the hosts have been judged.
         self.has_judged |= role != Role::Unable;
         if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {

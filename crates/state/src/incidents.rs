@@ -36,6 +36,9 @@ const END_ANNOUNCED: Duration = Duration::from_mins(1);
 /// For how long an announcement of another monitor counts.
 const HEARD: Duration = Duration::from_secs(30);
 
+/// If another monitor saw an incident end so much earlier, this one was away and does not know the true times.
+const LATE_END: Duration = Duration::from_secs(5);
+
 /// Bounds what other monitors can make this one remember.
 const MOST_HEARD: usize = 100_000;
 
@@ -51,6 +54,8 @@ pub struct IncidentBoard {
     current: watch::Sender<Arc<Incidents>>,
     scrapes: AtomicU64,
     heard: Mutex<HashMap<String, (Headline, Moment)>>,
+    /// Incidents that have ended on other monitors, but not yet here.
+    missed: Mutex<HashMap<String, Arc<Incident>>>,
     domains: Mutex<Option<(Arc<Domains>, Arc<Network>)>>,
 }
 
@@ -75,6 +80,16 @@ impl Incidents {
             .iter()
             .chain(self.ended())
             .find(|incident| incident.headline.id == id)
+    }
+
+    /// Returns whether an incident has ended and is not listed so. One that is older than a full list may be in the archive.
+    fn lacks_end_of(&self, incident: &Incident) -> bool {
+        let oldest = self.ended.first().filter(|_| self.ended.len() >= RECENT);
+        let horizon = oldest.and_then(|(oldest, _)| oldest.headline.ended);
+        incident.headline.ended > horizon
+            && !self
+                .ended()
+                .any(|known| known.headline.id == incident.headline.id)
     }
 }
 
@@ -112,6 +127,10 @@ impl IncidentBoard {
             current
                 .ended
                 .extend(ended.into_iter().map(|incident| (incident, scrapes)));
+            // Missed incidents arrive late.
+            current
+                .ended
+                .sort_by_key(|(incident, _)| incident.headline.ended);
             current
                 .ended
                 .drain(..current.ended.len().saturating_sub(RECENT));
@@ -156,6 +175,46 @@ impl IncidentBoard {
         if (!has_ended || headline.ended.is_some()) && heard.len() < MOST_HEARD {
             heard.insert(headline.id.clone(), (headline, now));
         }
+    }
+
+    /// Returns whether another monitor has announced the end of an incident.
+    pub fn has_ended_elsewhere(&self, id: &str) -> bool {
+        let heard = self.heard();
+        heard
+            .get(id)
+            .is_some_and(|(headline, _)| headline.ended.is_some())
+    }
+
+    /// Notes the record of an incident that has ended on another monitor.
+    pub fn hear_ended(&self, incident: Incident) {
+        let (current, mut missed) = (self.current(), self.missed());
+        if current.lacks_end_of(&incident) && missed.len() < RECENT {
+            missed.insert(incident.headline.id.clone(), incident.into());
+        }
+    }
+
+    /// Completes the incidents that a step of the tracker has `ended` with those that ended while this monitor was away. One that
+    /// is still `open` here waits until the tracker ends it.
+    pub fn add_missed(&self, open: &[Arc<Incident>], ended: &mut Vec<Arc<Incident>>) {
+        let (current, mut missed) = (self.current(), self.missed());
+        for own in ended.iter_mut() {
+            let end = own.headline.ended.unwrap_or_default();
+            let late = Some(end.saturating_sub(LATE_END.as_millis() as u64));
+            if let Some(theirs) = missed.remove(&own.headline.id)
+                && theirs.headline.ended < late
+            {
+                *own = theirs;
+            }
+        }
+        let is_open = |id: &str| open.iter().any(|open| open.headline.id == id);
+        let closed = missed.extract_if(|id, _| !is_open(id));
+        let closed = closed.map(|(_, incident)| incident);
+        ended.extend(closed.filter(|incident| current.lacks_end_of(incident)));
+        ended.sort_by_key(|incident| incident.headline.ended);
+    }
+
+    fn missed(&self) -> MutexGuard<'_, HashMap<String, Arc<Incident>>> {
+        self.missed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the announcements that still count at `now`.
@@ -247,5 +306,50 @@ mod tests {
         board.hear(ended("a", Duration::ZERO).headline.clone(), Moment(0));
         board.hear(incident("a").headline, Moment(1));
         assert!(board.peers(Moment(2))[0].ended.is_some());
+    }
+
+    /// Does what the tracker's thread does after a step, and returns what it would archive.
+    fn step(
+        board: &IncidentBoard,
+        open: Vec<Arc<Incident>>,
+        mut ended: Vec<Arc<Incident>>,
+    ) -> Vec<Arc<Incident>> {
+        board.add_missed(&open, &mut ended);
+        board.publish(open, ended.clone());
+        ended
+    }
+
+    #[test]
+    fn missed_incidents_are_listed_once_with_their_true_ends() {
+        let board = IncidentBoard::default();
+        let ago = Duration::from_mins;
+        let theirs = [ended("held-open", ago(3)), ended("missed", ago(2))];
+        let hear = || {
+            for incident in &theirs {
+                board.hear_ended((**incident).clone());
+            }
+        };
+        let open = || vec![incident("held-open").into()];
+        step(&board, open(), vec![ended("own", ago(1))]);
+        hear();
+        board.hear_ended(incident("not-ended"));
+        assert_eq!(ids(&step(&board, open(), Vec::new())), ["missed"]);
+        let late = vec![ended("held-open", Duration::ZERO)];
+        assert_eq!(step(&board, Vec::new(), late), theirs[..1]);
+        hear();
+        assert!(step(&board, Vec::new(), Vec::new()).is_empty());
+        let listed: Vec<_> = board.current().ended().cloned().collect();
+        assert_eq!(ids(&listed), ["own", "missed", "held-open"]);
+    }
+
+    #[test]
+    fn incident_that_may_be_in_the_archive_is_not_added_again() {
+        let board = IncidentBoard::default();
+        let recent = (0..RECENT).map(|id| ended(&id.to_string(), Duration::from_mins(1)));
+        board.publish(Vec::new(), recent.collect());
+        for (id, minutes) in [("old", 2), ("new", 0)] {
+            board.hear_ended((*ended(id, Duration::from_mins(minutes))).clone());
+        }
+        assert_eq!(ids(&step(&board, Vec::new(), Vec::new())), ["new"]);
     }
 }
