@@ -11,6 +11,7 @@ mod alerts;
 mod api;
 mod balancers;
 mod beat;
+mod catching_up;
 mod choice;
 mod clocks;
 mod cluster;

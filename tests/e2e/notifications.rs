@@ -99,7 +99,7 @@ impl Receivers {
         let thread = thread::spawn(move || {
             while !stopped.load(Relaxed) {
                 match listener.accept() {
-                    Ok((stream, _)) => writer.lock().unwrap().push(receive(stream)),
+                    Ok((stream, _)) => writer.lock().unwrap().extend(receive(stream)),
                     Err(_) => thread::sleep(Duration::from_millis(10)),
                 }
             }
@@ -204,8 +204,8 @@ impl Drop for Receivers {
     }
 }
 
-/// Takes one notification in.
-fn receive(mut stream: TcpStream) -> Notification {
+/// Takes one notification in, or the incidents of one message for Slack.
+fn receive(mut stream: TcpStream) -> Vec<Notification> {
     stream.set_nonblocking(false).unwrap();
     let mut reader = BufReader::new(stream.try_clone().unwrap());
     let mut length = 0;
@@ -227,22 +227,25 @@ fn receive(mut stream: TcpStream) -> Notification {
     let body: Value = serde_json::from_slice(&body).unwrap();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let Some(alerts) = body["alerts"].as_array() else {
-        let (status, message) = body["text"].as_str().unwrap().split_once(' ').unwrap();
-        return Notification {
+        // Every other line is a link.
+        let lines = body["text"].as_str().unwrap().lines().step_by(2);
+        let incidents = lines.map(|line| line.split_once(' ').unwrap());
+        let incidents = incidents.map(|(status, message)| Notification {
             receiver: "slack".to_owned(),
             status: status.to_owned(),
             text: without_times(message),
-        };
+        });
+        return incidents.collect();
     };
     let summaries: Vec<_> = alerts
         .iter()
         .map(|alert| without_times(&text(&alert["annotations"]["summary"])))
         .collect();
-    Notification {
+    vec![Notification {
         receiver: text(&body["receiver"]),
         status: text(&body["status"]),
         text: summaries.join(" + "),
-    }
+    }]
 }
 
 /// Returns the first line of a text without `since 22:05 UTC` or `from 22:05 UTC to 22:13 UTC`.

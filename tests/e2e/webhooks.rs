@@ -21,6 +21,7 @@ use heartprobe_tests::{
     net::{Namespace, Net},
     peer::Host,
     process::poll,
+    prometheus::alertmanager_at,
     require_root,
 };
 use ring::hmac;
@@ -255,9 +256,10 @@ fn refusals_are_dropped_and_overload_is_retried() {
     host.now(silent());
     until_refused(3);
     daemon.reload(&config);
-    daemon.until_logged("configuration reloaded");
+    receiver.until(&[&start, &start, &start], &daemon);
     host.now(answer());
-    receiver.until(&[&start, &start, &format!("end {HOST} up")], &daemon);
+    let end = format!("end {HOST} up");
+    receiver.until(&[&start, &start, &start, &end], &daemon);
 }
 
 #[test]
@@ -305,34 +307,79 @@ fn changed_rule_begins_anew_only_after_its_end() {
 }
 
 #[test]
-fn alertmanager_accepts_alerts_by_webhook() {
+fn pagerduty_gets_open_incidents_after_a_change_of_token_or_key() {
+    require_root!();
+    let net = Net::new();
+    let host = Host::start(&net.fleet, HOST);
+    let receiver = Receiver::start(&net.monitor);
+    let config = |token: &str, key: &str| {
+        let (fleet, _) = CONFIG.split_once("actions").unwrap();
+        let webhook = format!(
+            "url: 'http://127.0.0.1:9080/', secret: secret, format: pagerduty, routing_key: {key}, headers: {{X-Token: {token}}}"
+        );
+        format!(
+            "{fleet}incidents: {{resolve_after: 1s}}\nactions: [{{name: page, trigger: incidents, webhook: {{{webhook}}}}}]\n"
+        )
+    };
+    let daemon = Daemon::run_in(folder_after(None), &net.monitor, &config("wrong", "old"));
+    let until = |expected: &[&str]| {
+        let accepted = || {
+            let accepted = receiver.accepted.lock().unwrap();
+            let text = |(_, event): &(String, Value)| {
+                ["event_action", "routing_key"]
+                    .map(|key| event[key].as_str().unwrap())
+                    .join(" ")
+            };
+            accepted.iter().map(text).collect::<Vec<_>>()
+        };
+        poll(WITHIN, || (accepted() == expected).then_some(()))
+            .unwrap_or_else(|| panic!("{:?}\n{}", accepted(), daemon.log()));
+    };
+    let events = ["trigger old", "resolve old", "trigger new", "resolve new"];
+    daemon.until_state(HOST, State::Up);
+    receiver.now(403);
+    host.now(silent());
+    daemon.until_logged("answered 403");
+    receiver.now(200);
+    daemon.reload(&config("right", "old"));
+    until(&events[..1]);
+    daemon.reload(&config("right", "new"));
+    until(&events[..3]);
+    host.now(answer());
+    until(&events);
+}
+
+#[test]
+fn every_alertmanager_has_an_alert_until_its_incident_ends() {
     require_root!("prometheus-alertmanager");
     let net = Net::new();
     let host = Host::start(&net.fleet, HOST);
-    let folder = folder();
-    let config = folder.path().join("alertmanager.yml");
-    fs::write(
-        &config,
-        "route: {receiver: none}\nreceivers: [{name: none}]\n",
-    )
-    .unwrap();
-    let alertmanager =
-        heartprobe_tests::prometheus::alertmanager(&net.monitor, &config, folder.path());
+    let folders = [folder(), folder()];
+    let routes = folders[0].path().join("alertmanager.yml");
+    // An alert without endsAt would resolve at once.
+    let text =
+        "global: {resolve_timeout: 1ms}\nroute: {receiver: none}\nreceivers: [{name: none}]\n";
+    fs::write(&routes, text).unwrap();
+    let ports = [9093, 9094];
+    let start = |n: usize| alertmanager_at(ports[n], &net.monitor, &routes, folders[n].path());
+    let _first = start(0);
 
     // The example of the documentation.
     let document = include_str!("../../docs/incidents.md");
     let (_, example) = document.split_once("  - name: alertmanager\n").unwrap();
     let (example, _) = example.split_once("```").unwrap();
-    let example = example.replace("alertmanager.example.org", "127.0.0.1");
+    let example = example
+        .replace("am-1.example.org:9093", "127.0.0.1:9093")
+        .replace("am-2.example.org:9093", "127.0.0.1:9094");
     let config = CONFIG.split("- name: tell").next().unwrap().to_owned();
     let daemon = Daemon::run(
         &net.monitor,
-        &format!("{config}  - name: alertmanager\n{example}incidents: {{resolve_after: 1s}}\n"),
+        &format!(
+            "{config}  - name: alertmanager\n    repeat: 1s\n{example}incidents: {{resolve_after: 1s}}\n"
+        ),
     );
-    daemon.until_state(HOST, State::Up);
-    host.now(silent());
-    let alerts = || {
-        let at = SocketAddr::from(([127, 0, 0, 1], 9093));
+    let alerts = |n: usize| {
+        let at = SocketAddr::from(([127, 0, 0, 1], ports[n]));
         let answer = http::get(&net.monitor, at, "/api/v2/alerts").ok()?;
         let alerts: Value = serde_json::from_str(&answer.body).ok()?;
         let labels = alerts
@@ -341,11 +388,23 @@ fn alertmanager_accepts_alerts_by_webhook() {
             .map(|alert| alert["labels"]["target"].clone());
         Some(labels.collect::<Vec<_>>())
     };
-    let until = |expected: &[&str]| {
-        poll(WITHIN, || (alerts()? == expected).then_some(()))
-            .unwrap_or_else(|| panic!("{:?}\n{}{}", alerts(), daemon.log(), alertmanager.stderr()));
+    let until = |n: usize, expected: &[&str]| {
+        poll(WITHIN, || (alerts(n)? == expected).then_some(()))
+            .unwrap_or_else(|| panic!("{n}: {:?}\n{}", alerts(n), daemon.log()));
     };
-    until(&[HOST]);
+    daemon.until_state(HOST, State::Up);
+    host.now(silent());
+    until(0, &[HOST]);
+
+    // Only a repetition can bring the alert to an instance that starts during a hold.
+    daemon.until_action_is_saved("alertmanager", HOST);
+    http::put(&net.monitor, Daemon::web(), "/api/v1/actions/hold").unwrap();
+    daemon.until_logged("all actions are held");
+    let _second = start(1);
+    until(1, &[HOST]);
+
+    http::delete(&net.monitor, Daemon::web(), "/api/v1/actions/hold").unwrap();
     host.now(answer());
-    until(&[]);
+    until(0, &[]);
+    until(1, &[]);
 }

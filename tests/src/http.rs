@@ -48,6 +48,11 @@ pub fn put(namespace: &Namespace, at: SocketAddr, path: &str) -> io::Result<Resp
     request("PUT", namespace, at, path, "")
 }
 
+/// Sends a `DELETE` request.
+pub fn delete(namespace: &Namespace, at: SocketAddr, path: &str) -> io::Result<Response> {
+    request("DELETE", namespace, at, path, "")
+}
+
 fn request(
     method: &str,
     namespace: &Namespace,

@@ -141,13 +141,16 @@ impl<'net> Prometheus<'net> {
 
 /// Starts Alertmanager on 127.0.0.1:9093, with this configuration and its data in `folder`.
 pub fn alertmanager(namespace: &Namespace, config: &Path, folder: &Path) -> Process {
+    alertmanager_at(9093, namespace, config, folder)
+}
+
+/// Starts it on another port.
+pub fn alertmanager_at(port: u16, namespace: &Namespace, config: &Path, folder: &Path) -> Process {
     let mut command = Command::new("prometheus-alertmanager");
     command
         .arg(format!("--config.file={}", config.display()))
         .arg(format!("--storage.path={}", folder.join("data").display()))
-        .args([
-            "--web.listen-address=127.0.0.1:9093",
-            "--cluster.listen-address=",
-        ]);
+        .arg(format!("--web.listen-address=127.0.0.1:{port}"))
+        .arg("--cluster.listen-address=");
     Process::start(namespace, &mut command)
 }

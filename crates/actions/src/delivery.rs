@@ -40,6 +40,8 @@ pub enum FailureKind {
     Refused,
     /// The receiver wants no more orders.
     Gone,
+    /// Only some instances of the receiver have accepted the order.
+    Partial,
 }
 
 impl DeliveryError {
@@ -79,18 +81,22 @@ impl FailureKind {
 
     /// Returns whether retrying the same order can help.
     pub const fn is_retryable(self) -> bool {
-        matches!(self, Self::Transient | Self::Throttled(_))
+        matches!(self, Self::Transient | Self::Throttled(_) | Self::Partial)
     }
 }
 
-/// Parses `Retry-After`: seconds or a date (RFC 9110, section 10.2.3).
+/// Parses `Retry-After`: seconds or a date (RFC 9110, section 10.2.3). Some services add a fraction.
 fn retry_after(value: &str, now: SystemTime) -> Option<Duration> {
     if let Ok(seconds) = value.parse() {
-        return Some(Duration::from_secs(seconds));
+        return Duration::try_from_secs_f64(seconds).ok();
     }
+    Some(http_date(value)?.duration_since(now).unwrap_or_default())
+}
+
+/// Parses the date in an HTTP header.
+pub fn http_date(value: &str) -> Option<SystemTime> {
     let date = DateTimeParser::new().parse_timestamp(value).ok()?;
-    let date = SystemTime::UNIX_EPOCH + Duration::from_secs(date.as_second().try_into().ok()?);
-    Some(date.duration_since(now).unwrap_or_default())
+    Some(SystemTime::UNIX_EPOCH + Duration::from_secs(date.as_second().try_into().ok()?))
 }
 
 #[cfg(test)]
@@ -112,6 +118,8 @@ mod tests {
             (502, "", Throttled(None)),
             (429, "soon", Throttled(None)),
             (429, "7", after(7)),
+            (429, "7.0", after(7)),
+            (429, "-1", Throttled(None)),
             (403, "7", after(7)),
             (503, "Thu, 01 Jan 2026 00:02:00 GMT", after(120)),
             (503, "Wed, 31 Dec 2025 00:00:00 GMT", after(0)),

@@ -2,8 +2,10 @@
 //!
 //! It reads overviews, so it misses nothing that still holds, however late it is. Events only tell the states before.
 
+mod dispatch;
+
 use std::{
-    collections::{HashMap, HashSet},
+    collections::HashMap,
     path::Path,
     sync::{Arc, mpsc},
     time::Duration,
@@ -17,23 +19,19 @@ use heartprobe_state::{
     events::{Event, Subject},
     leadership::Term,
     metrics::{ActionMetrics, SuspendReason},
-    orders::{AdminState, SharedOrders, TargetOrders},
-    overview::Overview,
+    orders::{AdminState, ReceiverId, SharedOrders, TargetOrders},
 };
-use heartprobe_sys::{clock, random};
-use hyper::Uri;
+use heartprobe_sys::clock;
 use tokio::{
     runtime::Handle,
     sync::broadcast::{Receiver, error::TryRecvError},
 };
 
 use super::{
-    Action, ActionOptions, ActionRule, ActionRules, ActionStorage, DeliveryContext, DeliveryError,
-    Trigger,
+    Action, ActionOptions, ActionRule, ActionRules, ActionStorage, DeliveryError, Trigger, Webhook,
     haproxy::ServerStates,
     kind::ServerContext,
     observation::Observation,
-    orders::OrderFate,
     pace::Pace,
     permission::Permission,
     runner::{Origins, RuleRunner},
@@ -49,20 +47,19 @@ const RULE_INTERVAL: u64 = 500_000_000;
 /// After a longer pause of this thread the whole monitor may have been paused, and knows only how targets were before.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Why an order is dropped without a request.
-const GONE: &str =
-    "the receiver answered 410 Gone, and gets nothing for an hour; check webhook.url and reload";
+/// How long rules for incidents wait after a gap, so that the other monitors can report what has happened meanwhile.
+const CATCH_UP: Duration = Duration::from_secs(3);
 
 /// What the director is told.
 pub enum DirectorMessage {
     /// These are the rules from now on.
     Rules(ActionRules),
-    /// An order was carried out, or failed.
+    /// A message or command was carried out, or failed.
     Finished {
         /// The number of the runner that it is of.
         runner: u64,
         /// Whom it was about.
-        subject: Subject,
+        subjects: Vec<Subject>,
         /// The state that an operator has set in HAProxy, or why it failed.
         result: Result<AdminState, DeliveryError>,
     },
@@ -78,8 +75,8 @@ pub struct Director {
     runtime: Handle,
     notices: mpsc::Sender<DirectorMessage>,
     runners: Vec<RuleRunner>,
-    /// The rate limit of each webhook URL.
-    paces: HashMap<Uri, Pace>,
+    /// The rate limit of each receiver of webhooks.
+    paces: HashMap<ReceiverId, Pace>,
     /// The servers that are acted on, by the socket of their HAProxy.
     servers: HashMap<Box<str>, Arc<ServerStates>>,
     /// The orders of rules that every monitor decides on for itself, because others ask it.
@@ -91,6 +88,8 @@ pub struct Director {
     observation: Observation,
     /// When this thread ran last, also if the machine slept since.
     ran: BootTime,
+    /// When this monitor has caught up with its cluster after the last gap.
+    caught_up: Moment,
     /// Whether an operator held all actions when that was looked at last.
     is_held: bool,
     /// The newest event when verdicts were looked at last, and when that was.
@@ -124,6 +123,7 @@ impl Director {
             origins: HashMap::new(),
             observation: Observation::default(),
             ran: clock::boot_time(),
+            caught_up: Moment(0),
             is_held: false,
             looked: (0, Moment(0)),
             saved: Moment(0),
@@ -140,9 +140,9 @@ impl Director {
                 Ok(DirectorMessage::Rules(rules)) => self.set_rules(&rules),
                 Ok(DirectorMessage::Finished {
                     runner,
-                    subject,
+                    subjects,
                     result,
-                }) => self.finish(runner, &subject, result),
+                }) => self.finish(runner, &subjects, &result),
                 Err(mpsc::RecvTimeoutError::Timeout) => {}
                 Ok(DirectorMessage::End) | Err(mpsc::RecvTimeoutError::Disconnected) => break,
             }
@@ -185,15 +185,14 @@ impl Director {
         for rule in rules.iter() {
             let mut runners = self.runners.iter_mut();
             match runners.find(|runner| !runner.is_retired && runner.may_follow(rule)) {
-                Some(runner) => runner.rule = rule.clone(),
+                Some(runner) => runner.follow(rule.clone(), now),
                 None => self.add(rule),
             }
         }
-        self.paces.retain(|url, pace| {
+        self.paces.retain(|receiver, pace| {
             pace.revive();
-            self.runners
-                .iter()
-                .any(|runner| webhook_url(runner) == Some(url))
+            let mut webhooks = self.runners.iter().filter_map(webhook);
+            webhooks.any(|webhook| webhook.receiver() == *receiver)
         });
         self.looked = (0, Moment(0));
     }
@@ -245,8 +244,12 @@ impl Director {
         let before = std::mem::replace(&mut self.ran, clock::boot_time());
         let is_unfit = !self.options.metrics.fitness.is_fit();
         let is_ready = live.probers.is_ready();
-        if is_unfit || !is_ready || self.ran.since(before) > PAUSE {
+        let is_interrupted = is_unfit || !is_ready || self.ran.since(before) > PAUSE;
+        if is_interrupted {
             self.observation.interrupt(now);
+        }
+        if live.orders.are_shared() && (is_interrupted || !live.orders.are_current(now)) {
+            self.caught_up = now + CATCH_UP.as_nanos() as u64;
         }
         // Until the first fleet is probed, nobody knows who is covered.
         if !is_ready || live.whole_fleet().groups.is_empty() {
@@ -262,6 +265,7 @@ impl Director {
         if permission == Permission::Nothing {
             self.runners.iter_mut().for_each(RuleRunner::pause);
             self.looked = (0, Moment(0));
+            self.start_orders(None, now);
             return;
         }
         let sequence = live.whole_events().sequence();
@@ -281,7 +285,8 @@ impl Director {
                         runner.look(&overview, &self.origins, &self.observation, now)
                     }
                     Trigger::Incidents(severities) => {
-                        runner.look_at_incidents(severities, &live.incidents.current(), now)
+                        let is_catching_up = now < self.caught_up;
+                        runner.look_at_incidents(severities, &live.incidents, is_catching_up, now)
                     }
                 };
                 let name = &runner.rule.name;
@@ -289,7 +294,7 @@ impl Director {
                 self.metrics.show(name, runner.figures(&overview));
             }
         }
-        self.start_orders(&overview, now);
+        self.start_orders(Some(&overview), now);
         let is_led_elsewhere = self.options.leadership.borrow().is_elsewhere();
         self.runners.retain(|runner| {
             let is_ending = runner.orders.waiting().next().is_some() && !is_led_elsewhere;
@@ -345,116 +350,6 @@ impl Director {
         term.filter(|_| is_current())
     }
 
-    /// Has the orders carried out that are due, if this monitor leads.
-    fn start_orders(&mut self, overview: &Overview<'_>, now: Moment) {
-        let term = self.term();
-        let retired = self.runners.iter().filter(|runner| runner.is_retired);
-        let ending = retired.flat_map(|runner| {
-            let subjects = runner.orders.waiting();
-            subjects.map(|subject| (runner.rule.name.clone(), subject.clone()))
-        });
-        let ending: HashSet<(Arc<str>, Subject)> = ending.collect();
-        for runner in &mut self.runners {
-            let name = runner.rule.name.clone();
-            let is_ending = |subject: &Subject| {
-                !ending.is_empty() && ending.contains(&(name.clone(), subject.clone()))
-            };
-            let pace = webhook_url(runner).map(|url| self.paces.entry(url.clone()).or_default());
-            let is_gone = pace.as_ref().is_some_and(|pace| pace.is_gone(now));
-            // The pause of a former receiver must not hold up the rule that replaces this one.
-            let pace = pace.filter(|_| !is_gone && !runner.orders.is_hurried());
-            let most = pace.as_ref().map_or(usize::MAX, |pace| pace.allowance(now));
-            let events = runner.start(term, most, overview, &self.observation, is_ending, now);
-            // What a monitor has forgotten, because it was killed, it would never end.
-            if !events.is_empty() {
-                save(runner, &self.storage);
-                if let Some(pace) = pace {
-                    pace.start(now);
-                }
-            }
-            for event in events {
-                let (notices, number, rule) =
-                    (self.notices.clone(), runner.number, runner.rule.clone());
-                let subject = event.subject();
-                let context = match &rule.action {
-                    Action::Haproxy(haproxy) => DeliveryContext {
-                        servers: self
-                            .servers
-                            .entry(haproxy.socket.clone())
-                            .or_default()
-                            .clone(),
-                        inherited: runner.orders.inherited(&subject),
-                    },
-                    _ => DeliveryContext::default(),
-                };
-                self.runtime.spawn(async move {
-                    let result = if rule.dry_run {
-                        Ok(AdminState::Ready)
-                    } else if is_gone {
-                        Err(DeliveryError::refused(GONE.to_owned()))
-                    } else {
-                        rule.action.carry_out(&event, &context).await
-                    };
-                    // The director may have ended meanwhile.
-                    let _ = notices.send(DirectorMessage::Finished {
-                        runner: number,
-                        subject,
-                        result,
-                    });
-                });
-            }
-        }
-    }
-
-    /// Notes how an order ended.
-    fn finish(
-        &mut self,
-        number: u64,
-        subject: &Subject,
-        result: Result<AdminState, DeliveryError>,
-    ) {
-        let mut runners = self.runners.iter_mut();
-        let Some(runner) = runners.find(|runner| runner.number == number) else {
-            return;
-        };
-        let jitter = random::bytes::<1>().map_or(0.5, |[byte]| f64::from(byte) / 255.0);
-        let now = clock::monotonic();
-        let outcome = result.as_ref().map(drop).map_err(|error| error.kind);
-        if let Ok(state) = result {
-            runner.orders.set_operator_state(subject, state);
-        }
-        if let Some(pace) = webhook_url(runner).and_then(|url| self.paces.get_mut(url)) {
-            pace.finish(outcome, now);
-        }
-        let fate = runner.finish(subject, outcome, jitter, now);
-        let name = &runner.rule.name;
-        self.metrics.count(name, fate.name(), 1);
-        match (fate, result.map_err(|error| error.to_string())) {
-            (OrderFate::Refused, Err(error)) => {
-                // A rule with `repeat` has the same order refused repeatedly.
-                let error = format!("{subject}: refused, not tried again: {error}");
-                if runner.rule.repeat.is_none() || runner.last_error.as_ref() != Some(&error) {
-                    tracing::error!("action {name}: {error}");
-                }
-                runner.last_error = Some(error);
-            }
-            (OrderFate::GivenUp, Err(error)) => {
-                tracing::error!("action {name}: {subject}: given up: {error}");
-            }
-            (OrderFate::Dropped, Err(error)) => {
-                tracing::warn!(
-                    "action {name}: {subject}: {error}; not tried again, since the target has changed"
-                );
-            }
-            (_, Err(error)) if runner.last_error.as_ref() != Some(&error) => {
-                tracing::warn!("action {name}: {subject}: {error}; trying again");
-                runner.last_error = Some(error);
-            }
-            (_, Err(_)) => {}
-            (_, Ok(_)) => runner.last_error = None,
-        }
-    }
-
     /// Has changed orders written to disk.
     fn save(&mut self) {
         for runner in &mut self.runners {
@@ -463,12 +358,13 @@ impl Director {
     }
 }
 
-/// Returns the URL that a rule sends requests to, if any.
-fn webhook_url(runner: &RuleRunner) -> Option<&Uri> {
-    match &runner.rule.action {
-        Action::Webhook(webhook) if !runner.rule.dry_run => Some(&webhook.url),
-        _ => None,
-    }
+/// Returns the webhook that a rule sends requests to, if any.
+fn webhook(runner: &RuleRunner) -> Option<&Webhook> {
+    runner
+        .rule
+        .action
+        .webhook()
+        .filter(|_| !runner.rule.dry_run)
 }
 
 /// Has the orders of a rule written, if they have changed.

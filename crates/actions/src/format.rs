@@ -1,13 +1,21 @@
 //! Incidents in the formats of chat and paging services.
 
-use std::{fmt, time::Duration};
+mod alertmanager;
+
+use std::{
+    fmt,
+    time::{Duration, SystemTime},
+};
 
 use heartprobe_incidents::Severity;
 use heartprobe_state::{action_event::IncidentNotice, incidents::report::IncidentReport};
-use hyper::header::{HeaderName, HeaderValue};
+use hyper::{
+    Uri,
+    header::{HeaderName, HeaderValue},
+};
 use serde_json::{Value, json};
 
-use super::{ActionEvent, ActionPhase};
+use super::{ActionEvent, ActionPhase, pace::Quota};
 
 /// The longest text, in characters. PagerDuty takes 1,024; at four bytes each it also fits ntfy's 4,096 bytes, and with every
 /// character escaped Discord's 2,000 characters leave room for the link.
@@ -40,12 +48,41 @@ impl fmt::Debug for RoutingKey {
     }
 }
 
-/// Returns the word that a message begins with.
-fn status(event: &ActionEvent, notice: &IncidentNotice) -> String {
-    match event.action {
-        ActionPhase::End => "RESOLVED".to_owned(),
-        ActionPhase::Start if notice.update => "UPDATE".to_owned(),
-        ActionPhase::Start => notice.report.severity.name().to_uppercase(),
+/// The part of a message that is about one incident.
+struct Entry<'a> {
+    action: ActionPhase,
+    notice: &'a IncidentNotice,
+}
+
+impl<'a> Entry<'a> {
+    fn of(event: &'a ActionEvent) -> Option<Self> {
+        Some(Self {
+            action: event.action,
+            notice: event.incident.as_deref()?,
+        })
+    }
+
+    /// Returns the word that it begins with.
+    fn status(&self) -> String {
+        match self.action {
+            ActionPhase::End => "RESOLVED".to_owned(),
+            ActionPhase::Start if self.notice.update => "UPDATE".to_owned(),
+            ActionPhase::Start => self.notice.report.severity.name().to_uppercase(),
+        }
+    }
+
+    fn summary(&self) -> String {
+        shortened(&self.notice.report.summary)
+    }
+
+    fn text(&self) -> String {
+        format!("{} {}", self.status(), self.summary())
+    }
+
+    fn is_urgent(&self) -> bool {
+        self.action == ActionPhase::Start
+            && !self.notice.update
+            && self.notice.report.severity == Severity::Critical
     }
 }
 
@@ -57,28 +94,65 @@ fn shortened(text: &str) -> String {
 }
 
 impl MessageFormat {
-    /// Returns how often an open incident is sent again: Alertmanager resolves an alert after five minutes without news.
+    /// Returns how often an incident is sent again: Alertmanager forgets its alerts when it restarts.
     pub(super) fn repeat(&self) -> Option<Duration> {
         (*self == Self::Alertmanager).then_some(Duration::from_mins(1))
     }
 
-    /// Returns the body of a request. Label values come from inventories, so they must not become markup or mentions.
-    pub(super) fn body(&self, event: &ActionEvent) -> Result<String, String> {
-        let notice = event
-            .incident
-            .as_deref()
-            .ok_or("format needs trigger: incidents")?;
-        let incident = &notice.report;
-        let (summary, url) = (shortened(&incident.summary), &incident.url);
-        let text = format!("{} {summary}", status(event, notice));
-        let body = match self {
-            Self::Slack => {
-                let text = text
-                    .replace('&', "&amp;")
-                    .replace('<', "&lt;")
-                    .replace('>', "&gt;");
-                json!({"text": format!("{text}\n<{url}>"), "mrkdwn": false, "unfurl_links": false})
-            }
+    /// Returns whether the service can be told of changes without paging. PagerDuty only has `trigger`, which opens an alert again
+    /// that somebody has resolved.
+    pub(super) const fn takes_updates(&self) -> bool {
+        !matches!(self, Self::PagerDuty(_))
+    }
+
+    /// Returns a rate that stays within the limit of the service.
+    pub(super) const fn quota(&self) -> Option<Quota> {
+        let (burst, millis) = match self {
+            // One a second.
+            Self::Slack => (1, 1_000),
+            // 25 in 300 s.
+            Self::Teams => (5, 15_000),
+            // Five in 2 s.
+            Self::Discord => (3, 2_000),
+            // 60 at once, then one in 5 or 10 s.
+            Self::Ntfy => (10, 10_000),
+            // 120 a minute.
+            Self::PagerDuty(_) => (20, 600),
+            Self::Alertmanager => return None,
+        };
+        let interval = Duration::from_millis(millis);
+        Some(Quota { burst, interval })
+    }
+
+    /// Returns up to which total [`Self::size`] incidents are joined in one message.
+    pub(super) const fn capacity(&self) -> usize {
+        match self {
+            Self::Slack | Self::Ntfy => 4_000,
+            // Teams takes 28 kB, and counts two bytes for a character.
+            Self::Teams => 12_000,
+            Self::Discord => 2_000,
+            Self::PagerDuty(_) => 0,
+            Self::Alertmanager => 64,
+        }
+    }
+
+    /// Returns what an incident adds to a message: bytes of text, or one alert.
+    pub(super) fn size(&self, event: &ActionEvent) -> usize {
+        Entry::of(event).map_or(1, |entry| match self {
+            Self::Slack | Self::Discord | Self::Ntfy => self.lines(&entry).len() + 1,
+            Self::Teams => teams_block(&entry).to_string().len() + 1,
+            Self::PagerDuty(_) | Self::Alertmanager => 1,
+        })
+    }
+
+    /// Returns an incident as text. Label values come from inventories, so they must not become markup or mentions.
+    fn lines(&self, entry: &Entry<'_>) -> String {
+        let (text, url) = (entry.text(), &entry.notice.report.url);
+        let escaped = match self {
+            Self::Slack => text
+                .replace('&', "&amp;")
+                .replace('<', "&lt;")
+                .replace('>', "&gt;"),
             Self::Discord => {
                 let escaped = text.chars().flat_map(|char| {
                     "\\*_~`|<[#"
@@ -87,43 +161,114 @@ impl MessageFormat {
                         .into_iter()
                         .chain([char])
                 });
-                json!({"content": format!("{}\n<{url}>", escaped.collect::<String>()), "allowed_mentions": {"parse": []}})
+                escaped.collect()
             }
-            Self::Teams => teams(&text, url),
-            Self::Ntfy => return Ok(summary),
-            Self::PagerDuty(key) => pagerduty(key, event.action, incident, &summary),
-            Self::Alertmanager => alertmanager(incident, event),
+            _ => return text,
+        };
+        format!("{escaped}\n<{url}>")
+    }
+
+    /// Returns the body of a request at `now`, with the incidents in the given order.
+    pub(super) fn body(&self, events: &[ActionEvent], now: SystemTime) -> Result<String, String> {
+        let entries: Option<Vec<_>> = events.iter().map(Entry::of).collect();
+        let entries = entries.ok_or("format needs trigger: incidents")?;
+        let text = || {
+            let lines: Vec<_> = entries.iter().map(|entry| self.lines(entry)).collect();
+            lines.join("\n")
+        };
+        let body = match (self, &*entries) {
+            (Self::Slack, _) => json!({"text": text(), "mrkdwn": false, "unfurl_links": false}),
+            (Self::Discord, _) => json!({"content": text(), "allowed_mentions": {"parse": []}}),
+            (Self::Teams, _) => teams(&entries),
+            // The title has the status.
+            (Self::Ntfy, [entry]) => return Ok(entry.summary()),
+            (Self::Ntfy, _) => return Ok(text()),
+            (Self::PagerDuty(key), [entry]) => {
+                pagerduty(key, entry.action, &entry.notice.report, &entry.summary())
+            }
+            (Self::PagerDuty(_), _) => return Err("PagerDuty takes one event at a time".to_owned()),
+            (Self::Alertmanager, _) => entries
+                .iter()
+                .map(|entry| alertmanager::alert(entry.action, &entry.notice.report, now))
+                .collect(),
         };
         Ok(body.to_string())
     }
 
+    /// Returns whether a body that was made at `now` meant something else to a receiver whose clock showed `date`.
+    pub(super) fn is_misdated(
+        &self,
+        events: &[ActionEvent],
+        now: SystemTime,
+        date: SystemTime,
+    ) -> bool {
+        *self == Self::Alertmanager
+            && events.iter().any(|event| event.action == ActionPhase::End)
+            && alertmanager::is_behind(date, now)
+    }
+
     /// Returns the headers that belong to the format.
-    pub(super) fn headers(&self, event: &ActionEvent) -> Vec<(HeaderName, HeaderValue)> {
-        let (Self::Ntfy, Some(notice)) = (self, event.incident.as_deref()) else {
+    pub(super) fn headers(&self, events: &[ActionEvent]) -> Vec<(HeaderName, HeaderValue)> {
+        let (Self::Ntfy, Some(worst)) = (self, events.first().and_then(Entry::of)) else {
             return Vec::new();
         };
-        let is_urgent = event.action == ActionPhase::Start
-            && !notice.update
-            && notice.report.severity == Severity::Critical;
+        let title = match events.len() - 1 {
+            0 => format!("heartprobe: {}", worst.status()),
+            more => format!("heartprobe: {}, and {more} more", worst.status()),
+        };
+        let mut entries = events.iter().filter_map(Entry::of);
+        let is_urgent = entries.any(|entry| entry.is_urgent());
         let headers = [
             ("content-type", "text/plain; charset=utf-8"),
-            ("x-title", &format!("heartprobe: {}", status(event, notice))),
+            ("x-title", &title),
             ("x-priority", if is_urgent { "5" } else { "3" }),
-            ("x-click", &notice.report.url),
+            ("x-click", &worst.notice.report.url),
         ];
         let headers = headers
             .into_iter()
             .filter_map(|(name, value)| Some((HeaderName::from_static(name), value.parse().ok()?)));
         headers.collect()
     }
+
+    /// Returns the URL that gets the requests.
+    ///
+    /// A URL that is copied from Discord has no version, and so means v6, whose `Retry-After` is in milliseconds. Without
+    /// `wait=true`, Discord reports success for a message that it has not saved.
+    pub(super) fn endpoint(&self, url: &Uri) -> String {
+        let url = url.to_string();
+        if *self != Self::Discord {
+            return url;
+        }
+        let (base, query) = url.split_once('?').unwrap_or((&url, ""));
+        let upgraded = base.rsplit_once("/webhooks/").and_then(|(api, webhook)| {
+            let (origin, version) = api.rsplit_once("/api")?;
+            let is_old = ["", "/v6", "/v7", "/v8", "/v9"].contains(&version);
+            is_old.then(|| format!("{origin}/api/v10/webhooks/{webhook}"))
+        });
+        let others = query.split('&');
+        let others = others.filter(|pair| !pair.is_empty() && !pair.starts_with("wait="));
+        let query: Vec<_> = others.chain(["wait=true"]).collect();
+        let base = upgraded.as_deref().unwrap_or(base);
+        format!("{base}?{}", query.join("&"))
+    }
 }
 
-fn teams(text: &str, url: &str) -> Value {
-    // Unlike a TextBlock, a TextRun is not read as Markdown.
+/// Returns a paragraph of a card that links to its incident. Unlike a `TextBlock`, a `TextRun` is not read as Markdown.
+fn teams_block(entry: &Entry<'_>) -> Value {
+    let link = json!({"type": "Action.OpenUrl", "url": entry.notice.report.url});
+    json!({"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": entry.text(), "selectAction": link}]})
+}
+
+fn teams(entries: &[Entry<'_>]) -> Value {
+    let title = match entries {
+        [_] => "Open the incident",
+        _ => "Open the first incident",
+    };
+    let url = entries.first().map(|entry| &entry.notice.report.url);
     let card = json!({
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "type": "AdaptiveCard", "version": "1.2",
-        "body": [{"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": text}]}],
-        "actions": [{"type": "Action.OpenUrl", "title": "Open the incident", "url": url}],
+        "body": entries.iter().map(teams_block).collect::<Value>(),
+        "actions": [{"type": "Action.OpenUrl", "title": title, "url": url}],
     });
     json!({"type": "message", "attachments": [{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": null, "content": card}]})
 }
@@ -147,138 +292,5 @@ fn pagerduty(
     })
 }
 
-fn alertmanager(incident: &IncidentReport, event: &ActionEvent) -> Value {
-    let mut labels = incident.labels.clone();
-    let own = [
-        ("alertname", "HeartprobeIncident"),
-        ("id", &incident.id),
-        ("kind", incident.kind.name()),
-        ("scope", &incident.scope),
-        ("severity", incident.severity.name()),
-    ];
-    labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    let mut alert = json!({"labels": labels, "annotations": {"summary": incident.summary}, "startsAt": incident.since, "generatorURL": incident.url});
-    if event.action == ActionPhase::End {
-        // Alertmanager refuses an end before the start, which another monitor's clock may have set.
-        alert["endsAt"] = event.time.as_str().max(&incident.since).into();
-    }
-    json!([alert])
-}
-
 #[cfg(test)]
-mod tests {
-    use heartprobe_state::metrics::testing::incident;
-
-    use super::*;
-    use crate::incident_event;
-
-    fn event(action: ActionPhase, summary: &str) -> ActionEvent {
-        let report = IncidentReport {
-            summary: summary.to_owned(),
-            ..(&incident("a1")).into()
-        };
-        incident_event("tell", action, report, false)
-    }
-
-    fn json(format: &MessageFormat, action: ActionPhase, summary: &str) -> Value {
-        serde_json::from_str(&format.body(&event(action, summary)).unwrap()).unwrap()
-    }
-
-    #[test]
-    fn label_values_are_neither_markup_nor_mentions() {
-        let summary = "rack=<!channel> @everyone [a](b) \"&\"";
-        let body = |format| json(&format, ActionPhase::Start, summary);
-        let link = "\n<http://mon-1:9862/incidents/a1>";
-        assert_eq!(
-            body(MessageFormat::Slack)["text"],
-            format!("CRITICAL rack=&lt;!channel&gt; @everyone [a](b) \"&amp;\"{link}")
-        );
-        let discord = body(MessageFormat::Discord);
-        assert_eq!(
-            discord["content"],
-            format!("CRITICAL rack=\\<!channel> @everyone \\[a](b) \"&\"{link}")
-        );
-        assert_eq!(discord["allowed_mentions"], json!({"parse": []}));
-        let card = &body(MessageFormat::Teams)["attachments"][0]["content"];
-        assert_eq!(
-            card["body"][0]["inlines"][0],
-            json!({"type": "TextRun", "text": format!("CRITICAL {summary}")})
-        );
-    }
-
-    #[test]
-    fn long_summary_fits_the_limit_of_each_service() {
-        let length = |text: &Value| text.as_str().unwrap().chars().count();
-        assert!(
-            length(
-                &json(
-                    &MessageFormat::Discord,
-                    ActionPhase::Start,
-                    &"*".repeat(5_000)
-                )["content"]
-            ) <= 2_000
-        );
-        let wide = "😀".repeat(5_000);
-        let pagerduty = MessageFormat::PagerDuty(RoutingKey("k".into()));
-        assert!(
-            length(&json(&pagerduty, ActionPhase::Start, &wide)["payload"]["summary"]) <= 1_024
-        );
-        assert!(
-            MessageFormat::Ntfy
-                .body(&event(ActionPhase::Start, &wide))
-                .unwrap()
-                .len()
-                <= 4_096
-        );
-    }
-
-    #[test]
-    fn end_resolves_what_the_start_has_triggered() {
-        let phases = [ActionPhase::Start, ActionPhase::End];
-        let [start, end] = phases.map(|phase| {
-            json(
-                &MessageFormat::PagerDuty(RoutingKey("k".into())),
-                phase,
-                "down",
-            )
-        });
-        assert_eq!(
-            [&start["event_action"], &end["event_action"]],
-            ["trigger", "resolve"]
-        );
-        assert_eq!(
-            [&start["dedup_key"], &end["dedup_key"]],
-            ["heartprobe-a1"; 2]
-        );
-        assert_eq!(
-            [
-                &start["routing_key"],
-                &start["payload"]["severity"],
-                &start["payload"]["source"]
-            ],
-            ["k", "critical", "rack=r7"]
-        );
-        let [start, end] = phases.map(|phase| json(&MessageFormat::Alertmanager, phase, "down"));
-        assert_eq!(start[0]["labels"], end[0]["labels"]);
-        assert!(
-            start[0]["endsAt"].is_null()
-                && end[0]["endsAt"].as_str() >= end[0]["startsAt"].as_str()
-        );
-    }
-
-    #[test]
-    fn only_a_new_critical_incident_is_urgent_in_ntfy() {
-        let priority = |phase| {
-            let headers = MessageFormat::Ntfy.headers(&event(phase, "down"));
-            headers
-                .into_iter()
-                .find(|(name, _)| name == "x-priority")
-                .unwrap()
-                .1
-        };
-        assert_eq!(
-            [ActionPhase::Start, ActionPhase::End].map(priority),
-            ["5", "3"]
-        );
-    }
-}
+mod tests;

@@ -1,13 +1,13 @@
 //! The kinds of actions, and what each must provide.
 
-use std::{future::ready, mem::discriminant, pin::Pin, sync::Arc, time::Duration};
+use std::{future::ready, pin::Pin, sync::Arc, time::Duration};
 
 use heartprobe_state::{metrics::ActionMetrics, orders::AdminState, snapshot::Live};
 use minijinja::value::Serde;
 
 use super::{
     ActionCommand, ActionEvent, ActionRule, AgentCheck, DeliveryContext, DeliveryError, DnsZone,
-    Haproxy, RenderedFile, Template, Webhook, rule_targets::LatestRuleTargets,
+    Haproxy, MessageFormat, RenderedFile, Template, Webhook, rule_targets::LatestRuleTargets,
 };
 
 /// A future that borrows from an action.
@@ -112,6 +112,19 @@ impl Action {
         self.kind().policy()
     }
 
+    /// Returns the webhook, if it is one.
+    pub(super) const fn webhook(&self) -> Option<&Webhook> {
+        match self {
+            Self::Webhook(webhook) => Some(webhook),
+            _ => None,
+        }
+    }
+
+    /// Returns the built-in format of its messages.
+    pub(super) fn format(&self) -> Option<&MessageFormat> {
+        self.webhook()?.format.as_ref()
+    }
+
     /// Returns the key that configures it.
     pub fn name(&self) -> &'static str {
         self.policy().name
@@ -132,10 +145,10 @@ impl Action {
         match (self, other) {
             (Self::Command(own), Self::Command(other)) => own.start == other.start,
             (Self::Webhook(own), Self::Webhook(other)) => {
-                own.url == other.url
+                // Instances of Alertmanager can come and go while their cluster remains.
+                own.urls.iter().any(|url| other.urls.contains(url))
                     && own.body == other.body
-                    && own.format.as_ref().map(discriminant)
-                        == other.format.as_ref().map(discriminant)
+                    && own.format == other.format
             }
             _ => self == other,
         }

@@ -14,7 +14,7 @@ use heartprobe_state::{
     incidents::{Incidents, report::IncidentReport},
 };
 
-use super::{ActionEvent, ActionPhase, ActionRule, Orders};
+use super::{ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders};
 
 /// How long the size of an incident must be steady before it is reported: when it has doubled, and when it has halved. An outage
 /// that recovers within the latter sends only its end.
@@ -95,6 +95,14 @@ fn covers(rule: &ActionRule, severities: &[Severity], incident: &Incident) -> bo
 }
 
 impl Notices {
+    /// Notes that the incidents may be out of date at `now`, so that their figures have to be steady again before an update.
+    pub fn interrupt(&mut self, now: Moment) {
+        for watch in self.open.values_mut() {
+            (watch.changed, watch.differs) = (now, None);
+        }
+        self.unknown.clear();
+    }
+
     /// Returns the messages that are due at `now`, given the `orders` so far.
     pub fn due(
         &mut self,
@@ -106,6 +114,10 @@ impl Notices {
     ) -> Vec<ActionEvent> {
         let has_passed =
             |since: Moment, time: Duration| u128::from(now.since(since)) >= time.as_nanos();
+        let takes_updates = rule
+            .action
+            .format()
+            .is_none_or(MessageFormat::takes_updates);
         let mut watches = std::mem::take(&mut self.open);
         let mut due = Vec::new();
         for incident in incidents
@@ -123,8 +135,10 @@ impl Notices {
             if std::mem::replace(&mut watch.affected, affected) != affected {
                 watch.changed = now;
             }
-            let update = match orders.newest(&subject(id)) {
+            let subject = subject(id);
+            let update = match orders.newest(&subject) {
                 None => (affected > 0 && has_passed(watch.first_seen, rule.wait)).then_some(false),
+                Some(_) if orders.is_owed(&subject) => (affected > 0).then_some(false),
                 Some(ActionEvent {
                     action: ActionPhase::Start,
                     incident: Some(told),
@@ -139,7 +153,9 @@ impl Notices {
                         .filter(|&since| {
                             has_passed(watch.changed, steady) || has_passed(since, LONGEST_WAIT)
                         })
-                        .map(|_| true)
+                        // To a receiver that refused the start, the incident is new.
+                        .map(|_| !orders.is_unheard(&subject))
+                        .filter(|&is_update| takes_updates || !is_update)
                 }
                 Some(_) => None,
             };

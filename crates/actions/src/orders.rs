@@ -1,5 +1,7 @@
 //! What is to be done for each target: retried until it succeeds or is refused, and in order for each target. Pure.
 
+mod scheduled;
+
 use std::{
     collections::{BTreeMap, VecDeque},
     time::Duration,
@@ -8,10 +10,12 @@ use std::{
 use heartprobe_core::time::Moment;
 use heartprobe_state::{
     events::Subject,
-    orders::{AdminState, TargetOrders},
+    orders::{AdminState, ReceiverId, TargetOrders},
 };
 
-use super::{ActionEvent, ActionPhase, delivery::FailureKind};
+use self::scheduled::ScheduledOrders;
+pub use self::scheduled::Urgency;
+use super::{ActionEvent, ActionPhase, MessageFormat, delivery::FailureKind};
 
 /// Between the first attempt and the second; twice as long after each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
@@ -28,6 +32,9 @@ const MOST_HURRIED_ATTEMPTS: u32 = 5;
 /// A rule keeps orders for so many targets at a time, which bounds memory and disk.
 const MOST_TARGETS: usize = 10_000;
 
+/// For how long an end is repeated, where that is needed. Prometheus does the same.
+const END_REPEATED: Duration = Duration::from_mins(15);
+
 /// When an order is due that is not to be tried again.
 const NEVER: Moment = Moment(u64::MAX);
 
@@ -41,25 +48,10 @@ pub struct Orders {
     tells_all: bool,
     /// After so many attempts an order is given up.
     most_attempts: u32,
-}
-
-/// The orders for one target or service, and when they are due.
-#[derive(Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
-struct ScheduledOrders {
-    orders: TargetOrders,
-    /// When the first that waits is to be tried. If none waits, the newest is to be repeated then.
-    due: Moment,
-    /// How often the first that waits has failed.
-    attempts: u32,
-    /// Whether it is being carried out.
-    is_running: bool,
-    /// Whether something may have begun, also by another monitor or before a restart.
-    has_begun: bool,
-    /// Whether they were taken over, and none has succeeded here since.
-    is_inherited: bool,
-    /// Whether they have changed since [`Orders::take_changes`].
-    has_changed: bool,
+    /// The receiver of a webhook.
+    receiver: Option<ReceiverId>,
+    /// Whether ends are repeated, too.
+    repeats_ends: bool,
 }
 
 /// What became of an order.
@@ -98,6 +90,22 @@ impl Orders {
             depth,
             tells_all,
             most_attempts: MOST_ATTEMPTS,
+            receiver: None,
+            repeats_ends: false,
+        }
+    }
+
+    /// Continues at `now` with the webhook of a new configuration, which may have corrected a key or token: failed orders are
+    /// tried at once, and refused starts again.
+    pub fn configure(&mut self, receiver: ReceiverId, repeats_ends: bool, now: Moment) {
+        (self.receiver, self.repeats_ends) = (Some(receiver), repeats_ends);
+        for scheduled in self.all.values_mut() {
+            if !scheduled.orders.waiting.is_empty() {
+                scheduled.due = scheduled.due.min(now);
+            }
+            if scheduled.is_unheard(self.receiver) {
+                scheduled.owe(now);
+            }
         }
     }
 
@@ -117,22 +125,25 @@ impl Orders {
         if self.all.len() >= MOST_TARGETS && !self.all.contains_key(&subject) {
             return 1;
         }
-        let scheduled = self.all.entry(subject).or_insert_with(|| ScheduledOrders {
-            orders: TargetOrders {
+        let scheduled = self.all.entry(subject).or_insert_with(|| {
+            let orders = TargetOrders {
                 newest: event.clone(),
                 waiting: VecDeque::new(),
                 at: 0,
                 seen: 0,
                 by: 0,
                 operator_state: AdminState::Ready,
-            },
-            due: now,
-            attempts: 0,
-            is_running: false,
-            has_begun: event.action == ActionPhase::End,
-            is_inherited: false,
-            has_changed: false,
+                accepted_by: self.receiver.map(|_| ReceiverId::NOBODY),
+            };
+            ScheduledOrders {
+                has_begun: event.action == ActionPhase::End,
+                ..ScheduledOrders::new(orders, now)
+            }
         });
+        scheduled.is_owed = false;
+        if self.repeats_ends {
+            scheduled.kept_until = now + END_REPEATED.as_nanos() as u64;
+        }
         let orders = &mut scheduled.orders;
         // Nothing new waits because something older has failed.
         (scheduled.due, scheduled.attempts) = (now, 0);
@@ -154,12 +165,17 @@ impl Orders {
     }
 
     /// Continues at `now` with what another monitor has done for a target, or this one before its restart. An order that still
-    /// holds is due if it is `repeated`. Returns `false` if nothing has changed, because an order for the target is being carried
-    /// out here.
+    /// holds is due if it is `repeated`. Returns `false` if they were not adopted, because an order for the target is being
+    /// carried out here.
     pub fn take_over(&mut self, mut orders: TargetOrders, repeated: bool, now: Moment) -> bool {
         let subject = orders.newest.subject();
-        let known = self.all.get(&subject);
-        if known.is_some_and(|known| known.is_running) {
+        if let Some(known) = self.all.get_mut(&subject).filter(|known| known.is_running) {
+            if orders.is_final() && known.next().action == ActionPhase::Start {
+                // The start may still arrive, so an end has to follow it.
+                known.orders.waiting.truncate(1);
+                known.orders.waiting.push_back(orders.newest.clone());
+                (known.orders.newest, known.is_obsolete) = (orders.newest, true);
+            }
             return false;
         }
         if orders.is_done() {
@@ -170,15 +186,14 @@ impl Orders {
             drop_outdated(&mut orders, true);
         }
         let is_due = repeated || !orders.waiting.is_empty();
-        let scheduled = ScheduledOrders {
-            orders,
-            due: if is_due { now } else { NEVER },
-            attempts: 0,
-            is_running: false,
+        let mut scheduled = ScheduledOrders {
             has_begun: true,
             is_inherited: true,
-            has_changed: false,
+            ..ScheduledOrders::new(orders, if is_due { now } else { NEVER })
         };
+        if scheduled.orders.waiting.is_empty() && scheduled.is_unheard(self.receiver) {
+            scheduled.owe(now);
+        }
         self.all.insert(subject, scheduled);
         true
     }
@@ -189,44 +204,57 @@ impl Orders {
             std::mem::take(&mut scheduled.has_changed).then(|| scheduled.orders.clone())
         });
         let changed = changed.collect();
-        self.all.retain(|_, scheduled| !scheduled.orders.is_done());
+        self.all.retain(|_, scheduled| {
+            !scheduled.orders.is_done() || scheduled.due < scheduled.kept_until
+        });
         changed
     }
 
-    /// Returns up to `room` orders to be carried out at `now`. Each is to be answered with [`Orders::finish`]. A subject that is to be
-    /// acted on waits until that `still_holds`; an end never waits.
-    pub fn start(
+    /// Returns up to `room` messages to be sent at `now`, with the most urgent of the orders that `may_start`. A message has one
+    /// order, and as many more as its `format` can join. Each order is to be answered with [`Orders::finish`].
+    pub fn start_messages(
         &mut self,
         room: usize,
-        still_holds: impl Fn(&ActionEvent) -> bool,
+        may_start: impl Fn(&TargetOrders) -> bool,
+        format: Option<&MessageFormat>,
         now: Moment,
-    ) -> Vec<ActionEvent> {
+    ) -> Vec<Vec<ActionEvent>> {
         if room == 0 {
             return Vec::new();
         }
         let due = self.all.values_mut();
-        let due = due.filter(|scheduled| !scheduled.is_running && scheduled.due <= now);
-        let mut due: Vec<_> = due.collect();
-        // Oldest first, or the repetitions for some targets could use up all that a slow receiver accepts.
-        due.sort_by_key(|scheduled| scheduled.due);
-        let due = due.into_iter().filter(|scheduled| {
-            let TargetOrders {
-                newest, waiting, ..
-            } = &scheduled.orders;
-            let is_end = |event: &ActionEvent| event.action == ActionPhase::End;
-            is_end(newest) || waiting.front().is_some_and(is_end) || still_holds(newest)
-        });
-        let start = |scheduled: &mut ScheduledOrders| {
-            (scheduled.is_running, scheduled.has_begun) = (true, true);
-            let TargetOrders {
-                newest, waiting, ..
-            } = &mut scheduled.orders;
-            if waiting.is_empty() {
-                waiting.push_back(newest.clone());
+        let mut due: Vec<_> = due.filter(|scheduled| scheduled.is_due(now)).collect();
+        due.sort_by_key(|scheduled| scheduled.urgency());
+        let capacity = format.map_or(0, MessageFormat::capacity);
+        let (mut messages, mut used) = (Vec::<Vec<_>>::new(), 0);
+        for scheduled in due.into_iter().filter(|due| may_start(&due.orders)) {
+            let event = scheduled.next().clone();
+            let size = format.map_or(1, |format| format.size(&event));
+            let is_last = messages.len() == room;
+            match messages.last_mut() {
+                Some(message) if used + size <= capacity => {
+                    message.push(event);
+                    used += size;
+                }
+                _ if is_last => break,
+                _ => {
+                    messages.push(vec![event]);
+                    used = size;
+                }
             }
-            waiting[0].clone()
-        };
-        due.take(room).map(start).collect()
+            (scheduled.is_running, scheduled.has_begun) = (true, true);
+            let orders = &mut scheduled.orders;
+            if orders.waiting.is_empty() {
+                orders.waiting.push_back(orders.newest.clone());
+            }
+        }
+        messages
+    }
+
+    /// Returns the urgency of the first order that is due at `now`.
+    pub fn urgency(&self, now: Moment) -> Option<Urgency> {
+        let due = self.all.values().filter(|scheduled| scheduled.is_due(now));
+        due.map(ScheduledOrders::urgency).min()
     }
 
     /// Notes at `now` how the order for a target ended. An order that still holds is repeated after `repeat`. `jitter`, from 0
@@ -244,8 +272,15 @@ impl Orders {
         };
         let after = |wait: Duration| Moment(now.0.saturating_add(wait.as_nanos() as u64));
         scheduled.is_running = false;
+        let is_start = scheduled.next().action == ActionPhase::Start;
+        // Repetitions bring a start to the other instances. An end is retried until each has it, or the alert would go on there.
+        let result = match result {
+            Err(FailureKind::Partial) if is_start => Ok(()),
+            result => result,
+        };
         let waiting = &mut scheduled.orders.waiting;
-        let is_outdated = waiting.len() > self.depth
+        let is_outdated = std::mem::take(&mut scheduled.is_obsolete)
+            || waiting.len() > self.depth
             || !self.tells_all && waiting.len() > 1 && waiting[0].action == ActionPhase::Start;
         if result.is_err_and(FailureKind::is_retryable)
             && !is_outdated
@@ -265,6 +300,11 @@ impl Orders {
             Some(repeat) => after(repeat),
             None => NEVER,
         };
+        if !is_start {
+            scheduled.orders.accepted_by = self.receiver.map(|_| ReceiverId::NOBODY);
+        } else if result.is_ok() {
+            scheduled.orders.accepted_by = self.receiver;
+        }
         match result {
             Ok(()) => OrderFate::Done,
             Err(kind) if !kind.is_retryable() => OrderFate::Refused,
@@ -295,6 +335,18 @@ impl Orders {
         Some(&self.all.get(subject)?.orders.newest)
     }
 
+    /// Returns whether the receiver has not accepted the start for a subject, and no further attempt is planned.
+    pub fn is_unheard(&self, subject: &Subject) -> bool {
+        self.all.get(subject).is_some_and(|scheduled| {
+            scheduled.orders.waiting.is_empty() && scheduled.is_unheard(self.receiver)
+        })
+    }
+
+    /// Returns whether such a start gets another chance, after a reload, a restart or a change of the leader.
+    pub fn is_owed(&self, subject: &Subject) -> bool {
+        self.is_unheard(subject) && self.all[subject].is_owed
+    }
+
     /// Returns the starts that no end has followed.
     pub fn started(&self) -> impl Iterator<Item = &ActionEvent> {
         let newest = self.all.values().map(|scheduled| &scheduled.orders.newest);
@@ -313,6 +365,14 @@ impl Orders {
         let waiting = all.filter(|(_, scheduled)| !scheduled.orders.waiting.is_empty());
         waiting.map(|(subject, _)| subject)
     }
+}
+
+/// Returns whether the next of these orders may be carried out. A start waits until it `still_holds`; an end never waits.
+pub fn may_start(orders: &TargetOrders, still_holds: impl Fn(&ActionEvent) -> bool) -> bool {
+    let is_end = |event: &ActionEvent| event.action == ActionPhase::End;
+    is_end(&orders.newest)
+        || orders.waiting.front().is_some_and(is_end)
+        || still_holds(&orders.newest)
 }
 
 /// Drops what was to begin before the newest order, since the target has changed, and every end if nothing `has_begun`.

@@ -1,6 +1,7 @@
 //! How fast one receiver gets requests. Pure.
 //!
-//! There is no limit until the receiver reports overload. Then requests are spaced out, and each success shortens the gap.
+//! A service with a known limit has a [`Quota`] from the first request. Any receiver can also report overload. Then requests are
+//! spaced out, and each success shortens the gap.
 
 use std::time::Duration;
 
@@ -22,6 +23,15 @@ const IDLE: Duration = Duration::from_mins(1);
 /// Bounds `Retry-After` and the effect of 410, so that one wrong response cannot silence a rule for good.
 const LONGEST_PAUSE: Duration = Duration::from_hours(1);
 
+/// A token bucket. Its burst is small, because an outage right after a burst has to wait for the next token.
+#[derive(Clone, Copy, Debug)]
+pub struct Quota {
+    /// How many requests may follow each other without a wait.
+    pub burst: u32,
+    /// The time in which one more is allowed.
+    pub interval: Duration,
+}
+
 /// The rate limit of one receiver, shared by all rules that send to it.
 #[derive(Debug, Default)]
 pub struct Pace {
@@ -32,10 +42,23 @@ pub struct Pace {
     /// The end of the last pause. Requests that were in flight together double the gap only once.
     paused_until: Moment,
     gone_until: Moment,
+    /// When the bucket of the quota is full again.
+    refilled: Moment,
 }
 
 impl Pace {
-    /// Returns how many requests may start at `now`.
+    /// Returns how many requests a quota allows at `now`.
+    pub fn tokens(&self, quota: Option<Quota>, now: Moment) -> usize {
+        quota.map_or(usize::MAX, |Quota { burst, interval }| {
+            let used = self
+                .refilled
+                .since(now)
+                .div_ceil(interval.as_nanos() as u64);
+            u64::from(burst).saturating_sub(used) as usize
+        })
+    }
+
+    /// Returns how many requests the responses so far allow at `now`.
     pub fn allowance(&self, now: Moment) -> usize {
         if now < self.next {
             0
@@ -57,7 +80,10 @@ impl Pace {
     }
 
     /// Records that a request started at `now`.
-    pub fn start(&mut self, now: Moment) {
+    pub fn start(&mut self, quota: Option<Quota>, now: Moment) {
+        if let Some(quota) = quota {
+            self.refilled = after(self.refilled.max(now), quota.interval);
+        }
         if now > after(self.next, IDLE) {
             self.gap = Duration::ZERO;
         }
@@ -78,7 +104,7 @@ impl Pace {
                 self.paused_until = self.next;
             }
             Err(FailureKind::Gone) => self.gone_until = after(now, LONGEST_PAUSE),
-            Err(FailureKind::Transient | FailureKind::Refused) => {}
+            Err(FailureKind::Transient | FailureKind::Refused | FailureKind::Partial) => {}
         }
     }
 }
@@ -90,6 +116,7 @@ fn after(moment: Moment, wait: Duration) -> Moment {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{MessageFormat, RoutingKey};
 
     fn at(seconds: u64) -> Moment {
         Moment(seconds * 1_000_000_000)
@@ -98,7 +125,7 @@ mod tests {
     #[test]
     fn overload_pauses_requests_and_spaces_them_out() {
         let mut pace = Pace::default();
-        pace.start(at(0));
+        pace.start(None, at(0));
         assert_eq!(pace.allowance(at(0)), usize::MAX);
         for _ in 0..8 {
             pace.finish(
@@ -107,7 +134,7 @@ mod tests {
             );
         }
         assert_eq!([29, 30].map(|now| pace.allowance(at(now))), [0, 1]);
-        pace.start(at(30));
+        pace.start(None, at(30));
         assert_eq!([30, 31].map(|now| pace.allowance(at(now))), [0, 1]);
         pace.finish(Err(FailureKind::Throttled(None)), at(30));
         assert_eq!([31, 32].map(|now| pace.allowance(at(now))), [0, 1]);
@@ -124,5 +151,29 @@ mod tests {
         pace.finish(Err(FailureKind::Gone), at(0));
         let state = |now| (pace.allowance(at(now)), pace.is_gone(at(now)));
         assert_eq!([3599, 3600].map(state), [(0, true), (1, false)]);
+    }
+
+    #[test]
+    fn no_service_gets_more_than_its_limit_and_no_message_waits_long() {
+        for (format, most, seconds) in [
+            (MessageFormat::Slack, 1, 1),
+            (MessageFormat::Teams, 25, 300),
+            (MessageFormat::Discord, 5, 2),
+            (MessageFormat::Ntfy, 60 + 90, 900),
+            (MessageFormat::PagerDuty(RoutingKey("k".into())), 120, 60),
+        ] {
+            let (mut pace, mut sent) = (Pace::default(), Vec::new());
+            for now in (0..20_000).map(|tenths| Moment(tenths * 100_000_000)) {
+                for _ in 0..pace.tokens(format.quota(), now).min(1_000) {
+                    pace.start(format.quota(), now);
+                    sent.push(now);
+                }
+            }
+            let span = |times: &[Moment]| times[times.len() - 1].since(times[0]);
+            let shortest = sent.windows(most + 1).map(span).min().unwrap();
+            assert!(shortest >= at(seconds).0, "{format:?}");
+            let longest = sent.windows(2).map(span).max().unwrap();
+            assert!(longest <= at(15).0, "{format:?}");
+        }
     }
 }

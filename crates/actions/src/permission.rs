@@ -5,7 +5,7 @@ use heartprobe_state::leadership::Term;
 /// What a monitor may do at a moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Permission {
-    /// Nothing: everything stays as it is.
+    /// Nothing: everything stays as it is. For that, the leader goes on repeating open alerts to Alertmanager.
     Nothing,
     /// Decide, and leave it to the leader to act.
     Decide,

@@ -9,25 +9,28 @@ use std::{collections::HashMap, mem::discriminant, sync::Arc};
 use heartprobe_core::{fleet::Fleet, time::Moment, verdict::State};
 use heartprobe_incidents::Severity;
 use heartprobe_state::{
-    events::Subject, incidents::Incidents, leadership::Term, orders::SharedOrders,
+    events::Subject,
+    incidents::IncidentBoard,
+    leadership::Term,
+    orders::{ReceiverId, SharedOrders, TargetOrders},
     overview::Overview,
 };
 use tokio::task::{AbortHandle, JoinHandle};
 
 use self::{journal::Journal, verdicts::VerdictWatch, writer::OrderWriter};
 use super::{
-    ActionEvent, ActionPhase, ActionRule, Orders, Trigger,
+    ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, Trigger,
     delivery::FailureKind,
     notices::{Notices, incident_event},
     observation::Observation,
-    orders::OrderFate,
+    orders::{OrderFate, may_start},
     rule_targets::{LatestRuleTargets, RuleTargets},
 };
 
 /// How many messages about one incident can wait.
 const QUEUED_NOTICES: usize = 8;
 
-/// Orders of one rule that are carried out side by side.
+/// Messages or commands of one rule that are carried out side by side.
 const SIDE_BY_SIDE: usize = 8;
 
 /// The states that targets were in before their last change, as far as they are known.
@@ -45,7 +48,7 @@ pub struct RuleRunner {
     pub rule: Arc<ActionRule>,
     /// Its orders.
     pub orders: Orders,
-    /// How many of them are being carried out.
+    /// How many messages or commands are under way.
     running: usize,
     journal: Journal,
     /// The targets that it acts on.
@@ -79,7 +82,7 @@ impl RuleRunner {
     /// Starts a rule, which continues from the `shared` orders.
     pub fn new(number: u64, rule: Arc<ActionRule>, shared: Arc<SharedOrders>) -> Self {
         let policy = rule.action.policy();
-        Self {
+        let mut runner = Self {
             number,
             is_retired: false,
             server: None,
@@ -88,7 +91,7 @@ impl RuleRunner {
                 Trigger::Incidents(_) => Orders::new(QUEUED_NOTICES, true),
             },
             running: 0,
-            rule,
+            rule: rule.clone(),
             journal: Journal::new(shared),
             rule_targets: Arc::default(),
             leads: false,
@@ -96,7 +99,23 @@ impl RuleRunner {
             verdicts: VerdictWatch::default(),
             notices: Notices::default(),
             renewed: Arc::default(),
+        };
+        runner.follow(rule, Moment(0));
+        runner
+    }
+
+    /// Continues at `now` with the rule of a new configuration, see [`Self::may_follow`].
+    pub fn follow(&mut self, rule: Arc<ActionRule>, now: Moment) {
+        self.rule = rule;
+        if let Some(webhook) = self.rule.action.webhook() {
+            let repeats_ends = self.refreshes_alerts();
+            self.orders.configure(webhook.receiver(), repeats_ends, now);
         }
+    }
+
+    /// Returns whether its receiver keeps alerts only in memory, and so depends on repetitions.
+    fn refreshes_alerts(&self) -> bool {
+        !self.rule.dry_run && self.rule.action.format() == Some(&MessageFormat::Alertmanager)
     }
 
     /// Suspends the rule.
@@ -239,20 +258,31 @@ impl RuleRunner {
         dropped
     }
 
-    /// Decides at `now` which incidents to report. Returns how many messages were dropped because too many wait.
+    /// Decides at `now` which incidents to report, unless the monitor `is_catching_up` with its cluster. Returns how many messages
+    /// were dropped because too many wait.
     pub fn look_at_incidents(
         &mut self,
         severities: &[Severity],
-        incidents: &Incidents,
+        board: &IncidentBoard,
+        is_catching_up: bool,
         now: Moment,
     ) -> usize {
         self.take_over(now);
+        if is_catching_up {
+            self.notices.interrupt(now);
+            return 0;
+        }
         let due = self
             .notices
-            .due(&self.rule, severities, incidents, &self.orders, now);
+            .due(&self.rule, severities, &board.current(), &self.orders, now);
         let mut writer = OrderWriter::new(&self.rule, &mut self.orders, now);
         if self.leads {
-            for event in due {
+            // The tracker may not have taken in yet what the other monitors have announced.
+            let is_stale = |event: &ActionEvent| {
+                event.action == ActionPhase::Start
+                    && (self.journal.is_final(event) || board.has_ended_elsewhere(&event.target))
+            };
+            for event in due.into_iter().filter(|event| !is_stale(event)) {
                 writer.add(event);
             }
         }
@@ -264,6 +294,13 @@ impl RuleRunner {
     fn take_over(&mut self, now: Moment) {
         let adopt = |subject, since| self.verdicts.selection.take_over(subject, since, now);
         self.journal.pull(&self.rule, &mut self.orders, now, adopt);
+    }
+
+    /// Adopts the latest orders about incidents, of which one may have ended on another monitor since the last look.
+    fn take_over_notices(&mut self, now: Moment) {
+        if self.rule.trigger != Trigger::Verdicts && !self.is_retired {
+            self.take_over(now);
+        }
     }
 
     fn share(&mut self, now: Moment) {
@@ -285,8 +322,8 @@ impl RuleRunner {
         }
     }
 
-    /// Returns up to `most` orders to be carried out at `now`, in this monitor's `term` as the leader. No action starts on a subject
-    /// while a retired rule `is_ending` its own.
+    /// Returns the orders of up to `most` messages or commands at `now`, in this monitor's `term` as the leader. No action starts on a
+    /// subject while a retired rule `is_ending` its own.
     pub fn start(
         &mut self,
         term: Option<Term>,
@@ -295,11 +332,12 @@ impl RuleRunner {
         observation: &Observation,
         is_ending: impl Fn(&Subject) -> bool,
         now: Moment,
-    ) -> Vec<ActionEvent> {
+    ) -> Vec<Vec<ActionEvent>> {
         // It has to look as the leader before.
         let Some(term) = term.filter(|_| self.leads || self.is_retired) else {
             return Vec::new();
         };
+        self.take_over_notices(now);
         let wait = self.journal.wait(&self.rule);
         let (rule, verdicts) = (&*self.rule, &self.verdicts);
         let still_holds = |event: &ActionEvent| {
@@ -308,26 +346,58 @@ impl RuleRunner {
                     || verdicts.still_holds(rule, wait, event, overview, observation, now))
         };
         let room = most.min(SIDE_BY_SIDE - self.running);
-        let mut events = self.orders.start(room, still_holds, now);
-        self.running += events.len();
-        for event in &mut events {
-            event.token = term.token;
-        }
-        events
+        let may_start = |orders: &TargetOrders| may_start(orders, still_holds);
+        let format = rule.action.format();
+        let messages = self.orders.start_messages(room, may_start, format, now);
+        self.hand_out(messages, term)
     }
 
-    /// Notes how an order ended, see [`Orders::finish`].
+    /// Returns up to `most` messages that only repeat open alerts, for a leader whose actions are suspended. Alertmanager would
+    /// otherwise lose an alert at its restart, and resolve it after a day.
+    pub fn refresh(&mut self, term: Term, most: usize, now: Moment) -> Vec<Vec<ActionEvent>> {
+        if !self.refreshes_alerts() || self.is_retired {
+            return Vec::new();
+        }
+        self.take_over(now);
+        let is_firing = |orders: &TargetOrders| {
+            orders.newest.action == ActionPhase::Start
+                && orders.accepted_by != Some(ReceiverId::NOBODY)
+        };
+        let room = most.min(SIDE_BY_SIDE - self.running);
+        let format = self.rule.action.format();
+        let messages = self.orders.start_messages(room, is_firing, format, now);
+        self.hand_out(messages, term)
+    }
+
+    fn hand_out(
+        &mut self,
+        mut messages: Vec<Vec<ActionEvent>>,
+        term: Term,
+    ) -> Vec<Vec<ActionEvent>> {
+        self.running += messages.len();
+        for event in messages.iter_mut().flatten() {
+            event.token = term.token;
+        }
+        messages
+    }
+
+    /// Notes how the message or command for some subjects ended, see [`Orders::finish`].
     pub fn finish(
         &mut self,
-        subject: &Subject,
+        subjects: &[Subject],
         result: Result<(), FailureKind>,
         jitter: f64,
         now: Moment,
-    ) -> OrderFate {
+    ) -> Vec<OrderFate> {
+        self.take_over_notices(now);
         self.running -= 1;
         let repeat = self.rule.repeat.filter(|_| !self.rule.dry_run);
-        let fate = self.orders.finish(subject, result, repeat, jitter, now);
+        let finish = |subject| self.orders.finish(subject, result, repeat, jitter, now);
+        let fates = subjects.iter().map(finish).collect();
         self.share(now);
-        fate
+        fates
     }
 }
+
+#[cfg(test)]
+mod tests;

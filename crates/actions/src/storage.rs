@@ -325,6 +325,7 @@ mod tests {
             seen: 0,
             by: 0,
             operator_state: heartprobe_state::orders::AdminState::Ready,
+            accepted_by: None,
         };
         let orders = serde_json::to_vec(&[orders]).unwrap();
         for (name, content) in [

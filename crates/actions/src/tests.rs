@@ -112,14 +112,16 @@ impl Actor {
     /// Returns the orders to be carried out.
     fn start(&mut self, term: Option<Term>, now: Moment) -> Vec<ActionEvent> {
         let overview = self.live.overview();
-        self.runner.start(
-            term,
-            usize::MAX,
-            &overview,
-            &self.observation,
-            |_| false,
-            now,
-        )
+        self.runner
+            .start(
+                term,
+                usize::MAX,
+                &overview,
+                &self.observation,
+                |_| false,
+                now,
+            )
+            .concat()
     }
 
     /// Does at `now` what its director does, as the leader. Returns the orders that were carried out, or have failed.
@@ -134,7 +136,7 @@ impl Actor {
             let result = succeeded
                 .then_some(())
                 .ok_or(super::delivery::FailureKind::Transient);
-            self.runner.finish(&event.subject(), result, 1.0, now);
+            self.runner.finish(&[event.subject()], result, 1.0, now);
         }
         started
     }
@@ -311,7 +313,7 @@ impl ActingCluster {
             self.acted_on[host] = is_start;
             actor
                 .runner
-                .finish(&event.subject(), Ok(()), 0.5, Moment(now * MS));
+                .finish(&[event.subject()], Ok(()), 0.5, Moment(now * MS));
             let what = event.action.name();
             let text = &mut self.cluster.history.text;
             let _ = writeln!(text, "{now:>6} ms  {number}: {what} {host}");
@@ -530,7 +532,7 @@ fn nothing_is_done_again_to_a_host_that_answers_or_is_in_maintenance() {
     });
     let webhook = Action::Webhook(Webhook {
         client: heartprobe_http::HttpClient::default(),
-        url: "https://example.org/".parse().unwrap(),
+        urls: vec!["https://example.org/".parse().unwrap()],
         secrets: Vec::new(),
         headers: Vec::new(),
         body: None,

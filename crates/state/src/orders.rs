@@ -40,6 +40,18 @@ pub struct TargetOrders {
     /// The state in which an operator has put the server in HAProxy. The end of the action restores it.
     #[serde(default, skip_serializing_if = "AdminState::is_ready")]
     pub operator_state: AdminState,
+    /// Who has accepted the start; `None` if an older version wrote these orders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted_by: Option<ReceiverId>,
+}
+
+/// A hash of a webhook's URL and routing key, which are secrets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ReceiverId(pub u64);
+
+impl ReceiverId {
+    /// Stands for a start that has not been accepted.
+    pub const NOBODY: Self = Self(0);
 }
 
 /// The administrative state of a server in HAProxy, from the least to the most restrictive.
@@ -77,10 +89,20 @@ impl TargetOrders {
         self.waiting.is_empty() && self.newest.action == ActionPhase::End
     }
 
+    /// Returns whether they are about an incident that has ended. An incident never opens again.
+    pub fn is_final(&self) -> bool {
+        let incident = self.newest.incident.as_ref();
+        incident.is_some_and(|notice| notice.report.ended.is_some())
+    }
+
     /// Returns whether they count more than others for the same target: they are later ones of the same monitor, or their monitor
     /// knew the others. If neither knew the other, two monitors have led at the same time. Then the orders with something left to
-    /// do count, since to end an action twice does no harm.
+    /// do count, since to end an action twice does no harm. The end of an incident beats any start, and its delivery any attempt.
     fn supersede(&self, others: &Self) -> bool {
+        let finality = |orders: &Self| orders.is_final().then(|| orders.is_done());
+        if finality(self) != finality(others) {
+            return finality(self) > finality(others);
+        }
         if self.by == others.by {
             return self.at > others.at;
         }
@@ -159,6 +181,7 @@ impl SharedOrders {
             if before.newest == orders.newest
                 && before.waiting == orders.waiting
                 && before.operator_state == orders.operator_state
+                && before.accepted_by == orders.accepted_by
             {
                 // Only a monitor that was away has to be told.
                 *before = orders;
@@ -233,6 +256,14 @@ impl SharedOrders {
         own.map(|orders| (**orders).clone()).collect()
     }
 
+    /// Returns whether any monitor has seen the end of the incident that a rule knows as `subject`.
+    pub fn is_final(&self, rule: &str, subject: Subject) -> bool {
+        let known = self.known();
+        let number = known.numbers.get(&(rule.to_owned(), subject));
+        let change = number.and_then(|number| known.changes.get(number));
+        change.is_some_and(|change| change.orders.is_final())
+    }
+
     /// Returns what has changed since the change with the number `seen`, and sets that to the last one.
     pub fn changes(&self, seen: &mut u64) -> Vec<OrdersChange> {
         let known = self.known();
@@ -250,6 +281,11 @@ impl SharedOrders {
     /// Notes that so many monitors know them, this one included.
     pub fn share_among(&self, monitors: usize) {
         self.known().heard = vec![Moment(0); monitors];
+    }
+
+    /// Returns whether other monitors know them, too.
+    pub fn are_shared(&self) -> bool {
+        self.known().heard.len() > 1
     }
 
     /// Has every action wait at least for so long. Where one monitor alone can call a host dead, it may be cut off itself, and needs
@@ -316,6 +352,7 @@ mod tests {
             seen: 0,
             by: 0,
             operator_state: AdminState::Ready,
+            accepted_by: None,
         }
     }
 

@@ -27,6 +27,19 @@ fn order(target: &str, action: ActionPhase, time: u64) -> ActionEvent {
     }
 }
 
+impl Orders {
+    /// Starts orders that are not joined.
+    fn start(
+        &mut self,
+        room: usize,
+        still_holds: impl Fn(&ActionEvent) -> bool,
+        now: Moment,
+    ) -> Vec<ActionEvent> {
+        let may_start = |orders: &TargetOrders| may_start(orders, &still_holds);
+        self.start_messages(room, may_start, None, now).concat()
+    }
+}
+
 /// The targets that are acted on.
 fn active(orders: &Orders) -> Vec<&Subject> {
     let all = orders.all.iter();
@@ -203,6 +216,7 @@ fn next_leader_continues_with_the_orders() {
         seen: 0,
         by: 0,
         operator_state: AdminState::Ready,
+        accepted_by: None,
     };
     assert!(
         !next.take_over(again, false, Moment(SECOND)),

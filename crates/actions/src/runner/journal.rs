@@ -5,7 +5,7 @@ use std::{sync::Arc, time::SystemTime};
 use heartprobe_core::time::Moment;
 use heartprobe_state::{events::Subject, orders::SharedOrders};
 
-use crate::{ActionPhase, ActionRule, Orders};
+use crate::{ActionEvent, ActionPhase, ActionRule, Orders};
 
 /// One rule's part of the shared orders.
 pub struct Journal {
@@ -57,6 +57,11 @@ impl Journal {
                 self.is_dirty = true;
             }
         }
+    }
+
+    /// Returns whether an order is about an incident whose end some monitor has decided to report.
+    pub fn is_final(&self, event: &ActionEvent) -> bool {
+        self.shared.is_final(&event.rule, event.subject())
     }
 
     /// Publishes the orders that have changed. Those of a retired rule stay private, because a new rule may have its name.

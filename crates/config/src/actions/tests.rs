@@ -159,3 +159,25 @@ fn templates_produce_valid_input() {
     assert_eq!(prometheus[1]["targets"][0], "192.0.2.3:8080");
     assert_eq!(prometheus.as_array().unwrap().len(), 2);
 }
+
+#[test]
+fn invalid_list_of_urls_is_reported() {
+    for (format, urls, said) in [
+        (
+            "slack",
+            "'http://a/'",
+            "only format: alertmanager takes a list",
+        ),
+        ("alertmanager", "", "url: empty"),
+        ("alertmanager", "'http://a/', b", "url[1]: invalid URL"),
+        (
+            "alertmanager",
+            "'http://a/', 'http://a/'",
+            "url[1]: this URL is listed twice",
+        ),
+    ] {
+        let webhook = format!("webhook: {{format: {format}, url: [{urls}]}}");
+        let all = says(&action(&format!("name: a, trigger: incidents, {webhook}")));
+        assert!(all.contains(said), "{webhook}: {all}");
+    }
+}

@@ -5,12 +5,15 @@ use std::{ops::RangeInclusive, path, time::Duration};
 use heartprobe_actions::{MessageFormat, RoutingKey, Webhook, WebhookSecret};
 use heartprobe_http::{self as http, client_config as http_client};
 use heartprobe_yaml::{
-    Entry, Node, duration,
+    Entry, Node, Value, duration,
     problem::{Path, Problems},
     secret,
     section::{get, mapping, named_values, text, word},
 };
-use hyper::header::{HeaderName, HeaderValue};
+use hyper::{
+    Uri,
+    header::{HeaderName, HeaderValue},
+};
 
 use super::texts::{required, template};
 
@@ -67,18 +70,9 @@ pub(super) fn read(
         http::ClientOptions::default(),
         problems,
     );
-    let url = required(
-        node,
-        entries,
-        path,
-        "url",
-        "the URL that gets the messages",
-        problems,
-    )?;
-    let place = get(entries, "url")?.place;
-    let url = http::parse_url(url).map_err(|error| problems.add(place, path.key("url"), error));
+    let urls = read_urls(node, entries, path, format.as_ref(), problems);
     Some(Webhook {
-        url: url.ok()?,
+        urls: urls?,
         client: client?,
         secrets,
         headers: headers.unwrap_or_default(),
@@ -89,6 +83,46 @@ pub(super) fn read(
         format,
         timeout: timeout.unwrap_or(TIMEOUT),
     })
+}
+
+/// Reads `url`, which can be a list for Alertmanager.
+fn read_urls(
+    section: &Node,
+    entries: &[Entry],
+    path: &Path<'_>,
+    format: Option<&MessageFormat>,
+    problems: &mut Problems,
+) -> Option<Vec<Uri>> {
+    let (node, key) = (get(entries, "url"), path.key("url"));
+    let Some((place, Value::List(items))) = node.map(|node| (node.place, &node.value)) else {
+        let meaning = "the URL that gets the messages";
+        let url = required(section, entries, path, "url", meaning, problems)?;
+        let place = node?.place;
+        let url = http::parse_url(url).map_err(|error| problems.add(place, key, error));
+        return Some(vec![url.ok()?]);
+    };
+    if format != Some(&MessageFormat::Alertmanager) {
+        let what = "only format: alertmanager takes a list; write one rule for each URL";
+        problems.add(place, key, what);
+        return None;
+    }
+    if items.is_empty() {
+        problems.add(place, key, "empty; write the URL of each Alertmanager");
+        return None;
+    }
+    let mut urls = Vec::new();
+    for (index, item) in items.iter().enumerate() {
+        let path = key.item(index);
+        match text(item, &path, problems).map(http::parse_url) {
+            Some(Ok(url)) if urls.contains(&url) => {
+                problems.add(item.place, path, "this URL is listed twice; remove it");
+            }
+            Some(Ok(url)) => urls.push(url),
+            Some(Err(error)) => problems.add(item.place, path, error),
+            None => {}
+        }
+    }
+    Some(urls)
 }
 
 /// Reads `format`, with the key that PagerDuty needs.
