@@ -81,7 +81,9 @@ impl Pagers {
             Moment(0),
         ) {
             for (format, pages) in &mut self.formats {
-                let body = format.body(&event).unwrap();
+                let body = format
+                    .body(std::slice::from_ref(&event), UNIX_EPOCH)
+                    .unwrap();
                 pages.push((second, shown_text(format, &body)));
             }
         }
