@@ -363,3 +363,21 @@ fn steps_of_the_wall_clock_neither_hide_nor_repeat_an_outage() {
         );
     }
 }
+
+#[test]
+fn power_cut_with_a_slow_recovery_pages_three_times() {
+    let mut trial = Trial::new(&fleet(200, false));
+    for (number, host) in (1..).zip(rack(2).chain([7, 150])) {
+        trial.fail([host], None, MINUTE, Some(number * 10 * MINUTE));
+    }
+    let pages = trial.run_until(DAY).pages();
+    assert_eq!(
+        pages,
+        [
+            "rack=2: 20 of 20 hosts down",
+            "fleet: 2 of 200 hosts down, namely 7 and 150",
+            "rack=2: 2 of 20 hosts down, namely 58 and 59"
+        ]
+    );
+    assert_eq!(trial.replay.open(), []);
+}

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// A page names its hosts if they are at most so many, or if its scope does not tell which they are.
-const FEW: usize = 8;
+pub(super) const FEW: usize = 8;
 
 impl Assignment<'_> {
     /// Returns the headline for these hosts, without an id.

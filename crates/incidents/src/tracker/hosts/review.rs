@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use probe_common::index::TargetIndex;
 
-use super::{Hosts, SIMULTANEOUS, class_of, troubles::Troubles};
+use super::{Hosts, SIMULTANEOUS, class_of, draft::FEW, troubles::Troubles};
 use crate::{
     Headline, HostCondition, IncidentKind, IncidentScope, Measurement, Pattern, Severity,
     search::{Question, search},
@@ -16,6 +16,9 @@ use crate::{
 
 /// Members that stay down get at most this many incidents of their own, since each pages. If they need more, the incident stays open.
 const MOST_SUCCESSORS: usize = 2;
+
+/// An incident that opens later than this after its first verdict is one of hosts that stayed down.
+const LONGEST_DETECTION: Duration = Duration::from_mins(1);
 
 /// For how long a trace of a member may still arrive, and how many members are asked for one.
 const TRACE_TIME: Duration = Duration::from_mins(3);
@@ -279,7 +282,16 @@ fn has_escalated(step: &Step<'_>, open: &OpenIncident, members: &[TargetIndex]) 
 
 /// Returns whether a few narrower scopes explain the members that have not recovered.
 fn has_other_causes(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIndex]) -> bool {
-    if stragglers.is_empty() || open.headline().is_single() && open.incident.evidence.behind == 0 {
+    let (headline, peak) = (open.headline(), open.incident.peak as usize);
+    let is_of_stragglers = headline.count as usize <= FEW
+        && Duration::from_millis(headline.opened.saturating_sub(headline.since))
+            > step.settings.resolve_after.max(LONGEST_DETECTION);
+    // Its page has named the hosts, and another one would add nothing.
+    if stragglers.is_empty()
+        || peak <= 2
+        || is_of_stragglers
+        || headline.is_single() && open.incident.evidence.behind == 0
+    {
         return false;
     }
     let question = Question {
@@ -291,7 +303,9 @@ fn has_other_causes(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIn
         most: MOST_SUCCESSORS + 1,
     };
     let (findings, singles) = search(&step.view.domains(), &question);
-    findings.len() + singles.len() <= MOST_SUCCESSORS
+    // Scattered hosts get one incident together, which names them.
+    singles.len() <= (peak / 10).clamp(1, FEW)
+        && findings.len() + singles.len().min(1) <= MOST_SUCCESSORS
         && findings
             .iter()
             .all(|finding| 2 * finding.size <= open.incident.peak)

@@ -7,9 +7,13 @@ use probe_common::index::TargetIndex;
 use super::{
     SIMULTANEOUS, assign::Assignment, interval_of, rate::is_unusual, sort, waiting::Topic,
 };
-use crate::{IncidentKind, search::Finding, tracker::Clock};
+use crate::{
+    IncidentKind,
+    search::Finding,
+    tracker::{Clock, open::OpenIncident},
+};
 
-/// So many machines that fail at once have one cause.
+/// So many machines that fail at once have one cause. Beside a shared outage, two do.
 pub(super) const LEAST_SIMULTANEOUS: usize = 4;
 
 /// So many scopes that partly fail at once have one cause.
@@ -64,10 +68,24 @@ impl Assignment<'_> {
         };
         let mut loose: Vec<_> = singles.iter().copied().filter(is_near).collect();
         let expected = (self.hosts.rate).expected(self.domains().hosts, window, self.ledger.clock);
+        let is_fresh = |open: &OpenIncident| {
+            !open.headline().is_single() && self.ledger.clock <= open.began + window
+        };
+        let has_shared_outage = !findings.is_empty() || !self.outages(topic, is_fresh).is_empty();
+        // They have just left another incident, or maintenance.
+        let has_stayed_down = |&host: &TargetIndex| {
+            let out_since = self.hosts.troubles.get(host).and_then(|own| own.out_since);
+            out_since.is_some_and(|out_since| Some(out_since + window) < self.waits_since(host))
+        };
         let is_one_cause = |loose: &[TargetIndex]| {
             let count = self.machines(topic, loose).len();
-            let spills = count >= 2 && !partial.is_empty() && 10 * count >= in_partial;
-            (spills || count >= LEAST_SIMULTANEOUS) && is_unusual(count, expected)
+            let least = if has_shared_outage {
+                2
+            } else {
+                LEAST_SIMULTANEOUS
+            };
+            count >= least && is_unusual(count, expected)
+                || count > 1 && loose.iter().all(has_stayed_down)
         };
         let has_loose = is_one_cause(&loose);
         // Services give no warning, and a silent host may only have lost two pings. Within an interval all verdicts are in.
