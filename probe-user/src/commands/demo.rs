@@ -10,7 +10,10 @@ use std::{io::IsTerminal as _, process::ExitCode, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use heartprobe_actions as actions;
-use heartprobe_core::fleet::{Fleet, Stage};
+use heartprobe_core::{
+    fleet::{Fleet, Stage},
+    parse::duration::parse as parse_duration,
+};
 use heartprobe_http::{
     HttpClient,
     bind::{BindError, bind},
@@ -51,7 +54,7 @@ pub struct DemoArgs {
     listen: String,
 
     /// Quit after this time
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     duration: Option<Duration>,
 }
 

@@ -13,6 +13,7 @@ use heartprobe_agent::{
     reflector::{HostReflector, PeerPolicy, ReflectorConfig},
     status::Health,
 };
+use heartprobe_core::parse::duration::parse as parse_duration;
 use heartprobe_kernel::XdpMode;
 use heartprobe_sys::{
     log, privileges, processes,
@@ -76,7 +77,7 @@ pub struct ReflectArgs {
     peer_network: Vec<ipnet::IpNet>,
 
     /// How often to log the rate, 0s: never [default: 10s on a terminal, else 60s]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     report_interval: Option<Duration>,
 
     /// Options for the log.

@@ -35,6 +35,15 @@ pub fn rounded(millis: u64) -> String {
 /// Returns what this text says, or what is wrong with it.
 pub fn parse(text: &str) -> Result<Duration, String> {
     use humantime::DurationError as Error;
+    // humantime reads it as months, but people mostly mean minutes.
+    if text
+        .split(|c: char| !c.is_alphabetic())
+        .any(|unit| unit == "M")
+    {
+        return Err(format!(
+            "ambiguous unit \"M\" in {text:?}: write m for minutes, or months"
+        ));
+    }
     humantime::parse_duration(text).map_err(|error| match error {
         // `0` parses, so only other numbers come here.
         Error::UnknownUnit { unit, .. } if unit.is_empty() => {
@@ -60,6 +69,15 @@ mod tests {
         assert_eq!(parse("1m30s"), Ok(Duration::from_secs(90)));
         assert_eq!(parse("0.5s"), Ok(Duration::from_millis(500)));
         assert_eq!(show(Duration::from_secs(90)), "1m30s");
+    }
+
+    #[test]
+    fn capital_m_is_neither_minutes_nor_months() {
+        for text in ["10M", "10 M", "1h30M", "1M30s", "0.5M"] {
+            let error = parse(text).unwrap_err();
+            assert!(error.ends_with("write m for minutes, or months"), "{error}");
+        }
+        assert!(parse("2months").is_ok());
     }
 
     #[test]

@@ -24,15 +24,6 @@ pub fn parse(text: &str, now: SystemTime) -> Result<SystemTime, String> {
         // Nothing was recorded before the epoch.
         return Ok(UNIX_EPOCH + Duration::try_from(since).unwrap_or_default());
     }
-    // As a duration it is months, but people who look back mostly mean minutes.
-    if text
-        .split(|c: char| !c.is_alphabetic())
-        .any(|unit| unit == "M")
-    {
-        return Err(format!(
-            "ambiguous unit \"M\" in {text:?}: write m for minutes, or months"
-        ));
-    }
     let ago =
         duration::parse(text).map_err(|error| format!("{error}; or a time such as {EXAMPLES}"))?;
     let moment = now.checked_sub(ago);
@@ -160,6 +151,7 @@ mod tests {
         assert!(at("9999-12-31T23:59:59-12:00").is_ok());
         for text in [
             "yesterday",
+            "30M",
             "2026-02-30",
             "01/02/2026",
             "22:00",
@@ -191,14 +183,5 @@ mod tests {
         }
         let havana = in_zone("CST5CDT,M3.2.0/0,M11.1.0/1", "2026-03-08");
         assert_eq!(havana.as_deref(), Ok("2026-03-08T00:00:00-05:00"));
-    }
-
-    #[test]
-    fn capital_m_is_neither_minutes_nor_months() {
-        for text in ["30M", "30 M", "1h30M", "1M30s"] {
-            let error = with_local_offset(text).unwrap_err();
-            assert!(error.ends_with("write m for minutes, or months"), "{error}");
-        }
-        assert!(with_local_offset("2months").is_ok());
     }
 }
