@@ -3,7 +3,7 @@
 use std::{fmt, ops::Range};
 
 use croner::{
-    Cron,
+    Cron, JobType,
     parser::{CronParser, FixedTimeRule, Year},
 };
 pub use jiff::tz::TimeZone;
@@ -67,7 +67,7 @@ pub fn month(text: &str, zone: &TimeZone) -> Result<Range<u64>, String> {
 /// The times at which a cron expression matches in a zone.
 ///
 /// Daylight saving is handled as by Vixie cron: a fixed time that is skipped comes right after the change, and one that is repeated
-/// comes once. Expressions with `*` for the hour or minute follow the clock.
+/// comes once. Expressions in which the hour or the minute begins with `*` follow the clock.
 #[derive(Clone, Debug)]
 pub struct Recurrence {
     text: String,
@@ -81,17 +81,13 @@ impl Recurrence {
     /// # Errors
     /// If it is invalid, or never matches.
     pub fn parse(text: &str, zone: TimeZone) -> Result<Self, String> {
-        let parser = CronParser::builder()
-            .year(Year::Disallowed)
-            .fixed_time_rule(FixedTimeRule::NoWildcard)
-            .build();
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let invalid = |why: &str| {
             format!(
                 "invalid cron expression {text:?}: {why}; expected MINUTE HOUR DAY MONTH WEEKDAY, such as \"30 2 * * *\""
             )
         };
-        let cron = parser.parse(&text.replace("@midnight", "@daily"));
+        let cron = parser(&text).parse(&text);
         let is_whole = text.starts_with('@') || (5..=6).contains(&text.split(' ').count());
         let cron = cron.map_err(|_| {
             invalid(if is_whole {
@@ -119,6 +115,11 @@ impl Recurrence {
         next.ok().as_ref().map(millis)
     }
 
+    /// Returns whether it names fixed times of day, which cron does not repeat when the clock goes back.
+    pub fn is_fixed_time(&self) -> bool {
+        self.cron.determine_job_type() == JobType::FixedTime
+    }
+
     /// Returns the expression.
     pub fn expression(&self) -> &str {
         &self.text
@@ -128,6 +129,26 @@ impl Recurrence {
     pub const fn zone(&self) -> &TimeZone {
         &self.zone
     }
+}
+
+/// Returns a parser that reads an expression as Vixie cron does. Cron takes every field that begins with `*` for a wildcard, and no
+/// other; croner has other rules for both.
+fn parser(text: &str) -> CronParser {
+    let parser = CronParser::builder().year(Year::Disallowed);
+    let is_wildcard: Vec<_> = text
+        .split(' ')
+        .map(|field| field.starts_with(['*', '?']))
+        .collect();
+    match &is_wildcard[..] {
+        [time @ .., day, _month, weekday] if !time.contains(&true) => parser
+            .dom_and_dow(*day || *weekday)
+            .fixed_time_rule(FixedTimeRule::All),
+        [.., day, _month, weekday] => parser
+            .dom_and_dow(*day || *weekday)
+            .fixed_time_rule(FixedTimeRule::NoWildcard),
+        _nickname => parser.fixed_time_rule(FixedTimeRule::NoWildcard),
+    }
+    .build()
 }
 
 impl PartialEq for Recurrence {
@@ -194,6 +215,42 @@ mod tests {
                 autumn,
                 "25 02:30 CEST, 25 02:30 CET, 25 03:30 CET",
             ),
+            // Only a leading `*` makes a field follow the clock.
+            (
+                "0 0-23/2 * * *",
+                autumn,
+                "25 02:00 CEST, 25 04:00 CET, 25 06:00 CET",
+            ),
+            (
+                "0 */2 * * *",
+                autumn,
+                "25 02:00 CEST, 25 02:00 CET, 25 04:00 CET",
+            ),
+            (
+                "0 0-23/2 * * *",
+                spring,
+                "29 03:00 CEST, 29 04:00 CEST, 29 06:00 CEST",
+            ),
+            (
+                "0 */2 * * *",
+                spring,
+                "29 04:00 CEST, 29 06:00 CEST, 29 08:00 CEST",
+            ),
+            (
+                "0-59/30 2 * * *",
+                autumn,
+                "25 02:00 CEST, 25 02:30 CEST, 26 02:00 CET",
+            ),
+            (
+                "*/30 2 * * *",
+                autumn,
+                "25 02:00 CEST, 25 02:30 CEST, 25 02:00 CET",
+            ),
+            (
+                "@hourly",
+                autumn,
+                "25 02:00 CEST, 25 02:00 CET, 25 03:00 CET",
+            ),
         ] {
             assert_eq!(next_three(cron, after), expected, "{cron}");
         }
@@ -207,6 +264,11 @@ mod tests {
             ("0 4 * * 7", "04 04:00 CET, 11 04:00 CET, 18 04:00 CET"),
             // Day and weekday are alternatives.
             ("0 4 6 * 0", "04 04:00 CET, 06 04:00 CET, 11 04:00 CET"),
+            ("0 4 1-31/2 * 1", "03 04:00 CET, 05 04:00 CET, 07 04:00 CET"),
+            // Both must match if either begins with `*`: Mondays that are odd days, and first Sundays.
+            ("0 4 */2 * 1", "05 04:00 CET, 19 04:00 CET, 09 04:00 CET"),
+            ("0 4 1-7 * */7", "04 04:00 CET, 01 04:00 CET, 01 04:00 CET"),
+            ("0 0 4 */2 * 1", "05 04:00 CET, 19 04:00 CET, 09 04:00 CET"),
             ("0 0 31 * *", "31 00:00 CET, 31 00:00 CEST, 31 00:00 CEST"),
         ] {
             assert_eq!(
