@@ -1,36 +1,71 @@
 //! Time zones, months and cron expressions. Times are in ms since the Unix epoch.
 
-use std::{fmt, ops::Range};
+use std::{env, fmt, fs, ops::Range};
 
 use croner::{
     Cron, JobType,
     parser::{CronParser, FixedTimeRule, Year},
 };
 pub use jiff::tz::TimeZone;
-use jiff::{Timestamp, ToSpan as _, ZonedDateTime, civil::Date};
+use jiff::{
+    Timestamp, ToSpan as _, ZonedDateTime,
+    civil::Date,
+    fmt::temporal::{DateTimeParser, DateTimePrinter},
+};
 
-/// Returns the time zone with this name; without one, that of this machine.
+/// Returns the time zone with this name, offset (`+01:00`) or POSIX rule (`CET-1CEST,M3.5.0,M10.5.0/3`); without one, that of this
+/// machine.
 ///
 /// # Errors
 /// If the name is unknown.
 pub fn time_zone(name: Option<&str>) -> Result<TimeZone, String> {
-    match name {
-        None => Ok(TimeZone::try_system().unwrap_or(TimeZone::UTC)),
-        Some(name) if name.eq_ignore_ascii_case("UTC") => Ok(TimeZone::UTC),
-        Some(name) => TimeZone::get(name).ok().filter(|zone| !zone.is_unknown()).ok_or_else(|| {
-            format!("unknown time zone {name:?}: expected one such as Europe/Berlin or UTC; names need the package tzdata")
-        }),
-    }
+    let zone = match name {
+        None => return Ok(TimeZone::try_system().unwrap_or(TimeZone::UTC)),
+        Some(name) if name.eq_ignore_ascii_case("UTC") => return Ok(TimeZone::UTC),
+        // A POSIX zone without dates is refused: `UTC+1` would be an hour behind UTC, which nobody means.
+        Some(name) if name.contains(',') => TimeZone::posix(name),
+        Some(name) if name.starts_with(['+', '-']) => DateTimeParser::new().parse_time_zone(name),
+        Some(name) => TimeZone::get(name),
+    };
+    zone.ok().filter(|zone| !zone.is_unknown()).ok_or_else(|| {
+        format!("unknown time zone {:?}: expected one such as Europe/Berlin, UTC or +01:00; names need the package tzdata", name.unwrap_or_default())
+    })
 }
 
-/// Returns the name of this machine's zone, if it has one.
+/// Returns this machine's zone for [`time_zone`] on another machine. An unknown `TZ` is passed on, so that it is refused there.
 pub fn local_zone() -> Option<String> {
-    time_zone(None).ok()?.iana_name().map(str::to_owned)
+    let variable = env::var("TZ").ok();
+    let Ok(zone) = TimeZone::try_system() else {
+        return variable.or_else(|| Some("UTC".to_owned()));
+    };
+    zone_text(&zone).or_else(|| {
+        // A copy of a zone file, as in containers, has no name.
+        let file = variable.as_deref().unwrap_or("/etc/localtime");
+        zone_text(&current_rule(
+            &fs::read(file.trim_start_matches(':')).ok()?,
+        )?)
+    })
+}
+
+/// Returns the POSIX zone that ends a zone file (RFC 9636, section 3.3).
+fn current_rule(file: &[u8]) -> Option<TimeZone> {
+    let footer = file.rsplit(|&byte| byte == b'\n').nth(1)?;
+    TimeZone::posix(str::from_utf8(footer).ok()?).ok()
+}
+
+/// Returns the text from which [`time_zone`] makes this zone; `None` for a zone file without a name.
+pub fn zone_text(zone: &TimeZone) -> Option<String> {
+    let print = |zone: &TimeZone| DateTimePrinter::new().time_zone_to_string(zone).ok();
+    let text = print(zone)?;
+    if zone.iana_name().is_some() || text.contains(',') {
+        return Some(text);
+    }
+    print(&TimeZone::fixed(zone.to_offset(Timestamp::UNIX_EPOCH)))
 }
 
 /// Returns the name of a zone, for people.
-pub fn zone_name(zone: &TimeZone) -> &str {
-    zone.iana_name().unwrap_or("local time")
+pub fn zone_name(zone: &TimeZone) -> String {
+    zone_text(zone).unwrap_or_else(|| "local time".to_owned())
 }
 
 fn zoned(time: u64, zone: &TimeZone) -> ZonedDateTime {
@@ -290,6 +325,31 @@ mod tests {
                 error.starts_with("invalid cron expression"),
                 "{wrong}: {error}"
             );
+        }
+    }
+
+    #[test]
+    fn zone_without_a_name_reaches_another_machine() {
+        for (posix, text, noon) in [
+            (
+                "CET-1CEST,M3.5.0,M10.5.0/3",
+                "CET-1CEST,M3.5.0,M10.5.0/3",
+                "13:00",
+            ),
+            ("IST-5:30", "+05:30", "17:30"),
+            ("UTC+1", "-01:00", "11:00"),
+            ("UTC0", "UTC", "12:00"),
+        ] {
+            let file = format!("TZif2\0\n\0\n{posix}\n");
+            let zone = current_rule(file.as_bytes()).unwrap();
+            assert_eq!(zone_text(&zone).as_deref(), Some(text));
+            assert_eq!(
+                format(12 * 3_600_000, &time_zone(Some(text)).unwrap(), "%H:%M"),
+                noon
+            );
+        }
+        for wrong in ["UTC+1", "CET-1CEST,M13", "+1x"] {
+            assert!(time_zone(Some(wrong)).is_err(), "{wrong}");
         }
     }
 

@@ -310,9 +310,12 @@ impl JobBoard {
 /// Has a record follow the rhythm of a job.
 fn expect(record: &mut JobRecord, job: &Job, now: u64) {
     let rhythm = job.schedule.rhythm.to_string();
-    if record.rhythm != rhythm {
-        (record.rhythm, record.since) = (rhythm, now);
+    // Version 0.2.0 wrote this for a POSIX zone.
+    let known = record.rhythm.strip_suffix("local time)");
+    if record.rhythm != rhythm && !known.is_some_and(|cron| rhythm.starts_with(cron)) {
+        record.since = now;
     }
+    record.rhythm = rhythm;
 }
 
 #[cfg(test)]

@@ -67,6 +67,9 @@ pub struct Repeat {
 struct WrittenRepeat {
     cron: String,
     time_zone: Option<String>,
+    /// A zone without a name. Version 0.2.0 would refuse the whole window if this were in `time_zone`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    zone_rule: Option<String>,
     seconds: u32,
 }
 
@@ -75,6 +78,8 @@ impl From<Repeat> for WrittenRepeat {
         Self {
             cron: cron.expression().to_owned(),
             time_zone: cron.zone().iana_name().map(str::to_owned),
+            zone_rule: calendar::zone_text(cron.zone())
+                .filter(|_| cron.zone().iana_name().is_none()),
             seconds: duration.as_secs() as u32,
         }
     }
@@ -86,7 +91,7 @@ impl TryFrom<WrittenRepeat> for Repeat {
     fn try_from(written: WrittenRepeat) -> Result<Self, String> {
         let cron = Recurrence::parse(
             &written.cron,
-            calendar::time_zone(written.time_zone.as_deref())?,
+            calendar::time_zone(written.time_zone.or(written.zone_rule).as_deref())?,
         )?;
         Ok(Self {
             cron,

@@ -130,7 +130,7 @@ impl From<JobReading> for JobReport {
             state: status.state,
             fault: status.fault.map(|fault| fault.text),
             schedule: job.schedule.rhythm.to_string(),
-            time_zone: zone_name(&job.schedule.zone).to_owned(),
+            time_zone: zone_name(&job.schedule.zone),
             due: rfc3339(status.due),
             last_success: record.last_success.map(rfc3339),
             usual_seconds: record.usual_duration().map(seconds),

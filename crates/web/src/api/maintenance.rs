@@ -96,7 +96,7 @@ impl MaintenanceReport {
                 .collect(),
             planned: !window.has_begun(SystemTime::now()),
             cron: cron.map(|cron| cron.expression().to_owned()),
-            time_zone: cron.map(|cron| zone_name(cron.zone()).to_owned()),
+            time_zone: cron.map(|cron| zone_name(cron.zone())),
             since: format_rfc3339_seconds(window.since).to_string(),
             until: format_rfc3339_seconds(window.until).to_string(),
             reason: window.reason.clone(),

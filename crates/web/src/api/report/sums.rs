@@ -181,7 +181,7 @@ pub(super) fn make(
         since: time(period.time.start),
         until: time(period.time.end),
         missing: (!missing.is_empty()).then(|| missing.join("; ")),
-        time_zone: calendar::zone_name(&period.zone).to_owned(),
+        time_zone: calendar::zone_name(&period.zone),
         objective: query.objective,
         target_count: total.targets.len(),
         total: row(total.availability, total.current),
