@@ -121,6 +121,18 @@ impl Config {
     /// # Errors
     /// Why some of them cannot be used at all, a line each.
     pub fn read_lists(&mut self, may_ask_dns: bool) -> Result<Vec<ReadList>, Errors> {
+        let (listed, errors) = self.read_available_lists(may_ask_dns);
+        if !errors.is_empty() {
+            return Err(Errors(errors));
+        }
+        for problem in self.find_duplicate_names(&listed) {
+            tracing::warn!("{problem}");
+        }
+        Ok(listed)
+    }
+
+    /// Returns the lists that can be read, and why the others cannot.
+    pub fn read_available_lists(&mut self, may_ask_dns: bool) -> (Vec<ReadList>, Vec<String>) {
         let mut groups = Groups::new();
         if let Some(cluster) = &self.cluster {
             cluster.share(&mut groups.budget);
@@ -164,13 +176,7 @@ impl Config {
         }
         self.classes = groups.classes;
         self.labels = groups.labels.into_sets();
-        if !errors.is_empty() {
-            return Err(Errors(errors));
-        }
-        for problem in self.find_duplicate_names(&listed) {
-            tracing::warn!("{problem}");
-        }
-        Ok(listed)
+        (listed, errors)
     }
 
     /// Adds the targets of these lists. As in the monitor, one that its group already has counts once.

@@ -37,7 +37,10 @@ impl BeatUrlsArgs {
                 "there are no URLs; create a secret with: heartprobe keygen --out url-secret, and add to the configuration: url_secret_file: url-secret"
             )));
         }
-        let lists = config.read_lists(true)?;
+        let (lists, errors) = config.read_available_lists(true);
+        for error in errors {
+            tracing::warn!("{error}; the URLs of services on its hosts may be missing");
+        }
         config.add(&lists);
         let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
         let jobs = config
