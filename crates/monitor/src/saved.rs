@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | [`verdicts`] | targets and services that are not up, so that their alerts go on | within a second of a change |
 //! | [`counters`] | counters, histograms, and what replayed beats are told by | at the end. While services send beats every ten seconds |
-//! | [`jobs`] | the last runs of jobs | within a second of a report, and every ten seconds |
+//! | [`jobs`] | the last runs of jobs | before a report is confirmed, and every five seconds |
 //!
 //! Each is replaced at once and has a checksum, see [`file`]. The schedule needs no file: it depends only on the clock and on the
 //! order of the targets, so pings keep their rhythm.
@@ -139,10 +139,11 @@ impl SavedState {
     }
 }
 
-/// Returns the moment of this run for each of another run, whose [`clock::offset`] is given. A time before the start of this
+/// Returns the moment of this run for each of another run, which was saved at a real `time` with this [`clock::offset`]. A time before the start of this
 /// machine becomes that start; 0 stands for none, and stays.
-fn by_this_clock(offset: u64) -> impl Fn(Moment) -> Moment {
-    let now = clock::offset();
+fn by_this_clock(time: u64, offset: u64) -> impl Fn(Moment) -> Moment {
+    // If the clock was set back since, the moment of the save is now rather than in the future.
+    let now = clock::offset().saturating_add(time.saturating_sub(clock::realtime()));
     move |moment| match moment {
         Moment(0) => moment,
         Moment(at) => Moment(at.wrapping_add(offset).saturating_sub(now).max(1)),

@@ -171,7 +171,8 @@ impl SavedCounters {
         let Some(Record::Start { time, .. }) = self.records().flatten().next() else {
             return false;
         };
-        clock::realtime().saturating_sub(time) > outages::SHORT
+        // If the clock was set back, nobody knows how long the stop was.
+        clock::realtime().abs_diff(time) > outages::SHORT
     }
 
     /// Has the monitor and its groups continue with their counters. To be called before the first fleet is probed.
@@ -287,11 +288,13 @@ impl SavedCounters {
         self.records().flatten().filter_map(move |mut record| {
             match &mut record {
                 Record::Start {
+                    time,
                     offset,
                     is_complete: all,
                     ..
                 } => {
-                    (is_complete, convert) = (*all, has_verdicts.then(|| by_this_clock(*offset)));
+                    (is_complete, convert) =
+                        (*all, has_verdicts.then(|| by_this_clock(*time, *offset)));
                     return None;
                 }
                 Record::Group(name, ..) => {

@@ -491,3 +491,12 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn saved_moments_keep_their_age_after_the_clock_was_set_back() {
+    let ahead = 7_200 * SECOND;
+    let before = clock::monotonic();
+    let convert = by_this_clock(clock::realtime() + ahead, clock::offset() + ahead);
+    let off_by = convert(before).0.abs_diff(before.0);
+    assert!(off_by < 60 * SECOND, "{off_by} ns");
+}

@@ -177,7 +177,7 @@ impl SavedVerdicts {
 
     /// Returns the targets that a fleet may only lack because a list is unread, by this run's clock.
     fn missing_in(&self, fleet: &Fleet) -> impl Iterator<Item = SavedTarget> {
-        let convert = by_this_clock(self.offset);
+        let convert = by_this_clock(self.time, self.offset);
         let is_missing = |target: &&SavedTarget| {
             fleet.is_incomplete(&target.id.group) && fleet.find(&target.id).is_none()
         };
@@ -193,7 +193,7 @@ impl SavedVerdicts {
 
     /// Continues the mass failures. To be called before the first fleet is probed.
     pub fn restore_mass_failures(&self, live: &Live) {
-        let convert = by_this_clock(self.offset);
+        let convert = by_this_clock(self.time, self.offset);
         let failures = self.mass_failures.iter().map(|failure| MassFailure {
             since: convert(failure.since),
             ..failure.clone()
@@ -205,7 +205,7 @@ impl SavedVerdicts {
 
     /// Gives the wanted targets and their services their verdicts. To be called before they are probed.
     pub fn restore(&self, live: &Live, fleet: &Fleet, is_wanted: impl Fn(TargetIndex) -> bool) {
-        let convert = by_this_clock(self.offset);
+        let convert = by_this_clock(self.time, self.offset);
         let moved = |verdict: Verdict| verdict.at(convert(verdict.since()));
         let mut count = 0;
         for SavedTarget {
