@@ -101,6 +101,18 @@ fn target_group_or_labels_select_targets() {
     }
 }
 
+#[test]
+fn posix_zone_is_saved_where_older_monitors_ignore_it() {
+    let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+    let repeat = Repeat {
+        cron: Recurrence::parse("0 2 * * *", zone).unwrap(),
+        duration: HOUR,
+    };
+    let written = serde_json::to_value(&repeat).unwrap();
+    assert!(written["time_zone"].is_null());
+    assert_eq!(serde_json::from_value::<Repeat>(written).unwrap(), repeat);
+}
+
 /// Returns a window from 02:00 to 04:00 UTC of each day.
 fn nightly() -> MaintenanceWindow {
     let repeat = Repeat {
