@@ -273,7 +273,8 @@ fn url_of_healthchecks_reports_a_job_and_opens_nothing_else() {
         refused.map(|path| curl(&net.monitor, path)),
         [404, 404, 404, 404, 400]
     );
-    assert!((0..1_000).any(|_| curl(&net.monitor, &format!("/{UUID}/log")) == 429));
+    assert!((0..1_000).any(|_| curl(&net.monitor, &format!("/{UUID}?exit=1")) == 429));
+    assert_eq!(curl(&net.monitor, &format!("/{UUID}/fail")), 200);
     let other = path_of(&net.monitor, &folder, "other");
     assert_eq!(
         http::get(&net.monitor, BEATS.parse().unwrap(), &other)
@@ -286,6 +287,66 @@ fn url_of_healthchecks_reports_a_job_and_opens_nothing_else() {
         .map(|path| json(&daemon, path).to_string());
     let shown = pages.concat() + &daemon.metrics() + &daemon.log();
     assert!(!shown.contains(UUID) && !shown.contains(&other[1..]));
+}
+
+#[test]
+fn confirmed_reports_survive_a_kill() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    write_secrets(files.path());
+    let config = "jobs: [{name: backup, every: 30d, token_file: uuid}, {name: other, every: 30d}]";
+    let storage = files.path().to_owned();
+    let daemon = Daemon::run_by_in(listening(), files, &net.monitor, config);
+    for suffix in ["/log"; 40]
+        .into_iter()
+        .chain(["/start?rid=", "/0?rid=", "/start?rid="])
+    {
+        assert_eq!(curl(&net.monitor, &format!("/{UUID}{suffix}")), 200);
+    }
+    let output = "x".repeat(10 << 20);
+    let answer = http::post(
+        &net.monitor,
+        BEATS.parse().unwrap(),
+        &format!("/{UUID}/2?rid="),
+        &output,
+    );
+    assert_eq!(answer.unwrap().status, 200);
+    let daemon = daemon.restart_by(listening(), Signal::KILL);
+    until_job(&daemon, "backup", "failed");
+    assert_eq!(
+        run(&net, beat("any", "other", &["false"])),
+        (Some(1), String::new())
+    );
+    let daemon = daemon.restart_by(listening(), Signal::KILL);
+    until_job(&daemon, "other", "failed");
+
+    // No file can take the place of a folder.
+    for name in ["jobs-recent.json.gz", "jobs.json.gz"] {
+        let path = storage.join(name);
+        let replace = || {
+            fs::remove_file(&path)
+                .and_then(|()| fs::create_dir(&path))
+                .ok()
+        };
+        assert!(poll(WITHIN, replace).is_some());
+    }
+    assert_eq!(curl(&net.monitor, &format!("/{UUID}")), 503);
+    let (code, log) = run(&net, beat("any", "other", &[]));
+    assert!(code == Some(1) && log.contains("cannot save it"), "{log}");
+    daemon.until_logged("cannot save the runs of jobs");
+}
+
+#[test]
+fn url_of_a_job_is_printed_while_a_discovery_source_is_down() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    write_secrets(files.path());
+    let config = "jobs: [{name: backup, every: 1h, token_file: uuid}]\ngroups: [{name: web, http_sd_configs: [{url: 'http://127.0.0.1:8099/'}]}]";
+    fs::write(files.path().join("heartprobe.yml"), config).unwrap();
+    assert_eq!(
+        path_of(&net.monitor, files.path(), "backup"),
+        format!("/{UUID}")
+    );
 }
 
 #[test]

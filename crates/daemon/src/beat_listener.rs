@@ -2,15 +2,18 @@
 
 mod rate_limit;
 mod relay;
+mod request;
 
 use std::{
+    future::poll_fn,
+    pin::Pin,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
 use axum::{
     Router,
-    body::{Body, to_bytes},
+    body::{Body, HttpBody as _},
     extract::State,
     http::{StatusCode, Uri, header},
     routing::get,
@@ -18,20 +21,25 @@ use axum::{
 use heartprobe_cluster::members::Members;
 use heartprobe_config::{BeatTokens, Config};
 use heartprobe_http::{access::CurrentAccess, server};
-use heartprobe_jobs::{JobRecord, Outcome, RunReport};
+use heartprobe_jobs::Outcome;
 use heartprobe_state::snapshot::Live;
 use heartprobe_sys::{clock, random};
-use probe_common::{
-    beat::BeatFate,
-    siphash::{Key, identity},
-};
+use probe_common::{beat::BeatFate, siphash::Key};
 use tokio::{net::TcpListener, sync::watch, time::timeout};
 
-use self::rate_limit::RateLimit;
+use self::{
+    rate_limit::RateLimit,
+    request::{Request, Signal},
+};
 
-/// A body is read and dropped, up to this size and for this long: to close a connection with unread data can destroy the answer.
-const MOST_BODY: usize = 1 << 20;
-const BODY_TIMEOUT: Duration = Duration::from_secs(2);
+/// A body is read and dropped, for at most this long: to close a connection with unread data can destroy the answer.
+const BODY_TIMEOUT: Duration = Duration::from_mins(1);
+const REFUSED_BODY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long the answer waits for the disk. The usual `curl -m 10` waits longer.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+const OK: (StatusCode, &str) = (StatusCode::OK, "OK");
 
 const UNKNOWN: (StatusCode, &str) = (
     StatusCode::NOT_FOUND,
@@ -52,33 +60,6 @@ impl BeatSecrets {
             keys: config.keys,
         }
     }
-}
-
-/// What a path says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Signal {
-    Start,
-    End(Outcome),
-    /// Says nothing about the outcome.
-    Log,
-}
-
-/// Returns the token of a path, and what it says; the latter is `None` for an unknown suffix.
-fn parse(path: &str) -> (&str, Option<Signal>) {
-    let path = path.trim_matches('/');
-    // A healthchecks of one's own has this prefix.
-    let path = path.strip_prefix("ping/").unwrap_or(path);
-    let (token, suffix) = path.split_once('/').unwrap_or((path, "0"));
-    let signal = match suffix {
-        "start" => Some(Signal::Start),
-        "fail" => Some(Signal::End(Outcome::Failed)),
-        "log" => Some(Signal::Log),
-        status => status
-            .parse()
-            .ok()
-            .map(|status| Signal::End(Outcome::Exit(status))),
-    };
-    (token, signal)
 }
 
 /// The server for heartbeats by HTTP.
@@ -112,7 +93,12 @@ impl BeatListener {
         }
         let answer = async |State(listener): State<Arc<Self>>, uri: Uri, body: Body| {
             let (status, text) = listener.answer(&uri).await;
-            let _ = timeout(BODY_TIMEOUT, to_bytes(body, MOST_BODY)).await;
+            let patience = if status.is_client_error() {
+                REFUSED_BODY_TIMEOUT
+            } else {
+                BODY_TIMEOUT
+            };
+            let _ = timeout(patience, discard(body)).await;
             (status, [(header::CACHE_CONTROL, "no-store")], text)
         };
         let router = Router::new()
@@ -123,79 +109,64 @@ impl BeatListener {
 
     async fn answer(&self, uri: &Uri) -> (StatusCode, &'static str) {
         let secrets = self.secrets.borrow().clone();
-        let (token, signal) = parse(uri.path());
+        let Request { token, signal, run } =
+            Request::parse(uri.path(), uri.query().unwrap_or_default());
         let subject = secrets.tokens.subject(token);
+        // A log line costs no more than its refusal would.
+        if subject.is_some() && signal == Ok(Signal::Log) {
+            return OK;
+        }
+        let outcome = match signal {
+            Ok(Signal::End(outcome)) => Some(outcome),
+            _ => None,
+        };
+        let is_failure = outcome.is_some_and(|outcome| outcome != Outcome::SUCCESS);
         if !self
             .limit
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .admits(subject, clock::monotonic())
+            .admits(
+                subject.map(|subject| (subject, is_failure)),
+                clock::monotonic(),
+            )
         {
             return (
                 StatusCode::TOO_MANY_REQUESTS,
                 "rate limited: a URL takes 2 requests a second, and 30 at once",
             );
         }
-        let outcome = match (subject, signal) {
-            (None, _) => return UNKNOWN,
-            (_, None) => {
-                return (
-                    StatusCode::BAD_REQUEST,
-                    "invalid URL: expected /start, /fail or an exit status of 0 to 255 after the token",
-                );
-            }
-            (_, Some(Signal::Log)) => return (StatusCode::OK, "OK"),
-            (_, Some(Signal::Start)) => None,
-            (_, Some(Signal::End(outcome))) => Some(outcome),
+        let Some(subject) = subject else {
+            return UNKNOWN;
         };
-        let (Some(subject), Ok(new_run)) = (subject, random::epoch()) else {
+        if let Err(mistake) = signal {
+            return (StatusCode::BAD_REQUEST, mistake);
+        }
+        let Ok(random) = random::epoch() else {
             return (
                 StatusCode::SERVICE_UNAVAILABLE,
                 "no random number; try again",
             );
         };
-        let run = uri.query().and_then(|query| {
-            query
-                .split('&')
-                .find_map(|parameter| parameter.strip_prefix("rid="))
-        });
-        let now = clock::unix_millis();
-        let report = |record: &JobRecord| {
-            let named = run.map(|run| (identity(run) as u32).max(1));
-            let open = record
-                .latest()
-                .1
-                .last()
-                .filter(|_| outcome.is_some())
-                .map(|open| open.id);
-            RunReport {
-                run: named.or(open).unwrap_or(new_run),
-                sent: now,
-                outcome,
-                duration: None,
-            }
-        };
-        let fate = match (self.live.jobs.has(subject), outcome) {
-            (true, _) => Some(self.live.jobs.receive(subject, report, now)),
-            // A service has no runs.
-            (false, None) => Some(BeatFate::Ok),
-            (false, Some(outcome)) => {
-                relay::send(
-                    self,
-                    secrets.keys,
-                    subject,
-                    new_run,
-                    outcome == Outcome::SUCCESS,
-                )
-                .await
-            }
-        };
-        match fate {
-            Some(fate) if fate.is_recorded() => (StatusCode::OK, "OK"),
+        let jobs = &self.live.jobs;
+        if let Some(version) = jobs.receive_request(subject, run, random, outcome) {
+            return match timeout(SAVE_TIMEOUT, jobs.saves.save(version)).await {
+                Ok(true) => OK,
+                _ => (
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    "not saved: the monitor has the report, but would forget it in a restart; check its disk",
+                ),
+            };
+        }
+        // A service has no runs.
+        if outcome.is_none() {
+            return OK;
+        }
+        match relay::send(self, secrets.keys, subject, random, !is_failure).await {
+            Some(fate) if fate.is_recorded() => OK,
             Some(BeatFate::Stranger) => UNKNOWN,
             Some(_) => (
                 StatusCode::CONFLICT,
-                "refused: another sender beats for this service, or the monitor's clock was set back",
+                "refused: another sender beats for this service",
             ),
             None => (
                 StatusCode::SERVICE_UNAVAILABLE,
@@ -205,24 +176,7 @@ impl BeatListener {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn paths_are_those_of_healthchecks() {
-        let end = |status| Some(Signal::End(Outcome::Exit(status)));
-        for (path, signal) in [
-            ("/t", end(0)),
-            ("/ping/t/", end(0)),
-            ("/t/255", end(255)),
-            ("/t/start", Some(Signal::Start)),
-            ("/ping/t/fail", Some(Signal::End(Outcome::Failed))),
-            ("/t/log", Some(Signal::Log)),
-            ("/t/256", None),
-            ("/t/../metrics", None),
-        ] {
-            assert_eq!(parse(path), ("t", signal), "{path}");
-        }
-    }
+/// Reads a body of any size without keeping it.
+async fn discard(mut body: Body) {
+    while let Some(Ok(_)) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {}
 }

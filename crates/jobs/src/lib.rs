@@ -6,17 +6,20 @@
 #![forbid(unsafe_code)]
 
 mod coverage;
+mod excuse;
 mod record;
 mod report;
 mod schedule;
 mod status;
+mod wall_clock;
 
 pub use self::{
     coverage::Coverage,
     record::{JobRecord, Run},
-    report::{Outcome, RunReport, is_job_message, job_identity},
+    report::{Outcome, RunReport, UNSAVED, is_job_message, job_identity},
     schedule::{JobSchedule, Rhythm},
     status::{JobFault, JobState, JobStatus},
+    wall_clock::WallClock,
 };
 
 #[cfg(test)]

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 const JOB: u8 = 16;
 const STARTED: u8 = 32;
 
+/// The bit of an ack for a report that the monitor has recorded, but could not write to its disk.
+pub const UNSAVED: u8 = 64;
+
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -10,6 +10,9 @@ use heartprobe_core::{
 /// How early a run may be by the monitor's clock, ms.
 const EARLY: u64 = 60_000;
 
+/// Cron takes a larger step of the clock for a correction, and then repeats fixed times, too, ms.
+const CORRECTION: u64 = 3 * 3_600_000;
+
 /// When a job starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rhythm {
@@ -53,6 +56,24 @@ impl JobSchedule {
         } else {
             due
         }
+    }
+
+    /// Returns when a run is due that was `due` before the clock was stepped to `now`; `None` if the calendar plays no part.
+    pub(crate) fn after_step(&self, due: u64, step: i64, now: u64) -> Option<u64> {
+        let Rhythm::Cron(cron) = &self.rhythm else {
+            return None;
+        };
+        Some(if due <= now.saturating_sub_signed(step) {
+            // A late run stays as late as it was.
+            due.saturating_add_signed(step)
+        } else if step > 0 {
+            due.max(self.after(now))
+        } else if cron.is_fixed_time() && step.unsigned_abs() <= CORRECTION {
+            due
+        } else {
+            // Not every scheduler repeats the time that it has just served.
+            due.min(self.after(self.after(now)))
+        })
     }
 
     /// Returns how early the run may be that is due at a time.

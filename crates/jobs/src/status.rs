@@ -4,7 +4,7 @@ use heartprobe_core::{calendar, parse::duration::rounded};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{Coverage, JobRecord, JobSchedule, Outcome, Run};
+use crate::{Coverage, JobRecord, JobSchedule, Outcome, Run, excuse::Excuses};
 
 /// A time that is longer ago, ms, is shown with its date.
 const SAME_DAY: u64 = 20 * 3_600_000;
@@ -76,35 +76,32 @@ impl JobStatus {
     pub fn of(schedule: &JobSchedule, record: &JobRecord, coverage: &Coverage, now: u64) -> Self {
         let [grace, max_duration] =
             [schedule.grace, schedule.max_duration].map(|time| time.as_millis() as u64);
+        let excuses = Excuses {
+            schedule,
+            record,
+            coverage,
+        };
         let (last, mut open) = record.latest();
         let mut is_excused = false;
-        if let [first, ..] = open
+        if let [first, rest @ ..] = open
             && let allowed = (first.first()..first.first().saturating_add(max_duration))
             && now >= allowed.end
-            && coverage.outage_in(&allowed, 0).is_some()
+            && excuses.hides_end(&allowed)
         {
-            (open, is_excused) = (&open[1..], true);
+            (open, is_excused) = (rest, true);
         }
-        let mut due = match record
-            .runs()
-            .last()
-            .filter(|run| run.last() >= record.since)
-        {
-            Some(run) => schedule.after_run(run.first(), run.last()),
-            None => schedule.after(record.since),
-        };
-        let expected = due.saturating_sub(schedule.tolerance(due))..due.saturating_add(grace);
-        // To hide both the start and the end of a run, an outage must be about as long as the run.
-        let hiding = last
-            .and_then(Run::duration)
-            .and(record.usual_duration())
-            .unwrap_or(0)
-            / 2;
-        if let Some(end) = coverage
-            .outage_in(&expected, hiding)
-            .filter(|_| !is_excused && now >= expected.end)
-        {
-            due = schedule.after(due.max(end));
+        let mut due = record.due(schedule);
+        let mut deadline = due.saturating_add(grace);
+        if !is_excused && now >= deadline {
+            let usual = last.and_then(Run::duration).and(record.usual_duration());
+            // To hide both the start and the end of a run, an outage must be about as long as the run.
+            if let Some(end) = excuses.hides_run(due, usual.unwrap_or(0) / 2) {
+                due = schedule.after(due.max(end));
+                deadline = due.saturating_add(grace);
+            } else if let Some(end) = excuses.hides_run(due, 0) {
+                // Only the start may be lost, so the end is awaited.
+                deadline = deadline.max(end.saturating_add(max_duration));
+            }
         }
         let failure = last.and_then(failure);
         let (state, fault) = match open.first().map(Run::first) {
@@ -126,13 +123,14 @@ impl JobStatus {
                 )
             }
             Some(_) => (JobState::Running, failure),
-            None if now >= due.saturating_add(grace) => (
+            None if now >= deadline => (
                 JobState::Missed,
                 Some(JobFault {
                     since: due,
                     text: missed(schedule, last, due, now),
                 }),
             ),
+            None if is_excused => (JobState::Running, failure),
             None if failure.is_some() => (JobState::Failed, failure),
             None if last.is_none() => (JobState::Pending, None),
             None => (JobState::Ok, None),

@@ -6,6 +6,9 @@ use proptest::prelude::*;
 
 use super::*;
 
+mod excuses;
+mod reports;
+
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
@@ -141,7 +144,7 @@ fn outages_excuse_one_run_however_many_there_are() {
     let mut job = Trial::cron("0 2 * * *");
     job.succeed_without_start(2 * HOUR);
     for day in 1..=2 {
-        job.outage(day * DAY + 2 * HOUR - 1_000, 5_000);
+        job.outage(day * DAY + 2 * HOUR - 1_000, MINUTE);
     }
     assert_eq!(job.says(DAY + 12 * HOUR), "ok");
     assert!(job.says(2 * DAY + 3 * HOUR).starts_with("missed"));
@@ -162,7 +165,7 @@ fn outage_excuses_only_what_it_could_hide() {
         "nothing was due"
     );
     assert_eq!(
-        after(DAY + 2 * HOUR, 5_000, DAY + 3 * HOUR),
+        after(DAY + 2 * HOUR, MINUTE, DAY + 6 * HOUR),
         missed,
         "its end would have arrived"
     );
@@ -175,7 +178,7 @@ fn hidden_end_is_excused_once() {
     let mut job = Trial::cron("0 2 * * *");
     job.start(2 * HOUR);
     job.outage(2 * HOUR + MINUTE, MINUTE);
-    assert_eq!(job.says(12 * HOUR), "pending");
+    assert_eq!(job.says(12 * HOUR), "running");
     job.start(DAY + 2 * HOUR);
     job.outage(DAY + 2 * HOUR + MINUTE, MINUTE);
     assert_eq!(job.says(DAY + 5 * HOUR), "overrun: has run for 3 h");

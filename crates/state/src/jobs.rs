@@ -1,25 +1,34 @@
-//! The jobs and their last runs. A prober records reports here, so nothing takes a lock. Times are in ms since the Unix epoch.
+//! The jobs and their last runs. A prober records reports here, so that takes no lock. Times are in ms since the Unix epoch.
+
+mod saves;
 
 use std::{
     collections::{BTreeMap, HashMap},
     fmt,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{
+            AtomicBool, AtomicU64,
+            Ordering::{Relaxed, SeqCst},
+        },
     },
 };
 
 use arc_swap::ArcSwap;
 use heartprobe_core::fleet::LabelSet;
 use heartprobe_incidents::Severity;
-use heartprobe_jobs::{Coverage, JobRecord, JobSchedule, JobStatus, RunReport, job_identity};
+use heartprobe_jobs::{
+    Coverage, JobRecord, JobSchedule, JobStatus, Outcome, RunReport, UNSAVED, WallClock,
+    job_identity,
+};
 use heartprobe_sys::clock;
 use probe_common::{
     beat::{Beat, BeatFate},
     siphash::identity,
     wire::Message,
 };
-use serde::{Deserialize, Serialize};
+
+pub use self::saves::{REFRESH_INTERVAL, SaveProgress};
 
 /// A longer time between two calls of [`JobBoard::listen`] means that the monitor was paused, ms.
 const LONGEST_PAUSE: u64 = 10_000;
@@ -77,35 +86,70 @@ pub struct JobReading {
 }
 
 /// What outlives the monitor.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub struct SavedJobs {
     /// When reports could be received.
     pub coverage: Coverage,
     /// By [`Job::id`].
-    pub records: BTreeMap<String, JobRecord>,
+    pub records: BTreeMap<String, Arc<JobRecord>>,
+    /// Whether the machine has run since, so that a step of its clock can be measured.
+    pub is_same_boot: bool,
+    /// Whether the monitor was killed, so that it may have listened until its next save was due.
+    pub was_killed: bool,
 }
 
 /// It is shared by the tables before and after a reload, so no report is lost meanwhile.
-type SharedRecord = Arc<ArcSwap<JobRecord>>;
+#[derive(Debug, Default)]
+struct SharedRecord {
+    current: ArcSwap<JobRecord>,
+    /// The [`JobBoard::version`] of its last change.
+    version: AtomicU64,
+}
+
+#[derive(Clone, Debug)]
+struct Entry {
+    job: Arc<Job>,
+    record: Arc<SharedRecord>,
+}
 
 #[derive(Debug, Default)]
 struct JobTable {
     /// In the order of the configuration.
-    jobs: Vec<(Arc<Job>, SharedRecord)>,
-    by_id: HashMap<String, SharedRecord>,
-    by_identity: HashMap<[u64; 2], SharedRecord>,
+    jobs: Vec<Entry>,
+    by_id: HashMap<String, Entry>,
+    by_identity: HashMap<[u64; 2], Entry>,
 }
 
-/// All jobs.
-#[derive(Debug, Default)]
+/// All jobs. Each record follows a step of the clock when it is next used, so no reader sees times of two clocks.
+#[derive(Debug)]
 pub struct JobBoard {
+    /// Which changes are on disk.
+    pub saves: SaveProgress,
     table: ArcSwap<JobTable>,
     coverage: ArcSwap<Coverage>,
-    /// When the monitor was last known to listen in this run; 0: it does not.
-    listened: AtomicU64,
+    /// Whether the last call of [`JobBoard::listen`] in this run said so.
+    is_listening: AtomicBool,
     /// Whether this run has listened, so that the coverage has its start.
     has_listened: AtomicBool,
     version: AtomicU64,
+    clock: fn() -> WallClock,
+}
+
+impl Default for JobBoard {
+    fn default() -> Self {
+        Self {
+            saves: SaveProgress::default(),
+            table: ArcSwap::default(),
+            coverage: ArcSwap::default(),
+            is_listening: false.into(),
+            has_listened: false.into(),
+            version: 0.into(),
+            clock: || WallClock {
+                now: clock::unix_millis(),
+                boot: clock::boot_unix_millis(),
+            },
+        }
+    }
 }
 
 impl JobBoard {
@@ -113,15 +157,19 @@ impl JobBoard {
     pub fn configure(&self, jobs: &[Arc<Job>], now: u64) {
         let (old, mut table) = (self.table.load(), JobTable::default());
         for job in jobs {
-            let record = old.by_id.get(&job.id()).cloned().unwrap_or_default();
-            self.update(&record, |record| expect(record, job, now));
-            table.by_id.insert(job.id(), record.clone());
-            table.by_identity.insert(job.identity(), record.clone());
-            table.jobs.push((job.clone(), record));
+            let known = old.by_id.get(&job.id()).map(|old| old.record.clone());
+            let entry = Entry {
+                job: job.clone(),
+                record: known.unwrap_or_default(),
+            };
+            self.update(&entry, |record| record.expect(&job.schedule, now));
+            table.by_id.insert(job.id(), entry.clone());
+            table.by_identity.insert(job.identity(), entry.clone());
+            table.jobs.push(entry);
         }
         // Hosts often call themselves without their domain. A short name that several have stands for none.
-        let mut short: HashMap<[u64; 2], Vec<&SharedRecord>> = HashMap::new();
-        for (job, record) in &table.jobs {
+        let mut short: HashMap<[u64; 2], Vec<&Entry>> = HashMap::new();
+        for entry @ Entry { job, .. } in &table.jobs {
             let name = job
                 .host
                 .as_ref()
@@ -130,28 +178,49 @@ impl JobBoard {
                 short
                     .entry([identity(host), job.identity()[1]])
                     .or_default()
-                    .push(record);
+                    .push(entry);
             }
         }
-        for (identity, records) in short {
-            if let [record] = *records {
+        for (identity, entries) in short {
+            if let [entry] = *entries {
                 table
                     .by_identity
                     .entry(identity)
-                    .or_insert_with(|| record.clone());
+                    .or_insert_with(|| entry.clone());
             }
         }
         self.table.store(table.into());
-        self.version.fetch_add(1, Relaxed);
+        self.version.fetch_add(1, SeqCst);
     }
 
     /// Continues at `now` with what the last run has saved. To be called after the first [`JobBoard::configure`].
     pub fn restore(&self, mut saved: SavedJobs, now: u64) {
+        let (clock, stopped) = (
+            WallClock {
+                now,
+                ..(self.clock)()
+            },
+            saved.coverage.end(),
+        );
+        let coverage = &mut saved.coverage;
+        if !saved.is_same_boot {
+            coverage.reboot(clock);
+        }
+        coverage.follow(clock);
+        if saved.was_killed {
+            // What it saved was up to a second old.
+            coverage.doubt_end(now, REFRESH_INTERVAL.as_millis() as u64 + 1_000);
+        }
         self.coverage.store(saved.coverage.into());
-        for (job, record) in &self.table.load().jobs {
-            if let Some(mut earlier) = saved.records.remove(&job.id()) {
-                expect(&mut earlier, job, now);
-                self.update(record, |record| {
+        for entry in &self.table.load().jobs {
+            if let Some(earlier) = saved.records.remove(&entry.job.id()) {
+                let mut earlier = Arc::unwrap_or_clone(earlier);
+                if !saved.is_same_boot {
+                    earlier.reboot(clock, stopped);
+                }
+                earlier.follow(&entry.job.schedule, clock);
+                earlier.expect(&entry.job.schedule, now);
+                self.update(entry, |record| {
                     let received = std::mem::replace(record, earlier.clone());
                     record.merge(&received);
                 });
@@ -161,33 +230,32 @@ impl JobBoard {
 
     /// Returns what the next run needs.
     pub fn save(&self) -> SavedJobs {
-        let coverage = (**self.coverage.load()).clone();
-        let records = self
-            .records()
-            .into_iter()
-            .map(|(id, record)| (id, (*record).clone()));
         SavedJobs {
-            coverage,
-            records: records.collect(),
+            coverage: self.current_coverage(),
+            records: self.records().into_iter().collect(),
+            ..SavedJobs::default()
         }
     }
 
     /// Notes whether reports can be received at `now`. To be called every few seconds.
     pub fn listen(&self, now: u64, is_able: bool) {
-        let before = self.listened.swap(if is_able { now } else { 0 }, Relaxed);
         if is_able {
-            self.change_coverage(|coverage| {
-                coverage.extend(now, now.saturating_sub(before) < LONGEST_PAUSE);
-            });
+            self.change_coverage(|coverage| self.extend(coverage, now));
             self.has_listened.store(true, Relaxed);
         }
+        self.is_listening.store(is_able, Relaxed);
+    }
+
+    fn extend(&self, coverage: &mut Coverage, now: u64) {
+        let is_paused = now.saturating_sub(coverage.end()) >= LONGEST_PAUSE;
+        coverage.extend(now, self.is_listening.load(Relaxed) && !is_paused);
     }
 
     /// Returns when reports could be received, for other monitors; `None` while this one starts.
     pub fn coverage(&self) -> Option<Arc<Coverage>> {
         self.has_listened
             .load(Relaxed)
-            .then(|| self.coverage.load_full())
+            .then(|| self.current_coverage().into())
     }
 
     /// Takes in the coverage of another monitor, whose clock is so many ms ahead.
@@ -195,9 +263,16 @@ impl JobBoard {
         self.change_coverage(|coverage| coverage.merge(other, offset));
     }
 
+    fn current_coverage(&self) -> Coverage {
+        let mut coverage = Coverage::clone(&self.coverage.load());
+        coverage.follow((self.clock)());
+        coverage
+    }
+
     fn change_coverage(&self, change: impl Fn(&mut Coverage)) {
         self.coverage.rcu(|coverage| {
             let mut coverage = Coverage::clone(coverage);
+            coverage.follow((self.clock)());
             change(&mut coverage);
             coverage
         });
@@ -205,53 +280,79 @@ impl JobBoard {
 
     /// Takes in what another monitor knows of a job.
     pub fn hear(&self, id: &str, other: &JobRecord) {
-        if let Some(record) = self.table.load().by_id.get(id) {
-            self.update(record, |record| record.merge(other));
+        if let Some(entry) = self.table.load().by_id.get(id) {
+            self.update(entry, |record| record.merge(other));
         }
     }
 
-    /// Records a report that arrived at `now`, for the identities of a host and a job. `report` may depend on the last runs.
-    pub fn receive(
+    /// Records a request by HTTP for a [`Job::identity`], see [`JobRecord::receive_request`]. Returns the version that has it, or
+    /// `None` if there is no such job.
+    pub fn receive_request(
         &self,
-        [host, job]: [u64; 2],
-        report: impl Fn(&JobRecord) -> RunReport,
-        now: u64,
-    ) -> BeatFate {
+        job: [u64; 2],
+        name: Option<u32>,
+        random: u32,
+        outcome: Option<Outcome>,
+    ) -> Option<u64> {
         let table = self.table.load();
-        let mut fate = BeatFate::Stranger;
-        if let Some(record) = table
-            .by_identity
-            .get(&[host, job])
-            .or_else(|| table.by_identity.get(&[0, job]))
-        {
-            self.update(record, |record| fate = record.receive(&report(record), now));
-        }
-        fate
+        let receive = |record: &mut JobRecord| {
+            record.receive_request(name, random, outcome, (self.clock)().now);
+        };
+        Some(self.update(table.by_identity.get(&job)?, receive))
     }
 
     /// Records the report in a heartbeat that has just arrived, and returns its ack or refusal.
     pub fn receive_beat(&self, beat: &Beat) -> (BeatFate, Option<Message>) {
-        let message = beat.message();
-        let fate = self.receive(
-            beat.identity(),
-            |_| RunReport::decode(message),
-            clock::unix_millis(),
-        );
-        (
-            fate,
-            Some(if fate.is_recorded() {
-                message.ack()
-            } else {
-                message.refusal(fate)
-            }),
-        )
+        self.receive(beat.identity(), beat.message())
     }
 
-    /// Changes a record. One that stays equal keeps its allocation, by which news are recognised.
-    fn update(&self, shared: &SharedRecord, mut change: impl FnMut(&mut JobRecord)) {
+    /// A prober cannot wait for the disk, so it leaves a new report unanswered, and acknowledges the sender's next attempt.
+    fn receive(&self, [host, job]: [u64; 2], message: &Message) -> (BeatFate, Option<Message>) {
+        let (table, report) = (self.table.load(), RunReport::decode(message));
+        let mut fate = BeatFate::Stranger;
+        let Some(entry) = [host, 0]
+            .iter()
+            .find_map(|&host| table.by_identity.get(&[host, job]))
+        else {
+            return (fate, Some(message.refusal(fate)));
+        };
+        let version = self.update(entry, |record| {
+            fate = record.receive(&report, (self.clock)().now);
+        });
+        if !fate.is_recorded() {
+            // With this time, a sender whose clock was set back can try again.
+            let time = (self.clock)()
+                .now
+                .saturating_add(1)
+                .saturating_mul(1_000_000);
+            return (
+                fate,
+                Some(Message {
+                    time,
+                    ..message.refusal(fate)
+                }),
+            );
+        }
+        let ack = |is_saved| Message {
+            flags: message.flags | if is_saved { 0 } else { UNSAVED },
+            ..message.ack()
+        };
+        (fate, self.saves.result(version).map(ack))
+    }
+
+    /// Changes a record, and returns its version. One that stays equal keeps its allocation, by which news are recognised.
+    fn update(
+        &self,
+        Entry {
+            job,
+            record: shared,
+        }: &Entry,
+        mut change: impl FnMut(&mut JobRecord),
+    ) -> u64 {
         let mut is_changed = false;
-        shared.rcu(|known| {
+        shared.current.rcu(|known| {
             let mut record = JobRecord::clone(known);
+            record.follow(&job.schedule, (self.clock)());
             change(&mut record);
             is_changed = record != **known;
             if is_changed {
@@ -260,17 +361,24 @@ impl JobBoard {
                 known.clone()
             }
         });
-        self.version.fetch_add(is_changed.into(), Relaxed);
+        if is_changed {
+            shared
+                .version
+                .fetch_max(self.version.fetch_add(1, SeqCst) + 1, SeqCst);
+        }
+        shared.version.load(SeqCst)
     }
 
-    /// Returns a number that changes with every record.
+    fn record(&self, entry: &Entry, clock: WallClock) -> Arc<JobRecord> {
+        if entry.record.current.load().lags(clock) {
+            self.update(entry, |_| {});
+        }
+        entry.record.current.load_full()
+    }
+
+    /// Returns a number that grows with every change. Records that are read later have that change.
     pub fn version(&self) -> u64 {
-        self.version.load(Relaxed)
-    }
-
-    /// Returns whether a job has exactly this [`Job::identity`].
-    pub fn has(&self, identity: [u64; 2]) -> bool {
-        self.table.load().by_identity.contains_key(&identity)
+        self.version.load(SeqCst)
     }
 
     /// Returns whether no job is configured.
@@ -280,26 +388,22 @@ impl JobBoard {
 
     /// Returns the record of each job, by [`Job::id`].
     pub fn records(&self) -> Vec<(String, Arc<JobRecord>)> {
-        let table = self.table.load();
-        table
-            .by_id
-            .iter()
-            .map(|(id, record)| (id.clone(), record.load_full()))
+        let (table, clock) = (self.table.load(), (self.clock)());
+        let entries = table.by_id.iter();
+        entries
+            .map(|(id, entry)| (id.clone(), self.record(entry, clock)))
             .collect()
     }
 
     /// Judges all jobs at `now`.
     pub fn readings(&self, now: u64) -> Vec<JobReading> {
-        let mut coverage = Coverage::clone(&self.coverage.load());
-        coverage.extend(
-            now,
-            now.saturating_sub(self.listened.load(Relaxed)) < LONGEST_PAUSE,
-        );
-        let reading = |(job, record): &(Arc<Job>, SharedRecord)| {
-            let record = record.load_full();
+        let (mut coverage, clock) = (self.current_coverage(), (self.clock)());
+        self.extend(&mut coverage, now);
+        let reading = |entry: &Entry| {
+            let record = self.record(entry, clock);
             JobReading {
-                status: JobStatus::of(&job.schedule, &record, &coverage, now),
-                job: job.clone(),
+                status: JobStatus::of(&entry.job.schedule, &record, &coverage, now),
+                job: entry.job.clone(),
                 record,
             }
         };
@@ -307,131 +411,5 @@ impl JobBoard {
     }
 }
 
-/// Has a record follow the rhythm of a job.
-fn expect(record: &mut JobRecord, job: &Job, now: u64) {
-    let rhythm = job.schedule.rhythm.to_string();
-    // Version 0.2.0 wrote this for a POSIX zone.
-    let known = record.rhythm.strip_suffix("local time)");
-    if record.rhythm != rhythm && !known.is_some_and(|cron| rhythm.starts_with(cron)) {
-        record.since = now;
-    }
-    record.rhythm = rhythm;
-}
-
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use heartprobe_core::calendar::TimeZone;
-    use heartprobe_jobs::{JobState, Outcome, Rhythm};
-
-    use super::*;
-
-    const START: u64 = 1_767_225_600_000;
-
-    fn job(host: Option<&str>, seconds: u64) -> Arc<Job> {
-        let grace = Duration::from_secs(3);
-        Arc::new(Job {
-            name: "backup".into(),
-            host: host.map(Into::into),
-            schedule: JobSchedule {
-                rhythm: Rhythm::Every(Duration::from_secs(seconds)),
-                zone: TimeZone::UTC,
-                grace,
-                max_duration: grace,
-            },
-            severity: Severity::Critical,
-            labels: [].into(),
-        })
-    }
-
-    fn succeed(board: &JobBoard, host: &str, run: u32) -> BeatFate {
-        let report = RunReport {
-            run,
-            sent: START,
-            outcome: Some(Outcome::SUCCESS),
-            duration: None,
-        };
-        board.receive([identity(host), job_identity("backup")], |_| report, START)
-    }
-
-    #[test]
-    fn address_has_no_short_name() {
-        let board = JobBoard::default();
-        board.configure(&[job(Some("192.0.2.1"), 5)], START);
-        assert_eq!(
-            ["192", "192.0.2.1"].map(|host| succeed(&board, host, 1)),
-            [BeatFate::Stranger, BeatFate::Ok]
-        );
-    }
-
-    #[test]
-    fn report_counts_only_for_the_job_of_its_host() {
-        let board = JobBoard::default();
-        board.configure(
-            &["db-1.fra", "db-2.fra", "db-2.lon"].map(|host| job(Some(host), 5)),
-            START,
-        );
-        let fates = [("db-1", 1), ("db-2.lon", 2), ("db-2", 3), ("db-3", 4)]
-            .map(|(host, run)| succeed(&board, host, run));
-        assert_eq!(
-            fates,
-            [
-                BeatFate::Ok,
-                BeatFate::Ok,
-                BeatFate::Stranger,
-                BeatFate::Stranger
-            ]
-        );
-        let states: Vec<_> = board
-            .readings(START)
-            .iter()
-            .map(|reading| reading.status.state)
-            .collect();
-        assert_eq!(states, [JobState::Ok, JobState::Pending, JobState::Ok]);
-    }
-
-    #[test]
-    fn stopped_job_is_found_although_the_monitor_restarts_in_each_period() {
-        let mut saved = SavedJobs::default();
-        let mut states = Vec::new();
-        for run in 0..4 {
-            let (board, now) = (JobBoard::default(), START + run * 5_000);
-            board.configure(&[job(None, 5)], now);
-            board.restore(saved, now);
-            board.listen(now, true);
-            if run == 0 {
-                succeed(&board, "any", 1);
-            }
-            board.listen(now + 4_500, true);
-            states.push(board.readings(now + 4_500)[0].status.state);
-            saved = board.save();
-        }
-        assert_eq!(
-            states,
-            [
-                JobState::Ok,
-                JobState::Ok,
-                JobState::Missed,
-                JobState::Missed
-            ]
-        );
-    }
-
-    #[test]
-    fn new_rhythm_counts_from_the_reload() {
-        let board = JobBoard::default();
-        board.configure(&[job(None, 3_600)], START);
-        succeed(&board, "any", 1);
-        board.configure(&[job(None, 5)], START + 60_000);
-        let reading = board.readings(START + 61_000).remove(0);
-        assert_eq!(
-            (
-                reading.status.state,
-                reading.status.due,
-                reading.record.runs().len()
-            ),
-            (JobState::Ok, START + 65_000, 1)
-        );
-    }
-}
+mod tests;

@@ -38,7 +38,7 @@ pub fn boot_time() -> BootTime {
     BootTime(read(ClockId::Boottime))
 }
 
-/// Returns `CLOCK_REALTIME`, ns since the Unix epoch. It decides nothing, and is only shown to others.
+/// Returns `CLOCK_REALTIME`, ns since the Unix epoch. It can be stepped, and decides no verdict.
 pub fn realtime() -> u64 {
     read(ClockId::Realtime)
 }
@@ -48,18 +48,27 @@ pub fn unix_millis() -> u64 {
     realtime() / 1_000_000
 }
 
+/// Returns when this machine booted by the real-time clock, ms since the Unix epoch. Only a step of that clock changes it.
+pub fn boot_unix_millis() -> i64 {
+    offset_from(ClockId::Boottime).cast_signed() / 1_000_000
+}
+
 /// Returns the difference that leads from the monotonic to the real-time clock, ns (modulo 2^64).
 ///
 /// The clocks are read one after the other, and the thread may lose its CPU in between. So the closest of a few readings counts;
 /// otherwise a busy machine would show longer round trips.
 pub fn offset() -> u64 {
+    offset_from(ClockId::Monotonic)
+}
+
+fn offset_from(clock: ClockId) -> u64 {
     let mut best = (u64::MAX, 0);
     for _ in 0..3 {
-        let before = monotonic();
+        let before = read(clock);
         let real = realtime();
-        let width = monotonic() - before;
+        let width = read(clock) - before;
         if width < best.0 {
-            best = (width, real.wrapping_sub((before + width / 2).0));
+            best = (width, real.wrapping_sub(before + width / 2));
         }
         if width < TIGHT {
             break;

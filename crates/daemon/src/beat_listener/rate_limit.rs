@@ -10,17 +10,20 @@ const INTERVAL: u64 = 500_000_000;
 /// How many can come at once.
 const BURST: u64 = 30;
 
+/// The identity of a known URL, and whether the request reports a failure: other requests never use up the limit for failures.
+type Subject = Option<([u64; 2], bool)>;
+
 /// The generic cell rate algorithm.
 #[derive(Default)]
 pub(super) struct RateLimit {
     /// When each subject has its whole burst again.
-    rested: HashMap<Option<[u64; 2]>, Moment>,
+    rested: HashMap<Subject, Moment>,
     next_cleanup: Moment,
 }
 
 impl RateLimit {
     /// Counts a request at `now`, unless it is one too many.
-    pub fn admits(&mut self, subject: Option<[u64; 2]>, now: Moment) -> bool {
+    pub fn admits(&mut self, subject: Subject, now: Moment) -> bool {
         if now >= self.next_cleanup {
             self.next_cleanup = now + BURST * INTERVAL;
             self.rested.retain(|_, rested| *rested > now);
@@ -51,10 +54,11 @@ mod tests {
             [
                 admitted(None, 1),
                 admitted(None, 2),
-                admitted(Some([1, 2]), 2),
+                admitted(Some(([1, 2], false)), 2),
+                admitted(Some(([1, 2], true)), 2),
                 admitted(None, 60)
             ],
-            [30, 2, 30, 30]
+            [30, 2, 30, 30, 30]
         );
     }
 }

@@ -71,13 +71,20 @@ impl SavedFile {
         write: impl FnOnce(&mut GzEncoder<&mut File>) -> io::Result<()>,
     ) -> io::Result<()> {
         fs::create_dir_all(folder)?;
-        files::replace_with(&folder.join(self.name), |file| {
-            file.set_permissions(Permissions::from_mode(0o600))?;
+        replace(&folder.join(self.name), |file| {
             let mut packed = GzEncoder::new(file, Compression::fast());
             write(&mut packed)?;
             packed.finish()?.flush()
         })
     }
+}
+
+/// Replaces a file by one that only its owner can read.
+pub fn replace(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
+    files::replace_with(path, |file| {
+        file.set_permissions(Permissions::from_mode(0o600))?;
+        write(file)
+    })
 }
 
 /// Returns the content of a packed file, of which there are at most so many bytes.

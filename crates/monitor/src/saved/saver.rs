@@ -43,7 +43,8 @@ pub struct StateSaver {
 impl StateSaver {
     /// Saves the state until it is dropped.
     pub async fn run(self) {
-        tokio::join!(self.save_verdicts(), self.save_counters(), self.save_jobs());
+        let jobs = jobs::keep(&self.exporter.live.jobs, &self.folder);
+        tokio::join!(self.save_verdicts(), self.save_counters(), jobs);
     }
 
     async fn save_verdicts(&self) {
@@ -97,22 +98,6 @@ impl StateSaver {
         }
     }
 
-    async fn save_jobs(&self) {
-        let board = &self.exporter.live.jobs;
-        let mut saved = (0, Instant::now());
-        loop {
-            sleep(VERDICTS_INTERVAL).await;
-            let (version, started) = (board.version(), Instant::now());
-            let is_due =
-                saved.0 != version || !board.is_empty() && saved.1.elapsed() >= COUNTERS_INTERVAL;
-            // If this fails, verdicts cannot be saved either, and that is logged.
-            if is_due && self.save(jobs::save).await.is_ok() {
-                saved = (version, started);
-            }
-            sleep(started.elapsed() * PAUSES[1]).await;
-        }
-    }
-
     /// Saves the last state when the monitor ends. A disk that hangs does not keep it from that.
     pub async fn save_last(&self) {
         if self.exporter.live.probers.is_ready() {
@@ -120,7 +105,7 @@ impl StateSaver {
             let counters = self.save(SavedCounters::save_complete);
             // A failure was logged before.
             let _ = timeout(DISK_TIMEOUT, async {
-                tokio::join!(verdicts, counters, self.save(jobs::save))
+                tokio::join!(verdicts, counters, self.save(jobs::save_last))
             })
             .await;
         }

@@ -1,11 +1,11 @@
 //! Reports a run of a job.
 
-use std::{process::ExitCode, time::Duration};
+use std::{iter::repeat_n, process::ExitCode, time::Duration};
 
 use futures_util::future::join_all;
 use heartprobe_agent::beats::{endpoint::MonitorEndpoint, socket::BeatSocket};
 use heartprobe_core::beat_sequence::BeatAnswer;
-use heartprobe_jobs::{Outcome, RunReport, job_identity};
+use heartprobe_jobs::{Outcome, RunReport, UNSAVED, job_identity};
 use heartprobe_sys::{clock, processes, program::stop_signal, random};
 use probe_common::{
     beat::BeatFate,
@@ -14,11 +14,14 @@ use probe_common::{
 };
 use tokio::{
     process::Command,
-    time::{Instant, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{BeatArgs, REPORT_ATTEMPTS};
 use crate::commands::wrapper::Wrapped;
+
+/// The first attempt is made of so many quick ones: a monitor answers only the attempt after it has saved the report.
+const QUICK_ATTEMPTS: u32 = 8;
 
 /// Runs the command, if there is one, and reports it. The command never waits for a monitor.
 pub(super) async fn report(
@@ -90,7 +93,7 @@ pub(super) async fn report(
 /// Sends a report until a monitor answers.
 async fn deliver(
     monitor: &mut MonitorEndpoint,
-    message: Message,
+    mut message: Message,
     key: Key,
     patience: Duration,
 ) -> Result<(), String> {
@@ -100,7 +103,10 @@ async fn deliver(
     );
     let name = &monitor.name;
     let mut error = format!("no ack from {name}: it is down, or has another key");
-    for _ in 0..REPORT_ATTEMPTS {
+    let waits = repeat_n(patience / QUICK_ATTEMPTS, QUICK_ATTEMPTS as usize)
+        .chain(repeat_n(patience, REPORT_ATTEMPTS as usize - 1));
+    let began = message.time;
+    for wait in waits {
         if let Err(cause) = socket.send(&message, address) {
             error = format!("cannot send to {name}: {cause}");
         }
@@ -109,23 +115,32 @@ async fn deliver(
                 let (answer, from) = socket.receive().await;
                 if monitor.is_at(from)
                     && (answer.epoch, answer.seq) == (message.epoch, message.seq)
-                    && let Some(answer) = BeatAnswer::of(&answer)
+                    && let Some(meaning) = BeatAnswer::of(&answer)
                 {
-                    return answer;
+                    return (meaning, answer);
                 }
             }
         };
-        match timeout(patience, answer).await {
-            Ok(BeatAnswer::Acked(_)) => return Ok(()),
-            Ok(BeatAnswer::Refused(BeatFate::Stranger)) => {
+        match timeout(wait, answer).await {
+            Ok((BeatAnswer::Acked(_), ack)) if ack.flags & UNSAVED != 0 => {
+                return Err(format!(
+                    "{name} has the report, but cannot save it and would forget it in a restart; check its disk"
+                ));
+            }
+            Ok((BeatAnswer::Acked(_), _)) => return Ok(()),
+            Ok((BeatAnswer::Refused(BeatFate::Stranger), _)) => {
                 return Err(format!(
                     "{name} does not know it; check jobs in its configuration, and if the host has another name there, use --host"
                 ));
             }
-            Ok(BeatAnswer::Refused(_)) => {
-                return Err(format!(
-                    "{name} has received much later runs; check this host's clock"
-                ));
+            Ok((BeatAnswer::Refused(_), refusal)) => {
+                error = format!("{name} has received much later runs; check this host's clock");
+                // After this host's clock was set back, only the monitor's time tells the report from a replay.
+                if message.time == began && refusal.time > began {
+                    message.time = refusal.time;
+                } else {
+                    sleep(wait).await;
+                }
             }
             Err(_) => {}
         }

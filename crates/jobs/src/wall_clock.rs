@@ -1,0 +1,31 @@
+//! Finds steps of the wall clock. Recorded times move with a step, so that every report keeps its age.
+
+/// A smaller step is ignored, ms.
+const LEAST_STEP: u64 = 1_000;
+
+/// A clock that shows an earlier time (2001) has not been set yet, as after a boot without a battery.
+pub(crate) const SET: u64 = 1_000_000_000_000;
+
+/// A reading of the wall clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WallClock {
+    /// The time.
+    pub now: u64,
+    /// When the machine booted, by this clock. Only a step changes it.
+    pub boot: i64,
+}
+
+impl WallClock {
+    /// Returns by how many ms the clock was stepped since it showed this boot time.
+    pub(crate) fn step_since(self, boot: i64) -> Option<i64> {
+        let step = self.boot.saturating_sub(boot);
+        // Recorded times do not fit before an unset clock, so they wait until it is set.
+        (step.unsigned_abs() >= LEAST_STEP && (step > 0 || self.now >= SET)).then_some(step)
+    }
+
+    /// Returns the boot time by the clock of an earlier boot, which has shown `latest`. That clock was ahead if `latest` is in the future.
+    pub(crate) fn boot_after(self, latest: u64) -> i64 {
+        self.boot
+            .saturating_add_unsigned(latest.saturating_sub(self.now))
+    }
+}
