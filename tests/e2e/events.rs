@@ -136,3 +136,20 @@ fn hanging_disk_affects_only_the_history() {
     let status = daemon.exit(after(0) + Duration::from_secs(5));
     assert_eq!(status.code(), Some(0), "{}", daemon.log());
 }
+
+#[test]
+fn maintenance_is_listed_only_on_request() {
+    require_root!();
+    let net = Net::new();
+    let daemon = Daemon::run(&net.monitor, &fleet(&[DEAD]));
+    daemon.until_state(DEAD, State::Dead);
+    let add = ["maintenance", "add", DEAD, "--for", "1h", "--reason", "fan"];
+    ask(&net, &add);
+    let has_window = |arguments: &[&str]| ask(&net, arguments).contains("maintenance begins");
+    let asked = || has_window(&["events", "--maintenance"]).then_some(());
+    assert!(poll(NOTED, asked).is_some(), "{}", daemon.log());
+    assert!(has_window(&["events", "--maintenance", "--csv"]));
+    for format in [&[][..], &["--csv"], &["--output", "json"]] {
+        assert!(!has_window(&[&["events"], format].concat()), "{format:?}");
+    }
+}

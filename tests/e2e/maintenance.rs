@@ -230,7 +230,7 @@ fn planned_maintenance_begins_by_itself_on_every_monitor() {
         assert!(poll(WITHIN, || (in_maintenance(HOST) == expected).then_some(())).is_some());
         assert!(!in_maintenance(ALIVE));
     }
-    let events = || printed(cluster.namespace(1), "events");
+    let events = || printed(cluster.namespace(1), "events --maintenance");
     let has_both = || {
         Some(events()).filter(|events| {
             events.contains("maintenance begins") && events.contains("maintenance has ended: again")

@@ -17,7 +17,7 @@ use super::{
 /// How often new events are asked for.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Show the state changes of targets and services, and maintenance
+/// Show the state changes of targets and services
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe events --since 2h --group web
@@ -44,6 +44,10 @@ pub struct EventsArgs {
     #[arg(long, value_name = "STATES")]
     state: Option<String>,
 
+    /// Also show the beginning and the end of maintenance. These rows have no group and no states
+    #[arg(long, conflicts_with = "state")]
+    maintenance: bool,
+
     /// Show at most this many: the newest [default: 100; with --csv all]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: Option<u16>,
@@ -66,7 +70,7 @@ impl EventsArgs {
         let path = |limit: Option<u16>, since: Option<&str>| {
             let filters = [
                 ("limit", limit.map(|limit| limit.to_string())),
-                ("maintenance", Some("true".to_owned())),
+                ("maintenance", self.maintenance.then(|| "true".to_owned())),
                 ("since", since.map(str::to_owned)),
                 ("until", self.until.clone()),
                 ("group", self.group.clone()),
