@@ -29,6 +29,7 @@ mod run;
 mod status;
 mod table;
 mod targets;
+mod too_old;
 mod top;
 mod version;
 mod wrapper;

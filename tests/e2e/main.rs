@@ -53,6 +53,7 @@ mod membership;
 mod mesh;
 mod names;
 mod notifications;
+mod old_monitor;
 mod operations;
 mod outages;
 mod page;

@@ -32,14 +32,14 @@ const SHELL: &str =
     "stty rows 24 cols 80; sh -c 'echo $$ > \"$PID\"; exec \"$HEARTPROBE\" top'; stty -a";
 
 /// A terminal in which `top` runs.
-struct Screen {
+pub struct Screen {
     process: Process,
     keys: File,
     folder: TempDir,
 }
 
 impl Screen {
-    fn open(net: &Net) -> Self {
+    pub fn open(net: &Net) -> Self {
         let folder = folder();
         let keys = folder.path().join("keys");
         mknodat(CWD, &keys, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();
@@ -72,7 +72,7 @@ impl Screen {
     }
 
     /// Waits until this word has been written. Between words the cursor is moved.
-    fn until(&self, word: &str) {
+    pub fn until(&self, word: &str) {
         let seen = poll(SLACK, || self.file("output").contains(word).then_some(()));
         assert!(seen.is_some(), "no {word:?} in {:?}", self.file("output"));
     }

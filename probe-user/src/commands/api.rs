@@ -22,6 +22,8 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tokio_rustls::rustls::{self, CertificateError};
 
+use super::too_old::TooOld;
+
 /// The monitor that is asked if nobody names another.
 pub const DEFAULT_URL: &str = "http://127.0.0.1:9862";
 
@@ -208,6 +210,9 @@ impl ApiClient {
                     "is it a monitor?"
                 }
             });
+            if let Some(too_old) = TooOld::recognise(url, status, detail) {
+                return Err(too_old.into());
+            }
             anyhow::bail!("{url} answered {status}: {detail}");
         }
         Ok(())
@@ -353,12 +358,18 @@ impl ApiArgs {
         Ok(answer.map_err(|error| refuse(&error)))
     }
 
-    /// Asks the monitor for CSV by a path with a query, and prints that. The exit code is 2 if it is incomplete.
-    ///
-    /// # Errors
-    /// If the answer cannot be printed.
-    pub fn print_csv(&self, path: &str) -> anyhow::Result<ExitCode> {
-        let printed = runtime()?.block_on(self.client()?.print_csv(path))?;
+    /// Asks the monitor for CSV by a path with a query, and prints that. If the monitor has only JSON, `convert` prints the rows.
+    /// The exit code is 2 if the answer is incomplete, or `convert` returns an inner error. Fails if the answer cannot be printed.
+    pub fn print_csv(
+        &self,
+        path: &str,
+        convert: impl AsyncFnOnce(&ApiClient) -> anyhow::Result<anyhow::Result<()>>,
+    ) -> anyhow::Result<ExitCode> {
+        let (client, runtime) = (self.client()?, runtime()?);
+        let printed = match runtime.block_on(client.print_csv(path))? {
+            Err(error) if TooOld::lacks(&error, "format") => runtime.block_on(convert(&client))?,
+            printed => printed,
+        };
         Ok(printed.map_or_else(|error| refuse(&error), |()| ExitCode::SUCCESS))
     }
 

@@ -5,12 +5,15 @@ use std::{fmt, process::ExitCode, time::Duration};
 use heartprobe_core::{parse::moment::with_local_offset, verdict::State};
 use heartprobe_state::history::PastEvent;
 use heartprobe_sys::{program::runtime, stdout};
-use heartprobe_web::api::events::EventPage;
+use heartprobe_web::api::{
+    csv::csv,
+    events::{CSV_HEAD, EventPage, csv_row},
+};
 use hyper::{Method, body::Bytes};
 use tokio::time::sleep;
 
 use super::{
-    api::{ApiArgs, query, read},
+    api::{ApiArgs, ApiClient, query, read},
     table::{Alignment, write_table},
 };
 
@@ -86,10 +89,39 @@ impl EventsArgs {
             return runtime()?.block_on(follow(&self.api, &first, &next));
         }
         if self.csv {
-            self.api.print_csv(&first)
+            let pages = path(self.limit.or(Some(1_000)), self.since.as_deref());
+            let convert =
+                async |api: &ApiClient| print_pages(api, &pages, self.limit.is_none()).await;
+            self.api.print_csv(&first, convert)
         } else {
             self.api.get(&first, list)
         }
+    }
+}
+
+/// Prints the first page, or all pages, as CSV. The inner error is the monitor's.
+async fn print_pages(
+    api: &ApiClient,
+    first: &str,
+    all: bool,
+) -> anyhow::Result<anyhow::Result<()>> {
+    let mut path = first.to_owned();
+    loop {
+        let page: EventPage = match api.get(&path).await {
+            Ok(page) => page,
+            Err(error) => return Ok(Err(error)),
+        };
+        if path == first {
+            if let Some(missing) = &page.missing {
+                tracing::warn!("{missing}");
+            }
+            stdout::print(csv(&[CSV_HEAD.map(str::to_owned)]))?;
+        }
+        stdout::print(csv(&page.events.iter().map(csv_row).collect::<Vec<_>>()))?;
+        if !all || page.next.is_none() {
+            return Ok(Ok(()));
+        }
+        path = format!("{first}&{}", query([("after", page.next)]));
     }
 }
 

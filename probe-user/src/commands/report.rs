@@ -6,11 +6,14 @@ use heartprobe_core::{
     calendar::{self, TimeZone},
     parse::moment::in_zone,
 };
-use heartprobe_sys::program::refuse;
-use heartprobe_web::api::report::{AvailabilityReport, FleetReport};
+use heartprobe_sys::{program::refuse, stdout};
+use heartprobe_web::api::{
+    csv::csv,
+    report::{AvailabilityReport, FleetReport},
+};
 
 use super::{
-    api::{ApiArgs, query},
+    api::{ApiArgs, ApiClient, query},
     table::{Alignment, write_table},
 };
 
@@ -103,13 +106,45 @@ impl ReportArgs {
         ];
         let path = format!("report?{}", query(filters));
         if self.csv {
-            self.api.print_csv(&path)
+            let convert =
+                async |api: &ApiClient| print_as_csv(api, &path, self.limit.is_none()).await;
+            self.api.print_csv(&path, convert)
         } else {
             self.api.get(&path, |report| {
                 (fmt::from_fn(|f| write(f, report)).to_string(), true)
             })
         }
     }
+}
+
+/// Prints the report of a monitor that has only JSON. The inner error is the monitor's.
+async fn print_as_csv(
+    api: &ApiClient,
+    path: &str,
+    all: bool,
+) -> anyhow::Result<anyhow::Result<()>> {
+    /// Such a monitor has no figures for the other columns.
+    const COLUMNS: usize = 9;
+    let limit = if all { "&limit=1000" } else { "" };
+    let report: FleetReport = match api.get(&format!("{path}{limit}")).await {
+        Ok(report) => report,
+        Err(error) => return Ok(Err(error)),
+    };
+    if let Some(missing) = &report.missing {
+        tracing::warn!("{missing}");
+    }
+    let count: usize = report.groups.iter().map(|group| group.targets).sum();
+    if all && report.targets.len() < count {
+        tracing::warn!(
+            "these are the {} of {count} targets that were down for longest: the monitor at {} is too old to list all",
+            report.targets.len(),
+            api.url
+        );
+    }
+    let known = |row: [String; 15]| std::array::from_fn(|column| row[column].clone());
+    let rows: Vec<[String; COLUMNS]> = report.csv_rows().map(known).collect();
+    stdout::print(csv(&rows))?;
+    Ok(Ok(()))
 }
 
 fn parse_objective(text: &str) -> Result<String, String> {
@@ -220,7 +255,9 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
         writeln!(f)?;
     }
     let mut rows = vec![head("group")];
-    rows.extend((report.groups.len() > 1).then(|| row(["all", "all"], &report.total)));
+    // Older monitors send no total.
+    let has_total = report.groups.len() > 1 && report.target_count > 0;
+    rows.extend(has_total.then(|| row(["all", "all"], &report.total)));
     rows.extend(
         report
             .groups

@@ -26,6 +26,9 @@ use crate::WebState;
 /// How many events are read at once for CSV: about those of one file.
 const CSV_PART: usize = 50_000;
 
+/// The names of the columns of [`csv_row`].
+pub const CSV_HEAD: [&str; 7] = ["time", "group", "target", "service", "from", "to", "cause"];
+
 /// Some of the events, newest first.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct EventPage {
@@ -137,19 +140,18 @@ async fn list_events(
         let after = next
             .map_err(|problem| io::Error::other(problem.1))?
             .filter(|_| query.limit.is_none());
-        let rows: Vec<_> = events.iter().map(row).collect();
+        let rows: Vec<_> = events.iter().map(csv_row).collect();
         Ok(Some((
             csv::csv(&rows),
             after.map(|_| (shared, PastQuery { after, ..query })),
         )))
     });
-    let head = csv::csv(&[
-        ["time", "group", "target", "service", "from", "to", "cause"].map(str::to_owned),
-    ]);
+    let head = csv::csv(&[CSV_HEAD.map(str::to_owned)]);
     csv::stream(stream::iter([Ok(head)]).chain(parts), missing.as_deref())
 }
 
-fn row(event: &PastEvent) -> [String; 7] {
+/// Returns the cells of an event.
+pub fn csv_row(event: &PastEvent) -> [String; 7] {
     let name = |state: Option<State>| state.map_or("", State::name).to_owned();
     [
         humantime::format_rfc3339_millis(event.happened()).to_string(),

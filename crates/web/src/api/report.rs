@@ -2,6 +2,7 @@
 
 mod costs;
 mod query;
+mod rows;
 mod sums;
 mod types;
 
@@ -91,67 +92,8 @@ async fn get_report(
     }
 }
 
-fn as_csv(report: FleetReport) -> Response {
-    let head = [
-        "group",
-        "target",
-        "availability",
-        "outages",
-        "down_seconds",
-        "mean_outage_seconds",
-        "longest_outage_seconds",
-        "up_seconds",
-        "unknown_seconds",
-        "maintenance_seconds",
-        "unobserved_seconds",
-        "observed",
-        "budget_left",
-        "zone",
-        "cause",
-    ];
-    let optional = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
-    let row = move |[group, target, zone]: [&str; 3], of: AvailabilityReport| {
-        [
-            group.to_owned(),
-            target.to_owned(),
-            optional(of.availability),
-            of.outages.to_string(),
-            of.down_seconds.to_string(),
-            optional(of.mean_outage_seconds),
-            of.longest_outage_seconds.to_string(),
-            of.up_seconds.to_string(),
-            of.unknown_seconds.to_string(),
-            of.maintenance_seconds.to_string(),
-            of.unobserved_seconds.to_string(),
-            optional(of.observed),
-            optional(of.budget_left),
-            zone.to_owned(),
-            of.cause.unwrap_or_default(),
-        ]
-    };
-    let rows = std::iter::once(head.map(str::to_owned))
-        .chain(
-            report
-                .zones
-                .into_iter()
-                .map(move |one| row(["", "", &one.zone], one.availability)),
-        )
-        .chain(
-            report
-                .groups
-                .into_iter()
-                .map(move |one| row([&one.group, "", ""], one.availability)),
-        )
-        .chain(
-            report
-                .targets
-                .into_iter()
-                .map(move |one| row([&one.id.group, &one.id.target, ""], one.availability)),
-        );
-    csv::stream(
-        stream::iter(rows)
-            .chunks(CSV_PART)
-            .map(|rows| Ok(csv::csv(&rows))),
-        report.missing.as_deref(),
-    )
+fn as_csv(mut report: FleetReport) -> Response {
+    let missing = report.missing.take();
+    let parts = stream::iter(report.csv_rows()).chunks(CSV_PART);
+    csv::stream(parts.map(|rows| Ok(csv::csv(&rows))), missing.as_deref())
 }

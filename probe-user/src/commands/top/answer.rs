@@ -14,7 +14,10 @@ use tokio::{
     time::sleep,
 };
 
-use crate::commands::api::{ApiClient, LastAnswer, query};
+use crate::commands::{
+    api::{ApiClient, LastAnswer, query},
+    too_old::TooOld,
+};
 
 /// Time between an answer and the next question. A slow monitor gets more: as long as it needed.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -120,7 +123,16 @@ async fn ask(
 ) -> anyhow::Result<TopAnswer> {
     let at = SystemTime::now();
     let opened = wanted.opened.as_ref();
-    let (targets, filters) = (targets(wanted), event_filters(wanted));
+    let filters = event_filters(wanted);
+    let targets = async {
+        match api.get(&targets(wanted, TROUBLE)).await {
+            Err(error) if TooOld::lacks(&error, "lossy") => {
+                api.get(&targets(wanted, TROUBLE.trim_end_matches(",lossy")))
+                    .await
+            }
+            page => page,
+        }
+    };
     let opened = async {
         let Some(id) = opened else { return Ok(None) };
         let [group, target] =
@@ -131,7 +143,7 @@ async fn ask(
     let (summary, states, targets, opened, events) = tokio::try_join!(
         api.get_again("summary", &mut last.summary),
         api.get_again("states", &mut last.states),
-        api.get(&targets),
+        targets,
         opened,
         last.events.read(api, filters)
     )?;
@@ -147,7 +159,7 @@ async fn ask(
 }
 
 /// Returns where the list of targets is.
-fn targets(wanted: &TopQuery) -> String {
+fn targets(wanted: &TopQuery, trouble: &str) -> String {
     // Who searches for a host wants to see it in any state.
     let in_trouble = !wanted.all && wanted.text.is_empty();
     let text = Some(&wanted.text).filter(|text| !text.is_empty());
@@ -160,7 +172,7 @@ fn targets(wanted: &TopQuery) -> String {
         ("limit", Some(LISTED.to_string())),
         ("group", wanted.group.clone()),
         ("text", text.cloned()),
-        ("state", in_trouble.then(|| TROUBLE.to_owned())),
+        ("state", in_trouble.then(|| trouble.to_owned())),
         ("order", order.map(str::to_owned)),
     ]);
     format!("targets?{filters}")
