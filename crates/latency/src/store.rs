@@ -6,7 +6,7 @@ use std::{collections::HashMap, fs, io, path::PathBuf};
 
 use crate::{
     Summary, TIERS, Tier,
-    segment::{self, Segment},
+    segment::{self, Segment, SegmentName},
 };
 
 /// The writer of a folder.
@@ -34,13 +34,13 @@ impl Store {
     /// If the disk fails. That minute is lost, and the next call continues.
     pub fn append(&mut self, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
         let last = match self.last {
-            None => self.last_on_disk()?,
+            None => self.last_on_disk(time)?,
             last => last,
         };
         let is_new_quarter = last.is_none_or(|last| TIERS[1].floor(last) != TIERS[1].floor(time));
         // First, so that a full disk can recover.
         if is_new_quarter || self.last.is_none() {
-            self.prune()?;
+            self.prune(time)?;
         }
         for &[finer, tier] in TIERS.array_windows() {
             if let Some(ended) = last
@@ -55,16 +55,18 @@ impl Store {
         Ok(())
     }
 
-    fn last_on_disk(&self) -> io::Result<Option<u64>> {
+    /// Returns the last minute that was written until `time`. Later ones come from a clock that was ahead.
+    fn last_on_disk(&self, time: u64) -> io::Result<Option<u64>> {
         let tier = TIERS[0];
         let names = segment::list(&self.folder, tier)?;
         let mut written = names
             .iter()
             .rev()
+            .filter(|name| name.first <= time)
             .filter_map(|name| Some(name.open(tier, false)?.written()));
         Ok(written
             .find(|times| !times.is_empty())
-            .map(|times| times.end - tier.step))
+            .map(|times| time.min(times.end - tier.step)))
     }
 
     /// Returns the step of a tier at `time`, from the steps of the finer one.
@@ -110,30 +112,34 @@ impl Store {
             .map(drop)
     }
 
-    /// Removes the oldest segments. Age is measured in recorded steps, so a wrong clock removes nothing.
-    fn prune(&self) -> io::Result<()> {
+    /// Removes the oldest segments. Age is measured in recorded steps, so a wrong clock removes nothing. Segments after `now` have an
+    /// allowance of their own: if the clock was ahead for days, they must not displace the present.
+    fn prune(&self, now: u64) -> io::Result<()> {
         let mut tiers = Vec::new();
         for tier in TIERS {
-            let (mut kept, mut seconds) = (Vec::new(), 0);
+            let (mut kept, mut seconds) = (Vec::new(), [0; 2]);
             for name in segment::list(&self.folder, tier)?.into_iter().rev() {
-                if seconds >= tier.days * 86_400 {
+                let seconds = &mut seconds[usize::from(name.first > now)];
+                if *seconds >= tier.days * 86_400 {
                     fs::remove_file(&name.path)?;
                     continue;
                 }
                 let written = name.open(tier, false).map(|segment| segment.written());
-                seconds += written.map_or(0, |times| times.end - times.start);
-                kept.push((fs::metadata(&name.path)?.len(), name.path));
+                *seconds += written.map_or(0, |times| times.end - times.start);
+                kept.push((fs::metadata(&name.path)?.len(), name));
             }
+            kept.sort_by_key(|(_, name)| name.first.abs_diff(now));
             tiers.push(kept);
         }
-        let size = |files: &Vec<(u64, PathBuf)>| files.iter().map(|(bytes, _)| bytes).sum::<u64>();
+        let size =
+            |files: &Vec<(u64, SegmentName)>| files.iter().map(|(bytes, _)| bytes).sum::<u64>();
         while tiers.iter().map(size).sum::<u64>() > self.most_bytes
-            && let Some((_, oldest)) = tiers
+            && let Some((_, farthest)) = tiers
                 .iter_mut()
                 .max_by_key(|files| size(files))
                 .and_then(Vec::pop)
         {
-            fs::remove_file(oldest)?;
+            fs::remove_file(farthest.path)?;
         }
         Ok(())
     }

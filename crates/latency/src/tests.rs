@@ -236,6 +236,41 @@ fn old_minutes_go_but_not_because_the_clock_jumps() {
     assert_eq!(points(folder.path(), 1, 1).len(), 3 * 96);
 }
 
+/// A year, in minutes.
+const AHEAD: u64 = 365 * 1_440;
+
+#[test]
+fn days_under_a_clock_that_was_ahead_do_not_displace_the_present() {
+    // The first has room for all minutes, the second for a quarter of a day.
+    for most_bytes in [u64::MAX, 40_000] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut store = Store::new(folder.path().into(), most_bytes);
+        let minutes = (AHEAD..AHEAD + 2_900).chain(0..40);
+        record(&mut store, minutes, |_| vec![(1, steady(10, 0.0))]);
+        assert_eq!(points(folder.path(), 1, 0).len(), 40, "{most_bytes}");
+    }
+}
+
+#[test]
+fn restart_completes_its_steps_although_the_clock_was_once_ahead() {
+    let folder = tempfile::tempdir().unwrap();
+    for run in [AHEAD..AHEAD + 2, 0..10, 20..40] {
+        let mut store = Store::new(folder.path().into(), u64::MAX);
+        record(&mut store, run, |_| vec![(1, steady(10, 0.0))]);
+    }
+    assert_eq!(points(folder.path(), 1, 1).len(), 3);
+}
+
+#[test]
+fn minutes_that_the_clock_repeats_show_the_later_pass() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = Store::new(folder.path().into(), u64::MAX);
+    record(&mut store, 0..60, |_| vec![(1, steady(10, 0.0))]);
+    record(&mut store, 30..75, |_| vec![(1, steady(20, 0.0))]);
+    let medians: Vec<_> = points(folder.path(), 1, 1).iter().map(median).collect();
+    assert_eq!(medians, [10, 10, 20, 20, 20]);
+}
+
 #[test]
 fn size_is_bounded() {
     let records: u64 = TIERS
