@@ -42,6 +42,19 @@ impl Availability {
             .then(|| observed as f64 / (observed + self.unobserved) as f64)
     }
 
+    /// Returns the sum of so many targets like this one.
+    pub const fn times(self, count: u64) -> Self {
+        Self {
+            up: self.up * count,
+            down: self.down * count,
+            maintenance: self.maintenance * count,
+            unknown: self.unknown * count,
+            unobserved: self.unobserved * count,
+            outages: self.outages * count,
+            ..self
+        }
+    }
+
     /// Returns the mean length of an outage; `None` if there was none.
     pub const fn mean_outage(&self) -> Option<u64> {
         self.down.checked_div(self.outages)

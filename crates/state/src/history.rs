@@ -2,7 +2,9 @@
 //! hangs, changes are lost, and nothing waits for it.
 
 mod availability;
+mod cohorts;
 mod files;
+mod names;
 pub mod record;
 mod roster;
 
@@ -20,6 +22,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use arc_swap::ArcSwap;
 use heartprobe_core::{
     cause::Cause,
     fleet::{Fleet, ServiceId},
@@ -37,13 +40,16 @@ use tokio::{
 };
 
 pub use self::{
-    availability::{FleetHistory, TargetPeriod},
+    availability::FleetHistory,
+    cohorts::{Cohort, Labels, TargetPeriod},
+    names::TargetNumbers,
     record::PastEvent,
     roster::keep_roster,
 };
 use self::{
     files::{HistoryFile, HistoryWriter, files},
     record::Record,
+    roster::Membership,
 };
 use crate::{
     events::{Event, Subject},
@@ -79,6 +85,13 @@ pub struct HistoryFolder {
     pub path: PathBuf,
     /// How many bytes its files may have.
     pub most: u64,
+}
+
+/// What the writers of the history share with its readers.
+#[derive(Debug, Default)]
+pub struct HistoryBoard {
+    /// Of the last fleet in the roster.
+    membership: ArcSwap<Membership>,
 }
 
 /// The thread that records changes.

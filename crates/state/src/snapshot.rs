@@ -27,6 +27,7 @@ use crate::{
     events::Events,
     flapping::Flapping,
     histograms::RttHistograms,
+    history::HistoryBoard,
     incidents::IncidentBoard,
     jobs::JobBoard,
     latency::LatencyBoard,
@@ -70,6 +71,8 @@ pub struct Live {
     pub jobs: Arc<JobBoard>,
     /// The mesh, if there is one.
     pub mesh: MeshBoard,
+    /// What the writers of the event history share with its readers.
+    pub history: HistoryBoard,
     /// The history of delay and loss.
     pub latency: LatencyBoard,
     /// The monitor's ports, set when its sockets are open.
@@ -183,6 +186,7 @@ impl Live {
             incidents: Arc::default(),
             jobs: Arc::default(),
             mesh: MeshBoard::default(),
+            history: HistoryBoard::default(),
             latency: LatencyBoard::default(),
             ports: OnceLock::new(),
             probers: ProberHealth::default(),

@@ -117,9 +117,10 @@ async fn read_history<T: Send + 'static>(
         Ok(read) => read
             .flatten()
             .map_err(|error| unavailable(format!("cannot read the history: {error}"))),
-        Err(_) => Err(unavailable(
-            "the disk with the history does not answer".to_owned(),
-        )),
+        Err(_) => Err(unavailable(format!(
+            "reading the history takes more than {} s: ask for a shorter period, or check the monitor's disk and CPU load",
+            DISK_TIMEOUT.as_secs()
+        ))),
     }
 }
 

@@ -5,11 +5,11 @@ use std::{
     io,
     ops::Range,
     path::Path,
+    sync::Arc,
 };
 
 use heartprobe_core::{
     availability::{Availability, StateChange, StateTimeline},
-    fleet::{Target, TargetId},
     time_set::{TimeSet, overlap},
     verdict::State,
 };
@@ -17,9 +17,11 @@ use probe_common::index::TargetIndex;
 
 use super::{
     NOTE_INTERVAL,
+    cohorts::{Cohort, Listings, TargetPeriod},
     files::files,
+    names::TargetNumbers,
     record::{PastEvent, Record},
-    roster::{self, Book, Present, Span},
+    roster::{self, Book, Membership, Present, Span},
     visit,
 };
 use crate::snapshot::Snapshot;
@@ -27,44 +29,25 @@ use crate::snapshot::Snapshot;
 /// How long before an incident the outage of one of its hosts counts for it, ms: the host was critical then.
 const LEAD: u64 = 60_000;
 
-/// A target in a period in which it had the same labels.
-#[derive(Debug)]
-pub struct TargetPeriod<'a> {
-    /// The same for all periods of a target; they count from 0.
-    pub number: usize,
-    /// Its group and name.
-    pub id: TargetId,
-    /// Its labels then.
-    pub labels: &'a BTreeMap<String, String>,
-    /// The target, if the period lasts until now.
-    pub current: Option<(TargetIndex, &'a Target)>,
-    /// What became of the period. [`FleetHistory::cause`] explains its cause.
-    pub availability: Availability,
-}
-
-#[derive(Debug, Default)]
-struct Course {
-    timeline: StateTimeline,
-    maintenance: Vec<Range<u64>>,
-    /// The end of its last span of membership.
-    member_until: u64,
-}
-
 /// The course of each target that the monitor has had in a window of time.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct FleetHistory {
     window: Range<u64>,
+    now: u64,
     /// In order; the first one is the time before the history.
     gaps: Vec<Range<u64>>,
     observed: TimeSet,
-    courses: Vec<Course>,
-    /// By group and name.
-    numbers: HashMap<Box<str>, HashMap<Box<str>, usize>>,
+    numbers: TargetNumbers,
+    /// Of the targets with events, by their numbers.
+    timelines: HashMap<u32, StateTimeline>,
     causes: Vec<Box<str>>,
     cause_numbers: HashMap<Box<str>, u32>,
-    members: Vec<Span>,
-    /// Before this time only events tell which targets there were.
-    roster_begun: u64,
+    /// For each cause, when the dead parent that it names was in maintenance.
+    planned: Vec<TimeSet>,
+    /// The spans of membership that have ended, and all maintenance.
+    listings: Listings,
+    /// Before its beginning, only events tell which targets there were.
+    members: Arc<Membership>,
 }
 
 /// Returns the dead parent that the cause of an `unknown` verdict names. Events have their causes only as text.
@@ -97,10 +80,19 @@ impl FleetHistory {
     ) -> io::Result<Self> {
         let mut history = Self {
             window,
-            ..Self::default()
+            now,
+            gaps: Vec::new(),
+            observed: TimeSet::default(),
+            numbers: TargetNumbers::new(snapshot.fleet.clone()),
+            timelines: HashMap::new(),
+            causes: Vec::new(),
+            cause_numbers: HashMap::new(),
+            planned: Vec::new(),
+            listings: Listings::default(),
+            members: snapshot.live.history.membership.load_full(),
         };
         history.read_events(folder, began, now)?;
-        let complete = history.read_roster(&roster::folder(folder), snapshot, now)?;
+        let complete = history.read_roster(&roster::folder(folder), snapshot)?;
         let gaps: TimeSet = history
             .gaps
             .iter()
@@ -169,8 +161,8 @@ impl FleetHistory {
         } else {
             event.from
         };
-        let number = self.number(&event.group, &event.target);
-        self.courses[number].timeline.change(
+        let number = self.numbers.of_event(&event.group, &event.target);
+        self.timelines.entry(number).or_default().change(
             StateChange {
                 at: event.time,
                 from,
@@ -181,110 +173,86 @@ impl FleetHistory {
         );
     }
 
-    fn number(&mut self, group: &str, target: &str) -> usize {
-        if let Some(&number) = self.numbers.get(group).and_then(|group| group.get(target)) {
-            return number;
-        }
-        self.numbers
-            .entry(group.into())
-            .or_default()
-            .insert(target.into(), self.courses.len());
-        self.courses.push(Course::default());
-        self.courses.len() - 1
-    }
-
     /// Returns from when on the roster is complete.
-    fn read_roster(&mut self, folder: &Path, snapshot: &Snapshot<'_>, now: u64) -> io::Result<u64> {
-        let mut books = Vec::new();
+    fn read_roster(&mut self, folder: &Path, snapshot: &Snapshot<'_>) -> io::Result<u64> {
         // The books first: a span that ends meanwhile is then read twice, and not missed.
-        for present in Present::of(&snapshot.fleet, &snapshot.maintenance) {
-            books.push(present.update(present.read(folder)?, now));
+        let [members, maintenance] = Present::of(&snapshot.fleet, &snapshot.maintenance);
+        let mut latest = Vec::new();
+        if !self.members.is_of(&snapshot.fleet) {
+            let members = members.update(members.read(folder)?, self.now);
+            (self.members, latest) = (Arc::new(members.membership), members.ended);
         }
-        self.roster_begun = books[0].0.begun;
+        let maintenance = maintenance.update(maintenance.read(folder)?, self.now);
+        latest.extend(maintenance.ended.into_iter().chain(maintenance.open.spans));
         let (ended, complete) = roster::read_journal(folder, self.window.start)?;
-        let latest = books
-            .into_iter()
-            .flat_map(|(open, ended, _)| ended.into_iter().chain(open.spans));
         for span in ended.into_iter().chain(latest) {
-            for name in span.targets.lines() {
-                let number = self.number(&span.group, name);
-                let course = &mut self.courses[number];
-                match span.book {
-                    Book::Maintenance => course.maintenance.push(span.since..span.until),
-                    Book::Members => course.member_until = span.until,
-                }
-            }
-            if span.book == Book::Members {
-                self.members.push(span);
-            }
+            self.listings.add(span, &mut self.numbers);
         }
         self.add_removed_before_roster();
-        self.add_maintenance_of_parents(now);
+        let of_parent = |cause: &str| {
+            let parents = dead_parent(cause)
+                .into_iter()
+                .flat_map(|name| self.numbers.named(name));
+            let spans = parents.flat_map(|parent| self.listings.of(parent, Book::Maintenance));
+            spans.map(|span| span.since..span.until).collect()
+        };
+        self.planned = self.causes.iter().map(|cause| of_parent(cause)).collect();
         Ok(complete)
+    }
+
+    /// Returns until when the roster lists a target; `None`: it never does.
+    fn member_until(&self, number: u32) -> Option<u64> {
+        let current = self.numbers.fleet().target(TargetIndex(number));
+        let last = || Some(self.listings.of(number, Book::Members).next()?.until);
+        current.map(|_| u64::MAX).or_else(last)
     }
 
     /// Adds the targets that only events know of.
     fn add_removed_before_roster(&mut self) {
-        let known = self.numbers.iter().flat_map(|(group, targets)| {
-            targets
-                .iter()
-                .map(move |(target, &number)| (group, target, number))
-        });
-        let mut removed: Vec<_> = known
-            .filter(|&(.., number)| self.courses[number].member_until == 0)
-            .collect();
-        removed.sort_unstable();
-        self.members
-            .extend(removed.into_iter().map(|(group, target, number)| {
-                let timeline = &self.courses[number].timeline;
-                // Without an event of its removal, it left while the monitor was stopped.
-                let stopped = || {
-                    self.gaps
-                        .iter()
-                        .map(|gap| gap.start)
-                        .find(|&start| start >= timeline.last_change())
-                };
-                let until = timeline
-                    .removed()
-                    .or_else(stopped)
-                    .unwrap_or(u64::MAX)
-                    .min(self.roster_begun);
-                Span {
-                    book: Book::Members,
-                    since: 0,
-                    until,
-                    group: group.to_string(),
-                    labels: BTreeMap::new(),
-                    targets: target.to_string(),
-                }
-            }));
+        for (&number, timeline) in &self.timelines {
+            if self.member_until(number).is_some() {
+                continue;
+            }
+            // Without an event of its removal, it left while the monitor was stopped.
+            let mut stops = self.gaps.iter().map(|gap| gap.start);
+            let stopped = || stops.find(|&start| start >= timeline.last_change());
+            let until = timeline.removed().or_else(stopped).unwrap_or(u64::MAX);
+            let id = self.numbers.id(number);
+            let span = Span {
+                book: Book::Members,
+                since: 0,
+                until: until.min(self.members.begun),
+                group: id.group.to_string(),
+                labels: BTreeMap::new(),
+                targets: id.target.to_string(),
+            };
+            self.listings.add(span, &mut self.numbers);
+        }
     }
 
-    /// A target that is cut off by a parent in maintenance is in maintenance, too.
-    fn add_maintenance_of_parents(&mut self, now: u64) {
-        let of_parent = |cause: &str| -> TimeSet {
-            let parents = dead_parent(cause).into_iter().flat_map(|parent| {
-                self.numbers
-                    .values()
-                    .filter_map(move |group| group.get(parent))
-            });
-            parents
-                .flat_map(|&parent| self.courses[parent].maintenance.iter().cloned())
-                .collect()
-        };
-        let by_cause: Vec<_> = self.causes.iter().map(|cause| of_parent(cause)).collect();
-        if by_cause.iter().all(|time| *time == TimeSet::default()) {
-            return;
-        }
-        for course in &mut self.courses {
-            let mut timeline = course.timeline.clone();
-            timeline.end(State::Up, now, &self.gaps);
-            course.maintenance.extend(
-                timeline
-                    .outages()
-                    .flat_map(|(time, cause)| by_cause[cause as usize].within(time)),
-            );
-        }
+    /// Returns the whole course of a target whose state is now `state`, and when it was in maintenance. A target that is cut off by a
+    /// parent in maintenance is in maintenance, too.
+    fn course(&self, number: u32, state: State) -> (StateTimeline, TimeSet) {
+        let mut timeline = self.timelines.get(&number).cloned().unwrap_or_default();
+        timeline.end(state, self.now, &self.gaps);
+        let own = self.listings.of(number, Book::Maintenance);
+        let outages = timeline.outages();
+        let planned = outages.flat_map(|(time, cause)| self.planned[cause as usize].within(time));
+        let maintenance = own
+            .map(|span| span.since..span.until)
+            .chain(planned)
+            .collect();
+        (timeline, maintenance)
+    }
+
+    /// Returns the numbers by which it knows targets.
+    pub const fn numbers(&self) -> &TargetNumbers {
+        &self.numbers
+    }
+
+    /// The same, and drops the rest.
+    pub fn into_numbers(self) -> TargetNumbers {
+        self.numbers
     }
 
     /// Returns the parts of the window that have a record.
@@ -298,95 +266,67 @@ impl FleetHistory {
     }
 
     /// Returns for how long a target was down in the period of an incident.
-    pub fn downtime(&self, id: &TargetId, period: &Range<u64>, now: u64) -> u64 {
-        let Some(&number) = self
-            .numbers
-            .get(&*id.group)
-            .and_then(|group| group.get(&*id.target))
-        else {
-            return 0;
-        };
-        let Course {
-            timeline,
-            maintenance,
-            member_until,
-        } = &self.courses[number];
-        let mut timeline = timeline.clone();
-        timeline.end(State::Up, now, &self.gaps);
+    pub fn downtime(&self, number: u32, period: &Range<u64>) -> u64 {
+        let (timeline, maintenance) = self.course(number, State::Up);
         let outages: TimeSet = timeline.outages().map(|(time, _)| time).collect();
         let first = outages
-            .within(0..now)
+            .within(0..self.now)
             .find(|outage| outage.end > period.start)
             .filter(|outage| outage.start < period.end);
-        let end = if *member_until == 0 {
-            period.end
-        } else {
-            period.end.min(*member_until)
-        };
-        let period = overlap(
-            &(first.map_or(period.start, |outage| {
-                outage.start.max(period.start.saturating_sub(LEAD))
-            })..end),
-            &self.window,
-        );
-        timeline
-            .count(
-                &period,
-                &self.observed,
-                &maintenance.iter().cloned().collect(),
-                self.roster_begun,
-            )
-            .down
+        let start = first.map_or(period.start, |outage| {
+            outage.start.max(period.start.saturating_sub(LEAD))
+        });
+        let end = period.end.min(self.member_until(number).unwrap_or(0));
+        let period = overlap(&(start..end), &self.window);
+        let counted = timeline.count(&period, &self.observed, &maintenance, self.members.begun);
+        counted.down
     }
 
-    /// Calls `visit` for each period of each target in the window.
-    pub fn visit<'a>(
-        &'a self,
-        snapshot: &'a Snapshot<'_>,
-        now: u64,
-        mut visit: impl FnMut(TargetPeriod<'a>),
-    ) {
-        let mut counted_until = vec![0; self.courses.len()];
-        for span in &self.members {
-            let group = (*span.group).into();
-            for name in span.targets.lines() {
-                let number = self.numbers[&*span.group][name];
-                let period = overlap(
-                    &(span.since.max(counted_until[number])..span.until),
-                    &self.window,
-                );
-                if period.is_empty() {
-                    continue;
-                }
-                counted_until[number] = period.end;
-                let id = TargetId {
-                    group: std::sync::Arc::clone(&group),
-                    target: name.into(),
-                };
-                let index = snapshot.fleet.find(&id).filter(|_| span.until == u64::MAX);
-                let course = &self.courses[number];
-                let mut timeline = course.timeline.clone();
-                timeline.end(
-                    index.map_or(State::Up, |index| snapshot.verdict(index).state()),
-                    now,
-                    &self.gaps,
-                );
-                let maintenance = course.maintenance.iter().cloned().collect();
-                let availability =
-                    timeline.count(&period, &self.observed, &maintenance, self.roster_begun);
-                if availability != Availability::default() {
-                    let current =
-                        index.and_then(|index| Some((index, snapshot.fleet.target(index)?)));
-                    visit(TargetPeriod {
-                        number,
-                        id,
-                        labels: &span.labels,
-                        current,
-                        availability,
-                    });
-                }
-            }
+    /// Returns all targets that count in the window. The `snapshot` is the one with which the history was read.
+    pub fn cohorts<'a>(&'a self, snapshot: &Snapshot<'_>) -> impl Iterator<Item = Cohort<'a>> {
+        let mut has_events = vec![false; self.numbers.len()];
+        let mut eventful: Vec<_> = self.timelines.keys().copied().collect();
+        eventful.sort_unstable();
+        for &number in &eventful {
+            has_events[number as usize] = true;
         }
+        let quiet = self
+            .listings
+            .quiet_cohorts(&has_events, &self.members, snapshot);
+        let state = |number| {
+            let index = TargetIndex(number);
+            let target = snapshot.fleet.target(index);
+            target.map_or(State::Up, |_| snapshot.verdict(index).state())
+        };
+        let eventful = eventful
+            .into_iter()
+            .map(move |number| (state(number), vec![number]));
+        eventful.chain(quiet).filter_map(|(state, targets)| {
+            let periods = self.periods(targets[0], state);
+            (!periods.is_empty()).then_some(Cohort { targets, periods })
+        })
+    }
+
+    fn periods(&self, number: u32, state: State) -> Vec<TargetPeriod<'_>> {
+        let (timeline, maintenance) = self.course(number, state);
+        let mut counted_until = 0;
+        let periods = self
+            .listings
+            .periods(number, self.numbers.fleet(), &self.members);
+        let periods = periods.into_iter().filter_map(|(time, labels)| {
+            let time = overlap(&(time.start.max(counted_until)..time.end), &self.window);
+            if time.is_empty() {
+                return None;
+            }
+            counted_until = time.end;
+            let availability =
+                timeline.count(&time, &self.observed, &maintenance, self.members.begun);
+            (availability != Availability::default()).then_some(TargetPeriod {
+                labels,
+                availability,
+            })
+        });
+        periods.collect()
     }
 }
 

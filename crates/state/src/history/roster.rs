@@ -4,18 +4,19 @@
 //! Each of the two [`Book`]s has a file with its open spans, which is replaced. Spans that end are appended to a journal of two files.
 
 use std::{
-    collections::{BTreeMap, HashSet},
+    collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
     fs::{self, File},
     io::{self, Read as _, Write as _},
+    ops::Range,
     os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
 use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
-use heartprobe_core::fleet::{Fleet, TargetId, label_texts};
+use heartprobe_core::fleet::{Fleet, Target, label_texts};
 use heartprobe_sys::{
     clock,
     files::{remove_unfinished, replace, set_aside},
@@ -27,6 +28,7 @@ use tokio::time::sleep;
 
 use super::{
     HistoryFolder, millis,
+    names::Finder,
     record::{frame, unframe},
 };
 use crate::{maintenance::TargetsInMaintenance, snapshot::Live};
@@ -73,6 +75,64 @@ pub(super) struct OpenSpans {
     /// When the book was begun.
     pub begun: u64,
     pub spans: Vec<Span>,
+}
+
+/// Since when the targets of a fleet have had their labels. It stays in memory, so that a report need not read all their names.
+#[derive(Debug, Default)]
+pub struct Membership {
+    fleet: Weak<Fleet>,
+    /// When the book was begun.
+    pub(super) begun: u64,
+    /// Runs of targets with the same time, each with the number of its first target.
+    runs: Vec<(u32, u64)>,
+}
+
+impl Membership {
+    pub(super) fn is_of(&self, fleet: &Arc<Fleet>) -> bool {
+        std::ptr::eq(self.fleet.as_ptr(), Arc::as_ptr(fleet))
+    }
+
+    pub(super) fn since(&self, target: TargetIndex) -> u64 {
+        let begun = self.runs.partition_point(|&(first, _)| first <= target.0);
+        self.runs[..begun].last().map_or(0, |&(_, since)| since)
+    }
+
+    /// Returns the time and the numbers of each run. The last run continues until `end`.
+    pub(super) fn runs(&self, end: u32) -> impl Iterator<Item = (u64, Range<u32>)> {
+        let ends = self
+            .runs
+            .iter()
+            .skip(1)
+            .map(|&(first, _)| first)
+            .chain([end]);
+        let runs = self.runs.iter().zip(ends);
+        runs.map(|(&(first, since), end)| (since, first..end))
+    }
+
+    fn new(fleet: &Arc<Fleet>, begun: u64, times: &[Option<u64>]) -> Self {
+        let mut runs = vec![(0, 0)];
+        for (number, time) in (0..).zip(times) {
+            if let Some(time) = *time
+                && time != runs[runs.len() - 1].1
+            {
+                runs.push((number, time));
+            }
+        }
+        Self {
+            fleet: Arc::downgrade(fleet),
+            begun,
+            runs,
+        }
+    }
+}
+
+/// A book that was brought up to date.
+pub(super) struct Update {
+    pub open: OpenSpans,
+    pub ended: Vec<Span>,
+    /// Since when each target is in the book.
+    pub membership: Membership,
+    has_changed: bool,
 }
 
 /// What a book should say now.
@@ -138,8 +198,8 @@ impl Present {
             .unwrap_or_default()
     }
 
-    /// Brings a book up to date at `now`. Returns it, the spans that have ended, and whether anything has changed.
-    pub fn update(&self, open: Option<OpenSpans>, now: u64) -> (OpenSpans, Vec<Span>, bool) {
+    /// Brings a book up to date at `now`.
+    pub fn update(&self, open: Option<OpenSpans>, now: u64) -> Update {
         let since = if open.is_none() && self.maintenance.is_none() {
             0
         } else {
@@ -150,23 +210,19 @@ impl Present {
             begun: now,
             spans: Vec::new(),
         });
-        let (mut is_known, mut ended) = (vec![false; self.fleet.targets.len()], Vec::new());
+        let (mut times, mut ended) = (vec![None; self.fleet.targets.len()], Vec::new());
+        let mut finder = Finder::new(self.fleet.clone());
         for span in &mut open.spans {
-            let (group, mut same_labels, mut left): (Arc<str>, _, _) =
-                ((*span.group).into(), HashSet::new(), String::new());
+            let (mut same_labels, mut left) = (BTreeSet::new(), String::new());
             for name in std::mem::take(&mut span.targets).lines() {
-                let index = self.fleet.find(&TargetId {
-                    group: group.clone(),
-                    target: name.into(),
-                });
-                let stays = index.filter(|&index| {
+                let stays = finder.find(&span.group, name).filter(|&index| {
                     let class = self.class(index);
                     class.is_some()
                         && (same_labels.contains(&class)
                             || self.labels(index) == span.labels && same_labels.insert(class))
                 });
                 if let Some(index) = stays {
-                    is_known[index.get()] = true;
+                    times[index.get()] = Some(span.since);
                 }
                 if stays.is_some() {
                     &mut span.targets
@@ -187,14 +243,11 @@ impl Present {
         }
         open.spans.retain(|span| !span.targets.is_empty());
         let mut new = BTreeMap::new();
-        for (index, target) in self
-            .fleet
-            .iter()
-            .filter(|(index, _)| !is_known[index.get()])
-        {
-            let Some(class) = self.class(index) else {
+        for (index, target) in self.candidates() {
+            let Some(class) = self.class(index).filter(|_| times[index.get()].is_none()) else {
                 continue;
             };
+            times[index.get()] = Some(since);
             let span = new.entry(class).or_insert_with(|| Span {
                 book: self.book(),
                 since,
@@ -208,7 +261,32 @@ impl Present {
         }
         let has_changed = is_first || !new.is_empty() || !ended.is_empty();
         open.spans.extend(new.into_values());
-        (open, ended, has_changed)
+        Update {
+            // No report asks for that of maintenance.
+            membership: match self.book() {
+                Book::Members => Membership::new(&self.fleet, open.begun, &times),
+                Book::Maintenance => Membership::default(),
+            },
+            open,
+            ended,
+            has_changed,
+        }
+    }
+
+    /// Returns the targets that may belong in the book, in the order of the fleet.
+    fn candidates(&self) -> impl Iterator<Item = (TargetIndex, &Target)> {
+        let indices: Vec<_> = self.maintenance.as_ref().map_or_else(
+            || (0..self.fleet.targets.len() as u32).collect(),
+            |all| {
+                all.keys()
+                    .map(|index| index.0)
+                    .collect::<BTreeSet<_>>()
+                    .into_iter()
+                    .collect()
+            },
+        );
+        let indices = indices.into_iter().map(TargetIndex);
+        indices.filter_map(|index| Some((index, self.fleet.target(index)?)))
     }
 
     /// Reads the file of its book; `None` if there is no usable one.
@@ -217,7 +295,7 @@ impl Present {
     }
 
     /// Records the changes at `now`. The journal takes up to `most` bytes.
-    pub fn record(&self, folder: &Path, most: u64, now: u64) -> io::Result<()> {
+    pub fn record(&self, folder: &Path, most: u64, now: u64) -> io::Result<Membership> {
         let (file, open) = (self.file(folder), self.read(folder)?);
         fs::create_dir_all(folder)?;
         remove_unfinished(&file);
@@ -228,16 +306,20 @@ impl Present {
                 set_aside(&file)?.display()
             );
         }
-        let (open, ended, has_changed) = self.update(open, now);
+        let Update {
+            open,
+            ended,
+            membership,
+            has_changed,
+        } = self.update(open, now);
         // After a crash in between, a span ends twice. Readers count each moment once.
         if !ended.is_empty() {
             append(folder, ended, most)?;
         }
         if has_changed {
-            replace(&file, &encode(&open)?, 0o600)
-        } else {
-            Ok(())
+            replace(&file, &encode(&open)?, 0o600)?;
         }
+        Ok(membership)
     }
 }
 
@@ -350,7 +432,10 @@ pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
                 );
             }
             is_logged = written.is_err();
-            recorded = written.is_ok().then_some(present);
+            if let (Ok(membership), Book::Members) = (written, present.book()) {
+                live.history.membership.store(Arc::new(membership));
+            }
+            recorded = (!is_logged).then_some(present);
             sleep(if is_logged {
                 RETRY_INTERVAL
             } else {

@@ -100,9 +100,15 @@ fn availability(
 ) -> io::Result<HashMap<String, Availability>> {
     let (snapshot, now, mut all) = (live.snapshot(), window.end, HashMap::new());
     let history = FleetHistory::read(folder, &snapshot, window, began, now)?;
-    history.visit(&snapshot, now, |period| {
-        *all.entry(period.id.target.to_string()).or_default() += period.availability;
-    });
+    for Cohort { targets, periods } in history.cohorts(&snapshot) {
+        for number in targets {
+            let name = history.numbers().id(number).target.to_string();
+            let sum: &mut Availability = all.entry(name).or_default();
+            periods
+                .iter()
+                .for_each(|period| *sum += period.availability);
+        }
+    }
     Ok(all)
 }
 

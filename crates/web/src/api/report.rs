@@ -64,14 +64,8 @@ async fn get_report(
         costs::is_outage_in(incident, &window)
     })
     .await?;
-    let make = move |folder: &Path| {
-        let mut report = sums::make(folder, &live, &query, &period, &outages, now)?;
-        if limit.is_some() || format == AnswerFormat::Json {
-            report.targets.truncate(limit.unwrap_or_default().0);
-        }
-        Ok(report)
-    };
-    let report = read_history(&shared, make).await?;
+    let make = move |folder: &Path| sums::make(folder, &live, &query, &period, &outages, now);
+    let (mut report, targets) = read_history(&shared, make).await?;
     if let Some(label) = label.filter(|_| report.target_count == 0 && group.is_none()) {
         return Err(Problem::bad_request(format!(
             "label: no target had {label} in this period"
@@ -87,13 +81,19 @@ async fn get_report(
             StatusCode::NOT_FOUND,
             format!("there is no such group as {group:?}"),
         )),
-        (_, AnswerFormat::Json) => Ok(answer(&report)),
-        (_, AnswerFormat::Csv) => Ok(as_csv(report)),
+        (_, AnswerFormat::Json) => {
+            report.targets = targets.take(limit.unwrap_or_default().0).collect();
+            Ok(answer(&report))
+        }
+        (_, AnswerFormat::Csv) => {
+            let missing = report.missing.take();
+            let targets = targets.take(limit.map_or(usize::MAX, |limit| limit.0));
+            let rows = report.csv_rows().chain(targets.map(rows::target_row));
+            let parts = stream::iter(rows).chunks(CSV_PART);
+            Ok(csv::stream(
+                parts.map(|rows| Ok(csv::csv(&rows))),
+                missing.as_deref(),
+            ))
+        }
     }
-}
-
-fn as_csv(mut report: FleetReport) -> Response {
-    let missing = report.missing.take();
-    let parts = stream::iter(report.csv_rows()).chunks(CSV_PART);
-    csv::stream(parts.map(|rows| Ok(csv::csv(&rows))), missing.as_deref())
 }

@@ -8,7 +8,7 @@ use std::{
 
 use heartprobe_core::{
     cause::Cause,
-    fleet::{Fleet, LabelSet, LabelSets, Name},
+    fleet::{Fleet, LabelSet, LabelSets, Name, Target, TargetId},
     time::Moment,
 };
 use proptest::prelude::*;
@@ -149,11 +149,12 @@ fn record(seconds: &[Truth], folder: &Path) -> Live {
         }
         truth.show(&live);
         let snapshot = live.snapshot();
-        for present in Present::of(&snapshot.fleet, &snapshot.maintenance) {
+        let [members, _] = Present::of(&snapshot.fleet, &snapshot.maintenance).map(|present| {
             present
                 .record(&roster::folder(folder), 1 << 20, time)
-                .unwrap();
-        }
+                .unwrap()
+        });
+        live.history.membership.store(members.into());
         (before, known_until) = (Some(*truth), time + 1_000);
     }
     fs::create_dir_all(folder).unwrap();
@@ -181,27 +182,23 @@ fn report(live: &Live, folder: &Path, window: Range<usize>, seconds: usize) -> C
         [window.start, window.end, seconds].map(|second| START + 1_000 * second as u64);
     let (snapshot, mut counts) = (live.snapshot(), Counts::new());
     let history = FleetHistory::read(folder, &snapshot, since..until, 0, now).unwrap();
-    history.visit(&snapshot, now, |period| {
-        let Availability {
-            up,
-            down,
-            maintenance,
-            unknown,
-            ..
-        } = period.availability;
-        assert_eq!(unknown, 0);
-        let sums = counts
-            .entry((
-                period.id.target.to_string(),
-                period.labels.get("rack").cloned().unwrap_or_default(),
-            ))
-            .or_default();
-        *sums = [
-            sums[0] + up / 1_000,
-            sums[1] + down / 1_000,
-            sums[2] + maintenance / 1_000,
-        ];
-    });
+    for Cohort { targets, periods } in history.cohorts(&snapshot) {
+        for TargetPeriod {
+            labels,
+            availability: of,
+        } in periods
+        {
+            assert_eq!(of.unknown, 0);
+            for &number in &targets {
+                let name = history.numbers().id(number).target.to_string();
+                let rack = labels.get("rack").unwrap_or_default().to_owned();
+                let sums = counts.entry((name, rack)).or_default();
+                for (sum, time) in sums.iter_mut().zip([of.up, of.down, of.maintenance]) {
+                    *sum += time / 1_000;
+                }
+            }
+        }
+    }
     counts.retain(|_, sums| *sums != [0; 3]);
     counts
 }
@@ -228,6 +225,9 @@ proptest! {
         let storage = tempfile::tempdir().unwrap();
         let folder = storage.path().join("events");
         let live = record(&seconds, &folder);
+        prop_assert_eq!(&report(&live, &folder, since..until, seconds.len()), &expected);
+        // As in the moment after a reload.
+        live.history.membership.store(Arc::default());
         prop_assert_eq!(report(&live, &folder, since..until, seconds.len()), expected);
     }
 }
@@ -241,11 +241,31 @@ fn removed_host_keeps_its_outage_in_a_history_without_a_roster() {
         let folder = storage.path().join("events");
         let live = record(&seconds, &folder);
         fs::remove_dir_all(roster::folder(&folder)).unwrap();
+        live.history.membership.store(Arc::default());
         assert_eq!(
             report(&live, &folder, 0..5, 5)[&("1".to_owned(), String::new())],
             [1, 2, 0]
         );
     }
+}
+
+#[test]
+fn hosts_without_events_are_counted_together_and_their_names_are_not_read() {
+    let broken = Truth::default().after((0, 1));
+    let storage = tempfile::tempdir().unwrap();
+    let folder = storage.path().join("events");
+    let live = record(&[Truth::default(), broken], &folder);
+    // A folder cannot be read as a file.
+    let names = roster::folder(&folder).join("members.1");
+    fs::remove_file(&names).unwrap();
+    fs::create_dir(&names).unwrap();
+    let (snapshot, now) = (live.snapshot(), START + 2_000);
+    let history = FleetHistory::read(&folder, &snapshot, START..now, 0, now).unwrap();
+    let cohorts: Vec<_> = history
+        .cohorts(&snapshot)
+        .map(|cohort| cohort.targets)
+        .collect();
+    assert_eq!(cohorts, [vec![1], vec![0, 2, 3]]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use heartprobe_core::time_set::overlap;
 use heartprobe_incidents::{Incident, IncidentKind};
 use heartprobe_state::history::FleetHistory;
 
-use super::types::{IncidentCost, TargetAvailability};
+use super::types::IncidentCost;
 
 /// How many incidents a report names.
 const COSTLIEST: usize = 10;
@@ -25,24 +25,18 @@ pub(super) fn is_outage_in(incident: &Incident, window: &Range<u64>) -> bool {
         && !overlap(&period(incident), window).is_empty()
 }
 
-/// Returns the outages that took the most time of these targets.
+/// Returns the outages that took the most time of the targets that were `down`, which are given by their numbers.
 pub(super) fn costliest(
     outages: &[Arc<Incident>],
-    targets: &[TargetAvailability],
+    down: &HashSet<u32>,
     history: &FleetHistory,
-    now: u64,
 ) -> Vec<IncidentCost> {
-    let down = targets
-        .iter()
-        .filter(|target| target.availability.down_seconds > 0.0);
-    let down: HashSet<_> = down.map(|target| &target.id).collect();
     let cost = |incident: &Incident| {
-        let members = incident
-            .members
-            .iter()
-            .filter(|member| down.contains(member));
+        let members = incident.members.iter();
         let sum: u64 = members
-            .map(|member| history.downtime(member, &period(incident), now))
+            .filter_map(|member| history.numbers().get(&member.group, &member.target))
+            .filter(|number| down.contains(number))
+            .map(|number| history.downtime(number, &period(incident)))
             .sum();
         // A large incident names only its first members.
         sum as f64 / 1e3

@@ -2,20 +2,19 @@
 
 use std::{
     borrow::Cow,
+    cell::LazyCell,
     cmp::Reverse,
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     io,
     ops::Range,
     path::Path,
     sync::Arc,
 };
 
-use heartprobe_core::{
-    availability::Availability, calendar, fleet::TargetId, parse::duration::rounded,
-};
+use heartprobe_core::{availability::Availability, calendar, parse::duration::rounded};
 use heartprobe_incidents::Incident;
 use heartprobe_state::{
-    history::{FleetHistory, TargetPeriod},
+    history::{Cohort, FleetHistory, Labels, TargetNumbers, TargetPeriod},
     snapshot::Live,
 };
 use probe_common::index::TargetIndex;
@@ -32,83 +31,154 @@ use super::{
 const NAMED_GAPS: usize = 3;
 
 /// The periods of some targets.
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Sum {
     availability: Availability,
-    targets: HashSet<usize>,
+    targets: usize,
     /// How many of them are still configured.
     current: u64,
 }
 
 impl Sum {
-    fn add(&mut self, period: &TargetPeriod<'_>) {
-        self.availability += period.availability;
-        self.targets.insert(period.number);
-        self.current += u64::from(period.current.is_some());
+    /// Adds so many targets, each with these periods.
+    fn add<'a>(&mut self, periods: impl Iterator<Item = &'a &'a TargetPeriod<'a>>, targets: usize) {
+        self.targets += targets;
+        for period in periods {
+            self.availability += period.availability.times(targets as u64);
+            if matches!(period.labels, Labels::Current(..)) {
+                self.current += targets as u64;
+            }
+        }
     }
 }
 
 /// All rows.
 #[derive(Debug, Default)]
-struct Sums {
+struct Sums<'a> {
     total: Sum,
-    groups: BTreeMap<Arc<str>, Sum>,
-    zones: BTreeMap<String, Sum>,
-    /// By [`TargetPeriod::number`], each with its number in the fleet if it is still configured.
-    targets: HashMap<usize, (TargetId, Availability, Option<TargetIndex>)>,
+    groups: BTreeMap<&'a str, Sum>,
+    zones: BTreeMap<Cow<'a, str>, Sum>,
+    /// The sum for one target, and the numbers of all targets that have this sum.
+    targets: Vec<(Sum, Vec<u32>)>,
 }
 
-impl Sums {
-    fn add(&mut self, period: TargetPeriod<'_>, query: &ReportQuery) {
-        if !is_wanted(query, &period) {
-            return;
+impl<'a> Sums<'a> {
+    /// Adds the periods of a cohort that are asked for.
+    fn select(&mut self, cohort: Cohort<'a>, query: &ReportQuery, numbers: &TargetNumbers) {
+        let Cohort { targets, periods } = cohort;
+        let in_group = |period: &&TargetPeriod<'_>| {
+            query
+                .group
+                .as_deref()
+                .is_none_or(|group| period.labels.group() == group)
+        };
+        let periods: Vec<_> = periods.iter().filter(in_group).collect();
+        let Some(selector) = query.label.as_ref().filter(|_| !periods.is_empty()) else {
+            return self.add(&periods, targets, query, numbers);
+        };
+        // A selector can tell the targets apart by name or address. The key says which periods it selects.
+        let mut parts: BTreeMap<Vec<bool>, Vec<u32>> = BTreeMap::new();
+        for number in targets {
+            let name = LazyCell::new(|| numbers.id(number).target);
+            // The history has no addresses.
+            let address = match numbers.fleet().target(TargetIndex(number)) {
+                Some(target) => target.address.map(|address| address.ip()),
+                None => name.parse().ok(),
+            };
+            let selected = periods.iter().map(|period| {
+                selector.matches(address, |label| match label {
+                    "target" => Some(Cow::from(&**name)),
+                    label => period.labels.get(label).map(Cow::from),
+                })
+            });
+            parts.entry(selected.collect()).or_default().push(number);
         }
-        self.total.add(&period);
-        self.groups
-            .entry(period.id.group.clone())
-            .or_default()
-            .add(&period);
-        if let Some(by) = &query.by {
-            self.zones
-                .entry(label(&period, by).unwrap_or_default().to_owned())
-                .or_default()
-                .add(&period);
+        for (selected, targets) in parts {
+            let periods = periods
+                .iter()
+                .zip(selected)
+                .filter(|&(_, is_selected)| is_selected);
+            let periods: Vec<_> = periods.map(|(&period, _)| period).collect();
+            self.add(&periods, targets, query, numbers);
         }
-        let (_, availability, index) =
-            self.targets
-                .entry(period.number)
-                .or_insert((period.id, Availability::default(), None));
-        *availability += period.availability;
-        *index = period.current.map(|(index, _)| index);
+    }
+
+    fn add(
+        &mut self,
+        periods: &[&TargetPeriod<'a>],
+        targets: Vec<u32>,
+        query: &ReportQuery,
+        numbers: &TargetNumbers,
+    ) {
+        let Some(first) = periods.first() else { return };
+        let mut one = Sum::default();
+        one.add(periods.iter(), 1);
+        self.total.add(periods.iter(), targets.len());
+        let group = self.groups.entry(first.labels.group()).or_default();
+        group.add(periods.iter(), targets.len());
+        match query.by.as_deref() {
+            None => {}
+            Some("target") => {
+                for &number in &targets {
+                    let name = numbers.id(number).target.to_string();
+                    self.zones
+                        .entry(name.into())
+                        .or_default()
+                        .add(periods.iter(), 1);
+                }
+            }
+            Some(by) => {
+                let zone_of = |period: &TargetPeriod<'a>| period.labels.get(by).unwrap_or_default();
+                let zones: BTreeSet<_> = periods.iter().map(|period| zone_of(period)).collect();
+                for zone in zones {
+                    let periods = periods.iter().filter(|period| zone_of(period) == zone);
+                    self.zones
+                        .entry(zone.into())
+                        .or_default()
+                        .add(periods, targets.len());
+                }
+            }
+        }
+        self.targets.push((one, targets));
     }
 }
 
-fn label<'a>(period: &'a TargetPeriod<'_>, name: &str) -> Option<&'a str> {
-    match name {
-        "group" => Some(&period.id.group),
-        "target" => Some(&period.id.target),
-        name => period.labels.get(name).map(String::as_str),
+/// Returns the rows of targets: those that were down for longest first, then the others in the order of the fleet. Each row is made
+/// only when it is taken.
+fn target_rows(
+    cohorts: Vec<(AvailabilityReport, Vec<u32>)>,
+    numbers: TargetNumbers,
+) -> impl Iterator<Item = TargetAvailability> + Send + 'static {
+    let (mut down, mut others) = (Vec::new(), vec![None; numbers.len()]);
+    let mut rows = Vec::new();
+    for (place, (row, targets)) in (0_u32..).zip(cohorts) {
+        if row.down_seconds > 0.0 {
+            down.extend(targets.into_iter().map(|number| (number, place)));
+        } else {
+            for number in targets {
+                others[number as usize] = Some(place);
+            }
+        }
+        rows.push(row);
     }
-}
-
-fn is_wanted(query: &ReportQuery, period: &TargetPeriod<'_>) -> bool {
-    // The history has no addresses.
-    let address = || {
-        period
-            .current
-            .and_then(|(_, target)| Some(target.address?.ip()))
-            .or_else(|| period.id.target.parse().ok())
-    };
-    query
-        .group
-        .as_deref()
-        .is_none_or(|group| *period.id.group == *group)
-        && query.label.as_ref().is_none_or(|wanted| {
-            wanted.matches(address(), |name| label(period, name).map(Cow::from))
+    let seconds = |place: u32| rows[place as usize].down_seconds;
+    down.sort_unstable_by(|one, other| {
+        seconds(other.1)
+            .total_cmp(&seconds(one.1))
+            .then(one.cmp(other))
+    });
+    let others = (0..)
+        .zip(others)
+        .filter_map(|(number, place)| Some((number, place?)));
+    down.into_iter()
+        .chain(others)
+        .map(move |(number, place)| TargetAvailability {
+            id: numbers.id(number),
+            availability: rows[place as usize].clone(),
         })
 }
 
-/// Returns the report with all of its targets, and the costliest of these `outages`.
+/// Returns the report with the costliest of these `outages`, and apart from it the rows of all targets.
 pub(super) fn make(
     folder: &Path,
     live: &Live,
@@ -116,25 +186,26 @@ pub(super) fn make(
     period: &Period,
     outages: &[Arc<Incident>],
     now: u64,
-) -> io::Result<FleetReport> {
+) -> io::Result<(
+    FleetReport,
+    impl Iterator<Item = TargetAvailability> + Send + use<>,
+)> {
     let snapshot = live.snapshot();
     let began = now.saturating_sub(live.probers.age().as_millis() as u64);
     let history = FleetHistory::read(folder, &snapshot, period.time.clone(), began, now)?;
     let mut sums = Sums::default();
-    history.visit(&snapshot, now, |one| sums.add(one, query));
+    for cohort in history.cohorts(&snapshot) {
+        sums.select(cohort, query, history.numbers());
+    }
     let Sums {
         total,
         mut groups,
         zones,
         targets,
     } = sums;
-    let row = |of: Availability, current: u64| {
-        row(
-            of,
-            current.saturating_mul(period.remaining),
-            query.objective,
-            &history,
-        )
+    let row = |sum: Sum| {
+        let ahead = sum.current.saturating_mul(period.remaining);
+        row(sum.availability, ahead, query.objective, &history)
     };
     let configured = snapshot.fleet.groups.iter().filter(|group| {
         !group.gone
@@ -146,14 +217,12 @@ pub(super) fn make(
     let mut in_order: Vec<_> = configured
         .map(|group| {
             (
-                group.name.clone(),
-                groups.remove(&group.name).unwrap_or_default(),
+                &*group.name,
+                groups.remove(&*group.name).unwrap_or_default(),
             )
         })
         .collect();
-    in_order.retain(|(_, sum)| {
-        query.label.is_none() || query.group.is_some() || !sum.targets.is_empty()
-    });
+    in_order.retain(|(_, sum)| query.label.is_none() || query.group.is_some() || sum.targets > 0);
     let mut zones: Vec<_> = zones.into_iter().collect();
     zones.sort_by(|(_, one), (_, other)| {
         one.availability
@@ -161,47 +230,43 @@ pub(super) fn make(
             .unwrap_or(1.0)
             .total_cmp(&other.availability.share().unwrap_or(1.0))
     });
-    let mut targets: Vec<_> = targets.into_iter().collect();
-    targets.sort_unstable_by_key(|&(number, (_, of, index))| {
-        (Reverse(of.down), index.is_none(), index, number)
-    });
-    let targets = targets
-        .into_iter()
-        .map(|(_, (id, of, index))| TargetAvailability {
-            id,
-            availability: row(of, index.is_some().into()),
-        });
-    let targets: Vec<_> = targets.collect();
+    let down = targets.iter().filter(|(one, _)| one.availability.down > 0);
+    let down: HashSet<_> = down.flat_map(|(_, targets)| targets).copied().collect();
     let time = |time| calendar::format(time, &calendar::TimeZone::UTC, "%Y-%m-%dT%H:%M:%SZ");
     let missing: Vec<_> = [live.describe_share(), describe_gaps(&history, period)]
         .into_iter()
         .flatten()
         .collect();
-    Ok(FleetReport {
+    let report = FleetReport {
         since: time(period.time.start),
         until: time(period.time.end),
         missing: (!missing.is_empty()).then(|| missing.join("; ")),
         time_zone: calendar::zone_name(&period.zone),
         objective: query.objective,
-        target_count: total.targets.len(),
-        total: row(total.availability, total.current),
+        target_count: total.targets,
+        total: row(total),
         groups: (in_order.into_iter().chain(groups))
             .map(|(group, sum)| GroupAvailability {
-                group: group.to_string(),
-                targets: sum.targets.len(),
-                availability: row(sum.availability, sum.current),
+                group: group.to_owned(),
+                targets: sum.targets,
+                availability: row(sum),
             })
             .collect(),
         zones: (zones.into_iter())
             .map(|(zone, sum)| ZoneAvailability {
-                zone,
-                targets: sum.targets.len(),
-                availability: row(sum.availability, sum.current),
+                zone: zone.into_owned(),
+                targets: sum.targets,
+                availability: row(sum),
             })
             .collect(),
-        incidents: costliest(outages, &targets, &history, now),
-        targets,
-    })
+        incidents: costliest(outages, &down, &history),
+        targets: Vec::new(),
+    };
+    let targets = targets
+        .into_iter()
+        .map(|(one, targets)| (row(one), targets));
+    let targets = targets.collect();
+    Ok((report, target_rows(targets, history.into_numbers())))
 }
 
 /// The budget also covers the time that is `ahead` in the period, ms.

@@ -86,7 +86,7 @@ pub struct TargetAvailability {
 }
 
 /// The times of a target, or of all targets of a group together.
-#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct AvailabilityReport {
     /// Which part of the known time it was up, of 1; `null` if nothing is known.
     pub availability: Option<f64>,
