@@ -1,15 +1,17 @@
 //! Availability reports of a fleet with sites and racks.
 
 use std::{
-    thread,
+    fs, thread,
     time::{Duration, SystemTime},
 };
 
 use heartprobe_state::incidents::report::rfc3339;
 use heartprobe_tests::{
     browser::Browser,
-    daemon::{Daemon, folder, heartprobe},
+    config,
+    daemon::{Daemon, State, folder, heartprobe},
     net::Net,
+    peer::Host,
     process::{Process, poll},
     racks::{Racks, host, rack},
     require_root,
@@ -197,4 +199,50 @@ fn paused_monitor_observes_nothing() {
         "{}",
         total()
     );
+}
+
+#[test]
+fn boot_of_a_discovered_host_is_no_outage() {
+    const HOSTS: [&str; 2] = ["198.19.0.1", "198.19.0.2"];
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let [configured, discovered] = HOSTS;
+    fs::write(files.path().join("hosts.json"), "[]").unwrap();
+    let config = |written: &[&str]| {
+        config::fleet(written) + "    file_sd_configs: [{files: [hosts.json]}]\n"
+    };
+    let daemon = Daemon::run_in(files, &net.monitor, &config(&[]));
+    daemon.until("the history is recorded", WITHIN, |scrape| {
+        scrape.sum("heartprobe_events_recorded_timestamp_seconds", &[]) > 0
+    });
+    daemon.write(
+        "hosts.json",
+        &format!(r#"[{{"targets": ["{discovered}"]}}]"#),
+    );
+    daemon.reload(&config(&[configured]));
+    let until_both = |state: State| {
+        daemon.until(&format!("both are {state:?}"), WITHIN, |scrape| {
+            HOSTS.iter().all(|host| scrape.state(host) == Some(state))
+        })
+    };
+    let until_outages = |expected: [u64; 2]| {
+        let report = poll(WITHIN, || {
+            let report = json(&daemon, "report");
+            let outages =
+                HOSTS.map(|host| row(&report, "targets", "target", host)["outages"].clone());
+            (outages == expected).then_some(report)
+        });
+        report.unwrap_or_else(|| panic!("not {expected:?}: {:#}", json(&daemon, "report")))
+    };
+    until_both(State::Dead);
+    let hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
+    until_both(State::Up);
+    let report = until_outages([1, 0]);
+    assert_eq!(
+        row(&report, "targets", "target", discovered)["down_seconds"],
+        0.0
+    );
+    drop(hosts);
+    until_both(State::Dead);
+    until_outages([2, 1]);
 }

@@ -7,6 +7,9 @@ use super::{
     verdict::State,
 };
 
+/// How long a target that discovery adds may take to come up, ms.
+pub const BOOT_TIME: u64 = 300_000;
+
 /// What became of the time of a target, or of several together. Each moment counts once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Availability {
@@ -16,7 +19,7 @@ pub struct Availability {
     pub down: u64,
     /// It was in maintenance, whatever its state.
     pub maintenance: u64,
-    /// The monitor could not tell.
+    /// The monitor could not tell, or it was booting.
     pub unknown: u64,
     /// The monitor has no record.
     pub unobserved: u64,
@@ -115,6 +118,8 @@ pub struct StateTimeline {
     critical: Vec<Range<u64>>,
     /// The number of its last outage, and the cause while that lasts.
     outage: (u32, Option<u32>),
+    /// While it may be booting: its deadline, and its first stretch since it was discovered.
+    boot: Option<(u64, usize)>,
 }
 
 impl Default for StateTimeline {
@@ -127,6 +132,7 @@ impl Default for StateTimeline {
             gaps: 0,
             critical: Vec::new(),
             outage: (0, None),
+            boot: None,
         }
     }
 }
@@ -142,10 +148,16 @@ impl StateTimeline {
         (self.state, self.cause) = (change.to, change.cause);
     }
 
+    /// Notes that its last change was its addition by discovery. It is not down unless [`BOOT_TIME`] passes without an answer.
+    pub const fn begin_boot(&mut self) {
+        self.boot = Some((self.at + BOOT_TIME, self.stretches.len()));
+    }
+
     /// Ends it at a time, after which its state is `now`.
     pub fn end(&mut self, now: State, at: u64, gaps: &[Range<u64>]) {
         self.pass_gaps(gaps);
         self.pass(Some(now), at);
+        self.end_boot(at);
     }
 
     /// Returns the time of its last change.
@@ -180,6 +192,9 @@ impl StateTimeline {
         };
         let time = self.at..self.at.max(until);
         self.at = time.end;
+        if matches!(state, Some(State::Up | State::Overloaded) | None) {
+            self.end_boot(time.start);
+        }
         let condition = match (state, self.outage) {
             (Some(State::Up | State::Overloaded), _) => return self.recover(),
             (Some(State::Critical), (_, None)) => return self.critical.push(time),
@@ -203,6 +218,15 @@ impl StateTimeline {
         };
         if !time.is_empty() {
             self.stretches.push((time, condition));
+        }
+    }
+
+    /// Excuses the time since the target was discovered, unless its deadline has passed `at` this time.
+    fn end_boot(&mut self, at: u64) {
+        if let Some((_, first)) = self.boot.take().filter(|&(deadline, _)| at <= deadline) {
+            for (_, condition) in &mut self.stretches[first..] {
+                *condition = Condition::Unknown;
+            }
         }
     }
 
@@ -289,6 +313,7 @@ mod tests {
     struct Trial {
         timeline: StateTimeline,
         gaps: Vec<Range<u64>>,
+        now: u64,
     }
 
     impl Trial {
@@ -296,6 +321,7 @@ mod tests {
             let mut trial = Self {
                 timeline: StateTimeline::default(),
                 gaps: std::iter::once(0..100).collect(),
+                now: 1_000,
             };
             for &(from, to, at) in changes {
                 trial.change(Some(from), Some(to), at);
@@ -317,13 +343,13 @@ mod tests {
 
         fn count(&self, now: State, period: Range<u64>) -> Availability {
             let mut timeline = self.timeline.clone();
-            timeline.end(now, 1_000, &self.gaps);
+            timeline.end(now, self.now, &self.gaps);
             let observed = self
                 .gaps
                 .iter()
                 .cloned()
                 .collect::<TimeSet>()
-                .gaps_within(0..1_000)
+                .gaps_within(0..self.now)
                 .collect();
             timeline.count(&period, &observed, &TimeSet::default(), u64::MAX)
         }
@@ -400,6 +426,47 @@ mod tests {
         trial.change(Some(Pending), Some(Dead), 710);
         let counted = trial.count(Dead, 0..1_000);
         assert_eq!((counted.unknown, counted.outages), (10, 2));
+    }
+
+    /// Returns the outages, the downtime and the unknown time of a target that is discovered at 1 s. Times are in s.
+    fn after_discovery(changes: &[(State, Option<State>, u64)], now: u64) -> [u64; 3] {
+        let mut trial = Trial::with(&[]);
+        trial.change(None, Some(Pending), 1_000);
+        trial.timeline.begin_boot();
+        for &(from, to, at) in changes {
+            trial.change(Some(from), to, at * 1_000);
+        }
+        trial.now = now * 1_000;
+        let counted = trial.count(Up, 0..trial.now);
+        [
+            counted.outages,
+            counted.down / 1_000,
+            counted.unknown / 1_000,
+        ]
+    }
+
+    #[test]
+    fn discovered_target_has_five_minutes_to_come_up() {
+        let boot = [
+            (Pending, Some(Critical), 11),
+            (Critical, Some(Dead), 16),
+            (Dead, Some(Zombie), 40),
+        ];
+        let then = |rest: &[_], now| after_discovery(&[&boot, rest].concat(), now);
+        assert_eq!(then(&[(Zombie, Some(Up), 301)], 900), [0, 0, 300]);
+        assert_eq!(then(&[(Zombie, Some(Up), 302)], 900), [1, 291, 10]);
+        assert_eq!(then(&[], 200), [0, 0, 199], "it still has time");
+        assert_eq!(then(&[], 900), [1, 889, 10], "it never comes up");
+        assert_eq!(then(&[(Zombie, None, 101)], 900), [0, 0, 100]);
+    }
+
+    #[test]
+    fn boot_ends_with_the_first_answer() {
+        let outage = [(Up, Some(Dead), 100), (Dead, Some(Up), 130)];
+        let boot = [(Pending, Some(Dead), 16), (Dead, Some(Up), 61)];
+        assert_eq!(after_discovery(&[boot, outage].concat(), 900), [1, 30, 60]);
+        // The first answer of a pending target is not recorded.
+        assert_eq!(after_discovery(&outage, 900), [1, 30, 0]);
     }
 
     #[test]

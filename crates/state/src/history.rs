@@ -25,7 +25,7 @@ use std::{
 use arc_swap::ArcSwap;
 use heartprobe_core::{
     cause::Cause,
-    fleet::{Fleet, ServiceId},
+    fleet::{Fleet, Origin, ServiceId},
     verdict::State,
 };
 use heartprobe_sys::threads;
@@ -48,7 +48,7 @@ pub use self::{
 };
 use self::{
     files::{HistoryFile, HistoryWriter, files},
-    record::Record,
+    record::{DISCOVERED, Record},
     roster::Membership,
 };
 use crate::{
@@ -235,7 +235,7 @@ impl Recorder {
             match next {
                 // A fleet of a million has as many of these whenever the monitor starts.
                 Ok(event) if (event.from, event.to) == (Some(State::Pending), Some(State::Up)) => {}
-                Ok(event) => records.extend(Record::Event((&*event).into()).encode()?),
+                Ok(event) => records.extend(self.encode((&*event).into())?),
                 Err(TryRecvError::Empty | TryRecvError::Closed) => {
                     return Ok(ControlFlow::Continue(records));
                 }
@@ -246,6 +246,19 @@ impl Recorder {
             }
             next = events.try_recv();
         }
+    }
+
+    /// Returns the record of an event. That of a new target says whether discovery has added it.
+    fn encode(&self, mut event: PastEvent) -> io::Result<Vec<u8>> {
+        if (event.from, event.to, &event.service) == (None, Some(State::Pending), &None) {
+            let fleet = self.live.fleet.load();
+            let target = fleet.find(event.subject().target());
+            let target = target.and_then(|index| fleet.target(index));
+            if target.is_some_and(|target| target.origin == Origin::Listed) {
+                event.cause = DISCOVERED.into();
+            }
+        }
+        Record::Event(event).encode()
     }
 
     /// Returns the records that a time begins with of which everything is recorded. `gap` is the time before of which nothing is,
@@ -275,7 +288,7 @@ impl Recorder {
             .zip(told)
             .for_each(|(id, event)| event.id = id);
         for event in self.new_targets(gap.end).chain(states) {
-            records.extend(Record::Event(event).encode()?);
+            records.extend(self.encode(event)?);
             // If more are down, the history has no room for it.
             if records.len() as u64 > self.folder.most / 4 {
                 break;

@@ -9,7 +9,7 @@ use std::{
 };
 
 use heartprobe_core::{
-    availability::{Availability, StateChange, StateTimeline},
+    availability::{Availability, BOOT_TIME, StateChange, StateTimeline},
     time_set::{TimeSet, overlap},
     verdict::State,
 };
@@ -20,7 +20,7 @@ use super::{
     cohorts::{Cohort, Listings, TargetPeriod},
     files::files,
     names::TargetNumbers,
-    record::{PastEvent, Record},
+    record::{DISCOVERED, PastEvent, Record},
     roster::{self, Book, Membership, Present, Span},
     visit,
 };
@@ -108,9 +108,9 @@ impl FleetHistory {
         let Some(last) = files.last() else {
             return Err(io::Error::new(io::ErrorKind::NotFound, "there is none"));
         };
-        // The one that was written when the window began tells which targets were well then.
+        // The one that was written when the window began tells which targets were well then. A boot may have begun before.
         let first = files
-            .partition_point(|file| file.begun <= self.window.start)
+            .partition_point(|file| file.begun + BOOT_TIME <= self.window.start)
             .saturating_sub(1);
         self.gaps.push(0..files[first].begun);
         let (mut is_recorded, mut is_first, mut follows_gap) = (false, true, true);
@@ -145,7 +145,7 @@ impl FleetHistory {
         } else {
             event.to
         };
-        let mut cause = 0;
+        let (mut cause, is_discovered) = (0, *event.cause == *DISCOVERED);
         if matches!(to, Some(State::Dead | State::Zombie)) {
             cause = *self
                 .cause_numbers
@@ -162,7 +162,8 @@ impl FleetHistory {
             event.from
         };
         let number = self.numbers.of_event(&event.group, &event.target);
-        self.timelines.entry(number).or_default().change(
+        let timeline = self.timelines.entry(number).or_default();
+        timeline.change(
             StateChange {
                 at: event.time,
                 from,
@@ -171,6 +172,9 @@ impl FleetHistory {
             },
             &self.gaps,
         );
+        if is_discovered {
+            timeline.begin_boot();
+        }
     }
 
     /// Returns from when on the roster is complete.

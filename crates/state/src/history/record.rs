@@ -15,6 +15,9 @@ use utoipa::ToSchema;
 
 use crate::events::{Event, Subject};
 
+/// The cause with which a target of a discovery source is added. Reports depend on this text.
+pub(super) const DISCOVERED: &str = "added by discovery";
+
 /// Something that is recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {

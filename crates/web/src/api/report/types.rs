@@ -96,7 +96,7 @@ pub struct AvailabilityReport {
     pub up_seconds: f64,
     /// For how long it was down, s.
     pub down_seconds: f64,
-    /// For how long the monitor could not tell, s.
+    /// For how long the monitor could not tell, or it was booting, s.
     pub unknown_seconds: f64,
     /// The mean length of an outage (MTTR), s.
     pub mean_outage_seconds: Option<f64>,
