@@ -18,6 +18,9 @@ pub use self::{
     summary::{PERCENTILES, Summary},
 };
 
+/// Files in which steps were lost.
+pub type DamagedFiles = std::collections::BTreeSet<std::path::PathBuf>;
+
 /// The name of its folder, in the storage folder.
 pub const FOLDER: &str = "latency";
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io, ops::Range, path::Path};
 
-use crate::{Summary, TIERS, Tier, segment};
+use crate::{DamagedFiles, Summary, TIERS, Tier, segment};
 
 /// One step of a series.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -14,11 +14,17 @@ pub struct Point {
 }
 
 /// Returns the recorded steps of a tier that overlap `times`, the oldest first. The newest ones come from finer tiers, which are
-/// written sooner. Damaged files and records are gaps.
+/// written sooner. Damaged files and records are gaps, and the files are added to `damaged`.
 ///
 /// # Errors
 /// If the folder cannot be listed.
-pub fn read(folder: &Path, key: u64, tier: Tier, times: Range<u64>) -> io::Result<Vec<Point>> {
+pub fn read(
+    folder: &Path,
+    key: u64,
+    tier: Tier,
+    times: Range<u64>,
+    damaged: &mut DamagedFiles,
+) -> io::Result<Vec<Point>> {
     let mut times = tier.floor(times.start)..times.end;
     let mut parts: BTreeMap<u64, Vec<_>> = BTreeMap::new();
     for source in TIERS
@@ -27,13 +33,13 @@ pub fn read(folder: &Path, key: u64, tier: Tier, times: Range<u64>) -> io::Resul
         .filter(|source| source.step <= tier.step)
     {
         let mut steps = BTreeMap::new();
-        for segment in segment::overlapping(folder, source, &times)? {
+        segment::visit(folder, source, &times, damaged, |segment| {
             if let Some(column) = segment.keys().iter().position(|&known| known == key) {
                 segment.prefetch(column, &times);
                 let record = |time| Some((time, segment.read(time, column, &[key]).pop()?.1));
                 steps.extend(segment.steps(&times).filter_map(record));
             }
-        }
+        })?;
         for (time, summary) in steps {
             parts
                 .entry(tier.floor(time))

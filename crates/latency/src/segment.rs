@@ -10,6 +10,7 @@
 //! The name is the time of the first step, a dot, and a serial number. A minute of all series is one sequential write.
 
 use std::{
+    cell::Cell,
     collections::HashMap,
     fs::{self, File},
     io,
@@ -21,7 +22,7 @@ use std::{
 
 use rustix::fs::{Advice, fadvise};
 
-use crate::{Summary, Tier, summary::RECORD};
+use crate::{DamagedFiles, Summary, Tier, summary::RECORD};
 
 const MAGIC: [u8; 8] = *b"HPLH\x01\0\0\0";
 const HEADER: u64 = 12;
@@ -61,16 +62,20 @@ pub(crate) fn list(folder: &Path, tier: Tier) -> io::Result<Vec<SegmentName>> {
     Ok(names)
 }
 
-/// Opens the readable segments of a tier that overlap `times`, one at a time and in the order of [`list`].
-pub(crate) fn overlapping(
+/// Calls `take` for the readable segments of a tier that overlap `times`, in the order of [`list`]. Adds the damaged ones to `damaged`.
+pub(crate) fn visit(
     folder: &Path,
     tier: Tier,
     times: &Range<u64>,
-) -> io::Result<impl Iterator<Item = Segment>> {
-    let names = list(folder, tier)?.into_iter();
-    let names =
-        names.filter(move |name| name.first < times.end && name.times(tier).end > times.start);
-    Ok(names.filter_map(move |name| name.open(tier, false)))
+    damaged: &mut DamagedFiles,
+    mut take: impl FnMut(&Segment),
+) -> io::Result<()> {
+    for name in list(folder, tier)? {
+        if name.first < times.end && name.times(tier).end > times.start {
+            name.inspect(tier, damaged, &mut take);
+        }
+    }
+    Ok(())
 }
 
 /// An open segment.
@@ -79,12 +84,23 @@ pub(crate) struct Segment {
     tier: Tier,
     first: u64,
     columns: usize,
+    /// Whether one of the records that were read is damaged.
+    has_bad_record: Cell<bool>,
 }
 
 impl SegmentName {
     /// Returns the times that it has room for.
     pub fn times(&self, tier: Tier) -> Range<u64> {
         self.first..self.first + tier.rows * tier.step
+    }
+
+    /// Calls `take` if it is readable. Adds it to `damaged` if it is not, is cut off, or `take` has read a damaged record.
+    pub fn inspect(&self, tier: Tier, damaged: &mut DamagedFiles, take: impl FnOnce(&Segment)) {
+        let segment = self.open(tier, false).inspect(take);
+        let is_damaged = |segment: Segment| segment.has_bad_record.get() || segment.is_cut_off();
+        if segment.map_or_else(|| self.path.exists(), is_damaged) {
+            damaged.insert(self.path.clone());
+        }
     }
 
     /// Opens it; `None` if it is gone, damaged, or of another version.
@@ -102,6 +118,7 @@ impl SegmentName {
             tier,
             first: self.first,
             columns,
+            has_bad_record: Cell::new(false),
         })
     }
 }
@@ -142,6 +159,7 @@ impl Segment {
             tier,
             first,
             columns,
+            has_bad_record: Cell::new(false),
         })
     }
 
@@ -160,6 +178,12 @@ impl Segment {
             .saturating_sub(self.offset(self.first))
             .div_ceil((self.columns * RECORD) as u64);
         self.first..self.first + rows.min(self.tier.rows) * self.tier.step
+    }
+
+    fn is_cut_off(&self) -> bool {
+        let length = self.file.metadata().map_or(0, |file| file.len());
+        let rows = length.checked_sub(self.offset(self.first));
+        rows.is_none_or(|bytes| bytes % (self.columns * RECORD) as u64 != 0)
     }
 
     /// Returns its written steps that begin within `times`.
@@ -216,11 +240,16 @@ impl Segment {
     pub fn read(&self, time: u64, first: usize, keys: &[u64]) -> Vec<(u64, Summary)> {
         let mut records = vec![[0; RECORD]; keys.len()];
         // What is cut off or unreadable stays zeros, and spoils no other step.
-        let _ = self.file.read_exact_at(
+        let read = self.file.read_exact_at(
             records.as_flattened_mut(),
             self.offset(time) + (first * RECORD) as u64,
         );
         let decode = |(record, &key)| Some((key, Summary::decode(record, key, time)?));
-        records.iter().zip(keys).filter_map(decode).collect()
+        let decoded: Vec<_> = records.iter().zip(keys).filter_map(decode).collect();
+        let written = records.iter().filter(|&&record| record != [0; RECORD]);
+        if read.is_err() || decoded.len() < written.count() {
+            self.has_bad_record.set(true);
+        }
+        decoded
     }
 }

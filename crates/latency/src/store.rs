@@ -5,7 +5,7 @@
 use std::{collections::HashMap, fs, io, path::PathBuf};
 
 use crate::{
-    Summary, TIERS, Tier,
+    DamagedFiles, Summary, TIERS, Tier,
     segment::{self, Segment, SegmentName},
 };
 
@@ -16,6 +16,7 @@ pub struct Store {
     most_bytes: u64,
     /// The last minute that was written.
     last: Option<u64>,
+    damaged: DamagedFiles,
 }
 
 impl Store {
@@ -25,6 +26,7 @@ impl Store {
             folder,
             most_bytes,
             last: None,
+            damaged: DamagedFiles::new(),
         }
     }
 
@@ -47,12 +49,18 @@ impl Store {
                 .map(|last| tier.floor(last))
                 .filter(|&step| step != tier.floor(time))
             {
-                self.write(tier, ended, &self.merge(finer, tier, ended)?)?;
+                let merged = self.merge(finer, tier, ended)?;
+                self.write(tier, ended, &merged)?;
             }
         }
         self.write(TIERS[0], time, series)?;
         self.last = Some(time);
         Ok(())
+    }
+
+    /// Returns the damaged files that it has met since the last call.
+    pub fn take_damaged(&mut self) -> DamagedFiles {
+        std::mem::take(&mut self.damaged)
     }
 
     /// Returns the last minute that was written until `time`. Later ones come from a clock that was ahead.
@@ -70,16 +78,16 @@ impl Store {
     }
 
     /// Returns the step of a tier at `time`, from the steps of the finer one.
-    fn merge(&self, finer: Tier, tier: Tier, time: u64) -> io::Result<Vec<(u64, Summary)>> {
+    fn merge(&mut self, finer: Tier, tier: Tier, time: u64) -> io::Result<Vec<(u64, Summary)>> {
         let times = time..time + tier.step;
         let mut steps = HashMap::new();
-        for segment in segment::overlapping(&self.folder, finer, &times)? {
+        segment::visit(&self.folder, finer, &times, &mut self.damaged, |segment| {
             let keys = segment.keys();
             let rows = segment
                 .steps(&times)
                 .map(|step| (step, segment.read(step, 0, &keys)));
             steps.extend(rows.filter(|(_, row)| !row.is_empty()));
-        }
+        })?;
         let mut parts: HashMap<u64, Vec<_>> = HashMap::new();
         for (key, summary) in steps.into_values().flatten() {
             parts
@@ -114,7 +122,7 @@ impl Store {
 
     /// Removes the oldest segments. Age is measured in recorded steps, so a wrong clock removes nothing. Segments after `now` have an
     /// allowance of their own: if the clock was ahead for days, they must not displace the present.
-    fn prune(&self, now: u64) -> io::Result<()> {
+    fn prune(&mut self, now: u64) -> io::Result<()> {
         let mut tiers = Vec::new();
         for tier in TIERS {
             let (mut kept, mut seconds) = (Vec::new(), [0; 2]);
@@ -124,8 +132,10 @@ impl Store {
                     fs::remove_file(&name.path)?;
                     continue;
                 }
-                let written = name.open(tier, false).map(|segment| segment.written());
-                *seconds += written.map_or(0, |times| times.end - times.start);
+                name.inspect(tier, &mut self.damaged, |segment| {
+                    let written = segment.written();
+                    *seconds += written.end - written.start;
+                });
                 kept.push((fs::metadata(&name.path)?.len(), name));
             }
             kept.sort_by_key(|(_, name)| name.first.abs_diff(now));

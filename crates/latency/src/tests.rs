@@ -7,8 +7,8 @@ use std::{
 };
 
 use crate::{
-    HostState, Point, SERIES_SIZE, Samples, Store, Summary, TIERS, Tier, read, segment,
-    summary::RECORD,
+    DamagedFiles, HostState, Point, SERIES_SIZE, Samples, Store, Summary, TIERS, Tier, read,
+    segment, summary::RECORD,
 };
 
 /// A midnight.
@@ -35,7 +35,14 @@ fn record(
 }
 
 fn points(folder: &Path, key: u64, tier: usize) -> Vec<Point> {
-    read(folder, key, TIERS[tier], START..START + 1_000 * HOUR).unwrap()
+    read(
+        folder,
+        key,
+        TIERS[tier],
+        START..START + 1_000 * HOUR,
+        &mut DamagedFiles::new(),
+    )
+    .unwrap()
 }
 
 fn median(point: &Point) -> u32 {
@@ -205,6 +212,42 @@ fn damage_is_a_gap_and_writing_continues() {
     record(&mut store, 12..20, series);
     assert_eq!(points(folder.path(), 1, 0).len(), 8);
     assert_eq!(fs::read(&path).unwrap(), before);
+}
+
+#[test]
+fn reader_and_writer_name_damaged_files() {
+    let harms: [fn(&fs::File, u64); 5] = [
+        |_, _| {},
+        |file, _| file.write_all_at(b"junk", 0).unwrap(),
+        |file, length| {
+            file.write_all_at(b"junk", length - 9 * RECORD as u64)
+                .unwrap()
+        },
+        |file, length| file.set_len(length - 5).unwrap(),
+        |file, _| file.set_len(0).unwrap(),
+    ];
+    for (number, harm) in harms.into_iter().enumerate() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut store = Store::new(folder.path().into(), u64::MAX);
+        let series = |_| vec![(1, steady(10, 0.0))];
+        record(&mut store, [0, 1, 2, 7], series);
+        let path = files(folder.path(), 0).remove(0);
+        let file = fs::File::options().write(true).open(&path).unwrap();
+        harm(&file, file.metadata().unwrap().len());
+        let expected: DamagedFiles = (number > 0).then_some(path).into_iter().collect();
+        let mut damaged = DamagedFiles::new();
+        read(
+            folder.path(),
+            1,
+            TIERS[0],
+            START..START + HOUR,
+            &mut damaged,
+        )
+        .unwrap();
+        assert_eq!(damaged, expected, "{number}");
+        record(&mut store, [15], series);
+        assert_eq!(store.take_damaged(), expected, "{number}");
+    }
 }
 
 #[test]

@@ -13,7 +13,7 @@ use std::{
 };
 
 use heartprobe_latency::{SERIES_SIZE, Store, TIERS};
-use heartprobe_state::snapshot::Live;
+use heartprobe_state::{latency::note_damage, snapshot::Live};
 use heartprobe_sys::{clock, threads};
 
 use self::sampler::Sampler;
@@ -116,6 +116,7 @@ impl Recording {
             return;
         }
         let written = self.store.append(time, &series);
+        note_damage(self.store.take_damaged());
         let folder = self.folder.display();
         match (&written, self.is_failing) {
             (Err(error), false) => tracing::warn!(

@@ -4,6 +4,7 @@
 mod availability;
 mod cohorts;
 mod files;
+mod journal;
 mod names;
 pub mod record;
 mod roster;
@@ -13,11 +14,7 @@ use std::{
     io,
     ops::{ControlFlow, Range},
     path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-        mpsc,
-    },
+    sync::{Arc, mpsc},
     thread,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -443,18 +440,8 @@ pub fn find(
 
 fn read(file: &HistoryFile) -> io::Result<Vec<Record>> {
     let mut records = Vec::new();
-    visit(file, |record| records.push(record))?;
+    file.visit(|record| records.push(record))?;
     Ok(records)
-}
-
-/// Calls `take` for each record of a file. Damage is logged once.
-fn visit(file: &HistoryFile, take: impl FnMut(Record)) -> io::Result<()> {
-    static IS_TOLD: AtomicBool = AtomicBool::new(false);
-    let damaged = file.visit(take)?;
-    if damaged > 0 && !IS_TOLD.swap(true, Relaxed) {
-        tracing::warn!("{damaged} damaged events in {file} are left out");
-    }
-    Ok(())
 }
 
 fn too_many() -> io::Error {

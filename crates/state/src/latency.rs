@@ -10,8 +10,16 @@ use std::{
 
 use arc_swap::ArcSwap;
 use heartprobe_core::fleet::{Class, Fleet, Target, TargetId};
-use heartprobe_latency::Summary;
+use heartprobe_latency::{DamagedFiles, Summary};
 use probe_common::siphash::identity;
+
+use crate::damage::Damage;
+
+/// Logs each of these files once, and says what an answer may lack; `None` if there are none.
+pub fn note_damage(files: DamagedFiles) -> Option<String> {
+    let found = |file| Damage::found(file, "steps of delay and loss");
+    Damage::describe(&files.into_iter().map(found).collect::<Vec<_>>())
+}
 
 /// The history, if it is recorded.
 #[derive(Debug, Default)]

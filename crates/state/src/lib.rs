@@ -5,6 +5,7 @@
 
 pub mod action_event;
 pub mod causes;
+pub mod damage;
 pub mod disputes;
 pub mod engine;
 pub mod events;

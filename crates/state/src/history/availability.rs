@@ -19,15 +19,18 @@ use super::{
     NOTE_INTERVAL,
     cohorts::{Cohort, Listings, TargetPeriod},
     files::files,
+    journal::Journal,
     names::TargetNumbers,
     record::{DISCOVERED, PastEvent, Record},
     roster::{self, Book, Membership, Present, Span},
-    visit,
 };
-use crate::snapshot::Snapshot;
+use crate::{damage::Damage, snapshot::Snapshot};
 
 /// How long before an incident the outage of one of its hosts counts for it, ms: the host was critical then.
 const LEAD: u64 = 60_000;
+
+/// A file that was not touched for so long was not being recorded to, ms.
+const STALE: u64 = 3 * NOTE_INTERVAL.as_millis() as u64;
 
 /// The course of each target that the monitor has had in a window of time.
 #[derive(Debug)]
@@ -48,6 +51,7 @@ pub struct FleetHistory {
     listings: Listings,
     /// Before its beginning, only events tell which targets there were.
     members: Arc<Membership>,
+    damage: Vec<Damage>,
 }
 
 /// Returns the dead parent that the cause of an `unknown` verdict names. Events have their causes only as text.
@@ -90,6 +94,7 @@ impl FleetHistory {
             planned: Vec::new(),
             listings: Listings::default(),
             members: snapshot.live.history.membership.load_full(),
+            damage: Vec::new(),
         };
         history.read_events(folder, began, now)?;
         let complete = history.read_roster(&roster::folder(folder), snapshot)?;
@@ -114,9 +119,15 @@ impl FleetHistory {
             .saturating_sub(1);
         self.gaps.push(0..files[first].begun);
         let (mut is_recorded, mut is_first, mut follows_gap) = (false, true, true);
+        let mut written = None;
         for file in &files[first..] {
-            visit(file, |record| match record {
+            let damage = file.visit(|record| match record {
                 Record::Start { at, known_until } => {
+                    // If the file before ended much earlier, the files in between were deleted or set aside.
+                    let written = written
+                        .take()
+                        .filter(|&written| written + STALE < known_until);
+                    let known_until = written.unwrap_or(known_until);
                     is_recorded |= at >= began;
                     follows_gap = is_first || known_until < at;
                     if std::mem::take(&mut is_first) {
@@ -130,9 +141,12 @@ impl FleetHistory {
                 }
                 Record::Event(_) => {}
             })?;
+            self.damage
+                .extend(damage.filter(|_| file.begun < self.window.end));
+            written = file.known_until().ok();
         }
         let known_until = last.known_until()?;
-        if !is_recorded || known_until + 3 * (NOTE_INTERVAL.as_millis() as u64) < now {
+        if !is_recorded || known_until + STALE < now {
             self.gaps.push(known_until..now.max(known_until + 1));
         }
         Ok(())
@@ -183,13 +197,14 @@ impl FleetHistory {
         let [members, maintenance] = Present::of(&snapshot.fleet, &snapshot.maintenance);
         let mut latest = Vec::new();
         if !self.members.is_of(&snapshot.fleet) {
-            let members = members.update(members.read(folder)?, self.now);
+            let members = members.update(members.read(folder, &mut self.damage)?, self.now);
             (self.members, latest) = (Arc::new(members.membership), members.ended);
         }
-        let maintenance = maintenance.update(maintenance.read(folder)?, self.now);
+        let maintenance = maintenance.update(maintenance.read(folder, &mut self.damage)?, self.now);
         latest.extend(maintenance.ended.into_iter().chain(maintenance.open.spans));
-        let (ended, complete) = roster::read_journal(folder, self.window.start)?;
-        for span in ended.into_iter().chain(latest) {
+        let journal = Journal::read(folder, self.window.start)?;
+        self.damage.extend(journal.damage);
+        for span in journal.ended.into_iter().chain(latest) {
             self.listings.add(span, &mut self.numbers);
         }
         self.add_removed_before_roster();
@@ -201,7 +216,7 @@ impl FleetHistory {
             spans.map(|span| span.since..span.until).collect()
         };
         self.planned = self.causes.iter().map(|cause| of_parent(cause)).collect();
-        Ok(complete)
+        Ok(journal.complete)
     }
 
     /// Returns until when the roster lists a target; `None`: it never does.
@@ -262,6 +277,11 @@ impl FleetHistory {
     /// Returns the parts of the window that have a record.
     pub const fn observed(&self) -> &TimeSet {
         &self.observed
+    }
+
+    /// Returns the damaged files that may have had a part of the window.
+    pub fn damage(&self) -> &[Damage] {
+        &self.damage
     }
 
     /// Returns the text of an [`Availability::cause`].

@@ -12,6 +12,7 @@ use std::{
 use heartprobe_sys::files::set_aside;
 
 use super::record::{Record, decode, visit};
+use crate::damage::Damage;
 
 /// The ending of their names. Before it comes when the file was begun, ms since the Unix epoch.
 const ENDING: &str = "events";
@@ -25,6 +26,8 @@ pub struct HistoryFile {
     /// When it was begun, ms since the Unix epoch.
     pub begun: u64,
     path: PathBuf,
+    /// Whether a later file exists. Otherwise its last record may be in the making.
+    is_closed: bool,
 }
 
 /// Returns the files in a folder, oldest first. A folder that does not exist has none.
@@ -40,10 +43,17 @@ pub fn files(folder: &Path) -> io::Result<Vec<HistoryFile>> {
         let path = entry.ok()?.path();
         let is_ours = path.extension()? == ENDING;
         let begun = path.file_stem()?.to_str()?.parse().ok()?;
-        is_ours.then_some(HistoryFile { begun, path })
+        is_ours.then_some(HistoryFile {
+            begun,
+            path,
+            is_closed: true,
+        })
     };
     let mut files: Vec<_> = entries.filter_map(file).collect();
     files.sort();
+    if let Some(last) = files.last_mut() {
+        last.is_closed = false;
+    }
     Ok(files)
 }
 
@@ -62,15 +72,18 @@ impl HistoryFile {
         known_until(&fs::metadata(&self.path)?)
     }
 
-    /// Calls `take` for each of its records, and returns how many more are damaged. If it was just removed, there are none.
+    /// Calls `take` for each of its records, and returns whether others are damaged. If it was just removed, there are none.
     ///
     /// # Errors
     /// If it cannot be read.
-    pub fn visit(&self, take: impl FnMut(Record)) -> io::Result<usize> {
-        match fs::read(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
-            bytes => Ok(visit(&mut bytes?, take)),
-        }
+    pub fn visit(&self, take: impl FnMut(Record)) -> io::Result<Option<Damage>> {
+        let mut bytes = match fs::read(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            bytes => bytes?,
+        };
+        let is_cut_off = self.is_closed && bytes.last().is_some_and(|&byte| byte != 0);
+        let is_damaged = visit(&mut bytes, take) > 0 || is_cut_off;
+        Ok(is_damaged.then(|| Damage::found(self.path.clone(), "events and outages")))
     }
 
     /// Returns whether it has content, but not one record that this version can read.
@@ -133,6 +146,7 @@ impl HistoryWriter {
             .map_or(0, |end| end + 1);
         if whole < bytes.len() {
             file.set_len(whole as u64)?;
+            file.set_modified(UNIX_EPOCH + Duration::from_millis(known_until))?;
         }
         let writer = Self {
             folder: folder.to_owned(),

@@ -1,21 +1,18 @@
 //! Which targets the monitor had at which time, with their labels, and which were in maintenance. Events cannot tell that: a healthy
 //! target has none. Times are in ms since the Unix epoch.
 //!
-//! Each of the two [`Book`]s has a file with its open spans, which is replaced. Spans that end are appended to a journal of two files.
+//! Each of the two [`Book`]s has a file with its open spans, which is replaced. Spans that end are appended to the [journal](super::journal).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
-    fs::{self, File},
-    io::{self, Read as _, Write as _},
+    fs, io,
     ops::Range,
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
-use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
 use heartprobe_core::fleet::{Fleet, Target, label_texts};
 use heartprobe_sys::{
     clock,
@@ -23,21 +20,18 @@ use heartprobe_sys::{
     threads,
 };
 use probe_common::index::TargetIndex;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::{
-    HistoryFolder, millis,
+    HistoryFolder,
+    journal::{CONTENT, Journal, JournalEntry, append, encode, read_frames},
     names::Finder,
-    record::{frame, unframe},
 };
-use crate::{maintenance::TargetsInMaintenance, snapshot::Live};
+use crate::{damage::Damage, maintenance::TargetsInMaintenance, snapshot::Live};
 
 /// The name of its folder, beside that of the events.
 const FOLDER: &str = "roster";
-
-/// The older file first. The number in a name is the format.
-const JOURNAL: [&str; 2] = ["older.1", "newer.1"];
 
 /// How often changes are looked for, and the pause after one as a multiple of the time that it took.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -289,22 +283,36 @@ impl Present {
         indices.filter_map(|index| Some((index, self.fleet.target(index)?)))
     }
 
-    /// Reads the file of its book; `None` if there is no usable one.
-    pub fn read(&self, folder: &Path) -> io::Result<Option<OpenSpans>> {
-        Ok(read_frames(&self.file(folder))?.pop())
+    /// Reads the file of its book; `None` if there is no usable one. A damaged one is added to `damage`.
+    pub fn read(&self, folder: &Path, damage: &mut Vec<Damage>) -> io::Result<Option<OpenSpans>> {
+        let file = self.file(folder);
+        let Some(mut frames) = read_frames(&file)? else {
+            return Ok(None);
+        };
+        let open = frames.pop().flatten();
+        damage.extend(open.is_none().then(|| Damage::found(file, CONTENT)));
+        Ok(open)
     }
 
     /// Records the changes at `now`. The journal takes up to `most` bytes.
     pub fn record(&self, folder: &Path, most: u64, now: u64) -> io::Result<Membership> {
-        let (file, open) = (self.file(folder), self.read(folder)?);
+        let file = self.file(folder);
+        let open = read_frames(&file)?.and_then(|mut frames| frames.pop()?);
         fs::create_dir_all(folder)?;
         remove_unfinished(&file);
         if open.is_none() && file.exists() {
+            let aside = set_aside(&file)?;
             tracing::warn!(
-                "{} is damaged: it is set aside as {}, and reports may lack removed hosts or maintenance",
+                "{} is damaged: it is set aside as {}, and reports may lack {CONTENT}",
                 file.display(),
-                set_aside(&file)?.display()
+                aside.display()
             );
+            let name = aside
+                .file_name()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into_owned();
+            append(folder, &JournalEntry::SetAside { until: now, name }, most)?;
         }
         let Update {
             open,
@@ -314,83 +322,13 @@ impl Present {
         } = self.update(open, now);
         // After a crash in between, a span ends twice. Readers count each moment once.
         if !ended.is_empty() {
-            append(folder, ended, most)?;
+            append(folder, &JournalEntry::Ended(ended), most)?;
         }
         if has_changed {
             replace(&file, &encode(&open)?, 0o600)?;
         }
         Ok(membership)
     }
-}
-
-/// An entry of the journal.
-#[derive(Serialize, Deserialize)]
-enum JournalEntry {
-    Ended(Vec<Span>),
-    /// The spans that ended until then were dropped.
-    Dropped(u64),
-}
-
-fn encode(content: &impl Serialize) -> io::Result<Vec<u8>> {
-    let mut packed = DeflateEncoder::new(Vec::new(), Compression::fast());
-    packed.write_all(
-        &postcard::to_allocvec(content).map_err(|error| io::Error::other(error.to_string()))?,
-    )?;
-    frame(&packed.finish()?)
-}
-
-/// Returns the entries of a file that are not damaged.
-fn read_frames<T: DeserializeOwned>(file: &Path) -> io::Result<Vec<T>> {
-    let mut bytes = match fs::read(file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        bytes => bytes?,
-    };
-    let decode = |frame: &mut [u8]| {
-        let mut content = Vec::new();
-        DeflateDecoder::new(unframe(frame)?)
-            .read_to_end(&mut content)
-            .ok()?;
-        postcard::from_bytes(&content).ok()
-    };
-    Ok(bytes
-        .split_inclusive_mut(|&byte| byte == 0)
-        .filter_map(decode)
-        .collect())
-}
-
-fn append(folder: &Path, ended: Vec<Span>, most: u64) -> io::Result<()> {
-    let [older, newer] = JOURNAL.map(|name| folder.join(name));
-    // A zero first, so that an entry that a crash cut off does not spoil the next.
-    let mut bytes = vec![0];
-    if fs::metadata(&newer).is_ok_and(|file| file.len() >= most / 2) {
-        if let Ok(written) = fs::metadata(&older).and_then(|file| file.modified()) {
-            bytes.extend(encode(&JournalEntry::Dropped(millis(written)))?);
-        }
-        fs::rename(&newer, older)?;
-    }
-    bytes.extend(encode(&JournalEntry::Ended(ended))?);
-    File::options()
-        .create(true)
-        .append(true)
-        .mode(0o600)
-        .open(newer)?
-        .write_all(&bytes)
-}
-
-/// Returns the spans that have ended after `since`, the oldest first, and from when on none is missing.
-pub(super) fn read_journal(folder: &Path, since: u64) -> io::Result<(Vec<Span>, u64)> {
-    let (mut spans, mut complete) = (Vec::new(), 0);
-    for name in JOURNAL {
-        for entry in read_frames(&folder.join(name))? {
-            match entry {
-                JournalEntry::Ended(ended) => {
-                    spans.extend(ended.into_iter().filter(|span| span.until > since));
-                }
-                JournalEntry::Dropped(until) => complete = until.max(complete),
-            }
-        }
-    }
-    Ok((spans, complete))
 }
 
 /// Returns its folder, given that of the events.
@@ -444,5 +382,11 @@ pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
             .await;
         }
     };
-    tokio::join!(keep(0), keep(1));
+    // This logs damage before a report depends on it. If the disk fails, the books cannot be written either, and that is logged.
+    let journal = folder(&events.path);
+    let check = threads::run(move || {
+        threads::lower_priority();
+        drop(Journal::read(&journal, u64::MAX));
+    });
+    let _ = tokio::join!(keep(0), keep(1), check);
 }

@@ -230,8 +230,9 @@ fn ongoing_outages_are_known_after_old_files_are_deleted() {
     let history = record(&live, path);
     change(&live, 0, State::Dead);
     until(path, 1);
-    let first = files(path).unwrap().remove(0);
-    while files(path).unwrap().contains(&first) {
+    let oldest = || files(path).unwrap()[0].begun;
+    let first = oldest();
+    while oldest() == first {
         for _ in 0..500 {
             change(&live, 1, State::Critical);
             change(&live, 1, State::Up);

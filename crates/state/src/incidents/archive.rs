@@ -10,6 +10,8 @@ use std::{
 
 use heartprobe_incidents::Incident;
 
+use crate::damage::Damage;
+
 /// The name of its folder, in the storage folder.
 pub const FOLDER: &str = "incidents";
 
@@ -43,7 +45,7 @@ pub fn append(folder: &Path, incidents: &[Arc<Incident>]) -> io::Result<()> {
         .write_all(&lines)
 }
 
-/// Returns up to `most` wanted incidents, the last to end first. Damaged lines are skipped.
+/// Returns up to `most` wanted incidents, the last to end first. Damaged lines are logged and skipped.
 ///
 /// # Errors
 /// If the disk fails.
@@ -53,25 +55,50 @@ pub fn find(
     is_wanted: impl Fn(&Incident) -> bool,
 ) -> io::Result<Vec<Arc<Incident>>> {
     let mut found = Vec::new();
-    for name in FILES {
-        let text = match fs::read(folder.join(name)) {
+    visit(folder, |incident| {
+        let has_room = found.len() < most;
+        found.extend(
+            has_room
+                .then_some(incident)
+                .filter(&is_wanted)
+                .map(Arc::new),
+        );
+        found.len() < most
+    })?;
+    Ok(found)
+}
+
+/// Returns the files that may have lost an incident that ended after `since`, ms since the Unix epoch.
+///
+/// # Errors
+/// If the disk fails.
+pub fn damage_since(folder: &Path, since: u64) -> io::Result<Vec<Damage>> {
+    visit(folder, |incident| incident.headline.ended >= Some(since))
+}
+
+/// Calls `take` for each incident, the last to end first, while that returns `true`. Returns the damage until then.
+fn visit(folder: &Path, mut take: impl FnMut(Incident) -> bool) -> io::Result<Vec<Damage>> {
+    let mut damage = Vec::new();
+    for file in FILES.map(|name| folder.join(name)) {
+        let text = match fs::read(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             text => text?,
         };
-        let incidents = text
+        let mut is_damaged = false;
+        let lines = text
             .rsplit(|&byte| byte == b'\n')
-            .filter_map(|line| serde_json::from_slice(line).ok());
-        found.extend(
-            incidents
-                .filter(&is_wanted)
-                .take(most - found.len())
-                .map(Arc::new),
-        );
-        if found.len() == most {
+            .filter(|line| !line.is_empty());
+        let incidents = lines.map(serde_json::from_slice);
+        let goes_on = incidents
+            .inspect(|read| is_damaged |= read.is_err())
+            .flatten()
+            .all(&mut take);
+        damage.extend(is_damaged.then(|| Damage::found(file, "ended incidents")));
+        if !goes_on {
             break;
         }
     }
-    Ok(found)
+    Ok(damage)
 }
 
 #[cfg(test)]
@@ -98,6 +125,24 @@ mod tests {
         file.set_len(file.metadata().unwrap().len() - 5).unwrap();
         append(folder.path(), &[incident("c").into()]).unwrap();
         assert_eq!(ids(folder.path()), ["c", "a"]);
+    }
+
+    #[test]
+    fn damage_is_named_for_the_time_that_it_may_affect() {
+        let folder = tempfile::tempdir().unwrap();
+        let ended = [1_000, 2_000, 3_000, 4_000].map(|time| {
+            let mut incident = incident(&time.to_string());
+            incident.headline.ended = Some(time);
+            incident.into()
+        });
+        append(folder.path(), &ended).unwrap();
+        let is_affected = |since| !damage_since(folder.path(), since).unwrap().is_empty();
+        assert!(!is_affected(0));
+        let file = folder.path().join(FILES[0]);
+        let text = fs::read_to_string(&file).unwrap();
+        fs::write(file, text.replace("\"2000\"", "junk")).unwrap();
+        assert_eq!([0, 2_500, 3_500].map(is_affected), [true, true, false]);
+        assert_eq!(ids(folder.path()), ["4000", "3000", "1000"]);
     }
 
     #[test]

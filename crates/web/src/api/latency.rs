@@ -6,13 +6,17 @@ use std::{fmt::Write as _, io, ops::Range, path::Path, sync::Arc, time::SystemTi
 
 use axum::{
     extract::{Query, State as Shared},
-    http::{StatusCode, header},
-    response::{IntoResponse as _, Response},
+    http::StatusCode,
+    response::Response,
 };
+use futures_util::stream;
 use heartprobe_core::parse::matchers::LabelMatchers;
 use heartprobe_http::problem::Problem;
-use heartprobe_latency::{PERCENTILES, Point, Summary, TIERS, Tier, read};
-use heartprobe_state::incidents::report::{IncidentReport, rfc3339};
+use heartprobe_latency::{DamagedFiles, PERCENTILES, Point, Summary, TIERS, Tier, read};
+use heartprobe_state::{
+    incidents::report::{IncidentReport, rfc3339},
+    latency::note_damage,
+};
 use heartprobe_sys::threads;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -83,6 +87,8 @@ struct LatencyReport {
     scope: Option<String>,
     /// Why nothing is recorded for it; `null`: something is.
     missing: Option<String>,
+    /// Which damaged files affect the steps or the availability; `null`: none.
+    damage: Option<String>,
     /// When the time began.
     #[schema(format = DateTime)]
     since: String,
@@ -192,6 +198,7 @@ async fn get_latency(
             .as_ref()
             .map(|series| series.name().to_owned()),
         missing: subject.missing.clone(),
+        damage: None,
         since: rfc3339(times.start * 1_000),
         until: rfc3339(times.end * 1_000),
         step_seconds: tier.step,
@@ -202,23 +209,25 @@ async fn get_latency(
     if let Some((folder, series)) = folder.zip(subject.series.clone()) {
         let wanted = times.clone();
         let read = move |_: &Path| {
+            let mut damaged = DamagedFiles::new();
             Ok((
-                read(&folder, series.key(), tier, wanted)?,
-                availability(&folder, series.key(), now)?,
+                read(&folder, series.key(), tier, wanted, &mut damaged)?,
+                availability(&folder, series.key(), now, &mut damaged)?,
+                note_damage(damaged),
             ))
         };
-        let (points, availability) = read_history(&shared, read).await?;
+        let (points, availability, damage) = read_history(&shared, read).await?;
+        report.damage = damage;
         (report.steps, report.availability) =
             (points.into_iter().map(Into::into).collect(), availability);
     }
     if is_csv {
         return match report.missing.filter(|_| report.steps.is_empty()) {
             Some(why) => Err(Problem(StatusCode::NOT_FOUND, why)),
-            None => Ok((
-                [(header::CONTENT_TYPE, "text/csv; charset=utf-8")],
-                csv(&report.steps),
-            )
-                .into_response()),
+            None => {
+                let rows = stream::iter([Ok(csv(&report.steps))]);
+                Ok(super::csv::stream(rows, report.damage.as_deref()))
+            }
         };
     }
     if subject.series.is_some() {
@@ -240,11 +249,22 @@ async fn get_latency(
     Ok(answer(&report))
 }
 
-fn availability(folder: &Path, key: u64, now: u64) -> io::Result<Vec<PeriodAvailability>> {
+fn availability(
+    folder: &Path,
+    key: u64,
+    now: u64,
+    damaged: &mut DamagedFiles,
+) -> io::Result<Vec<PeriodAvailability>> {
     let period = |days| {
         let since = now.saturating_sub(days * DAY);
         let tier = Tier::fitting([since, now], now, POINTS / 2);
-        let points = read(folder, key, tier, since.next_multiple_of(tier.step)..now)?;
+        let points = read(
+            folder,
+            key,
+            tier,
+            since.next_multiple_of(tier.step)..now,
+            damaged,
+        )?;
         let parts: Vec<_> = points
             .iter()
             .map(|point| {

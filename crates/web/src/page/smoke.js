@@ -74,10 +74,11 @@ export function smokeSection(smoke, width) {
     }
     const head = element('div', { className: 'smoke-head' }, title, ranges(parameters));
     if (problem || report.steps.length === 0) {
-        return section(head, element('p', { className: 'note' }, problem ?? 'Nothing was recorded in this time. A step is added each minute.'));
+        return section(head, element('p', { className: 'note' }, problem ?? report.damage ?? 'Nothing was recorded in this time. A step is added each minute.'));
     }
     const zoom = (since, until) => go(withRange(since.toISOString(), until.toISOString()));
-    return section(head, plot(report, width, zoom), availability(report.availability));
+    const damage = report.damage ? [element('p', { className: 'note' }, `${report.damage}.`)] : [];
+    return section(head, plot(report, width, zoom), availability(report.availability), ...damage);
 }
 
 /**

@@ -268,6 +268,82 @@ fn hosts_without_events_are_counted_together_and_their_names_are_not_read() {
     assert_eq!(cohorts, [vec![1], vec![0, 2, 3]]);
 }
 
+/// Returns what a report from this second on says about damage.
+fn damage_since(live: &Live, folder: &Path, second: u64) -> Option<String> {
+    let (window, now) = (START + 1_000 * second..START + 6_000, START + 6_000);
+    let history = FleetHistory::read(folder, &live.snapshot(), window, 0, now).unwrap();
+    Damage::describe(history.damage())
+}
+
+#[test]
+fn report_names_the_damaged_files_that_affect_it() {
+    let without = |host| Truth::default().after((6, host));
+    let all = Truth::default();
+    // Spans end at the seconds 1 and 3.
+    let seconds = [all, without(1), all, without(2), all, all];
+    let harms: [fn(&mut Vec<u8>); 2] = [|bytes| bytes[8] ^= 0x55, |bytes| bytes[..12].fill(0)];
+    let events = format!("events/{START}.events");
+    for (name, affects_the_end) in [
+        ("roster/newer.1", false),
+        ("roster/maintenance.1", true),
+        (&events, true),
+    ] {
+        for harm in harms {
+            let storage = tempfile::tempdir().unwrap();
+            let (folder, file) = (storage.path().join("events"), storage.path().join(name));
+            let live = record(&seconds, &folder);
+            assert_eq!(damage_since(&live, &folder, 0), None);
+            let mut bytes = fs::read(&file).unwrap();
+            harm(&mut bytes);
+            fs::write(&file, bytes).unwrap();
+            let damage = damage_since(&live, &folder, 0).unwrap_or_default();
+            assert!(
+                damage.contains(&format!("{name} is damaged")),
+                "{name}: {damage}"
+            );
+            assert_eq!(
+                damage_since(&live, &folder, 4).is_some(),
+                affects_the_end,
+                "{name}"
+            );
+        }
+    }
+}
+
+#[test]
+fn report_remembers_a_book_that_was_set_aside() {
+    let storage = tempfile::tempdir().unwrap();
+    let folder = storage.path().join("events");
+    let live = record(&[Truth::default(); 6], &folder);
+    let (roster, snapshot) = (roster::folder(&folder), live.snapshot());
+    fs::write(roster.join("members.1"), "junk").unwrap();
+    let [members, _] = Present::of(&snapshot.fleet, &snapshot.maintenance);
+    members.record(&roster, 1 << 20, START + 3_000).unwrap();
+    let damage = damage_since(&live, &folder, 0).unwrap_or_default();
+    assert!(damage.contains("members.unusable is damaged"), "{damage}");
+    assert_eq!(damage_since(&live, &folder, 4), None);
+}
+
+#[test]
+fn time_of_a_deleted_file_is_not_observed() {
+    let storage = tempfile::tempdir().unwrap();
+    let folder = storage.path().join("events");
+    let live = record(&[Truth::default(); 6], &folder);
+    let (at, now) = (START + 100_000, START + 110_000);
+    let start = Record::Start {
+        at,
+        known_until: at,
+    };
+    fs::write(folder.join(format!("{at}.events")), start.encode().unwrap()).unwrap();
+    let later = fs::File::open(folder.join(format!("{at}.events"))).unwrap();
+    later
+        .set_modified(UNIX_EPOCH + Duration::from_millis(now))
+        .unwrap();
+    let history = FleetHistory::read(&folder, &live.snapshot(), START..now, 0, now).unwrap();
+    let observed: Vec<_> = history.observed().within(0..now).collect();
+    assert_eq!(observed, [START..START + 6_000, at..now]);
+}
+
 #[test]
 fn causes_that_cut_hosts_off_are_recognised() {
     let failures = [

@@ -14,7 +14,9 @@ use std::{
 use heartprobe_core::{availability::Availability, calendar, parse::duration::rounded};
 use heartprobe_incidents::Incident;
 use heartprobe_state::{
+    damage::Damage,
     history::{Cohort, FleetHistory, Labels, TargetNumbers, TargetPeriod},
+    incidents::archive,
     snapshot::Live,
 };
 use probe_common::index::TargetIndex;
@@ -233,10 +235,18 @@ pub(super) fn make(
     let down = targets.iter().filter(|(one, _)| one.availability.down > 0);
     let down: HashSet<_> = down.flat_map(|(_, targets)| targets).copied().collect();
     let time = |time| calendar::format(time, &calendar::TimeZone::UTC, "%Y-%m-%dT%H:%M:%SZ");
-    let missing: Vec<_> = [live.describe_share(), describe_gaps(&history, period)]
-        .into_iter()
-        .flatten()
-        .collect();
+    let archive = live.incidents.folder.get();
+    let archive = archive.map(|folder| archive::damage_since(folder, period.time.start));
+    let archive = archive.transpose()?.unwrap_or_default();
+    let damage = Damage::describe(history.damage().iter().chain(&archive));
+    let missing: Vec<_> = [
+        live.describe_share(),
+        describe_gaps(&history, period),
+        damage,
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     let report = FleetReport {
         since: time(period.time.start),
         until: time(period.time.end),

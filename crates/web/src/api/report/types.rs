@@ -18,7 +18,7 @@ pub struct FleetReport {
     pub groups: Vec<GroupAvailability>,
     /// The targets that were down for longest, and then the others.
     pub targets: Vec<TargetAvailability>,
-    /// Which targets and times it lacks; `null`: none.
+    /// Which targets and times it lacks, and which damaged files affect it; `null`: none.
     #[serde(default)]
     pub missing: Option<String>,
     /// The zone of the month, and of times in `missing`.
