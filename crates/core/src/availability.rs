@@ -78,6 +78,15 @@ impl AddAssign for Availability {
     }
 }
 
+/// The time that a report is about.
+#[derive(Clone, Debug, Default)]
+pub struct Coverage {
+    /// The parts of which the monitor has a record.
+    pub observed: TimeSet,
+    /// The other parts.
+    pub unobserved: TimeSet,
+}
+
 /// A recorded change of a target.
 #[derive(Clone, Copy, Debug)]
 pub struct StateChange {
@@ -249,7 +258,10 @@ impl StateTimeline {
     pub fn count(
         &self,
         period: &Range<u64>,
-        observed: &TimeSet,
+        Coverage {
+            observed,
+            unobserved,
+        }: &Coverage,
         maintenance: &TimeSet,
         configured: u64,
     ) -> Availability {
@@ -260,12 +272,10 @@ impl StateTimeline {
                 .sum::<u64>()
         };
         let in_service = |time: &Range<u64>| observed.length_within(time) - in_maintenance(time);
-        let unobserved =
-            |time: &Range<u64>| time.end.saturating_sub(time.start) - observed.length_within(time);
         let mut counted = Availability {
             up: in_service(period),
             maintenance: in_maintenance(period),
-            unobserved: unobserved(period),
+            unobserved: unobserved.length_within(period),
             ..Availability::default()
         };
         // The current outage: its number, its length, and its longest stretch.
@@ -274,7 +284,7 @@ impl StateTimeline {
             let mut time = overlap(time, period);
             if *condition == Condition::Absent {
                 time = overlap(&time, &(0..configured));
-                counted.unobserved -= unobserved(&time);
+                counted.unobserved -= unobserved.length_within(&time);
             }
             let served = if time.is_empty() {
                 0
@@ -302,190 +312,4 @@ impl StateTimeline {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::{
-        State::{Critical, Dead, Pending, Unknown, Up, Zombie},
-        *,
-    };
-
-    /// A target that is observed from the time 100 on.
-    #[derive(Clone)]
-    struct Trial {
-        timeline: StateTimeline,
-        gaps: Vec<Range<u64>>,
-        now: u64,
-    }
-
-    impl Trial {
-        fn with(changes: &[(State, State, u64)]) -> Self {
-            let mut trial = Self {
-                timeline: StateTimeline::default(),
-                gaps: std::iter::once(0..100).collect(),
-                now: 1_000,
-            };
-            for &(from, to, at) in changes {
-                trial.change(Some(from), Some(to), at);
-            }
-            trial
-        }
-
-        fn change(&mut self, from: Option<State>, to: Option<State>, at: u64) {
-            self.timeline.change(
-                StateChange {
-                    at,
-                    from,
-                    to,
-                    cause: at as u32,
-                },
-                &self.gaps,
-            );
-        }
-
-        fn count(&self, now: State, period: Range<u64>) -> Availability {
-            let mut timeline = self.timeline.clone();
-            timeline.end(now, self.now, &self.gaps);
-            let observed = self
-                .gaps
-                .iter()
-                .cloned()
-                .collect::<TimeSet>()
-                .gaps_within(0..self.now)
-                .collect();
-            timeline.count(&period, &observed, &TimeSet::default(), u64::MAX)
-        }
-    }
-
-    #[test]
-    fn outage_lasts_from_critical_until_up() {
-        let trial = Trial::with(&[
-            (Up, Critical, 200),
-            (Critical, Up, 210),
-            (Up, Critical, 300),
-            (Critical, Dead, 310),
-            (Dead, Unknown, 350),
-            (Unknown, Dead, 360),
-            (Dead, Up, 400),
-            (Up, Zombie, 900),
-        ]);
-        let counted = trial.count(Zombie, 0..1_000);
-        let expected = Availability {
-            up: 100 + 10 + 90 + 500,
-            down: 50 + 40 + 100,
-            maintenance: 0,
-            unknown: 10,
-            unobserved: 100,
-            outages: 2,
-            longest: 100,
-            cause: Some(900),
-        };
-        assert_eq!(counted, expected);
-        assert_eq!(
-            (counted.mean_outage(), counted.observed()),
-            (Some(95), Some(0.9))
-        );
-    }
-
-    #[test]
-    fn dead_target_is_down_until_it_is_up() {
-        let trial = Trial::with(&[
-            (Up, Critical, 200),
-            (Critical, Dead, 210),
-            (Dead, Critical, 300),
-            (Critical, Up, 350),
-            (Up, Critical, 400),
-            (Critical, Up, 410),
-        ]);
-        let counted = |period| {
-            let counted = trial.count(Up, period);
-            (counted.up, counted.down, counted.outages)
-        };
-        assert_eq!(counted(0..1_000), (750, 150, 1));
-        // Parts of the outage in which it was only critical.
-        assert_eq!(counted(0..205), (100, 5, 1));
-        assert_eq!(counted(320..1_000), (650, 30, 1));
-    }
-
-    #[test]
-    fn quiet_target_is_up_or_pending() {
-        assert_eq!(Trial::with(&[]).count(Up, 0..1_000).up, 900);
-        assert_eq!(Trial::with(&[]).count(Pending, 0..1_000).unknown, 900);
-        assert_eq!(Trial::with(&[]).count(Up, 0..100).share(), None);
-    }
-
-    #[test]
-    fn outage_survives_a_restart_of_the_monitor() {
-        let mut trial = Trial::with(&[(Up, Dead, 200)]);
-        trial.gaps.push(300..400);
-        // As the monitor knew it from its last run.
-        trial.change(Some(Pending), Some(Dead), 200);
-        trial.change(Some(Dead), Some(Up), 500);
-        let counted = trial.count(Up, 0..1_000);
-        assert_eq!((counted.up, counted.down, counted.outages), (600, 200, 1));
-        // Nobody knows when this one began.
-        trial.gaps.push(600..700);
-        trial.change(Some(Pending), Some(Dead), 710);
-        let counted = trial.count(Dead, 0..1_000);
-        assert_eq!((counted.unknown, counted.outages), (10, 2));
-    }
-
-    /// Returns the outages, the downtime and the unknown time of a target that is discovered at 1 s. Times are in s.
-    fn after_discovery(changes: &[(State, Option<State>, u64)], now: u64) -> [u64; 3] {
-        let mut trial = Trial::with(&[]);
-        trial.change(None, Some(Pending), 1_000);
-        trial.timeline.begin_boot();
-        for &(from, to, at) in changes {
-            trial.change(Some(from), to, at * 1_000);
-        }
-        trial.now = now * 1_000;
-        let counted = trial.count(Up, 0..trial.now);
-        [
-            counted.outages,
-            counted.down / 1_000,
-            counted.unknown / 1_000,
-        ]
-    }
-
-    #[test]
-    fn discovered_target_has_five_minutes_to_come_up() {
-        let boot = [
-            (Pending, Some(Critical), 11),
-            (Critical, Some(Dead), 16),
-            (Dead, Some(Zombie), 40),
-        ];
-        let then = |rest: &[_], now| after_discovery(&[&boot, rest].concat(), now);
-        assert_eq!(then(&[(Zombie, Some(Up), 301)], 900), [0, 0, 300]);
-        assert_eq!(then(&[(Zombie, Some(Up), 302)], 900), [1, 291, 10]);
-        assert_eq!(then(&[], 200), [0, 0, 199], "it still has time");
-        assert_eq!(then(&[], 900), [1, 889, 10], "it never comes up");
-        assert_eq!(then(&[(Zombie, None, 101)], 900), [0, 0, 100]);
-    }
-
-    #[test]
-    fn boot_ends_with_the_first_answer() {
-        let outage = [(Up, Some(Dead), 100), (Dead, Some(Up), 130)];
-        let boot = [(Pending, Some(Dead), 16), (Dead, Some(Up), 61)];
-        assert_eq!(after_discovery(&[boot, outage].concat(), 900), [1, 30, 60]);
-        // The first answer of a pending target is not recorded.
-        assert_eq!(after_discovery(&outage, 900), [1, 30, 0]);
-    }
-
-    #[test]
-    fn time_before_configuration_does_not_count() {
-        let mut trial = Trial::with(&[]);
-        trial.change(None, Some(Pending), 400);
-        trial.change(Some(Pending), Some(Dead), 420);
-        trial.change(Some(Dead), None, 500);
-        trial.gaps.extend([520..530, 560..570]);
-        trial.change(None, Some(Pending), 600);
-        let counted = trial.count(Up, 0..1_000);
-        assert_eq!(
-            (
-                counted.up,
-                counted.down,
-                counted.unknown,
-                counted.unobserved
-            ),
-            (400, 80, 20, 0)
-        );
-    }
-}
+mod tests;

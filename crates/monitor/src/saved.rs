@@ -16,14 +16,17 @@ mod lock;
 mod saver;
 mod verdicts;
 
-use std::{collections::HashMap, path::Path};
+use std::path::Path;
 
 use heartprobe_core::{
     fleet::{Fleet, FleetChange, Stage},
     time::Moment,
-    verdict::State,
 };
-use heartprobe_state::{events::Subject, history, jobs::SavedJobs, snapshot::Live};
+use heartprobe_state::{
+    history::{self, HistoryEnd},
+    jobs::SavedJobs,
+    snapshot::Live,
+};
 use heartprobe_sys::{clock, threads};
 use probe_common::index::TargetIndex;
 use tokio::time::timeout;
@@ -40,42 +43,43 @@ pub struct SavedState {
     verdicts: Option<SavedVerdicts>,
     counters: Option<SavedCounters>,
     jobs: Option<SavedJobs>,
-    /// Who was not well when its history ended. Not all of them have a verdict.
-    unwell: HashMap<Subject, State>,
+    /// Not all who were not well then have a verdict.
+    history: HistoryEnd,
 }
 
 impl SavedState {
     /// Reads it from `folder`.
     pub async fn read(folder: &Path) -> Self {
         let history = folder.join(history::FOLDER);
-        let unwell = threads::run(move || history::unwell_at_end(&history));
-        let (verdicts, counters, jobs, unwell) = tokio::join!(
+        let history = threads::run(move || HistoryEnd::read(&history));
+        let (verdicts, counters, jobs, history) = tokio::join!(
             SavedVerdicts::read(folder),
             SavedCounters::read(folder),
             jobs::read(folder),
-            timeout(DISK_TIMEOUT, unwell)
+            timeout(DISK_TIMEOUT, history)
         );
         // A history that cannot be read now cannot be continued either, and that is logged.
-        let unwell = match unwell {
-            Ok(Ok(Ok(unwell))) => unwell,
-            _ => HashMap::new(),
+        let history = match history {
+            Ok(Ok(Ok(history))) => history,
+            _ => HistoryEnd::default(),
         };
         Self {
             verdicts,
             counters,
             jobs,
-            unwell,
+            history,
         }
     }
 
     /// Has a monitor continue with it. To be called before the first fleet is probed.
     pub fn restore(&mut self, monitor: &Monitor, fleet: &Fleet) {
         let live = &monitor.live;
+        self.history.restore(live);
         // Fails only if the publisher has stopped, which `Monitor::has_ended` reports.
         let _ = monitor
             .reports
             .send(PublisherMessage::UnwellBefore(std::mem::take(
-                &mut self.unwell,
+                &mut self.history.unwell,
             )));
         if let Some(jobs) = self.jobs.take() {
             live.jobs.restore(jobs, clock::unix_millis());

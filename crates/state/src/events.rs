@@ -114,6 +114,16 @@ impl Events {
         self.last.load(Ordering::Acquire)
     }
 
+    /// Makes sure that events are numbered after the last recorded one of an earlier run, even if the clock has been set back. To be
+    /// called before the first event.
+    pub fn continue_after(&self, recorded: u64) {
+        /// More than can have followed without being recorded, such as the first answers of a whole fleet.
+        const UNRECORDED: u64 = 10_000_000;
+        if recorded >= self.sequence() {
+            self.last.store(recorded + UNRECORDED, Ordering::Release);
+        }
+    }
+
     /// Returns the last events that are kept, oldest first.
     pub fn recent(&self) -> Vec<Arc<Event>> {
         let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);

@@ -2,75 +2,42 @@
 //! hangs, changes are lost, and nothing waits for it.
 
 mod availability;
+mod clock;
 mod cohorts;
+mod epochs;
 mod files;
 mod journal;
 mod names;
 pub mod record;
+mod recorder;
 mod roster;
 
 use std::{
     collections::HashMap,
     io,
-    ops::{ControlFlow, Range},
+    ops::Range,
     path::{Path, PathBuf},
-    sync::{Arc, mpsc},
-    thread,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    sync::atomic::AtomicBool,
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_core::{
-    cause::Cause,
-    fleet::{Fleet, Origin, ServiceId},
-    verdict::State,
-};
-use heartprobe_sys::threads;
-use prometheus::IntGauge;
-use tokio::{
-    runtime,
-    sync::{
-        broadcast::{Receiver, error::TryRecvError},
-        watch,
-    },
-    time::{sleep, timeout},
-};
+use heartprobe_core::verdict::State;
 
 pub use self::{
     availability::FleetHistory,
     cohorts::{Cohort, Labels, TargetPeriod},
     names::TargetNumbers,
     record::PastEvent,
+    recorder::History,
     roster::keep_roster,
 };
 use self::{
-    files::{HistoryFile, HistoryWriter, files},
-    record::{DISCOVERED, Record},
+    clock::HistoryClock,
+    files::{DatedFile, HistoryFile, dated_files},
+    record::Record,
     roster::Membership,
 };
-use crate::{
-    events::{Event, Subject},
-    metrics::MonitorMetrics,
-    snapshot::Live,
-    verdicts::Verdict,
-};
-
-/// How often it is noted that the history is complete while nothing happens.
-const NOTE_INTERVAL: Duration = Duration::from_secs(10);
-
-/// How often the recorder looks at the clock, and from which delay on the monitor was paused and has observed nothing.
-const TICK: Duration = Duration::from_secs(1);
-const PAUSED: Duration = Duration::from_secs(5);
-
-/// How long it waits for the first fleet, and for a disk that failed.
-const START_INTERVAL: Duration = Duration::from_millis(100);
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-
-/// How many bytes are written at once.
-const BATCH: usize = 1 << 20;
-
-/// How long the end of the monitor waits for the last changes.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+use crate::{events::Subject, snapshot::Live};
 
 /// The name of its folder, in the one for all that outlives a restart.
 pub const FOLDER: &str = "events";
@@ -89,306 +56,75 @@ pub struct HistoryFolder {
 pub struct HistoryBoard {
     /// Of the last fleet in the roster.
     membership: ArcSwap<Membership>,
+    clock: HistoryClock,
+    /// Whether this run has recorded its start.
+    has_begun: AtomicBool,
 }
 
-/// The thread that records changes.
-#[derive(Debug)]
-pub struct History {
-    /// Dropped to end the thread.
-    open: watch::Sender<()>,
-    ended: mpsc::Receiver<()>,
-}
-
-impl History {
-    /// Records every change from now on.
-    ///
-    /// # Errors
-    /// If no thread can be started.
-    pub fn start(
-        live: Arc<Live>,
-        metrics: &MonitorMetrics,
-        folder: HistoryFolder,
-    ) -> io::Result<Self> {
-        let runtime = runtime::Builder::new_current_thread()
-            .enable_time()
-            .build()?;
-        let (open, closed) = watch::channel(());
-        let (end, ended) = mpsc::channel();
-        let recorder = Recorder {
-            live,
-            folder,
-            recorded: metrics.events_recorded(),
-            are_new_recorded: false,
-            closed,
-        };
-        thread::Builder::new()
-            .name("history".into())
-            .spawn(move || {
-                threads::lower_priority();
-                runtime.block_on(recorder.run());
-                // Nobody may wait for it any more.
-                let _ = end.send(());
-            })?;
-        Ok(Self { open, ended })
+impl HistoryBoard {
+    /// Returns whether events from this time on (ms since the Unix epoch) are in the order of their times: the clock has not been set
+    /// back from a later one.
+    pub fn is_in_order_since(&self, time: u64) -> bool {
+        self.clock.read().repeats_until <= time
     }
-
-    /// Records what is left, and waits for that a moment.
-    pub fn close(self) {
-        drop(self.open);
-        // A disk that hangs does not keep the monitor from its end.
-        let _ = self.ended.recv_timeout(CLOSE_TIMEOUT);
-    }
-}
-
-struct Recorder {
-    live: Arc<Live>,
-    folder: HistoryFolder,
-    /// Until when all changes are on disk, Unix time.
-    recorded: IntGauge,
-    /// Whether it is on disk which targets the last run did not have.
-    are_new_recorded: bool,
-    closed: watch::Receiver<()>,
-}
-
-impl Recorder {
-    async fn run(mut self) {
-        // The events of the first fleet are over then. Recorded, they would make it look new after every restart.
-        while !self.live.probers.is_ready() {
-            if self.is_closed_within(START_INTERVAL).await {
-                return;
-            }
-        }
-        let mut is_logged = false;
-        while let Err(error) = self.record(&mut is_logged).await {
-            if !std::mem::replace(&mut is_logged, true) {
-                tracing::warn!(
-                    "events are not recorded in {}: {error}; the history will have a gap. Choose another folder with --storage.path",
-                    self.folder.path.display()
-                );
-            }
-            if self.is_closed_within(RETRY_INTERVAL).await {
-                return;
-            }
-        }
-    }
-
-    async fn is_closed_within(&mut self, time: Duration) -> bool {
-        timeout(time, self.closed.changed()).await.is_ok()
-    }
-
-    /// Records changes until the history is closed.
-    async fn record(&mut self, is_logged: &mut bool) -> io::Result<()> {
-        let (mut writer, known_until) =
-            HistoryWriter::open(&self.folder.path, self.folder.most, now())?;
-        let mut events = self.live.events.subscribe();
-        let mut records = self.begin(known_until..now().max(known_until + 1))?;
-        loop {
-            writer.write(&records)?;
-            self.are_new_recorded = true;
-            let now = now();
-            if writer.is_full() {
-                writer.begin(&self.begin(now..now)?, now)?;
-            }
-            writer.note(now)?;
-            self.recorded.set((now / 1_000) as i64);
-            *is_logged = false;
-            if self.closed.has_changed().is_err() {
-                return Ok(());
-            }
-            records = match self.next(&mut events).await? {
-                ControlFlow::Continue(records) => records,
-                ControlFlow::Break(paused) => {
-                    events = events.resubscribe();
-                    self.begin(paused)?
-                }
-            };
-        }
-    }
-
-    /// Waits for changes, and returns their records. There are none if nothing happens, or when the history is closed. Breaks with the time
-    /// in which the monitor was paused, if it was.
-    async fn next(
-        &mut self,
-        events: &mut Receiver<Arc<Event>>,
-    ) -> io::Result<ControlFlow<Range<u64>, Vec<u8>>> {
-        let mut first = None;
-        for _ in 0..NOTE_INTERVAL.as_secs() / TICK.as_secs() {
-            let before = now();
-            let is_woken = tokio::select! {
-                event = events.recv() => first.replace(event.map_err(|_| too_many())?).is_none(),
-                _ = self.closed.changed() => true,
-                () = sleep(TICK) => false,
-            };
-            if now() > before + (TICK + PAUSED).as_millis() as u64 {
-                return Ok(ControlFlow::Break(before..now()));
-            }
-            if is_woken {
-                break;
-            }
-        }
-        let mut records = Vec::new();
-        let mut next = first.map_or_else(|| events.try_recv(), Ok);
-        loop {
-            match next {
-                // A fleet of a million has as many of these whenever the monitor starts.
-                Ok(event) if (event.from, event.to) == (Some(State::Pending), Some(State::Up)) => {}
-                Ok(event) => records.extend(self.encode((&*event).into())?),
-                Err(TryRecvError::Empty | TryRecvError::Closed) => {
-                    return Ok(ControlFlow::Continue(records));
-                }
-                Err(TryRecvError::Lagged(_)) => return Err(too_many()),
-            }
-            if records.len() >= BATCH {
-                return Ok(ControlFlow::Continue(records));
-            }
-            next = events.try_recv();
-        }
-    }
-
-    /// Returns the record of an event. That of a new target says whether discovery has added it.
-    fn encode(&self, mut event: PastEvent) -> io::Result<Vec<u8>> {
-        if (event.from, event.to, &event.service) == (None, Some(State::Pending), &None) {
-            let fleet = self.live.fleet.load();
-            let target = fleet.find(event.subject().target());
-            let target = target.and_then(|index| fleet.target(index));
-            if target.is_some_and(|target| target.origin == Origin::Listed) {
-                event.cause = DISCOVERED.into();
-            }
-        }
-        Record::Event(event).encode()
-    }
-
-    /// Returns the records that a time begins with of which everything is recorded. `gap` is the time before of which nothing is,
-    /// ms since the Unix epoch.
-    fn begin(&self, gap: Range<u64>) -> io::Result<Vec<u8>> {
-        let start = Record::Start {
-            at: gap.end,
-            known_until: gap.start,
-        };
-        let mut records = start.encode()?;
-        let mut states = self.unwell();
-        let fleet = self.live.fleet.load_full();
-        if !gap.is_empty() || !fleet.unread.is_empty() {
-            let unwell = unwell_at_end(&self.folder.path)?;
-            states.extend(unlisted(&unwell, &fleet, gap.start));
-            if !gap.is_empty() {
-                states.extend(self.recovered(unwell, gap.start));
-            }
-        }
-        states.sort_by_key(|event| event.time);
-        // What happened in the gap is recorded now. There were at least as many events, whose numbers are free.
-        let newest = self.live.events.sequence();
-        let told = states.iter_mut().rev();
-        let told = told.filter(|event| !gap.is_empty() && event.time >= gap.start);
-        (0..=newest)
-            .rev()
-            .zip(told)
-            .for_each(|(id, event)| event.id = id);
-        for event in self.new_targets(gap.end).chain(states) {
-            records.extend(self.encode(event)?);
-            // If more are down, the history has no room for it.
-            if records.len() as u64 > self.folder.most / 4 {
-                break;
-            }
-        }
-        Ok(records)
-    }
-
-    /// Returns the targets that the last run did not have, each as the event that it is configured since `at`, ms since the Unix
-    /// epoch. There are none once that is recorded.
-    fn new_targets(&self, at: u64) -> impl Iterator<Item = PastEvent> {
-        let new = self
-            .live
-            .last_run
-            .new_targets
-            .get()
-            .filter(|_| !self.are_new_recorded);
-        new.into_iter().flatten().map(move |id| {
-            let subject = Subject::Target(id.clone());
-            PastEvent::new(0, at, &subject, [None, Some(State::Pending)], String::new())
-        })
-    }
-
-    /// Returns all targets and services that are not well, each as the event that made it so.
-    fn unwell(&self) -> Vec<PastEvent> {
-        let snapshot = self.live.snapshot();
-        let event = |subject: Subject, verdict: Verdict, cause: Cause| {
-            let time = snapshot.time(verdict.since());
-            let change = [Some(State::Pending), Some(verdict.state())];
-            PastEvent::new(0, millis(time), &subject, change, cause.to_string())
-        };
-        let targets = snapshot
-            .readings(None)
-            .filter(|reading| is_unwell(reading.verdict.state()));
-        let targets = targets.map(|reading| {
-            let id = snapshot.fleet.id_of(reading.target);
-            event(Subject::Target(id), reading.verdict, reading.cause())
-        });
-        let services = snapshot
-            .services()
-            .filter(|reading| is_unwell(reading.verdict.state()));
-        let services = services.map(|reading| {
-            let id = ServiceId {
-                target: snapshot.fleet.id_of(reading.target),
-                service: reading.service.name.clone(),
-            };
-            event(Subject::Service(id), reading.verdict, reading.cause())
-        });
-        targets.chain(services).collect()
-    }
-
-    /// Returns who of these is well now, each as the event that made it so. Otherwise its outage would never end in the history.
-    /// They were not well until `known_until`, ms since the Unix epoch.
-    fn recovered(&self, unwell: HashMap<Subject, State>, known_until: u64) -> Vec<PastEvent> {
-        let overview = self.live.overview();
-        let recovered = unwell.into_iter().filter_map(|(subject, before)| {
-            let known = overview.find(&subject)?;
-            let state = known.verdict.state();
-            let since = millis(overview.time(known.verdict.since()));
-            let time = since.max(known_until);
-            let change = [Some(before), Some(state)];
-            (state == State::Up)
-                .then(|| PastEvent::new(0, time, &subject, change, known.cause.to_string()))
-        });
-        recovered.collect()
-    }
-}
-
-/// Returns those of the `unwell` whose list is unread, each as an event before `until` (ms since the Unix epoch): their outage
-/// goes on.
-fn unlisted(unwell: &HashMap<Subject, State>, fleet: &Fleet, until: u64) -> Vec<PastEvent> {
-    let events = unwell.iter().filter_map(|(subject, &state)| {
-        let target = subject.target();
-        let list = fleet.unread_list_of(&target.group)?;
-        let (change, time) = ([Some(State::Pending), Some(state)], until.saturating_sub(1));
-        let event = || PastEvent::new(0, time, subject, change, list.to_string());
-        fleet.find(target).is_none().then(event)
-    });
-    events.collect()
 }
 
 fn is_unwell(state: State) -> bool {
     !matches!(state, State::Up | State::Pending)
 }
 
-/// Returns who was not well when the history in `folder` ended, and in which state.
-///
-/// # Errors
-/// If the disk fails.
-pub fn unwell_at_end(folder: &Path) -> io::Result<HashMap<Subject, State>> {
-    let mut unwell = HashMap::new();
-    // The last file begins with all that was not well then.
-    let last = files(folder)?.pop();
-    for record in last.as_ref().map_or(Ok(Vec::new()), read)? {
-        let Record::Event(event) = record else {
-            continue;
+/// How a history ends.
+#[derive(Debug, Default)]
+pub struct HistoryEnd {
+    /// Who was not well, and in which state.
+    pub unwell: HashMap<Subject, State>,
+    /// The highest number of an event.
+    last_id: u64,
+    /// When it ends in [steady time](clock), and the skew then.
+    time: u64,
+    skew: u64,
+    /// The latest time from which the clock was set back.
+    repeats_until: u64,
+}
+
+impl HistoryEnd {
+    /// Reads the end of the history in `folder`.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn read(folder: &Path) -> io::Result<Self> {
+        let (files, mut end) = (dated_files(folder)?, Self::default());
+        let Some((last, earlier)) = files.split_last() else {
+            return Ok(end);
         };
-        match event.to.filter(|&state| is_unwell(state)) {
-            Some(state) => unwell.insert(event.subject(), state),
-            None => unwell.remove(&event.subject()),
-        };
+        // The last file begins with all that was not well then.
+        last.file.visit(|record| {
+            if let Record::Event(event) = record {
+                end.last_id = end.last_id.max(event.id);
+                match event.to.filter(|&state| is_unwell(state)) {
+                    Some(state) => end.unwell.insert(event.subject(), state),
+                    None => end.unwell.remove(&event.subject()),
+                };
+            }
+        })?;
+        if end.last_id == 0 {
+            let newest = find(folder, u64::MAX, 0..u64::MAX, 1, |_| true)?
+                .events
+                .pop();
+            end.last_id = newest.map_or(0, |event| event.id);
+        }
+        (end.time, end.skew) = (last.file.known_until()? + last.skew, last.skew);
+        let stepped = earlier.iter().filter(|file| file.skew < last.skew);
+        end.repeats_until = stepped.map(|file| file.time.end).max().unwrap_or(0);
+        Ok(end)
     }
-    Ok(unwell)
+
+    /// Has a monitor number and date its events after these, even if the clock has been set back. To be called before its first event.
+    pub fn restore(&self, live: &Live) {
+        live.events.continue_after(self.last_id);
+        live.history.clock.continue_from(self.time, self.skew);
+        live.history.clock.note_repeat(self.repeats_until);
+    }
 }
 
 /// Events of the past.
@@ -413,9 +149,13 @@ pub fn find(
     is_wanted: impl Fn(&PastEvent) -> bool,
 ) -> io::Result<FoundEvents> {
     let mut found = FoundEvents::default();
-    let files = files(folder)?;
-    let is_early = |file: &&HistoryFile| file.begun <= newest_file && file.begun < time.end;
-    for file in files.iter().rev().filter(is_early) {
+    let files = dated_files(folder)?;
+    let may_have = |dated: &&DatedFile| {
+        dated.file.begun <= newest_file
+            && dated.time.start < time.end
+            && dated.time.end >= time.start
+    };
+    for DatedFile { file, .. } in files.iter().rev().filter(may_have) {
         for record in read(file)?.into_iter().rev() {
             let Record::Event(event) = record else {
                 continue;
@@ -431,9 +171,6 @@ pub fn find(
                 }
             }
         }
-        if file.begun < time.start {
-            break;
-        }
     }
     Ok(found)
 }
@@ -442,21 +179,6 @@ fn read(file: &HistoryFile) -> io::Result<Vec<Record>> {
     let mut records = Vec::new();
     file.visit(|record| records.push(record))?;
     Ok(records)
-}
-
-fn too_many() -> io::Error {
-    io::Error::other("more changes at once than the disk takes")
-}
-
-fn now() -> u64 {
-    millis(SystemTime::now())
-}
-
-/// Returns a time as ms since the Unix epoch.
-fn millis(time: SystemTime) -> u64 {
-    time.duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_millis() as u64
 }
 
 #[cfg(test)]

@@ -206,7 +206,9 @@ impl SavedVerdicts {
     /// Gives the wanted targets and their services their verdicts. To be called before they are probed.
     pub fn restore(&self, live: &Live, fleet: &Fleet, is_wanted: impl Fn(TargetIndex) -> bool) {
         let convert = by_this_clock(self.time, self.offset);
-        let moved = |verdict: Verdict| verdict.at(convert(verdict.since()));
+        // After the clock was set back, the beginning can seem to be in the future. It was before this run.
+        let started = clock::monotonic().saturating_sub(live.probers.age().as_nanos() as u64);
+        let moved = |verdict: Verdict| verdict.at(convert(verdict.since()).min(started));
         let mut count = 0;
         for SavedTarget {
             id,

@@ -1,27 +1,30 @@
-//! How available targets were, from the events and the [roster](super::roster). Times are in ms since the Unix epoch.
+//! How available targets were, from the events and the [roster](super::roster). Times are in ms since the Unix epoch, and
+//! [steady](super::clock) unless they are said to be by the wall clock.
 
 use std::{
     collections::{BTreeMap, HashMap},
     io,
     ops::Range,
     path::Path,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
 };
 
 use heartprobe_core::{
-    availability::{Availability, BOOT_TIME, StateChange, StateTimeline},
-    time_set::{TimeSet, overlap},
+    availability::{Availability, BOOT_TIME, Coverage, StateChange, StateTimeline},
+    time_set::TimeSet,
     verdict::State,
 };
 use probe_common::index::TargetIndex;
 
 use super::{
-    NOTE_INTERVAL,
+    clock::STEP,
     cohorts::{Cohort, Listings, TargetPeriod},
-    files::files,
+    epochs::Epochs,
+    files::{DatedFile, dated_files},
     journal::Journal,
     names::TargetNumbers,
     record::{DISCOVERED, PastEvent, Record},
+    recorder::NOTE_INTERVAL,
     roster::{self, Book, Membership, Present, Span},
 };
 use crate::{damage::Damage, snapshot::Snapshot};
@@ -35,11 +38,13 @@ const STALE: u64 = 3 * NOTE_INTERVAL.as_millis() as u64;
 /// The course of each target that the monitor has had in a window of time.
 #[derive(Debug)]
 pub struct FleetHistory {
-    window: Range<u64>,
     now: u64,
+    epochs: Epochs,
     /// In order; the first one is the time before the history.
     gaps: Vec<Range<u64>>,
-    observed: TimeSet,
+    /// The time that has a record, in or outside of the window.
+    recorded: TimeSet,
+    coverage: Coverage,
     numbers: TargetNumbers,
     /// Of the targets with events, by their numbers.
     timelines: HashMap<u32, StateTimeline>,
@@ -70,84 +75,107 @@ fn is_cut_off(cause: &str) -> bool {
 }
 
 impl FleetHistory {
-    /// Reads the history in `folder` at `now`. This run of the monitor began at `began`: until its history is recorded, the one of
-    /// the last run ends with that.
+    /// Reads the history in `folder` for a `window` at `now`, both by the wall clock.
     ///
     /// # Errors
     /// If the disk fails, or there is no history.
     pub fn read(
         folder: &Path,
         snapshot: &Snapshot<'_>,
-        window: Range<u64>,
-        began: u64,
+        window: &Range<u64>,
         now: u64,
     ) -> io::Result<Self> {
+        let board = &snapshot.live.history;
+        let (has_begun, files) = (board.has_begun.load(Relaxed), dated_files(folder)?);
+        let Some(last) = files.last() else {
+            return Err(io::Error::new(io::ErrorKind::NotFound, "there is none"));
+        };
+        // The recorder may not have followed the last step yet.
+        let skew = Some(board.clock.read().skew).filter(|&skew| skew >= last.skew + STEP);
+        let skew = skew.unwrap_or(last.skew);
         let mut history = Self {
-            window,
-            now,
+            now: now + skew,
+            epochs: Epochs::default(),
             gaps: Vec::new(),
-            observed: TimeSet::default(),
+            recorded: TimeSet::default(),
+            coverage: Coverage::default(),
             numbers: TargetNumbers::new(snapshot.fleet.clone()),
             timelines: HashMap::new(),
             causes: Vec::new(),
             cause_numbers: HashMap::new(),
             planned: Vec::new(),
             listings: Listings::default(),
-            members: snapshot.live.history.membership.load_full(),
+            members: board.membership.load_full(),
             damage: Vec::new(),
         };
-        history.read_events(folder, began, now)?;
-        let complete = history.read_roster(&roster::folder(folder), snapshot)?;
+        // The one that was written when the window began tells which targets were well then. A boot may have begun before.
+        let since = window.start.saturating_sub(BOOT_TIME);
+        let files = &files[files
+            .iter()
+            .take_while(|file| file.time.end < since)
+            .count()..];
+        history.read_events(files, window.end)?;
+        let known_until = last.file.known_until()? + last.skew;
+        history.epochs.set_skew(known_until, skew);
+        // Until this run has recorded its start, the history ends with the last run.
+        if !has_begun || known_until + STALE < history.now {
+            history
+                .gaps
+                .push(known_until..history.now.max(known_until + 1));
+        }
+        let complete = history.read_roster(
+            &roster::folder(folder),
+            snapshot,
+            window.start + files[0].skew,
+        )?;
         let gaps: TimeSet = history
             .gaps
             .iter()
             .cloned()
             .chain(std::iter::once(0..complete))
             .collect();
-        history.observed = gaps.gaps_within(history.window.clone()).collect();
+        history.recorded = gaps.gaps_within(0..history.now).collect();
+        history.coverage = history.epochs.coverage(window, &history.recorded, now);
         Ok(history)
     }
 
-    fn read_events(&mut self, folder: &Path, began: u64, now: u64) -> io::Result<()> {
-        let files = files(folder)?;
-        let Some(last) = files.last() else {
-            return Err(io::Error::new(io::ErrorKind::NotFound, "there is none"));
-        };
-        // The one that was written when the window began tells which targets were well then. A boot may have begun before.
-        let first = files
-            .partition_point(|file| file.begun + BOOT_TIME <= self.window.start)
-            .saturating_sub(1);
-        self.gaps.push(0..files[first].begun);
-        let (mut is_recorded, mut is_first, mut follows_gap) = (false, true, true);
-        let mut written = None;
-        for file in &files[first..] {
-            let damage = file.visit(|record| match record {
-                Record::Start { at, known_until } => {
-                    // If the file before ended much earlier, the files in between were deleted or set aside.
-                    let written = written
-                        .take()
-                        .filter(|&written| written + STALE < known_until);
-                    let known_until = written.unwrap_or(known_until);
-                    is_recorded |= at >= began;
-                    follows_gap = is_first || known_until < at;
-                    if std::mem::take(&mut is_first) {
-                        self.gaps[0].end = at;
-                    } else if follows_gap {
-                        self.gaps.push(known_until..at);
+    /// Damage counts in the files that begin before `until`, by the wall clock.
+    fn read_events(&mut self, files: &[DatedFile], until: u64) -> io::Result<()> {
+        self.gaps.push(0..files[0].file.begun);
+        let (mut is_first, mut follows_gap) = (true, true);
+        // When the file before was written last, and the skew of the record before.
+        let (mut written, mut skew_before) = (None, files[0].skew);
+        for &DatedFile {
+            ref file,
+            ref time,
+            skew,
+        } in files
+        {
+            self.epochs.set_skew(file.begun, skew);
+            let damage = file.visit(|record| {
+                let (written, skew_before) =
+                    (written.take(), std::mem::replace(&mut skew_before, skew));
+                match record {
+                    Record::Start { at, known_until } => {
+                        // If the file before ended much earlier, the files in between were deleted or set aside.
+                        let written = written.filter(|&written| written + STALE < known_until);
+                        let gap = written.unwrap_or(known_until) + skew_before..at + skew;
+                        follows_gap = is_first || !gap.is_empty();
+                        if std::mem::take(&mut is_first) {
+                            self.gaps[0].end = gap.end;
+                        } else if follows_gap {
+                            self.gaps.push(gap);
+                        }
                     }
+                    Record::Event(event) if event.service.is_none() && !event.is_maintenance() => {
+                        let time = event.time + skew;
+                        self.add(PastEvent { time, ..event }, follows_gap);
+                    }
+                    Record::Event(_) => {}
                 }
-                Record::Event(event) if event.service.is_none() && !event.is_maintenance() => {
-                    self.add(event, follows_gap);
-                }
-                Record::Event(_) => {}
             })?;
-            self.damage
-                .extend(damage.filter(|_| file.begun < self.window.end));
+            self.damage.extend(damage.filter(|_| time.start < until));
             written = file.known_until().ok();
-        }
-        let known_until = last.known_until()?;
-        if !is_recorded || known_until + STALE < now {
-            self.gaps.push(known_until..now.max(known_until + 1));
         }
         Ok(())
     }
@@ -191,8 +219,13 @@ impl FleetHistory {
         }
     }
 
-    /// Returns from when on the roster is complete.
-    fn read_roster(&mut self, folder: &Path, snapshot: &Snapshot<'_>) -> io::Result<u64> {
+    /// Reads the spans that reach beyond `since`. Returns from when on the roster is complete.
+    fn read_roster(
+        &mut self,
+        folder: &Path,
+        snapshot: &Snapshot<'_>,
+        since: u64,
+    ) -> io::Result<u64> {
         // The books first: a span that ends meanwhile is then read twice, and not missed.
         let [members, maintenance] = Present::of(&snapshot.fleet, &snapshot.maintenance);
         let mut latest = Vec::new();
@@ -202,7 +235,7 @@ impl FleetHistory {
         }
         let maintenance = maintenance.update(maintenance.read(folder, &mut self.damage)?, self.now);
         latest.extend(maintenance.ended.into_iter().chain(maintenance.open.spans));
-        let journal = Journal::read(folder, self.window.start)?;
+        let journal = Journal::read(folder, since)?;
         self.damage.extend(journal.damage);
         for span in journal.ended.into_iter().chain(latest) {
             self.listings.add(span, &mut self.numbers);
@@ -274,9 +307,14 @@ impl FleetHistory {
         self.numbers
     }
 
-    /// Returns the parts of the window that have a record.
-    pub const fn observed(&self) -> &TimeSet {
-        &self.observed
+    /// Returns the times of the wall clock that have a record.
+    pub fn observed(&self) -> TimeSet {
+        self.epochs.wall_times(&self.recorded)
+    }
+
+    /// Returns how much recorded time counts. If the clock was set back, that is more than the window has of [`Self::observed`].
+    pub fn counted(&self) -> u64 {
+        self.coverage.observed.length_within(&(0..self.now))
     }
 
     /// Returns the damaged files that may have had a part of the window.
@@ -289,8 +327,9 @@ impl FleetHistory {
         &self.causes[number as usize]
     }
 
-    /// Returns for how long a target was down in the period of an incident.
+    /// Returns for how long a target was down in the period of an incident, which is by the wall clock.
     pub fn downtime(&self, number: u32, period: &Range<u64>) -> u64 {
+        let period = self.epochs.steady(period, &self.recorded);
         let (timeline, maintenance) = self.course(number, State::Up);
         let outages: TimeSet = timeline.outages().map(|(time, _)| time).collect();
         let first = outages
@@ -301,8 +340,8 @@ impl FleetHistory {
             outage.start.max(period.start.saturating_sub(LEAD))
         });
         let end = period.end.min(self.member_until(number).unwrap_or(0));
-        let period = overlap(&(start..end), &self.window);
-        let counted = timeline.count(&period, &self.observed, &maintenance, self.members.begun);
+        let period = start..end.max(start);
+        let counted = timeline.count(&period, &self.coverage, &maintenance, self.members.begun);
         counted.down
     }
 
@@ -338,13 +377,13 @@ impl FleetHistory {
             .listings
             .periods(number, self.numbers.fleet(), &self.members);
         let periods = periods.into_iter().filter_map(|(time, labels)| {
-            let time = overlap(&(time.start.max(counted_until)..time.end), &self.window);
+            let time = time.start.max(counted_until)..time.end.min(self.now);
             if time.is_empty() {
                 return None;
             }
             counted_until = time.end;
             let availability =
-                timeline.count(&time, &self.observed, &maintenance, self.members.begun);
+                timeline.count(&time, &self.coverage, &maintenance, self.members.begun);
             (availability != Availability::default()).then_some(TargetPeriod {
                 labels,
                 availability,

@@ -3,7 +3,8 @@
 use std::{
     fmt,
     fs::{self, File, Metadata},
-    io::{self, BufRead as _, BufReader, Write as _},
+    io::{self, BufRead as _, BufReader, Read as _, Write as _},
+    ops::Range,
     os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -11,10 +12,13 @@ use std::{
 
 use heartprobe_sys::files::set_aside;
 
-use super::record::{Record, decode, visit};
+use super::{
+    clock::STEP,
+    record::{Record, decode, visit},
+};
 use crate::damage::Damage;
 
-/// The ending of their names. Before it comes when the file was begun, ms since the Unix epoch.
+/// The ending of their names. Before it comes when the file was begun, in [steady time](super::clock).
 const ENDING: &str = "events";
 
 /// How many files the history has when it is full.
@@ -23,7 +27,7 @@ const FILES: u64 = 16;
 /// A file of the history.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HistoryFile {
-    /// When it was begun, ms since the Unix epoch.
+    /// When it was begun, in [steady time](super::clock).
     pub begun: u64,
     path: PathBuf,
     /// Whether a later file exists. Otherwise its last record may be in the making.
@@ -57,6 +61,43 @@ pub fn files(folder: &Path) -> io::Result<Vec<HistoryFile>> {
     Ok(files)
 }
 
+/// A file, and how the wall clock was set while it was written.
+#[derive(Debug)]
+pub struct DatedFile {
+    pub file: HistoryFile,
+    /// The times that the wall clock showed, ms since the Unix epoch. The last file has no end.
+    pub time: Range<u64>,
+    /// What leads from those to steady time.
+    pub skew: u64,
+}
+
+/// Returns the files in a folder with their times, oldest first.
+///
+/// # Errors
+/// If the disk fails.
+pub fn dated_files(folder: &Path) -> io::Result<Vec<DatedFile>> {
+    let mut dated: Vec<DatedFile> = Vec::new();
+    for file in files(folder)? {
+        let mut skew = dated.last().map_or(0, |before| before.skew);
+        let mut start = file.begun.saturating_sub(skew);
+        if let Some(Record::Start { at, known_until }) = file.first_record()? {
+            if let Some(before) = dated.last_mut() {
+                before.time.end = known_until;
+            }
+            if file.begun >= at.saturating_add(skew + STEP) {
+                skew = file.begun - at;
+            }
+            start = start.min(at);
+        }
+        dated.push(DatedFile {
+            file,
+            time: start..u64::MAX,
+            skew,
+        });
+    }
+    Ok(dated)
+}
+
 impl fmt::Display for HistoryFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.path.display().fmt(f)
@@ -84,6 +125,17 @@ impl HistoryFile {
         let is_cut_off = self.is_closed && bytes.last().is_some_and(|&byte| byte != 0);
         let is_damaged = visit(&mut bytes, take) > 0 || is_cut_off;
         Ok(is_damaged.then(|| Damage::found(self.path.clone(), "events and outages")))
+    }
+
+    fn first_record(&self) -> io::Result<Option<Record>> {
+        /// More than a [`Record::Start`] takes, bytes.
+        const LENGTH: u64 = 64;
+        let mut bytes = Vec::new();
+        match File::open(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            file => BufReader::new(file?.take(LENGTH)).read_until(0, &mut bytes)?,
+        };
+        Ok(decode(&mut bytes).0.pop())
     }
 
     /// Returns whether it has content, but not one record that this version can read.
@@ -115,7 +167,7 @@ pub struct HistoryWriter {
 }
 
 impl HistoryWriter {
-    /// Continues the last file in `folder`, or begins the first one. Returns until when the history is complete, ms since the
+    /// Continues the last file in `folder`, or begins the first one at the steady time `now`. Returns until when the history is complete, ms since the
     /// Unix epoch; 0: there was none. Files of another format are set aside, or they would be cut short and later removed.
     ///
     /// # Errors
@@ -155,7 +207,7 @@ impl HistoryWriter {
             path,
             sizes: [0, whole as u64],
         };
-        Ok((writer, known_until.min(now)))
+        Ok((writer, known_until))
     }
 
     /// Returns whether it is time for a new file.
@@ -164,7 +216,7 @@ impl HistoryWriter {
         now - first >= self.most / FILES
     }
 
-    /// Begins a new file with these bytes, and removes the oldest ones if there are too many.
+    /// Begins a new file with these bytes at the steady time `now`, and removes the oldest ones if there are too many.
     ///
     /// # Errors
     /// If it cannot be written, or others cannot be removed.
@@ -180,7 +232,7 @@ impl HistoryWriter {
                 fs::remove_file(&old.path)?;
             }
         }
-        // The clock may have been set back, but the newest file has to be the last.
+        // The newest file has to be the last, even within one millisecond.
         let begun = all.last().map_or(now, |last| now.max(last.begun + 1));
         self.path = path(&self.folder, begun);
         self.file = open(&self.path)?;

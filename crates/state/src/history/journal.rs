@@ -11,7 +11,6 @@ use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
-    millis,
     record::{frame, unframe},
     roster::Span,
 };
@@ -84,8 +83,13 @@ pub(super) fn append(folder: &Path, entry: &JournalEntry, most: u64) -> io::Resu
     // A zero first, so that an entry that a crash cut off does not spoil the next.
     let mut bytes = vec![0];
     if fs::metadata(&newer).is_ok_and(|file| file.len() >= most / 2) {
-        if let Ok(written) = fs::metadata(&older).and_then(|file| file.modified()) {
-            bytes.extend(encode(&JournalEntry::Dropped(millis(written)))?);
+        let dropped = read_frames(&older)?.into_iter().flatten().flatten();
+        let ends = dropped.filter_map(|entry| match entry {
+            JournalEntry::Ended(ended) => ended.first().map(|span| span.until),
+            JournalEntry::Dropped(until) | JournalEntry::SetAside { until, .. } => Some(until),
+        });
+        if let Some(until) = ends.max() {
+            bytes.extend(encode(&JournalEntry::Dropped(until))?);
         }
         fs::rename(&newer, older)?;
     }

@@ -1,5 +1,5 @@
 //! Which targets the monitor had at which time, with their labels, and which were in maintenance. Events cannot tell that: a healthy
-//! target has none. Times are in ms since the Unix epoch.
+//! target has none. Times are [steady](super::clock), in ms since the Unix epoch.
 //!
 //! Each of the two [`Book`]s has a file with its open spans, which is replaced. Spans that end are appended to the [journal](super::journal).
 
@@ -15,7 +15,6 @@ use std::{
 
 use heartprobe_core::fleet::{Fleet, Target, label_texts};
 use heartprobe_sys::{
-    clock,
     files::{remove_unfinished, replace, set_aside},
     threads,
 };
@@ -84,6 +83,13 @@ pub struct Membership {
 impl Membership {
     pub(super) fn is_of(&self, fleet: &Arc<Fleet>) -> bool {
         std::ptr::eq(self.fleet.as_ptr(), Arc::as_ptr(fleet))
+    }
+
+    /// Returns the latest of its times.
+    fn latest(&self) -> u64 {
+        self.runs
+            .iter()
+            .fold(self.begun, |latest, &(_, since)| latest.max(since))
     }
 
     pub(super) fn since(&self, target: TargetIndex) -> u64 {
@@ -357,7 +363,7 @@ pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
                 recorded = Some(present);
                 continue;
             }
-            let (own, now) = (present.clone(), clock::unix_millis());
+            let (own, now) = (present.clone(), live.history.clock.read().steady());
             let written =
                 threads::run(move || own.record(&folder(&events.path), events.most / 2, now))
                     .await
@@ -371,6 +377,8 @@ pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
             }
             is_logged = written.is_err();
             if let (Ok(membership), Book::Members) = (written, present.book()) {
+                // If the events were deleted, the skew went with them, and hosts would not count until the clock has caught up.
+                live.history.clock.continue_from(membership.latest(), 0);
                 live.history.membership.store(Arc::new(membership));
             }
             recorded = (!is_logged).then_some(present);

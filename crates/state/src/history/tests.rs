@@ -1,18 +1,26 @@
 use std::{
     fs::{self, File},
     io::Write as _,
-    time::Instant,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    thread,
+    time::{Duration, Instant, SystemTime},
 };
 
 use heartprobe_core::{
     availability::Availability,
+    cause::Cause,
     fleet::{Fleet, Name, Target, TargetId},
 };
-use heartprobe_sys::clock;
+use heartprobe_sys::clock::{self, unix_millis as now};
 use probe_common::index::TargetIndex;
 
-use super::*;
-use crate::table::Table;
+use super::{
+    files::{HistoryWriter, files},
+    *,
+};
+use crate::{events::Event, metrics::MonitorMetrics, table::Table, verdicts::Verdict};
+
+mod steps;
 
 /// How large it can become, bytes.
 const MOST: u64 = 256 << 10;
@@ -96,10 +104,9 @@ fn availability(
     live: &Live,
     folder: &Path,
     window: Range<u64>,
-    began: u64,
 ) -> io::Result<HashMap<String, Availability>> {
     let (snapshot, now, mut all) = (live.snapshot(), window.end, HashMap::new());
-    let history = FleetHistory::read(folder, &snapshot, window, began, now)?;
+    let history = FleetHistory::read(folder, &snapshot, &window, now)?;
     for Cohort { targets, periods } in history.cohorts(&snapshot) {
         for number in targets {
             let name = history.numbers().id(number).target.to_string();
@@ -191,7 +198,7 @@ fn outage_ends_that_was_over_before_the_history_went_on() {
     let history = record(&next, path);
     assert_eq!(until(path, 3)[0], ("a".into(), Some(State::Up)));
     history.close();
-    let unwell: Vec<_> = unwell_at_end(path).unwrap().into_iter().collect();
+    let unwell: Vec<_> = HistoryEnd::read(path).unwrap().unwell.into_iter().collect();
     let b = Subject::Target(TargetId {
         group: "web".into(),
         target: "b".into(),
@@ -214,7 +221,7 @@ fn removed_history_is_noticed_and_a_new_one_starts() {
         writer.note(now()).unwrap();
         vanish(&path, &elsewhere).unwrap();
         assert!(writer.note(now()).is_err());
-        let report = availability(&live(&["a"]), &path, 0..now(), 0);
+        let report = availability(&live(&["a"]), &path, 0..now());
         assert_eq!(report.unwrap_err().to_string(), "there is none");
         let next = open();
         next.note(now()).unwrap();
@@ -246,8 +253,8 @@ fn ongoing_outages_are_known_after_old_files_are_deleted() {
 
     let window = files(path).unwrap()[0].begun..now();
     let length = window.end - window.start;
-    let read = |began| availability(&live, path, window.clone(), began);
-    let known = read(0).unwrap();
+    let read = || availability(&live, path, window.clone());
+    let known = read().unwrap();
     let [a, b, c] = ["a", "b", "c"].map(|name| known[name]);
     assert!(
         a.up == 0 && a.down.abs_diff(length) <= 100 && a.outages == 1,
@@ -258,7 +265,8 @@ fn ongoing_outages_are_known_after_old_files_are_deleted() {
         c.unknown.abs_diff(length) <= 100,
         "nobody has ever heard of it: {c:?}"
     );
-    let c = read(now()).unwrap()["c"];
+    live.history.has_begun.store(false, Relaxed);
+    let c = read().unwrap()["c"];
     assert!(
         c.unknown == 0 && c.up > 0,
         "who is pending after a restart was well before: {c:?}"
@@ -290,7 +298,8 @@ fn target_counts_since_it_is_configured_and_only_while_the_monitor_runs() {
             .remove(0)
     };
     let records = [start, Record::Event(dead)].map(|record| record.encode().unwrap());
-    let file = files(path).unwrap()[0].to_string();
+    fs::remove_file(files(path).unwrap()[0].to_string()).unwrap();
+    let file = path.join(format!("{}.events", now - 61 * minute));
     fs::write(&file, records.concat()).unwrap();
     let stopped = SystemTime::now() - Duration::from_mins(1);
     File::options()
@@ -318,8 +327,8 @@ fn target_counts_since_it_is_configured_and_only_while_the_monitor_runs() {
     until(path, 2);
     history.close();
 
-    let window = now - 90 * minute..super::now();
-    let known = availability(&next, path, window, now).unwrap();
+    let window = now - 90 * minute..clock::unix_millis();
+    let known = availability(&next, path, window).unwrap();
     let minutes = ["well", "dead", "new", "new and dead"].map(|target| {
         let of = known.get(target).copied().unwrap_or_default();
         [of.up, of.down, of.unknown].map(|time| (time as f64 / minute as f64).round())

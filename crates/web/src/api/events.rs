@@ -184,11 +184,12 @@ async fn find(
             && event.is_news()
             && filter.has(event)
     };
-    let recent = shared.web.exporter.live.events.recent();
+    let live = &shared.web.exporter.live;
+    let recent = live.events.recent();
     let oldest = recent.first().map_or(u64::MAX, |event| event.sequence);
-    let is_in_memory = recent
-        .first()
-        .is_some_and(|event| event.time / 1_000_000 < since);
+    let is_in_memory = recent.first().is_some_and(|event| {
+        event.time / 1_000_000 < since && live.history.is_in_order_since(since)
+    });
     let recent = recent.iter().rev().map(|event| PastEvent::from(&**event));
     let mut events: Vec<_> = recent.filter(&is_wanted).take(limit + 1).collect();
     let mut file = None;

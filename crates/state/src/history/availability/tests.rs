@@ -157,6 +157,7 @@ fn record(seconds: &[Truth], folder: &Path) -> Live {
         live.history.membership.store(members.into());
         (before, known_until) = (Some(*truth), time + 1_000);
     }
+    live.history.has_begun.store(true, Relaxed);
     fs::create_dir_all(folder).unwrap();
     let file = folder.join(format!("{START}.events"));
     fs::write(
@@ -181,7 +182,7 @@ fn report(live: &Live, folder: &Path, window: Range<usize>, seconds: usize) -> C
     let [since, until, now] =
         [window.start, window.end, seconds].map(|second| START + 1_000 * second as u64);
     let (snapshot, mut counts) = (live.snapshot(), Counts::new());
-    let history = FleetHistory::read(folder, &snapshot, since..until, 0, now).unwrap();
+    let history = FleetHistory::read(folder, &snapshot, &(since..until), now).unwrap();
     for Cohort { targets, periods } in history.cohorts(&snapshot) {
         for TargetPeriod {
             labels,
@@ -260,7 +261,7 @@ fn hosts_without_events_are_counted_together_and_their_names_are_not_read() {
     fs::remove_file(&names).unwrap();
     fs::create_dir(&names).unwrap();
     let (snapshot, now) = (live.snapshot(), START + 2_000);
-    let history = FleetHistory::read(&folder, &snapshot, START..now, 0, now).unwrap();
+    let history = FleetHistory::read(&folder, &snapshot, &(START..now), now).unwrap();
     let cohorts: Vec<_> = history
         .cohorts(&snapshot)
         .map(|cohort| cohort.targets)
@@ -271,7 +272,7 @@ fn hosts_without_events_are_counted_together_and_their_names_are_not_read() {
 /// Returns what a report from this second on says about damage.
 fn damage_since(live: &Live, folder: &Path, second: u64) -> Option<String> {
     let (window, now) = (START + 1_000 * second..START + 6_000, START + 6_000);
-    let history = FleetHistory::read(folder, &live.snapshot(), window, 0, now).unwrap();
+    let history = FleetHistory::read(folder, &live.snapshot(), &window, now).unwrap();
     Damage::describe(history.damage())
 }
 
@@ -339,7 +340,7 @@ fn time_of_a_deleted_file_is_not_observed() {
     later
         .set_modified(UNIX_EPOCH + Duration::from_millis(now))
         .unwrap();
-    let history = FleetHistory::read(&folder, &live.snapshot(), START..now, 0, now).unwrap();
+    let history = FleetHistory::read(&folder, &live.snapshot(), &(START..now), now).unwrap();
     let observed: Vec<_> = history.observed().within(0..now).collect();
     assert_eq!(observed, [START..START + 6_000, at..now]);
 }

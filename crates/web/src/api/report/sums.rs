@@ -193,8 +193,7 @@ pub(super) fn make(
     impl Iterator<Item = TargetAvailability> + Send + use<>,
 )> {
     let snapshot = live.snapshot();
-    let began = now.saturating_sub(live.probers.age().as_millis() as u64);
-    let history = FleetHistory::read(folder, &snapshot, period.time.clone(), began, now)?;
+    let history = FleetHistory::read(folder, &snapshot, &period.time, now)?;
     let mut sums = Sums::default();
     for cohort in history.cohorts(&snapshot) {
         sums.select(cohort, query, history.numbers());
@@ -242,6 +241,7 @@ pub(super) fn make(
     let missing: Vec<_> = [
         live.describe_share(),
         describe_gaps(&history, period),
+        describe_repeats(&history, period),
         damage,
     ]
     .into_iter()
@@ -306,6 +306,18 @@ fn row(
         budget_left: budget.map(|budget| 1.0 - seconds(of.down) / budget),
         budget_left_seconds: budget.map(|budget| ((budget - seconds(of.down)) * 1e3).round() / 1e3),
     }
+}
+
+/// Says how much time counts in addition because the clock was set back, if any does.
+fn describe_repeats(history: &FleetHistory, period: &Period) -> Option<String> {
+    let shown = history.observed().length_within(&period.time);
+    let more = history.counted().saturating_sub(shown);
+    (more >= 1_000).then(|| {
+        format!(
+            "the monitor's clock was set back, so the report counts {} more than the clock shows",
+            rounded(more)
+        )
+    })
 }
 
 /// Says for how much of a period the monitor has a record, unless it has one for all.
