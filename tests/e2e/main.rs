@@ -72,6 +72,7 @@ mod shares;
 mod simulate;
 mod simulation;
 mod stamp;
+mod storage_0_2_0;
 mod top;
 mod trace;
 mod unread_lists;
