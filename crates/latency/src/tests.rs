@@ -221,7 +221,7 @@ fn reader_and_writer_name_damaged_files() {
         |file, _| file.write_all_at(b"junk", 0).unwrap(),
         |file, length| {
             file.write_all_at(b"junk", length - 9 * RECORD as u64)
-                .unwrap()
+                .unwrap();
         },
         |file, length| file.set_len(length - 5).unwrap(),
         |file, _| file.set_len(0).unwrap(),

@@ -119,7 +119,7 @@ impl Journal {
                     }
                     Some(JournalEntry::Ended(ended)) => journal.ended.extend(ended),
                     Some(JournalEntry::Dropped(until)) => {
-                        journal.complete = until.max(journal.complete)
+                        journal.complete = until.max(journal.complete);
                     }
                     Some(JournalEntry::SetAside { until, name }) if until > since => {
                         journal

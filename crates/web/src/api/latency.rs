@@ -222,13 +222,11 @@ async fn get_latency(
             (points.into_iter().map(Into::into).collect(), availability);
     }
     if is_csv {
-        return match report.missing.filter(|_| report.steps.is_empty()) {
-            Some(why) => Err(Problem(StatusCode::NOT_FOUND, why)),
-            None => {
-                let rows = stream::iter([Ok(csv(&report.steps))]);
-                Ok(super::csv::stream(rows, report.damage.as_deref()))
-            }
-        };
+        if let Some(why) = report.missing.filter(|_| report.steps.is_empty()) {
+            return Err(Problem(StatusCode::NOT_FOUND, why));
+        }
+        let rows = stream::iter([Ok(csv(&report.steps))]);
+        return Ok(super::csv::stream(rows, report.damage.as_deref()));
     }
     if subject.series.is_some() {
         let [since, until] = [times.start, times.end].map(|time| time * 1_000);
