@@ -111,9 +111,9 @@ fn availability(
         for number in targets {
             let name = history.numbers().id(number).target.to_string();
             let sum: &mut Availability = all.entry(name).or_default();
-            periods
-                .iter()
-                .for_each(|period| *sum += period.availability);
+            for period in &periods {
+                *sum += period.availability;
+            }
         }
     }
     Ok(all)

@@ -43,7 +43,11 @@ struct Sum {
 
 impl Sum {
     /// Adds so many targets, each with these periods.
-    fn add<'a>(&mut self, periods: impl Iterator<Item = &'a &'a TargetPeriod<'a>>, targets: usize) {
+    fn add<'a, 'b: 'a>(
+        &mut self,
+        periods: impl Iterator<Item = &'a &'a TargetPeriod<'b>>,
+        targets: usize,
+    ) {
         self.targets += targets;
         for period in periods {
             self.availability += period.availability.times(targets as u64);
