@@ -12,6 +12,7 @@ mod api;
 mod balancers;
 mod beat;
 mod catching_up;
+mod certificates;
 mod choice;
 mod clocks;
 mod cluster;

@@ -31,7 +31,7 @@ pub const EBPF_PACKAGES: [&str; 5] = [
 ];
 
 /// What the tests and the bench run, as program and package.
-const TEST_PROGRAMS: [(&str, &str); 15] = [
+const TEST_PROGRAMS: [(&str, &str); 16] = [
     ("busybox", "busybox-static"),
     ("chromedriver", "chromium-driver"),
     ("chromium", "chromium"),
@@ -43,6 +43,7 @@ const TEST_PROGRAMS: [(&str, &str); 15] = [
     ("masscan", "masscan"),
     ("mmdebstrap", "mmdebstrap"),
     ("nft", "nftables"),
+    ("openssl", "openssl"),
     ("pip3", "python3-pip"),
     ("python3", "python3"),
     ("strace", "strace"),

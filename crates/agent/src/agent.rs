@@ -345,7 +345,10 @@ impl Agent {
         systemd::reloading();
         let loaded = config::load(&self.file).map_err(anyhow::Error::from);
         match loaded.and_then(|config| self.adopt(config)) {
-            Ok(()) => tracing::info!("configuration reloaded"),
+            Ok(()) => {
+                heartprobe_http::reload_system_authorities();
+                tracing::info!("configuration reloaded");
+            }
             Err(error) => tracing::error!("reload failed, configuration unchanged: {error:#}"),
         }
         notify(&[NotifyState::Ready]);

@@ -52,6 +52,12 @@ pub enum Failure {
     CertificateInvalid,
     /// It wants a client certificate, or another one.
     ClientCertificate,
+    /// Its certificate has a version, a key or a signature that cannot be verified.
+    CertificateUnsupported,
+    /// It accepts none of the cipher suites, curves or signatures that were offered.
+    NoCommonAlgorithm,
+    /// It has neither TLS 1.2 nor 1.3.
+    TlsVersion,
     /// Another error of TLS.
     Handshake,
     /// Only the monitors of the cluster that probe it know the reason.
@@ -62,7 +68,7 @@ pub enum Failure {
 
 impl Failure {
     /// All but statuses. Their positions are saved on disk: add new ones at the end.
-    const NUMBERED: [Self; 13] = [
+    const NUMBERED: [Self; 16] = [
         Self::Refused,
         Self::Closed,
         Self::Timeout,
@@ -76,6 +82,9 @@ impl Failure {
         Self::ClientCertificate,
         Self::Handshake,
         Self::Elsewhere,
+        Self::CertificateUnsupported,
+        Self::NoCommonAlgorithm,
+        Self::TlsVersion,
     ];
 
     /// Returns its number: a status stands for itself, and the others are below 100.
@@ -112,6 +121,14 @@ impl fmt::Display for Failure {
             Self::CertificateName => "the certificate is for another name",
             Self::CertificateInvalid => "the certificate is invalid",
             Self::ClientCertificate => "the client certificate is missing or refused",
+            Self::CertificateUnsupported => {
+                "the certificate cannot be verified (X.509 version 1, RSA below 2,048 bits, SHA-1 or P-521): replace it, or set \
+                 insecure_skip_verify"
+            }
+            Self::NoCommonAlgorithm => {
+                "the server accepts none of the offered TLS algorithms: if it needs CBC, RSA key exchange or P-521, use probe: tcp"
+            }
+            Self::TlsVersion => "the server has neither TLS 1.2 nor 1.3: use probe: tcp",
             Self::Handshake => "the TLS handshake failed",
             Self::Elsewhere => "its HTTP probe fails; the monitors that observe it show the reason",
             Self::Status(status) => return write!(f, "HTTP status {status}"),

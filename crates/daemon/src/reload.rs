@@ -72,7 +72,7 @@ async fn read(path: PathBuf, longest: Duration) -> anyhow::Result<Config> {
     let file = path.clone();
     let reading = threads::run(move || {
         let _place = place;
-        config::load(&file)
+        config::load(&file).inspect(|_| heartprobe_http::reload_system_authorities())
     });
     let config = timeout(longest, reading).await.with_context(hangs)?;
     Ok(config.context("reading the configuration")??)

@@ -1,14 +1,13 @@
 //! The subject alternative names of a certificate (RFC 5280 §4.2.1.6). rustls only matches them as names of servers, with
 //! wildcards; `client_allowed_sans` compares them literally.
 
-use std::{iter, net::IpAddr, str};
+use std::{net::IpAddr, str};
 
 use tokio_rustls::rustls::pki_types::DnsName;
 
+use crate::x509;
+
 /// The tags of DER.
-const OCTET_STRING: u8 = 0x04;
-const OBJECT_IDENTIFIER: u8 = 0x06;
-const EXTENSIONS: u8 = 0xa3;
 const EMAIL: u8 = 0x81;
 const DNS: u8 = 0x82;
 const URI: u8 = 0x86;
@@ -63,35 +62,6 @@ impl AltName {
 
 /// Returns the names of a certificate that rustls has verified.
 pub fn of_certificate(der: &[u8]) -> impl Iterator<Item = AltName> {
-    elements(encoded_names(der).unwrap_or_default()).filter_map(AltName::decode)
-}
-
-fn encoded_names(der: &[u8]) -> Option<&[u8]> {
-    let signed = first_content(first_content(der)?)?;
-    let (_, extensions) = elements(signed).find(|(tag, _)| *tag == EXTENSIONS)?;
-    let (_, extension) = elements(first_content(extensions)?).find(|(_, extension)| {
-        elements(extension).next() == Some((OBJECT_IDENTIFIER, SUBJECT_ALT_NAME))
-    })?;
-    let (_, value) = elements(extension).find(|(tag, _)| *tag == OCTET_STRING)?;
-    first_content(value)
-}
-
-pub fn first_content(der: &[u8]) -> Option<&[u8]> {
-    elements(der).next().map(|(_, content)| content)
-}
-
-/// Returns tag and content of consecutive DER elements, up to the first malformed one. rustls accepts no certificate of 64 KiB.
-pub fn elements(mut der: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
-    iter::from_fn(move || {
-        let (tag, length, rest) = match der {
-            [tag, length @ 0..=0x7f, rest @ ..] | [tag, 0x81, length, rest @ ..] => {
-                (*tag, u16::from(*length), rest)
-            }
-            [tag, 0x82, high, low, rest @ ..] => (*tag, u16::from_be_bytes([*high, *low]), rest),
-            _ => return None,
-        };
-        let (content, rest) = rest.split_at_checked(length.into())?;
-        der = rest;
-        Some((tag, content))
-    })
+    let names = x509::extension(der, SUBJECT_ALT_NAME).into_iter().flatten();
+    names.filter_map(AltName::decode)
 }

@@ -1,9 +1,6 @@
 //! Sends requests with reqwest.
 
-use std::{
-    fmt,
-    sync::{Arc, LazyLock},
-};
+use std::{fmt, sync::Arc};
 
 use anyhow::Context as _;
 use heartprobe_sys::threads;
@@ -26,13 +23,6 @@ const USER_AGENT: &str = concat!("heartprobe/", env!("CARGO_PKG_VERSION"));
 /// As many as Prometheus follows.
 const MOST_REDIRECTS: usize = 10;
 
-/// With the certificates of the system, which are read when they are needed first.
-static SYSTEM_TLS: LazyLock<Result<ClientConfig, String>> = LazyLock::new(|| {
-    TlsOptions::default()
-        .load()
-        .map_err(|error| format!("{error:#}"))
-});
-
 /// The settings of a client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientOptions {
@@ -50,7 +40,7 @@ pub struct ClientOptions {
 #[derive(Clone, Default)]
 pub struct HttpClient {
     options: Arc<ClientOptions>,
-    /// `None`: [`SYSTEM_TLS`].
+    /// `None`: the default settings.
     tls: Option<Arc<ClientConfig>>,
 }
 
@@ -162,9 +152,7 @@ impl HttpClient {
     ) -> anyhow::Result<(reqwest::Client, reqwest::Request)> {
         let tls = match &self.tls {
             Some(tls) => ClientConfig::clone(tls),
-            None if url.scheme() == "https" || proxy.is_some() => {
-                SYSTEM_TLS.clone().map_err(anyhow::Error::msg)?
-            }
+            None if url.scheme() == "https" || proxy.is_some() => TlsOptions::default().load()?,
             None => TlsOptions::unused()?,
         };
         let (mut url, mut resolver) = (url.clone(), SystemResolver(None));

@@ -7,6 +7,7 @@
 
 pub mod access;
 mod alt_names;
+mod authorities;
 pub mod bind;
 mod certificates;
 mod client;
@@ -21,6 +22,7 @@ mod proxy;
 pub mod server;
 pub mod server_config;
 mod tls;
+mod x509;
 
 use hyper::{
     Uri,
@@ -29,6 +31,7 @@ use hyper::{
 use ring::digest::{SHA256, digest};
 
 pub use self::{
+    authorities::reload_system_authorities,
     client::{ClientOptions, HttpClient, OpenAnswer},
     credentials::Credentials,
     error::HttpError,

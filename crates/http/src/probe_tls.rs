@@ -6,28 +6,25 @@ use std::{
 };
 
 use heartprobe_core::{connection::Failure, fleet::TlsHandle};
-use jiff::{civil::DateTime, tz::Offset};
 use tokio_rustls::rustls::{
-    AlertDescription, CertificateError, ClientConfig, client::Resumption, pki_types::ServerName,
+    AlertDescription, CertificateError, ClientConfig, PeerIncompatible, client::Resumption,
+    pki_types::ServerName,
 };
 pub use tokio_rustls::rustls::{ClientConnection, Error as TlsError};
 
 use crate::{
     TlsOptions,
-    alt_names::{elements, first_content},
+    tls::{OutdatedCertificate, Verifier},
 };
 
-/// The tags of DER.
-const SEQUENCE: u8 = 0x30;
-const UTC_TIME: u8 = 0x17;
-
-/// For probes without `tls_config`. The certificates of the system are read when they are needed first.
+/// For probes without `tls_config`.
 static SYSTEM: LazyLock<Result<TlsHandle, String>> =
     LazyLock::new(|| load(&TlsOptions::default()).map_err(|error| format!("{error:#}")));
 
 /// What a [`TlsHandle`] holds.
 struct ProbeTls {
     config: Arc<ClientConfig>,
+    verifier: Arc<Verifier>,
     server_name: Option<String>,
 }
 
@@ -36,12 +33,14 @@ struct ProbeTls {
 /// # Errors
 /// If a file cannot be read, or does not hold what it should.
 pub fn load(options: &TlsOptions) -> anyhow::Result<TlsHandle> {
-    let mut config = options.load()?;
+    let verifier = options.verifier()?;
+    let mut config = options.config(verifier.clone())?;
     // A resumed session shows no certificate, so it would outlast its renewal and its expiry.
     config.resumption = Resumption::disabled();
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(TlsHandle(Arc::new(ProbeTls {
         config: Arc::new(config),
+        verifier,
         server_name: options.server_name.clone(),
     })))
 }
@@ -72,7 +71,7 @@ pub fn begin(
 }
 
 /// Returns what an error says of the server.
-pub fn failure(error: &TlsError) -> Failure {
+pub fn failure(session: &ClientConnection, error: &TlsError) -> Failure {
     use CertificateError as C;
     match error {
         TlsError::InvalidCertificate(error) => match error {
@@ -82,6 +81,17 @@ pub fn failure(error: &TlsError) -> Failure {
             | C::NotValidYetContext { .. } => Failure::CertificateExpired,
             C::UnknownIssuer => Failure::CertificateUntrusted,
             C::NotValidForName | C::NotValidForNameContext { .. } => Failure::CertificateName,
+            C::Other(reason) if reason.0.is::<OutdatedCertificate>() => {
+                Failure::CertificateUnsupported
+            }
+            // rustls checks this before the issuer, and has no variant for it. It is what `openssl req -x509` makes.
+            C::Other(reason) if reason.to_string() == "CaUsedAsEndEntity" => {
+                Failure::CertificateUntrusted
+            }
+            C::UnsupportedSignatureAlgorithmContext { .. }
+            | C::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                Failure::CertificateUnsupported
+            }
             _ => Failure::CertificateInvalid,
         },
         TlsError::AlertReceived(
@@ -91,79 +101,32 @@ pub fn failure(error: &TlsError) -> Failure {
             | AlertDescription::CertificateUnknown
             | AlertDescription::UnknownCA,
         ) => Failure::ClientCertificate,
+        // The alert does not say what the server has missed in the client's offer.
+        TlsError::AlertReceived(
+            AlertDescription::HandshakeFailure | AlertDescription::InsufficientSecurity,
+        ) if session.negotiated_cipher_suite().is_none() => Failure::NoCommonAlgorithm,
+        TlsError::AlertReceived(AlertDescription::ProtocolVersion)
+        | TlsError::PeerIncompatible(PeerIncompatible::ServerDoesNotSupportTls12Or13) => {
+            Failure::TlsVersion
+        }
         TlsError::InvalidMessage(_) => Failure::NotTls,
         _ => Failure::Handshake,
     }
 }
 
-/// Returns when the first of the server's certificates expires, s since the Unix epoch. Of those that were refused with `error`, it is
+/// Returns when the server's chain of certificates expires, s since the Unix epoch. Of those that were refused with `error`, it is
 /// known only if they have expired.
-pub fn expiry(session: &ClientConnection, error: Option<&TlsError>) -> Option<u64> {
+pub fn expiry(
+    tls: &TlsHandle,
+    session: &ClientConnection,
+    error: Option<&TlsError>,
+) -> Option<u64> {
     if let Some(TlsError::InvalidCertificate(CertificateError::ExpiredContext {
         not_after, ..
     })) = error
     {
         return Some(not_after.as_secs());
     }
-    let chain = session.peer_certificates()?.iter();
-    chain.filter_map(|certificate| not_after(certificate)).min()
-}
-
-/// Reads the end of a certificate's validity (RFC 5280 §4.1.2.5).
-fn not_after(der: &[u8]) -> Option<u64> {
-    let signed = first_content(first_content(der)?)?;
-    // The signature's algorithm and the issuer precede it.
-    let (_, validity) = elements(signed)
-        .filter(|(tag, _)| *tag == SEQUENCE)
-        .nth(2)?;
-    let (tag, time) = elements(validity).nth(1)?;
-    let century: &[u8] = match (tag, time.first()?) {
-        (UTC_TIME, b'5'..) => b"19",
-        (UTC_TIME, _) => b"20",
-        _ => b"",
-    };
-    let time = DateTime::strptime("%Y%m%d%H%M%SZ", [century, time].concat()).ok()?;
-    // Not by a timestamp: those end a day before 9999-12-31, which stands for "never".
-    let epoch = Offset::UTC.to_datetime(jiff::Timestamp::UNIX_EPOCH);
-    time.duration_since(epoch).as_secs().try_into().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn certificate(tag: u8, time: &str) -> Vec<u8> {
-        let element = |tag, content: &[u8]| [&[tag, content.len() as u8], content].concat();
-        let validity = [
-            element(UTC_TIME, b"200101000000Z"),
-            element(tag, time.as_bytes()),
-        ];
-        let (version, serial, empty) = (
-            element(0xa0, &[2, 1, 2]),
-            element(2, &[7]),
-            element(SEQUENCE, &[]),
-        );
-        let signed = [
-            version,
-            serial,
-            empty.clone(),
-            empty,
-            element(SEQUENCE, &validity.concat()),
-        ];
-        element(SEQUENCE, &element(SEQUENCE, &signed.concat()))
-    }
-
-    #[test]
-    fn expiry_is_read_in_both_notations() {
-        for (tag, time, expected) in [
-            (UTC_TIME, "491231235959Z", Some(2_524_607_999)),
-            (UTC_TIME, "990101000000Z", Some(915_148_800)),
-            (0x18, "20500101000000Z", Some(2_524_608_000)),
-            (0x18, "99991231235959Z", Some(253_402_300_799)),
-            (UTC_TIME, "491331235959Z", None),
-            (UTC_TIME, "", None),
-        ] {
-            assert_eq!(not_after(&certificate(tag, time)), expected, "{time}");
-        }
-    }
+    let verifier = &tls.0.downcast_ref::<ProbeTls>()?.verifier;
+    verifier.expiry(session.peer_certificates()?)
 }

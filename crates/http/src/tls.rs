@@ -4,17 +4,27 @@ use std::{path::PathBuf, sync::Arc};
 
 use anyhow::Context as _;
 use tokio_rustls::rustls::{
-    ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, SignatureScheme,
     client::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-        verify_server_cert_signed_by_trust_anchor, verify_server_name,
+        verify_server_name,
     },
     crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, ServerName, UnixTime},
     server::ParsedCertificate,
 };
 
-use crate::certificates::{cryptography, read_certificates, read_identity};
+use crate::{
+    authorities::{Authorities, Chain},
+    certificates::{cryptography, read_certificates, read_identity},
+    x509,
+};
+
+/// Signatures that ring cannot verify. They are offered only where nothing is verified.
+const UNVERIFIED_SCHEMES: [SignatureScheme; 2] = [
+    SignatureScheme::ECDSA_NISTP521_SHA512,
+    SignatureScheme::RSA_PKCS1_SHA1,
+];
 
 /// How connections by TLS are made. Files have the PEM format.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,36 +42,39 @@ pub struct TlsOptions {
 impl TlsOptions {
     /// Reads the files.
     pub(super) fn load(&self) -> anyhow::Result<ClientConfig> {
-        let authorities = match &self.ca {
-            Some(file) => read_certificates(file)?,
-            // Where there are none, every server is refused with a reason.
-            None => rustls_native_certs::load_native_certs().certs,
-        };
-        self.config(authorities)
+        self.config(self.verifier()?)
     }
 
     /// Returns a configuration for a client that makes no such connection, without reading any file.
     pub(super) fn unused() -> anyhow::Result<ClientConfig> {
-        Self::default().config(Vec::new())
+        let nobody = Trust::File(Arc::new(Authorities::new(Vec::new())));
+        Self::default().config(Verifier::new(nobody, None))
     }
 
-    fn config(&self, authorities: Vec<CertificateDer<'static>>) -> anyhow::Result<ClientConfig> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(authorities);
-        let name = self
-            .server_name
-            .clone()
-            .map(ServerName::try_from)
-            .transpose();
-        let verifier = Verifier {
-            roots: (!self.skips_verification).then_some(roots),
-            name: name.context("server_name is not a DNS name or an address")?,
-            algorithms: cryptography().signature_verification_algorithms,
+    /// Reads the authorities.
+    pub(super) fn verifier(&self) -> anyhow::Result<Arc<Verifier>> {
+        let trust = match self.ca.as_deref().map(read_certificates).transpose()? {
+            _ if self.skips_verification => Trust::Anyone,
+            Some(certificates) => Trust::File(Arc::new(Authorities::new(certificates))),
+            None => {
+                // Read now, so that no handshake waits for the disk.
+                Authorities::system();
+                Trust::System
+            }
         };
+        let name = self.server_name.clone().map(ServerName::try_from);
+        let name = name
+            .transpose()
+            .context("server_name is not a DNS name or an address")?;
+        Ok(Verifier::new(trust, name))
+    }
+
+    /// Reads the identity.
+    pub(super) fn config(&self, verifier: Arc<Verifier>) -> anyhow::Result<ClientConfig> {
         let config = ClientConfig::builder_with_provider(cryptography())
             .with_safe_default_protocol_versions()?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier));
+            .with_custom_certificate_verifier(verifier);
         let Some((certificate, key)) = &self.identity else {
             return Ok(config.with_no_client_auth());
         };
@@ -75,12 +88,68 @@ impl TlsOptions {
     }
 }
 
+/// A certificate that rustls cannot verify.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "it has X.509 version 1 or an RSA key below 2,048 bits; replace it, or set insecure_skip_verify"
+)]
+pub(super) struct OutdatedCertificate;
+
+/// Which servers are accepted.
+#[derive(Debug)]
+enum Trust {
+    /// The handshake's signature is not checked either: it only proves the possession of a certificate that anyone could have made.
+    Anyone,
+    System,
+    File(Arc<Authorities>),
+}
+
 /// Verifies servers as rustls does, but for a configured name, or not at all.
 #[derive(Debug)]
-struct Verifier {
-    roots: Option<RootCertStore>,
+pub(super) struct Verifier {
+    trust: Trust,
     name: Option<ServerName<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Verifier {
+    fn new(trust: Trust, name: Option<ServerName<'static>>) -> Arc<Self> {
+        Arc::new(Self {
+            trust,
+            name,
+            algorithms: cryptography().signature_verification_algorithms,
+        })
+    }
+
+    /// Returns when the accepted certificates of a server expire, s since the Unix epoch. Without verification all of them count.
+    pub(super) fn expiry(&self, sent: &[CertificateDer<'_>]) -> Option<u64> {
+        let Some(authorities) = self.authorities() else {
+            return sent.iter().filter_map(|der| x509::not_after(der)).min();
+        };
+        let (own, intermediates) = sent.split_first()?;
+        authorities.expiry(self.chain(own, intermediates), UnixTime::now())
+    }
+
+    /// Returns `None` if nothing is verified.
+    fn authorities(&self) -> Option<Arc<Authorities>> {
+        match &self.trust {
+            Trust::Anyone => None,
+            Trust::System => Some(Authorities::system()),
+            Trust::File(authorities) => Some(authorities.clone()),
+        }
+    }
+
+    fn chain<'a>(
+        &self,
+        own: &'a CertificateDer<'a>,
+        intermediates: &'a [CertificateDer<'a>],
+    ) -> Chain<'a> {
+        Chain {
+            own,
+            intermediates,
+            algorithms: self.algorithms.all,
+        }
+    }
 }
 
 impl ServerCertVerifier for Verifier {
@@ -92,15 +161,14 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if let Some(roots) = &self.roots {
+        if let Some(authorities) = self.authorities() {
+            // rustls would only report a bad encoding or signature.
+            if x509::is_outdated(certificate) {
+                let reason = OtherError(Arc::new(OutdatedCertificate));
+                return Err(CertificateError::Other(reason).into());
+            }
             let parsed = ParsedCertificate::try_from(certificate)?;
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                roots,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
+            authorities.verify(self.chain(certificate, intermediates), now)?;
             verify_server_name(&parsed, self.name.as_ref().unwrap_or(host))?;
         }
         Ok(ServerCertVerified::assertion())
@@ -112,7 +180,10 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        match self.trust {
+            Trust::Anyone => Ok(HandshakeSignatureValid::assertion()),
+            _ => verify_tls12_signature(message, certificate, signature, &self.algorithms),
+        }
     }
 
     fn verify_tls13_signature(
@@ -121,10 +192,17 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        match self.trust {
+            Trust::Anyone => Ok(HandshakeSignatureValid::assertion()),
+            _ => verify_tls13_signature(message, certificate, signature, &self.algorithms),
+        }
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        let mut schemes = self.algorithms.supported_schemes();
+        if matches!(self.trust, Trust::Anyone) {
+            schemes.extend(UNVERIFIED_SCHEMES);
+        }
+        schemes
     }
 }

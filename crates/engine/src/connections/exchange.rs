@@ -32,7 +32,7 @@ enum Transport {
     Plain,
     /// The keys are made when there is a connection: silent hosts cost none.
     TlsWanted(TlsHandle, Option<String>, IpAddr),
-    Tls(Box<ClientConnection>),
+    Tls(TlsHandle, Box<ClientConnection>),
 }
 
 impl Exchange {
@@ -83,7 +83,7 @@ impl Exchange {
 
     /// Writes what waits, and reads once. Returns whether there may be more to read.
     fn step(&mut self, mut stream: &TcpStream, buffer: &mut [u8]) -> Result<bool, Failure> {
-        let session = match &mut self.transport {
+        let (tls, session) = match &mut self.transport {
             Transport::Plain => {
                 if !self.request.is_empty() {
                     let written = progress(stream.write(&self.request))?;
@@ -104,10 +104,10 @@ impl Exchange {
                     .writer()
                     .write_all(&request)
                     .map_err(|_| Failure::Handshake)?;
-                self.transport = Transport::Tls(Box::new(session));
+                self.transport = Transport::Tls(tls.clone(), Box::new(session));
                 return Ok(true);
             }
-            Transport::Tls(session) => session,
+            Transport::Tls(tls, session) => (tls, session),
         };
         // If that fails, an alert that tells why may still wait to be read.
         while session.wants_write()
@@ -120,13 +120,13 @@ impl Exchange {
         let error: Option<TlsError> = session.process_new_packets().err();
         self.certificate_expiry = self
             .certificate_expiry
-            .or_else(|| probe_tls::expiry(session, error.as_ref()));
+            .or_else(|| probe_tls::expiry(tls, session, error.as_ref()));
         if let Some(error) = error {
             // The alert, for the server's log.
             let _ = session.write_tls(&mut stream);
-            return Err(probe_tls::failure(&error));
+            return Err(probe_tls::failure(session, &error));
         }
-        while let Transport::Tls(session) = &mut self.transport {
+        while let Transport::Tls(_, session) = &mut self.transport {
             match progress(session.reader().read(buffer))? {
                 0 => break,
                 length => self.read_head(&buffer[..length])?,
