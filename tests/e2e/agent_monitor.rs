@@ -8,11 +8,12 @@ use std::{
 };
 
 use heartprobe_tests::{
-    agent::{Agent, CHECK, HOST, MONITOR, RUN, SESSION, Work, monitor, until_up},
+    agent::{Agent, CHECK, HOST, MONITOR, RUN, SESSION, Work, monitor, monitor_with, until_up},
     config::{SLACK, after, fleet},
     daemon::{Daemon, State, folder, heartprobe},
+    dns::Dns,
     net::{Net, WIRE},
-    process::Process,
+    process::{Process, poll},
     require_root,
 };
 use rustix::process::Signal;
@@ -271,4 +272,33 @@ fn beats_of_other_clients_are_accepted() {
         daemon.until_service("web-1", name, State::Up, after(4));
     }
     daemon.until_state("web-1", State::Up);
+}
+
+#[test]
+fn senders_follow_a_monitor_to_its_new_address() {
+    require_root!();
+    let net = Net::new();
+    let dns = Dns::start(&net.fleet);
+    // Nobody has this address. The monitor's session would end before a lookup that waits for ten seconds.
+    dns.set("mon.example.org", "198.18.0.9");
+    let daemon = monitor_with(&net, "agent, web", "9s");
+    let files = folder();
+    let file = files.path().join("agent.yml");
+    let config =
+        format!("host: {HOST}\nmonitors: [mon.example.org]\nbeat_interval: 200ms\nsocket: off\n");
+    fs::write(&file, config).unwrap();
+    let agent = Process::start(
+        &net.fleet,
+        dns.heartprobe().args(["agent", "--config.file"]).arg(file),
+    );
+    let arguments =
+        format!("beat --to mon.example.org --host {HOST} --service web --interval 200ms --ack");
+    let _sender = Process::start(&net.fleet, dns.heartprobe().args(arguments.split(' ')));
+    poll(RUN, || agent.stderr().contains("no ack from").then_some(()))
+        .expect("it has used the old address");
+    dns.set("mon.example.org", MONITOR);
+    for service in ["agent", "web"] {
+        daemon.until_service(HOST, service, State::Up, RUN);
+    }
+    assert_eq!(daemon.scrape().changes_to("zombie"), 0, "{}", daemon.log());
 }

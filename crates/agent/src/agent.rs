@@ -197,10 +197,9 @@ impl Agent {
         for service in &mut self.services {
             service.log_if_overdue(now, &self.metrics);
         }
-        // A monitor whose name was just resolved gets a beat at once. The others get it, too: a number that they do not see would
+        // A monitor with a new address gets a beat at once. The others get it, too: a number that they do not see would
         // count as lost.
-        let new = |monitor: &MonitorLink| monitor.was_sent_nothing() && monitor.address().is_some();
-        if self.monitors.iter().any(new) {
+        if self.monitors.iter().any(MonitorLink::has_new_address) {
             self.beat(|_| true);
         }
         Ok(())

@@ -29,6 +29,8 @@ pub struct MonitorLink {
     acks: bool,
     /// When it last sent an ack, or was sent its first beat.
     last_answer: Option<Instant>,
+    /// Where its last beat was sent.
+    sent_to: Option<SocketAddr>,
     silent: bool,
     unreachable: bool,
     /// By name of the service.
@@ -55,6 +57,7 @@ impl MonitorLink {
             endpoint: MonitorEndpoint::follow(name),
             acks,
             last_answer: None,
+            sent_to: None,
             silent: false,
             unreachable: false,
             services: HashMap::new(),
@@ -66,7 +69,8 @@ impl MonitorLink {
     pub fn with_acks(mut self, acks: bool) -> Self {
         if self.acks != acks {
             self.services.clear();
-            (self.acks, self.last_answer, self.silent) = (acks, None, false);
+            (self.acks, self.silent) = (acks, false);
+            (self.last_answer, self.sent_to) = (None, None);
         }
         self
     }
@@ -97,9 +101,9 @@ impl MonitorLink {
         self.endpoint.is_at(from)
     }
 
-    /// Returns whether no beat has been sent to it yet.
-    pub fn was_sent_nothing(&self) -> bool {
-        self.last_answer.is_none()
+    /// Returns whether it has an address to which no beat has been sent yet.
+    pub fn has_new_address(&self) -> bool {
+        self.address() != self.sent_to
     }
 
     /// Sends it a beat, and returns whether it left.
@@ -109,6 +113,7 @@ impl MonitorLink {
         };
         let name = self.endpoint.name.clone();
         self.last_answer.get_or_insert(now);
+        self.sent_to = Some(address);
         match socket.send(beat, address) {
             Ok(()) => {
                 if std::mem::take(&mut self.unreachable) {
@@ -142,6 +147,9 @@ impl MonitorLink {
     pub fn repeat(&mut self, socket: &BeatSocket, still_holds: impl Fn(&str, &Message) -> bool) {
         let address = self.address();
         self.unanswered.retain(|service, (beat, left)| {
+            if *left == REPEATS {
+                self.endpoint.may_have_moved();
+            }
             *left -= 1;
             let address = address.filter(|_| still_holds(service, beat));
             address.is_some_and(|address| socket.send(beat, address).is_ok()) && *left > 0

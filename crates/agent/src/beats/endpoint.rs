@@ -11,16 +11,19 @@ use heartprobe_core::parse::address::{self, AddressKind};
 use heartprobe_sys::threads;
 use probe_common::wire::BEAT_PORT;
 use tokio::{
-    sync::{Notify, watch},
+    sync::watch,
     task::JoinHandle,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 /// How often a name is looked up.
 const LOOKUP_INTERVAL: Duration = Duration::from_mins(5);
 
-/// The same while it does not resolve, or the monitor does not answer.
+/// The same while it does not resolve. Also how long an address is tried before another one of the same name.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The shortest time between two lookups.
+const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
 
 /// The longest time for a lookup.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,7 +50,8 @@ pub struct MonitorEndpoint {
     pub name: Arc<str>,
     /// `None` until the first lookup has ended.
     found: watch::Receiver<Option<Result<SocketAddr, String>>>,
-    failing: Arc<Notify>,
+    /// Each value asks for a lookup, and says whether the address has failed.
+    requests: watch::Sender<bool>,
     task: Option<JoinHandle<()>>,
 }
 
@@ -108,14 +112,14 @@ impl MonitorEndpoint {
             EndpointHost::Ip(ip) => Some(Ok((ip, name.port).into())),
             EndpointHost::Name(_) => None,
         });
-        let failing = Arc::new(Notify::new());
+        let (requests, requested) = watch::channel(false);
         let text = name.text.clone();
         let task = matches!(name.host, EndpointHost::Name(_))
-            .then(|| tokio::spawn(follow_name(name, addresses, failing.clone())));
+            .then(|| tokio::spawn(follow_name(name, addresses, requested)));
         Self {
             name: text,
             found,
-            failing,
+            requests,
             task,
         }
     }
@@ -133,9 +137,14 @@ impl MonitorEndpoint {
         }
     }
 
-    /// Has the name looked up soon, because messages to its address fail.
+    /// Has the name looked up, because an ack is missing. That may be loss, so the address stays if the name still has it.
+    pub fn may_have_moved(&self) {
+        self.requests.send_replace(false);
+    }
+
+    /// Has the name looked up, and another of its addresses tried, because messages to this one keep failing.
     pub fn fails(&self) {
-        self.failing.notify_one();
+        self.requests.send_replace(true);
     }
 
     /// Returns whether a message from this address is from this monitor.
@@ -157,15 +166,19 @@ impl Drop for MonitorEndpoint {
 async fn follow_name(
     name: EndpointName,
     addresses: watch::Sender<Option<Result<SocketAddr, String>>>,
-    failing: Arc<Notify>,
+    mut requests: watch::Receiver<bool>,
 ) {
     let (mut known, mut failed, mut unknown) = (None, false, false);
+    let mut next_switch = Instant::now();
     loop {
-        let found = name.look_up(known, failed).await;
+        let found = name
+            .look_up(known, failed && Instant::now() >= next_switch)
+            .await;
         match &found {
             Ok(address) => {
                 if known.is_some_and(|known| known != *address) {
                     tracing::info!("{}: sending beats to {address} from now on", name.text);
+                    next_switch = Instant::now() + RETRY_INTERVAL;
                 }
                 (known, unknown) = (Some(*address), false);
             }
@@ -183,10 +196,9 @@ async fn follow_name(
         } else {
             LOOKUP_INTERVAL
         };
-        failed = timeout(pause, failing.notified()).await.is_ok();
-        if failed {
-            sleep(RETRY_INTERVAL).await;
-        }
+        sleep(LOOKUP_PAUSE).await;
+        let request = timeout(pause, requests.changed()).await;
+        failed = request.is_ok() && *requests.borrow_and_update();
     }
 }
 

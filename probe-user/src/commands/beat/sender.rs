@@ -236,6 +236,13 @@ impl Sender {
                 }
                 continue;
             };
+            if beat.wants_ack() && to.refused.is_none() {
+                match to.sent.saturating_sub(to.acked) {
+                    0 => {}
+                    1..RECENT_ACK => to.endpoint.may_have_moved(),
+                    _ => to.endpoint.fails(),
+                }
+            }
             let before = to.outcome.is_ok();
             to.outcome = self
                 .socket
