@@ -32,6 +32,7 @@ spec:
       # Also on nodes that are reserved or in trouble.
       tolerations:
         - operator: Exists
+      # GKE refuses this outside of kube-system, unless the namespace has a ResourceQuota for it.
       priorityClassName: system-node-critical
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 5

@@ -35,6 +35,8 @@ agent:
       - {name: kubelet, check: {http: "http://127.0.0.1:10248/healthz"}}
   # Run as root without capabilities, see the node's processes, and offer it the socket for `heartprobe guard`.
   hostAccess: false
+  # Keeps the agent on a node that is short of memory; "" for none. On GKE the chart adds the ResourceQuota that a system class needs.
+  priorityClassName: system-node-critical
   resources:
     requests: {cpu: 10m, memory: 16Mi}
     limits: {memory: 64Mi}

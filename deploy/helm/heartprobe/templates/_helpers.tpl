@@ -33,7 +33,10 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{- define "heartprobe.agentConfig" -}}
-{{- $monitors := include "heartprobe.monitors" . | fromYaml | values | sortAlpha }}
+{{- $monitors := list }}
+{{- range $pod, $_ := include "heartprobe.monitors" . | fromYaml }}
+{{- $monitors = append $monitors (printf "%s.%s.svc" $pod $.Release.Namespace) }}
+{{- end }}
 {{- $added := dict "keys" (dict "current" "/etc/heartprobe-key/key") "monitors" $monitors }}
 {{- if not .Values.agent.hostAccess }}
 {{- $_ := set $added "socket" "off" }}

@@ -9,6 +9,20 @@ metadata:
   labels: {{- include "heartprobe.labels" . | nindent 4 }}
 data:
   agent.yml: | {{- $config | nindent 4 }}
+{{- if and (hasPrefix "system-" (toString $agent.priorityClassName)) (contains "gke" .Capabilities.KubeVersion.Version) }}
+---
+# GKE admits pods of the system's priority classes only to namespaces that have a quota for them.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: {{ $name }}
+  labels: {{- include "heartprobe.labels" . | nindent 4 }}
+spec:
+  hard: {pods: 1G}
+  scopeSelector:
+    matchExpressions:
+      - {scopeName: PriorityClass, operator: In, values: [{{ quote $agent.priorityClassName }}]}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -32,7 +46,9 @@ spec:
       hostPID: {{ $agent.hostAccess }}
       # Also on nodes that are reserved or in trouble.
       tolerations: [{operator: Exists}]
-      priorityClassName: system-node-critical
+      {{- with $agent.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 5
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}

@@ -9,7 +9,7 @@ metadata:
 data:
   heartprobe.yml: | {{- $config | nindent 4 }}
 ---
-# Gives each monitor a name, for the agents and the other monitors.
+# Gives each monitor a name, for the other monitors and for Prometheus.
 apiVersion: v1
 kind: Service
 metadata:
@@ -23,6 +23,21 @@ spec:
   ports:
     - {name: web, port: 9862}
     - {name: heartbeats, port: 4863, protocol: UDP}
+{{- range $pod, $_ := include "heartprobe.monitors" . | fromYaml }}
+---
+# An address for the agents that outlives the pod: DNS caches would keep the old pod's for longer than a session.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $pod }}
+  labels: {{- include "heartprobe.labels" $ | nindent 4 }}
+spec:
+  publishNotReadyAddresses: true
+  selector: {{- include "heartprobe.labels" $ | nindent 4 }}
+    statefulset.kubernetes.io/pod-name: {{ $pod }}
+  ports:
+    - {name: heartbeats, port: 4863, protocol: UDP}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -105,7 +120,7 @@ spec:
             capabilities:
               drop: [ALL]
               {{- if $monitor.hostNetwork }}
-              add: [BPF, NET_ADMIN, NET_RAW, PERFMON]
+              add: [BPF, IPC_LOCK, NET_ADMIN, NET_RAW, PERFMON]
               {{- end }}
           volumeMounts:
             - {name: config, mountPath: /etc/heartprobe}

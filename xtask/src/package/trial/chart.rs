@@ -49,6 +49,16 @@ pub fn run(root: &Path, release: &Release, helm: &Path) -> Result<()> {
             "{refusal:?}"
         );
     }
+    for (version, has_quota) in [("v1.33.1-gke.100", true), ("v1.33.1", false)] {
+        let rendered = helm(
+            &["template", "--kube-version", version, "heartprobe"],
+            &VALUES,
+        )?;
+        ensure!(
+            rendered.contains("kind: ResourceQuota") == has_quota,
+            "the quota is wrong for {version}"
+        );
+    }
     let rules = fs::read_to_string(root.join("deploy/prometheus/heartprobe.rules.yml"))?;
     let rules: Value = serde_saphyr::from_str(&rules)?;
     for values in [VALUES.to_vec(), [&VALUES[..], &[OTHERS]].concat()] {
@@ -58,6 +68,12 @@ pub fn run(root: &Path, release: &Release, helm: &Path) -> Result<()> {
         let objects = Objects(objects.collect::<Result<_, _>>()?);
         let shipped = objects.get("PrometheusRule", "heartprobe")?["spec"] == rules;
         ensure!(shipped, "the chart's rules are not the shipped ones");
+
+        let service = &objects.get("Service", "heartprobe-0")?["spec"];
+        let agents = text(&objects.get("ConfigMap", "heartprobe-agent")?["data"]["agent.yml"]);
+        let is_stable =
+            service["clusterIP"].is_null() && agents.contains("heartprobe-0.default.svc");
+        ensure!(is_stable, "the agents have no stable address for a monitor");
 
         let folder = workplace(root, "chart")?;
         let monitor = objects.get("StatefulSet", "heartprobe")?;
