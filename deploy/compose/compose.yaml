@@ -5,7 +5,7 @@ name: heartprobe
 
 services:
   monitor:
-    # Built from the sources, unless HEARTPROBE_IMAGE names an image that you have.
+    # Set HEARTPROBE_IMAGE to use an image with another name.
     image: ${HEARTPROBE_IMAGE:-localhost/heartprobe}
     build: {context: ../.., dockerfile: Containerfile}
     command: [run, --web.listen-address, ":9862", --web.external-url, "${HEARTPROBE_URL:-http://127.0.0.1:9862}"]

@@ -16,6 +16,11 @@ const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/deploy.rs"));
 /// Where the shipped units expect the program.
 const PROGRAM: &str = "/usr/bin/heartprobe";
 
+/// The files that get the program's version.
+const COMPOSE: &str = "compose/compose.yaml";
+const CHART: &str = "helm/heartprobe/Chart.yaml";
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
 /// Write out the shipped alert rules, dashboards, systemd units and examples
 ///
 /// They are the folder deploy of this version's sources, which also has the compose file, the Helm chart and the Ansible role. If
@@ -84,10 +89,26 @@ impl ExtractArgs {
 
     /// Returns the text of a file for this installation.
     fn adapt<'a>(&self, name: &str, text: &'a str) -> Cow<'a, str> {
-        if name.ends_with(".service") {
-            text.replace(PROGRAM, &self.program).into()
-        } else {
-            text.into()
+        match name {
+            // There are no sources to build from, so it names the released image.
+            COMPOSE => text
+                .replace(
+                    "    build: {context: ../.., dockerfile: Containerfile}\n",
+                    "",
+                )
+                .replace(
+                    "localhost/heartprobe}",
+                    &format!("localhost/heartprobe:{VERSION}}}"),
+                )
+                .into(),
+            CHART => text
+                .replace(
+                    "version: 0.0.0",
+                    &format!("version: {VERSION}\nappVersion: {VERSION}"),
+                )
+                .into(),
+            _ if name.ends_with(".service") => text.replace(PROGRAM, &self.program).into(),
+            _ => text.into(),
         }
     }
 }
@@ -132,12 +153,30 @@ mod tests {
         extract(folder.path(), PROGRAM, false).unwrap();
         let diff = std::process::Command::new("diff")
             .args(["--recursive", "--exclude=debian", "--exclude=copyright"])
+            .args(["--exclude=compose.yaml", "--exclude=Chart.yaml"])
             .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy"))
             .arg(folder.path())
             .output()
             .unwrap();
         let differences = String::from_utf8_lossy(&diff.stdout);
         assert!(diff.status.success(), "see build.rs: {differences}");
+    }
+
+    #[test]
+    fn compose_file_and_chart_name_this_version_and_need_no_sources() {
+        let folder = tempfile::tempdir().unwrap();
+        extract(folder.path(), PROGRAM, false).unwrap();
+        let [compose, chart] =
+            [COMPOSE, CHART].map(|name| fs::read_to_string(folder.path().join(name)).unwrap());
+        let image = format!("image: ${{HEARTPROBE_IMAGE:-localhost/heartprobe:{VERSION}}}\n");
+        assert!(
+            compose.contains(&image) && !compose.contains("build:"),
+            "{compose}"
+        );
+        assert!(
+            chart.contains(&format!("\nversion: {VERSION}\n")),
+            "{chart}"
+        );
     }
 
     #[test]
