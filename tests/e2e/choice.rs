@@ -69,6 +69,7 @@ fn engines_follow_the_rate_of_pings() {
     daemon.until_logged("pings are sent through AF_XDP: the rate of pings is high");
     daemon.reload(&with_crowd(200_000));
     until_engines(&daemon, ["af-xdp", "high-rate", "xdp-native", "high-rate"]);
+    daemon.logged_once("closing the AF_XDP sockets to attach native XDP");
     // Detaching XDP would reset the NIC again.
     daemon.reload(&without_crowd());
     until_engines(&daemon, ["socket", "low-rate", "xdp-native", "high-rate"]);

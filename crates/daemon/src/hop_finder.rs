@@ -242,7 +242,11 @@ impl HopThread {
 
     /// Returns this machine's source addresses for the paths by which raw frames may be sent.
     async fn sources(&mut self, network: &Network, routing: &Routing) -> Sources {
-        let has_exit = |path| network.exit(network.routes.path(path).interface).is_some();
+        let has_exit = |path| {
+            network
+                .raw_exit(network.routes.path(path).interface)
+                .is_some()
+        };
         if !self.uses_raw_frames {
             return Sources::default();
         }

@@ -193,7 +193,7 @@ impl Hops {
         sources: &Sources,
         mut tell: impl FnMut(HopIndex, &Hop),
     ) -> HopAssignment {
-        let exit = |index| Some((index, network.exit(index)?));
+        let exit = |index| Some((index, network.raw_exit(index)?));
         self.exits = network
             .links
             .iter()

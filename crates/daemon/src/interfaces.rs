@@ -136,7 +136,11 @@ impl Interfaces {
                 rate: load.rates.get(&link.index).copied().unwrap_or_default(),
                 is_flooded: floods.contains(&link.index),
             };
-            let receive = self.receivers.attach(self.kernel.as_mut(), link, demand);
+            let (kernel, senders) = (self.kernel.as_mut(), &mut self.senders);
+            let receive = self
+                .receivers
+                .attach(kernel, link, demand, senders, monitor);
+            let receive = receive.await;
             let transmit = self.senders.open(link, demand, receive.engine, monitor);
             let transmit = transmit.await;
             // A link that is down refuses nothing: the end of the last monitor may have reset it, and so would each further start.

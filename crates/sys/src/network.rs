@@ -105,6 +105,13 @@ impl Network {
             mtu: link.mtu,
         })
     }
+
+    /// Returns the same if raw frames can leave that way. A bridge that filters VLANs looks for the tag by `skb->protocol`, which
+    /// AF_XDP leaves at 0, and so would put a tagged frame into its default VLAN.
+    pub fn raw_exit(&self, index: InterfaceIndex) -> Option<Exit> {
+        let exit = self.exit(index)?;
+        (exit.tag == 0 || !self.link(exit.interface)?.filters_vlans).then_some(exit)
+    }
 }
 
 /// Reads a message of the kernel, as [`follow`] does.

@@ -1,18 +1,25 @@
 //! Attaches the receive program to interfaces, at the hook that disturbs least.
 
-use std::{collections::HashMap, time::Instant};
+use std::{
+    collections::HashMap,
+    time::{Duration, Instant},
+};
 
 use heartprobe_config::{Config, EngineChoice, HookChoice};
 use heartprobe_kernel::{AttachError, Hook, Kernel, Mode, XdpMode};
+use heartprobe_monitor::Monitor;
 use heartprobe_state::metrics::{EngineReason, Receive};
 use heartprobe_sys::network::{Link, received_frames};
 use probe_common::index::InterfaceIndex;
 
-use super::Chosen;
+use super::{Chosen, transmit::Senders};
 use crate::choice::{self, Demand, FLOOD_FROM};
 
 /// A flood is measured over at least this long, s.
 const FLOOD_WINDOW: f64 = 1.0;
+
+/// How long an interface with AF_XDP sockets waits after a failed attempt to attach XDP, because each attempt closes them.
+const RETRY_PAUSE: Duration = Duration::from_mins(5);
 
 /// The receive side of all interfaces.
 pub(super) struct Receivers {
@@ -24,6 +31,8 @@ pub(super) struct Receivers {
     xdp_reasons: HashMap<InterfaceIndex, EngineReason>,
     /// Why a driver refused XDP, and at which MTU. It is not asked again, because even a failed attempt may reset the NIC.
     refusals: HashMap<InterfaceIndex, (u32, String)>,
+    /// Why XDP could not be attached for another reason, such as another program, and when.
+    failures: HashMap<InterfaceIndex, (Instant, String)>,
     last_sample: Option<FloodSample>,
 }
 
@@ -44,6 +53,7 @@ impl Receivers {
             only: config.interfaces.clone(),
             xdp_reasons: HashMap::new(),
             refusals: HashMap::new(),
+            failures: HashMap::new(),
             last_sample: None,
         }
     }
@@ -84,11 +94,13 @@ impl Receivers {
     }
 
     /// Attaches the programs to an interface, if they are not there, and returns how it receives.
-    pub(super) fn attach(
+    pub(super) async fn attach(
         &mut self,
         kernel: Option<&mut Kernel>,
         link: &Link,
         demand: Demand,
+        senders: &mut Senders,
+        monitor: &Monitor,
     ) -> Chosen<Receive> {
         let Some(hook) = self.hook else {
             return Chosen::new(Receive::Socket, EngineReason::Configured);
@@ -107,9 +119,13 @@ impl Receivers {
             return Chosen::instead(Receive::Socket, "eBPF is not available");
         };
         let plan = choice::receive(hook, self.engine, demand);
-        let obstacle = plan
-            .xdp
-            .and_then(|mode| self.attach_xdp(kernel, link, mode).err());
+        let obstacle = match plan.xdp {
+            Some(mode) => self
+                .attach_xdp(kernel, link, mode, senders, monitor)
+                .await
+                .err(),
+            None => None,
+        };
         let attached = match kernel.attached(link.index) {
             None if plan.tc => kernel.attach_tc(&link.name).map_err(|e| e.to_string()),
             attached => attached.ok_or_else(|| obstacle.clone().unwrap_or_default()),
@@ -130,16 +146,30 @@ impl Receivers {
         }
     }
 
-    fn attach_xdp(
+    async fn attach_xdp(
         &mut self,
         kernel: &mut Kernel,
         link: &Link,
         mode: XdpMode,
+        senders: &mut Senders,
+        monitor: &Monitor,
     ) -> Result<(), String> {
         if let Some((mtu, refusal)) = self.refusals.get(&link.index)
             && *mtu == link.mtu
         {
             return Err(refusal.clone());
+        }
+        if let Some((at, failure)) = self.failures.get(&link.index)
+            && at.elapsed() < RETRY_PAUSE
+            && senders.has_queues(link.index)
+        {
+            return Err(failure.clone());
+        }
+        let has_xdp = kernel
+            .attached(link.index)
+            .is_some_and(|at| at.receive != Hook::Tc);
+        if !has_xdp && mode != XdpMode::Generic {
+            senders.release(link, monitor).await;
         }
         let Err(error) = kernel.attach(&link.name, mode) else {
             return Ok(());
@@ -147,6 +177,9 @@ impl Receivers {
         if matches!(error, AttachError::Refused { .. }) {
             let refusal = (link.mtu, error.to_string());
             self.refusals.insert(link.index, refusal);
+        } else if !matches!(error, AttachError::Loading) {
+            self.failures
+                .insert(link.index, (Instant::now(), error.to_string()));
         }
         Err(error.to_string())
     }

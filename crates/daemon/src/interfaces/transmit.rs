@@ -10,6 +10,7 @@ use heartprobe_monitor::Monitor;
 use heartprobe_state::metrics::{EngineReason, Receive, Transmit};
 use heartprobe_sys::{network::Link, threads};
 use probe_common::index::InterfaceIndex;
+use tokio::time::{Instant, sleep_until};
 
 use super::{Chosen, DOWN};
 use crate::choice::{self, Demand};
@@ -17,6 +18,9 @@ use crate::choice::{self, Demand};
 /// How often and how long the first attempt waits for the kernel to release the queues of a monitor that has just ended.
 const RELEASE_ATTEMPTS: u32 = 20;
 const RELEASE_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long the kernel may take to release the queue of a closed socket. It does so in a work queue, and reports nothing.
+const RELEASE_TIME: Duration = Duration::from_secs(1);
 
 /// The transmit side of all interfaces.
 pub(super) struct Senders {
@@ -31,6 +35,8 @@ pub(super) struct Senders {
     is_short: bool,
     /// How often to wait for queues that are taken.
     release_attempts: u32,
+    /// When the kernel will have released the queues of all closed sockets.
+    released: Instant,
 }
 
 impl Senders {
@@ -42,6 +48,7 @@ impl Senders {
             queues: BTreeMap::new(),
             is_short: false,
             release_attempts: RELEASE_ATTEMPTS,
+            released: Instant::now(),
         }
     }
 
@@ -120,6 +127,24 @@ impl Senders {
         }
     }
 
+    /// Returns whether AF_XDP sockets are bound to an interface.
+    pub(super) fn has_queues(&self, interface: InterfaceIndex) -> bool {
+        self.queues.contains_key(&interface)
+    }
+
+    /// Closes the AF_XDP sockets of an interface before native XDP is attached, and waits for the kernel. Otherwise gve takes them
+    /// for zero-copy sockets, and keeps using their memory after they are closed.
+    pub(super) async fn release(&mut self, link: &Link, monitor: &Monitor) {
+        if self.has_queues(link.index) {
+            tracing::info!(
+                "{}: closing the AF_XDP sockets to attach native XDP",
+                link.name
+            );
+        }
+        self.close(link.index, monitor).await;
+        sleep_until(self.released).await;
+    }
+
     async fn try_engine(
         &mut self,
         engine: Transmit,
@@ -140,6 +165,13 @@ impl Senders {
                 self.no_live_frames.clone().map_or(Ok(()), Err)?;
                 let opened = monitor.open(link.index, mac, link.xdp_cpu_limit()).await;
                 opened.map_err(|error| error.to_string())
+            }
+            // gve makes the mistake that `release` describes whenever it restarts its queues, as for a new MTU.
+            (_, Receive::XdpNative)
+                if self.config.engine == EngineChoice::Auto
+                    && link.driver().as_deref() == Some("gve") =>
+            {
+                Err("AF_XDP is not safe beside native XDP with the driver gve".to_owned())
             }
             _ => {
                 let opened = self.open_queues(link.index, mac, monitor).await;
@@ -185,6 +217,7 @@ impl Senders {
         if let Some(queues) = self.queues.remove(&interface) {
             self.hand_out(monitor).await;
             drop(queues);
+            self.released = Instant::now() + RELEASE_TIME;
         }
     }
 

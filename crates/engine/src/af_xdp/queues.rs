@@ -35,7 +35,9 @@ fn advice(error: &io::Error) -> String {
         Some(libc::EAFNOSUPPORT) => {
             "this kernel has no AF_XDP, or a sandbox denies it (RestrictAddressFamilies)"
         }
-        Some(libc::ENOBUFS) => "AF_XDP needs more locked memory: raise ulimit -l (LimitMEMLOCK)",
+        Some(libc::ENOBUFS) => {
+            "AF_XDP needs more locked memory: raise ulimit -l (LimitMEMLOCK), or grant CAP_IPC_LOCK"
+        }
         _ => return format!("cannot open an AF_XDP socket: {error}"),
     };
     advice.to_owned()

@@ -479,6 +479,7 @@ impl<'a> World<'a> {
             carrier_changes: interface.carrier_changes,
             loopback: false,
             is_veth: false,
+            filters_vlans: false,
             ethernet: None,
             vlan: None,
             mtu: 1500,

@@ -4,8 +4,8 @@ use std::{fs, path::Path};
 
 use probe_common::index::InterfaceIndex;
 use rtnetlink::packet_route::link::{
-    InfoData, InfoKind, InfoVlan, LinkAttribute, LinkFlags, LinkInfo, LinkLayerType, LinkMessage,
-    VlanProtocol,
+    InfoBridge, InfoData, InfoKind, InfoVlan, LinkAttribute, LinkFlags, LinkInfo, LinkLayerType,
+    LinkMessage, VlanProtocol,
 };
 
 /// The index of the loopback interface, which is the same in every network namespace.
@@ -13,6 +13,10 @@ pub(super) const LOOPBACK: InterfaceIndex = InterfaceIndex(1);
 
 /// An interface of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent facts that the kernel reports"
+)]
 pub struct Link {
     /// Its index.
     pub index: InterfaceIndex,
@@ -26,6 +30,8 @@ pub struct Link {
     pub loopback: bool,
     /// Whether it is one end of a veth pair.
     pub is_veth: bool,
+    /// Whether it is a bridge with `vlan_filtering`.
+    pub filters_vlans: bool,
     /// Its Ethernet address; `None`: it is no Ethernet interface.
     pub ethernet: Option<[u8; 6]>,
     /// The longest IP packet that it accepts, bytes.
@@ -68,6 +74,7 @@ impl Link {
             carrier_changes: 0,
             loopback: true,
             is_veth: false,
+            filters_vlans: false,
             ethernet: None,
             mtu: 65_536,
             vlan: None,
@@ -105,6 +112,7 @@ impl Link {
             carrier_changes: 0,
             loopback: flags.contains(LinkFlags::Loopback),
             is_veth: false,
+            filters_vlans: false,
             ethernet: None,
             mtu: 0,
             vlan: None,
@@ -124,6 +132,7 @@ impl Link {
                 LinkAttribute::LinkNetNsId(_) => is_elsewhere = true,
                 LinkAttribute::LinkInfo(infos) => {
                     link.is_veth = infos.contains(&LinkInfo::Kind(InfoKind::Veth));
+                    link.filters_vlans = infos.iter().any(filters_vlans);
                     link.vlan = vlan(&infos);
                 }
                 _ => {}
@@ -148,6 +157,10 @@ pub(super) fn xdp_cpu_limit(folder: &Path) -> Option<u32> {
     let queues = fs::read_dir(folder.join("queues")).ok()?.flatten();
     let channels = queues.filter(|queue| queue.file_name().to_string_lossy().starts_with("rx-"));
     Some(channels.count() as u32)
+}
+
+fn filters_vlans(info: &LinkInfo) -> bool {
+    matches!(info, LinkInfo::Data(InfoData::Bridge(data)) if data.contains(&InfoBridge::VlanFiltering(true)))
 }
 
 /// Returns the VLAN of an interface. It has a parent, whose index is not set yet, only if its tag is one of IEEE 802.1Q.

@@ -69,7 +69,8 @@ impl FrameLosses {
         if is_lossy && self.lossy.insert(link.index) {
             tracing::warn!(
                 "{interface} loses frames, because this machine does not fetch them in time: silent hosts may be alive, so none is held to be \
-                 dead. Give the machine more CPU time, or the interface a larger ring: ethtool -G {interface} rx 4096"
+                 dead. Give the machine more CPU time, or the interface a larger ring: ethtool -G {interface} rx 4096. \
+                 Stop the monitor first if it uses AF_XDP on i40e or ice"
             );
         } else if !is_lossy && self.lossy.remove(&link.index) {
             tracing::info!("{interface} loses no frames any more");

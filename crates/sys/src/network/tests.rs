@@ -1,7 +1,7 @@
 use std::net::Ipv4Addr;
 
 use rtnetlink::packet_route::{
-    link::{InfoData, InfoVlan, LinkAttribute, LinkInfo, LinkLayerType, VlanProtocol},
+    link::{InfoBridge, InfoData, InfoVlan, LinkAttribute, LinkInfo, LinkLayerType, VlanProtocol},
     neighbour::{
         NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState,
     },
@@ -51,6 +51,23 @@ fn frames_leave_by_ethernet_or_the_parent_of_a_vlan() {
         network.served(&[1, 2, 4, 5].map(InterfaceIndex)),
         [1, 2, 5].map(InterfaceIndex)
     );
+}
+
+#[test]
+fn tagged_raw_frames_avoid_a_bridge_that_filters_vlans() {
+    for filters in [false, true] {
+        let data = InfoData::Bridge(vec![InfoBridge::VlanFiltering(filters)]);
+        let bridge = vec![LinkAttribute::LinkInfo(vec![LinkInfo::Data(data)])];
+        let network = Network {
+            links: vec![
+                link(2, LinkLayerType::Ether, bridge),
+                vlan(3, 2, 100, VlanProtocol::Ieee8021Q),
+            ],
+            ..Network::default()
+        };
+        let has_exit = [2, 3].map(|index| network.raw_exit(InterfaceIndex(index)).is_some());
+        assert_eq!(has_exit, [true, !filters]);
+    }
 }
 
 #[test]
