@@ -27,6 +27,19 @@ pub enum ConnectionResult {
     Unsent,
 }
 
+impl ConnectionResult {
+    /// Returns what it means for the host at this address. Its own "port unreachable" is a refusal; that of a firewall on the way
+    /// says nothing about the host.
+    pub fn for_host(self, host: IpAddr) -> Self {
+        match self {
+            Self::Rejected(RejectionReason::Port, Some(by)) if by == host => {
+                Self::Failed(Failure::Refused)
+            }
+            other => other,
+        }
+    }
+}
+
 /// How a host that lives failed a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {

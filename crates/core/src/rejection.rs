@@ -65,10 +65,15 @@ impl Rejections {
     pub fn miss(&mut self, ping: PingInFlight, address: Option<SocketAddr>) {
         let target = ping.target;
         let closed = address.and_then(|address| Some((address.ip(), *self.closed.get(&address)?)));
+        let has_own_failure =
+            |last: &LastRejection| last.ping.failure.is_some() && last.at == ping.at;
         // An older one may be from before the port was opened.
         if let Some((host, at)) = closed
             && ping.at < at + HOLD
-            && self.last.get(&target).is_none_or(|last| last.at < at)
+            && self
+                .last
+                .get(&target)
+                .is_none_or(|last| last.at < at && !has_own_failure(last))
         {
             let ping = RejectedPing {
                 target,
@@ -204,6 +209,23 @@ mod tests {
         rejections.miss(ping(1, 10), address);
         assert_eq!(current(&rejections, Moment(7 + HOLD)), None);
         assert_eq!(current(&rejections, Moment(6 + HOLD)), Some(rejected));
+    }
+
+    #[test]
+    fn failure_of_a_connection_is_not_replaced_by_the_rejection_of_another() {
+        let mut rejections = Rejections::default();
+        let (rejected, address) = closed_port(1);
+        let failed = RejectedPing {
+            failure: Some(Failure::Status(503)),
+            ..closed_port(2).0
+        };
+        rejections.add(rejected, address, Moment(8));
+        rejections.add(failed, None, Moment(7));
+        rejections.miss(ping(2, 7), address);
+        assert_eq!(
+            rejections.current(TargetIndex(2), 3, Moment(9)),
+            Some(failed)
+        );
     }
 
     /// A host that limits its errors may always answer the pings to the same one of its targets.

@@ -1,5 +1,7 @@
 //! Judges TCP and HTTP probes. Their engine keeps their timeouts, so one that lags behind delays no other verdict.
 
+use std::net::SocketAddr;
+
 use heartprobe_core::{
     connection::ConnectionResult,
     in_flight::PingInFlight,
@@ -7,6 +9,7 @@ use heartprobe_core::{
     time::Moment,
 };
 use heartprobe_state::engine::EndedConnection;
+use probe_common::row::Row;
 
 use super::{Prober, address, send::PingReason};
 
@@ -26,6 +29,9 @@ impl Prober {
         if !row.is_open(seq) || !self.has_target(target) {
             return;
         }
+        let host = address(row).map(|at| at.ip());
+        let is_icmp_error = matches!(result, ConnectionResult::Rejected(..));
+        let result = host.map_or(result, |host| result.for_host(host));
         let (reason, by, failure) = match result {
             ConnectionResult::Unsent if is_retry => {
                 return self.unsent(target, PingReason::Retry, now);
@@ -33,11 +39,7 @@ impl Prober {
             ConnectionResult::Unsent => return self.unsent(target, PingReason::Schedule, now),
             ConnectionResult::Answered { .. } | ConnectionResult::Silent => (None, None, None),
             ConnectionResult::Rejected(reason, by) => (Some(reason), by, None),
-            ConnectionResult::Failed(failure) => (
-                Some(RejectionReason::Port),
-                address(row).map(|at| at.ip()),
-                Some(failure),
-            ),
+            ConnectionResult::Failed(failure) => (Some(RejectionReason::Port), host, Some(failure)),
         };
         if let Some(failure) = failure {
             live.observed.connections.set_failure(target, failure);
@@ -51,8 +53,9 @@ impl Prober {
                 proves_life,
                 failure,
             };
-            // Without its address: another target there may ask for another path.
-            self.rejections.add(rejected, None, at);
+            // Other failures are not rate-limited, and another target there may ask for another path.
+            let shared = self.rejection_key(row).filter(|_| is_icmp_error);
+            self.rejections.add(rejected, shared, at);
         }
         let flight = PingInFlight {
             target,
@@ -61,5 +64,15 @@ impl Prober {
             is_retry,
         };
         self.end(flight, row, failure.is_some(), now);
+    }
+
+    /// Returns what the targets have in common that share an ICMP error. For connections that is the host without a port: its
+    /// firewall sends about one error a second for all ports together.
+    pub(super) fn rejection_key(&self, row: &Row) -> Option<SocketAddr> {
+        let mut key = address(row)?;
+        if self.fleet.classes[row.class().get()].probe.is_connection() {
+            key.set_port(0);
+        }
+        Some(key)
     }
 }

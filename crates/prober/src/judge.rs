@@ -15,7 +15,7 @@ use probe_common::{
     row::{PingAnswer, Row},
 };
 
-use super::{GRACE, Prober, address, deaths::Silent, prefetch};
+use super::{GRACE, Prober, deaths::Silent, prefetch};
 
 impl Prober {
     /// Judges every ping whose timeout ended before `read_until`: until then all pongs have been read. If more pongs wait than
@@ -122,7 +122,7 @@ impl Prober {
         observed
             .paths
             .record_miss(target, self.ports.path(flight.seq));
-        self.rejections.miss(flight, address(row));
+        self.rejections.miss(flight, self.rejection_key(row));
         self.tell_witnesses(flight);
     }
 

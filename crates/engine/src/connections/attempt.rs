@@ -254,13 +254,8 @@ pub(crate) fn refusal(connection: &Connection, to: SocketAddr) -> Option<Connect
         Some((RejectionReason::Host, rejection)) if rejection.is_own => {
             ConnectionResult::Rejected(RejectionReason::Host, None)
         }
-        // A firewall on the way says nothing about the host.
-        Some((reason, rejection))
-            if reason != RejectionReason::Port || rejection.by != Some(to.ip()) =>
-        {
-            ConnectionResult::Rejected(reason, rejection.by)
-        }
-        _ if errno == libc::ECONNREFUSED => ConnectionResult::Failed(Failure::Refused),
-        _ => ConnectionResult::Silent,
+        Some((reason, rejection)) => ConnectionResult::Rejected(reason, rejection.by),
+        None if errno == libc::ECONNREFUSED => ConnectionResult::Failed(Failure::Refused),
+        None => ConnectionResult::Silent,
     })
 }

@@ -137,6 +137,7 @@ impl<W: Write> Connector<W> {
 /// Counts a result for its host, and returns its line.
 fn count(host: &mut PingedHost, seq: u32, result: ConnectionResult) -> String {
     let shown = host.shown();
+    let result = result.for_host(host.address.ip());
     match result {
         ConnectionResult::Answered { rtt, .. } => host.times.push(rtt),
         ConnectionResult::Failed(_) => host.failed += 1,
