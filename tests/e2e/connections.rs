@@ -232,7 +232,7 @@ fn monitor_without_descriptors_blames_no_host() {
         group(&["probe: http"], &["198.19.0.0/28:8080"])
     );
     let daemon = Daemon::run_by(program, &net.monitor, &config);
-    daemon.until_logged("raise LimitNOFILE");
+    daemon.until_logged("out of descriptors");
     let scrape = daemon.until("many are unsent", after(20), |scrape| {
         scrape.count("heartprobe_send_errors_total", &[("errno", "EMFILE")]) > Some(2_000)
     });
@@ -243,6 +243,52 @@ fn monitor_without_descriptors_blames_no_host() {
         "{}",
         daemon.log()
     );
+}
+
+#[test]
+fn silent_hosts_leave_descriptors_for_healthy_ones() {
+    require_root!("prlimit");
+    let net = Net::new();
+    let _server = Server::start(&net.fleet, "0.0.0.0:8080", None);
+    let mut program = Command::new("prlimit");
+    program.arg("--nofile=512").arg(heartprobe().get_program());
+    let others = "  - {name: tcp, probe: tcp, targets: ['198.19.1.0/28:8080']}\n  \
+        - {name: silent, probe: tcp, interval: 1s, timeout: 1s, retries: off, targets: ['198.18.64.0/22:8080']}\n";
+    let config = group(&["probe: http"], &["198.19.0.0/28:8080"]).replace("80ms", "200ms");
+    let config = format!("xdp: off\ntrace: off\nprobers: 1\n{config}{others}");
+    let daemon = Daemon::run_by(program, &net.monitor, &config);
+    daemon.until_logged("in an outage, TCP and HTTP probes hold");
+    daemon.until_logged("out of descriptors");
+    daemon.until("each has its verdict", after(240), |scrape| {
+        ["up", "dead"].map(|state| scrape.sum("heartprobe_targets", &[("state", state)]))
+            == [28, 1_022]
+    });
+    daemon.holds("198.19.1.1:8080", State::Up, 8);
+}
+
+#[test]
+fn host_that_limits_its_rejections_is_a_zombie_on_all_ports() {
+    require_root!("nft");
+    let net = Net::new();
+    net.reject_pings(true);
+    let reject = "table ip f { chain c { type filter hook input priority 0; tcp dport 8000-8019 reject; }; }";
+    net.fleet.run("nft", &[reject]);
+    let targets: Vec<_> = (8000..8020)
+        .map(|port| format!("198.19.0.1:{port}"))
+        .collect();
+    let targets: Vec<_> = targets.iter().map(String::as_str).collect();
+    let daemon = Daemon::run(&net.monitor, &group(&["probe: tcp"], &targets));
+    daemon.until("all are zombies", after(20), |scrape| {
+        scrape.sum("heartprobe_targets", &[("state", "zombie")]) == 20
+    });
+    let scrape = daemon.holds(targets[0], State::Zombie, 16);
+    assert_eq!(scrape.changes_to("dead"), 0, "{}", daemon.log());
+
+    net.fleet
+        .ip("route add table local blackhole 198.19.0.1/32");
+    daemon.until("all are dead", after(30), |scrape| {
+        scrape.sum("heartprobe_targets", &[("state", "dead")]) == 20
+    });
 }
 
 #[test]

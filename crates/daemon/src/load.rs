@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use heartprobe_core::fleet::Fleet;
+use heartprobe_engine::descriptor_limit;
 use heartprobe_sys::network::{Conntrack, Network, neighbour_limits};
 use probe_common::index::InterfaceIndex;
 
@@ -23,6 +24,9 @@ pub struct FleetLoad {
     pub rates: BTreeMap<InterfaceIndex, f64>,
     /// The flows that conntrack has if sockets send all pings.
     flows: f64,
+    /// The TCP and HTTP probes in flight if all hosts are silent, and how many descriptors they may take.
+    connections: f64,
+    descriptor_limit: i32,
     /// The targets on this machine's own links, for IPv4 and IPv6, and how many neighbours the kernel keeps.
     neighbours: [usize; 2],
     neighbour_limits: [Option<u64>; 2],
@@ -33,6 +37,7 @@ impl FleetLoad {
     pub fn of(fleet: &Fleet, network: &Network, routing: &Routing, paths: u8) -> Self {
         let mut load = Self {
             neighbour_limits: neighbour_limits(),
+            descriptor_limit: descriptor_limit(),
             ..Self::default()
         };
         let mut by_path = BTreeMap::new();
@@ -43,6 +48,9 @@ impl FleetLoad {
                 continue;
             };
             let rate = class.ping_rate();
+            if class.probe.is_connection() {
+                load.connections += rate * class.timeout.as_secs_f64();
+            }
             load.flows += if class.probe.is_connection() {
                 rate * CONNTRACK_CLOSED
             } else {
@@ -91,6 +99,16 @@ impl FleetLoad {
                 self.flows
             ));
         }
+        // Retries and the monitor's other files need descriptors, too.
+        if self.connections > f64::from(self.descriptor_limit) / 2.0 {
+            warnings.push(format!(
+                "in an outage, TCP and HTTP probes hold {:.0} descriptors, and the limit of open files leaves them fewer than {}. When \
+                 these run out, silent hosts may be unknown instead of dead: raise LimitNOFILE (ulimit -Hn) to {}",
+                self.connections,
+                self.descriptor_limit,
+                ((4.0 * self.connections) as u64).next_power_of_two()
+            ));
+        }
         for (family, name) in ["ipv4", "ipv6"].into_iter().enumerate() {
             let count = self.neighbours[family] as u64;
             if let Some(limit) = self.neighbour_limits[family]
@@ -111,7 +129,7 @@ impl FleetLoad {
 mod tests {
     use std::time::Duration;
 
-    use heartprobe_core::fleet::Target;
+    use heartprobe_core::fleet::{Probe, Target};
     use heartprobe_sys::network::testing::network;
 
     use super::*;
@@ -142,5 +160,27 @@ mod tests {
         let warnings = load.warnings(table(23));
         assert!(warnings[0].contains("need 12 entries"), "{warnings:?}");
         assert!(warnings[1].ends_with("net.ipv4.neigh.default.gc_thresh3=4"));
+    }
+
+    #[test]
+    fn connections_are_held_against_the_descriptors() {
+        let target = Target {
+            address: "198.18.0.1:80".parse().ok(),
+            ..Target::default()
+        };
+        let mut fleet = Fleet::of_group("g", vec![Some(target); 1_000]);
+        let class = &mut fleet.classes[0];
+        (class.probe, class.pinged) = (Probe::Tcp, true);
+        (class.interval, class.timeout) = (Duration::from_secs(4), Duration::from_secs(2));
+        let network = network(&[("0.0.0.0/0", 3, Some("203.0.113.1"))]);
+        let mut load = FleetLoad::of(&fleet, &network, &Routing::find(&fleet, &network), 4);
+        load.descriptor_limit = 1_000;
+        assert_eq!(load.warnings(None), [""; 0]);
+        load.descriptor_limit = 768;
+        let warning = load.warnings(None).concat();
+        assert!(
+            warning.contains("hold 500 descriptors") && warning.ends_with("to 2048"),
+            "{warning}"
+        );
     }
 }

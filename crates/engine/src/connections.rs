@@ -24,7 +24,7 @@ pub(crate) use self::attempt::refusal;
 use self::worker::{Batch, Order, Recorder, Worker};
 pub use self::{
     attempt::{ConnectionRequest, Finding},
-    dialer::Dialer,
+    dialer::{Dialer, descriptor_limit},
 };
 
 /// The connections of one prober.

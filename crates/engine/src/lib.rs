@@ -24,7 +24,7 @@ mod witnesses;
 pub use self::{
     af_xdp::{AfXdpEngine, QueueError, TransmitQueue, open_queues},
     beats::BeatSockets,
-    connections::{ConnectionEngine, ConnectionRequest, Dialer, Finding},
+    connections::{ConnectionEngine, ConnectionRequest, Dialer, Finding, descriptor_limit},
     kernel::KernelEngine,
     large_pings::{LargePings, LargeReply},
     outgoing::push as push_ping,

@@ -23,6 +23,20 @@ const MOST_SPARES: usize = 256;
 /// The bits of a token for the number of a connection; the others are for its queue.
 const NUMBER_BITS: u32 = 48;
 
+/// Which probe gives way when descriptors run out. A probe that is cut short has had time for a prompt answer, and its silence
+/// counts as unsent. So silent hosts, which hold a descriptor until their timeout, cannot keep the others from being probed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Priority {
+    /// Always gives way, because silence would be no news.
+    Low,
+    /// Gives way unless a quarter of the open probes do.
+    Normal,
+    /// Gives way unless an eighth do, so that there is always one to make room for the next.
+    High,
+    /// Keeps its descriptor until the timeout.
+    Highest,
+}
+
 /// Connections that are known by a tag `T`.
 pub struct Dialer<T> {
     poller: Poller,
@@ -30,6 +44,11 @@ pub struct Dialer<T> {
     /// How many sockets are open, and the first descriptor that they must not take.
     open: usize,
     descriptors: i32,
+    /// The tokens of the probes that give way, oldest first, and how many of them are still open.
+    yielding: VecDeque<u64>,
+    open_yielding: usize,
+    /// How many probes were cut short since [`Dialer::take_cut_short`].
+    cut_short: u64,
     /// Sockets without a connection or a port. They are closed when no probe is in flight.
     spares: Vec<(SocketKind, Connection)>,
     /// When it last looked for changes.
@@ -56,6 +75,7 @@ struct Entry<T> {
     /// `None` once the socket is closed.
     attempt: Option<Attempt>,
     result: Option<ConnectionResult>,
+    yields: bool,
 }
 
 impl<T> Entry<T> {
@@ -68,19 +88,33 @@ impl<T> Entry<T> {
     }
 }
 
+/// Returns the first descriptor that probes must not take: scrapes, files and the cluster must go on when silent hosts take all others.
+pub fn descriptor_limit() -> i32 {
+    let limit = open_files::limit().map_or(1024, |limit| limit.rlim_cur);
+    let limit = i32::try_from(limit).unwrap_or(i32::MAX);
+    limit - (limit / 4).min(4096)
+}
+
+/// Returns the connection with this token, unless its timeout has ended, and that timeout.
+fn find<T>(queues: &mut [Queue<T>], token: u64) -> Option<(&mut Entry<T>, u64)> {
+    let queue = &mut queues[(token >> NUMBER_BITS) as usize];
+    let place = (token & ((1 << NUMBER_BITS) - 1)).checked_sub(queue.first)?;
+    Some((queue.entries.get_mut(place as usize)?, queue.timeout))
+}
+
 impl<T> Dialer<T> {
     /// Creates it without connections.
     pub fn new() -> io::Result<Self> {
-        let limit = open_files::limit().map_or(1024, |limit| limit.rlim_cur);
-        let limit = i32::try_from(limit).unwrap_or(i32::MAX);
         let now = clock::monotonic();
         Ok(Self {
             poller: Poller::new()?,
             queues: Vec::new(),
             open: 0,
             spares: Vec::new(),
-            // Scrapes, files and the cluster must go on when silent hosts take all the others.
-            descriptors: limit - (limit / 4).min(4096),
+            descriptors: descriptor_limit(),
+            yielding: VecDeque::new(),
+            open_yielding: 0,
+            cut_short: 0,
             looked: now,
             accounted: now,
             stalled: 0,
@@ -93,6 +127,16 @@ impl<T> Dialer<T> {
     /// # Errors
     /// If this machine cannot send its SYN.
     pub fn begin(&mut self, tag: T, request: &ConnectionRequest<'_>) -> io::Result<()> {
+        self.begin_with(Priority::Highest, tag, request)
+    }
+
+    /// Begins a connection that may be cut short for a later one.
+    pub(super) fn begin_with(
+        &mut self,
+        priority: Priority,
+        tag: T,
+        request: &ConnectionRequest<'_>,
+    ) -> io::Result<()> {
         let timeout = request.timeout.as_nanos() as u64;
         let known = self
             .queues
@@ -117,7 +161,13 @@ impl<T> Dialer<T> {
         } else {
             Poller::add
         };
-        let attempt = Attempt::begin(request, spare, self.descriptors)?;
+        let attempt = self.open_attempt(request, spare)?;
+        let yields = match priority {
+            Priority::Low => true,
+            Priority::Normal => self.open_yielding <= self.open / 4,
+            Priority::High => self.open_yielding <= self.open / 8,
+            Priority::Highest => false,
+        };
         let queue = &mut self.queues[place];
         let token = (place as u64) << NUMBER_BITS | (queue.first + queue.entries.len() as u64);
         register(&self.poller, attempt.connection(), token)?;
@@ -128,9 +178,55 @@ impl<T> Dialer<T> {
             stalled,
             attempt,
             result: None,
+            yields,
         });
         self.open += 1;
+        if yields {
+            self.yielding.push_back(token);
+            self.open_yielding += 1;
+        }
         Ok(())
+    }
+
+    /// Sends the SYN, and closes other sockets if that needs their descriptor.
+    fn open_attempt(
+        &mut self,
+        request: &ConnectionRequest<'_>,
+        mut spare: Option<Connection>,
+    ) -> io::Result<Attempt> {
+        loop {
+            // The threads for TCP and HTTP share the descriptors, so the last eighth is for those that hold few.
+            let reserve = self.descriptors / 8;
+            let holds_few = self.open + self.spares.len() < reserve as usize / 4;
+            let limit = self.descriptors - if holds_few { 0 } else { reserve };
+            match Attempt::begin(request, spare.take(), limit) {
+                Err(error) if error.raw_os_error() == Some(libc::EMFILE) && self.close_one() => {}
+                attempt => return attempt,
+            }
+        }
+    }
+
+    /// Closes a spare socket, or else that of the oldest probe that gives way. Returns whether there was one.
+    fn close_one(&mut self) -> bool {
+        if self.spares.pop().is_some() {
+            return true;
+        }
+        while let Some(token) = self.yielding.pop_front() {
+            if let Some((entry, _)) = find(&mut self.queues, token)
+                && entry.attempt.take().is_some()
+            {
+                self.open -= 1;
+                self.open_yielding -= 1;
+                self.cut_short += u64::from(entry.result.is_none());
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Returns how many probes were cut short since the last call.
+    pub(super) fn take_cut_short(&mut self) -> u64 {
+        std::mem::take(&mut self.cut_short)
     }
 
     /// Continues the connections on which something has happened, and returns whether there were any. Calls `found` once for each
@@ -147,13 +243,11 @@ impl<T> Dialer<T> {
         };
         let now = self.account();
         for &(token, has_error) in &changes {
-            let queue = &mut self.queues[(token >> NUMBER_BITS) as usize];
             // A spare socket has its last token. So has a closed one while a child process holds it, before `exec`.
-            let place = (token & ((1 << NUMBER_BITS) - 1)).checked_sub(queue.first);
-            let Some(entry) = place.and_then(|place| queue.entries.get_mut(place as usize)) else {
+            let Some((entry, timeout)) = find(&mut self.queues, token) else {
                 continue;
             };
-            let elapsed = entry.elapsed(now, self.stalled, queue.timeout);
+            let elapsed = entry.elapsed(now, self.stalled, timeout);
             let Some(attempt) = &mut entry.attempt else {
                 continue;
             };
@@ -163,6 +257,7 @@ impl<T> Dialer<T> {
             }
             if let Some(over) = entry.attempt.take_if(|attempt| attempt.is_over()) {
                 self.open -= 1;
+                self.open_yielding -= usize::from(entry.yields);
                 if self.spares.len() < MOST_SPARES {
                     self.spares.extend(over.into_spare());
                 }
@@ -181,6 +276,9 @@ impl<T> Dialer<T> {
             Some((entry, queue.timeout))
         })?;
         self.open -= usize::from(entry.attempt.is_some());
+        self.open_yielding -= usize::from(entry.attempt.is_some() && entry.yields);
+        let mut has_ended = |token: &mut u64| find(&mut self.queues, *token).is_none();
+        while self.yielding.pop_front_if(&mut has_ended).is_some() {}
         if self.next_end().is_none() {
             self.spares.clear();
         }

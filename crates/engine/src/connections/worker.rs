@@ -14,6 +14,7 @@ use heartprobe_core::{
     connection::ConnectionResult,
     fleet::{Fleet, Probe, Target},
     time::Moment,
+    verdict::{PingState, State},
 };
 use heartprobe_state::{
     engine::EndedConnection,
@@ -27,7 +28,7 @@ use probe_common::{
     wire::HEALTH_UNKNOWN,
 };
 
-use super::{ConnectionRequest, Dialer, Finding};
+use super::{ConnectionRequest, Dialer, Finding, dialer::Priority};
 use crate::socket::log::log_connect_error;
 
 /// Ended connections are collected for this long, ns: each report wakes the prober.
@@ -37,8 +38,9 @@ const REPORT_DELAY: u64 = 25_000_000;
 /// cheaper than waking for each.
 const NAP: u64 = 4_000_000;
 
-/// So many HTTP probes are begun before answers are read: their time runs meanwhile.
-const HTTP_BURST: usize = 8;
+/// So many HTTP probes are begun before answers are read: their time runs meanwhile. The same holds for TCP probes while
+/// descriptors are short, so that none is cut short with an unread answer.
+const BURST: usize = 8;
 
 /// For how long a full conntrack table excuses silence, and how long one look at it is valid, ns.
 const CONNTRACK_EXCUSE: u64 = 5_000_000_000;
@@ -201,6 +203,7 @@ impl WorkerThread {
     }
 
     fn begin(&mut self, batch: &Batch) -> io::Result<()> {
+        let mut reads_often = self.probe == Probe::Http;
         for (number, order) in (1_usize..).zip(&batch.orders) {
             let class = &batch.fleet.classes[order.class.get()];
             let request = ConnectionRequest {
@@ -216,7 +219,9 @@ impl WorkerThread {
             let begun = if u128::from(waited) > class.timeout.as_nanos() {
                 Err(io::Error::from_raw_os_error(libc::ETIME))
             } else {
-                self.dialer.begin((*order, class.probe_policy()), &request)
+                let state = self.recorder.live.observed.target_states.get(order.target);
+                let tag = (*order, class.probe_policy());
+                self.dialer.begin_with(priority(state), tag, &request)
             };
             match begun {
                 Ok(()) => self.recorder.count(order),
@@ -225,7 +230,11 @@ impl WorkerThread {
                     self.ended.push(order.ended(ConnectionResult::Unsent));
                 }
             }
-            if self.probe == Probe::Http && number.is_multiple_of(HTTP_BURST) {
+            for _ in 0..self.dialer.take_cut_short() {
+                self.note_error(&io::Error::from_raw_os_error(libc::EMFILE), order.to);
+                reads_often = true;
+            }
+            if reads_often && number.is_multiple_of(BURST) {
                 self.advance()?;
             }
         }
@@ -267,6 +276,17 @@ impl WorkerThread {
         if let Some(times) = self.log_limit.count(errno, clock::monotonic()) {
             log_connect_error(errno, error, to, times);
         }
+    }
+}
+
+/// Returns how much a target's verdict depends on a probe that waits for its whole timeout.
+fn priority(pings: PingState) -> Priority {
+    match pings.state {
+        State::Dead => Priority::Low,
+        _ if pings.is_blind() => Priority::Normal,
+        _ if pings.missed > 0 => Priority::High,
+        State::Up | State::Overloaded => Priority::Highest,
+        _ => Priority::Normal,
     }
 }
 

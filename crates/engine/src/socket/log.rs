@@ -29,9 +29,14 @@ pub fn log_send_error(errno: i32, error: &io::Error, to: Option<SocketAddr>, tim
 
 /// Logs why a TCP or HTTP probe was not made.
 pub fn log_connect_error(errno: i32, error: &io::Error, to: SocketAddr, times: u64) {
+    let times = again(times);
     let advice = match errno {
         libc::EMFILE | libc::ENFILE => {
-            "each probe in flight needs a descriptor; raise LimitNOFILE (ulimit -n), or shorten the timeout"
+            tracing::warn!(
+                "TCP and HTTP probes are out of descriptors: {error}; raise LimitNOFILE (ulimit -Hn), or shorten the timeout. Until then \
+                 some count as unsent, and silent hosts may be unknown instead of dead{times}"
+            );
+            return;
         }
         libc::EADDRNOTAVAIL => {
             "source_address is not on this machine, or no port is free (net.ipv4.ip_local_port_range)"
@@ -40,7 +45,6 @@ pub fn log_connect_error(errno: i32, error: &io::Error, to: SocketAddr, times: u
         libc::ETIME => "the monitor is behind; raise probers, or the interval",
         _ => send_advice(errno),
     };
-    let times = again(times);
     tracing::warn!(
         "cannot connect to {to}: {error}: {advice}; its probes count as unsent, not as missed{times}"
     );

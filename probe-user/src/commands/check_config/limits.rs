@@ -5,6 +5,7 @@ use heartprobe_core::fleet::Fleet;
 use heartprobe_daemon::{FleetLoad, Routing};
 use heartprobe_sys::{
     network::{self, Conntrack},
+    open_files,
     program::runtime,
 };
 
@@ -19,6 +20,8 @@ pub fn warnings(fleet: &Fleet, transmit: &TransmitConfig) -> anyhow::Result<Vec<
     if fleet.len() <= HARMLESS {
         return Ok(Vec::new());
     }
+    // As the monitor does. If that fails, the monitor would have the lower limit, too.
+    let _ = open_files::raise_limit();
     let network = runtime()?.block_on(network::follow()).network;
     let network = network.borrow().clone();
     let routing = Routing::find(fleet, &network);
