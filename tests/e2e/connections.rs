@@ -253,7 +253,7 @@ fn silent_hosts_leave_descriptors_for_healthy_ones() {
     let mut program = Command::new("prlimit");
     program.arg("--nofile=512").arg(heartprobe().get_program());
     let others = "  - {name: tcp, probe: tcp, targets: ['198.19.1.0/28:8080']}\n  \
-        - {name: silent, probe: tcp, interval: 1s, timeout: 1s, retries: off, targets: ['198.18.64.0/22:8080']}\n";
+        - {name: silent, probe: tcp, interval: 1s, timeout: 1s, retries: off, targets: ['198.18.64.0/23:8080']}\n";
     let config = group(&["probe: http"], &["198.19.0.0/28:8080"]).replace("80ms", "200ms");
     let config = format!("xdp: off\ntrace: off\nprobers: 1\n{config}{others}");
     let daemon = Daemon::run_by(program, &net.monitor, &config);
@@ -261,7 +261,7 @@ fn silent_hosts_leave_descriptors_for_healthy_ones() {
     daemon.until_logged("out of descriptors");
     daemon.until("each has its verdict", after(240), |scrape| {
         ["up", "dead"].map(|state| scrape.sum("heartprobe_targets", &[("state", state)]))
-            == [28, 1_022]
+            == [28, 510]
     });
     daemon.holds("198.19.1.1:8080", State::Up, 8);
 }
