@@ -550,6 +550,7 @@ fn nothing_is_done_again_to_a_host_that_answers_or_is_in_maintenance() {
         until: since + Duration::from_hours(1),
         ended: false,
         plan: None,
+        list: None,
     };
     // What has succeeded is repeated, what has failed is tried again.
     for succeeded in [true, false] {

@@ -104,7 +104,8 @@ pub fn hear(
             Decision::Maintenance(mut window) => {
                 // A window that recurs follows the calendar of each monitor.
                 let shift = offset.filter(|_| window.repeat().is_none());
-                for time in [&mut window.since, &mut window.until] {
+                let times = [&mut window.since, &mut window.until].into_iter();
+                for time in times.filter(|time| **time != MaintenanceWindow::never()) {
                     let own = (millis(*time) / 1000 - shift.unwrap_or(0)).max(0) as u64;
                     *time = UNIX_EPOCH + Duration::from_secs(own.min(LAST_SECOND));
                 }

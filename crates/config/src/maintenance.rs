@@ -80,6 +80,7 @@ fn read_one(
             cron: cron?,
             duration,
         }),
+        is_immediate: false,
     };
     Some(MaintenanceWindow::planned(
         name.clone(),

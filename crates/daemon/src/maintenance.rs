@@ -177,6 +177,7 @@ mod tests {
             until: since + Duration::from_hours(1),
             ended: false,
             plan: None,
+            list: None,
         };
         let mut windows = maintenance.follow();
         fs::write(&file, serde_json::to_vec(&[window]).unwrap()).unwrap();
@@ -201,6 +202,7 @@ mod tests {
             until: SystemTime::now() + Duration::from_hours(1),
             ended: false,
             plan: None,
+            list: None,
         };
         fs::write(&storage, "not a folder").unwrap();
         maintenance.add(window("a"));

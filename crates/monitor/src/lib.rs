@@ -7,6 +7,7 @@ mod cluster;
 mod cluster_verdicts;
 mod driver;
 mod incidents;
+mod known_dead;
 mod latency;
 mod log;
 mod mesh;
@@ -60,6 +61,7 @@ use self::{
     cluster_verdicts::ClusterVerdicts,
     driver::{Driver, Handle, ProberCommand},
     incidents::IncidentThread,
+    known_dead::KnownDeadThread,
     mesh::MeshThread,
     mtu::MtuChecker,
     publisher::{Publisher, PublisherMessage},
@@ -92,6 +94,7 @@ pub struct Monitor {
     cluster: Option<(Arc<ClusterView>, Candidacy)>,
     tracer: Option<Tracer>,
     mtu: MtuChecker,
+    known_dead: KnownDeadThread,
     mesh: Option<MeshThread>,
     incidents: Option<IncidentThread>,
 }
@@ -139,6 +142,8 @@ impl Monitor {
         let publisher = Publisher::new(live.clone(), metrics.clone()).start(inbox)?;
         let mtu = MtuChecker::start(live.clone(), settings)
             .context("starting the thread that checks MTUs")?;
+        let known_dead = KnownDeadThread::start(live.clone())
+            .context("starting the thread that checks known dead hosts")?;
         let mut monitor = Self {
             live,
             metrics,
@@ -152,6 +157,7 @@ impl Monitor {
             cluster: None,
             tracer: None,
             mtu,
+            known_dead,
             mesh: None,
             incidents: None,
         };
@@ -453,10 +459,11 @@ impl Monitor {
         }
     }
 
-    /// Returns whether a prober, the publisher, the mesh or the tracker of incidents has ended, which they do only when told to or when they cannot go on.
+    /// Returns whether a prober, the publisher, the mesh, or the thread of incidents or of known dead hosts has ended, which they do only when told to or when they cannot go on.
     pub fn has_ended(&self) -> bool {
         self.probers.iter().any(Handle::has_ended)
             || self.publisher.is_finished()
+            || self.known_dead.has_ended()
             || self.mesh.as_ref().is_some_and(MeshThread::has_ended)
             || self
                 .incidents

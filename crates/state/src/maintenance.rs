@@ -1,7 +1,9 @@
 //! Maintenance: people work on these targets. They are judged and shown as always, but nobody is alerted, and actions wait.
 //! Operators can also hold the actions for all targets.
 
+mod clock_steps;
 mod hosts;
+mod list;
 mod window;
 
 use std::{
@@ -17,7 +19,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 pub use self::{
-    hosts::Hosts,
+    hosts::{Hosts, SelectorDoubt},
+    list::HostList,
     window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat},
 };
 
@@ -59,6 +62,8 @@ pub struct Maintenance {
     /// Those of the last two fleets: where monitors share one, readers ask for the whole and for this monitor's part.
     found: Mutex<VecDeque<FoundTargets>>,
     calendar: Mutex<Calendar>,
+    /// By how much the wall clock is ahead of the boot time, ms. A step of the wall clock changes it.
+    clock_offset: Mutex<Option<i64>>,
 }
 
 /// The windows that hold, which are worked out again only when one begins or ends.
@@ -97,39 +102,48 @@ impl Maintenance {
         *known = hold.max(*known);
     }
 
-    /// Takes in a window, or that it was ended early. Returns whether that is new and there was room for it.
+    /// Takes in a window, that it was ended early, or that hosts have left its list. Returns whether that is new and there was room
+    /// for it.
     pub fn add(&self, window: MaintenanceWindow) -> bool {
-        let now = SystemTime::now();
-        if window.has_lost_its_plan() && !window.ended {
-            return false;
-        }
+        self.add_all(vec![window])
+    }
+
+    /// The same for several: all of them are taken in, or none.
+    pub fn add_all(&self, new: Vec<MaintenanceWindow>) -> bool {
+        let now = self.now();
         self.windows.send_if_modified(|windows| {
             let kept = windows.iter().filter(|window| now < window.until);
             let mut kept: Vec<_> = kept.cloned().collect();
-            let known = kept.iter_mut().find(|known| known.id == window.id);
-            match known {
-                Some(known) if window.ended && !known.ended => *known = Arc::new(window),
-                None if now < window.until => {
-                    if kept.len() >= MOST_WINDOWS {
-                        // The oldest one that was ended makes room, but only for one that lasts: else monitors would tell each
-                        // other of ended ones for ever.
-                        let ended = kept.iter().position(|known| known.ended);
-                        let Some(ended) = ended.filter(|_| !window.ended) else {
-                            return false;
-                        };
-                        kept.remove(ended);
-                    }
-                    kept.push(Arc::new(window));
-                }
-                _ => return false,
+            let is_taken = new.into_iter().all(|window| merge(&mut kept, window, now));
+            if is_taken {
+                *windows = kept.into();
             }
-            *windows = kept.into();
-            true
+            is_taken
         })
+    }
+
+    /// Takes targets off the lists that last until they are up: the keys of these targets, by the ids of the windows.
+    pub fn release(&self, up: &HashMap<&str, HashSet<u64>>) {
+        let now = self.now();
+        self.windows.send_if_modified(|windows| {
+            let mut has_changed = false;
+            let shortened = windows.iter().map(|window| {
+                let up = up.get(&*window.id).filter(|_| window.is_until_up());
+                let shorter = up.and_then(|up| window.keeping(|key| !up.contains(&key), now));
+                has_changed |= shorter.is_some();
+                shorter.unwrap_or_else(|| window.clone())
+            });
+            let shortened = shortened.collect();
+            if has_changed {
+                *windows = shortened;
+            }
+            has_changed
+        });
     }
 
     /// Returns all windows, as they are to be kept and told.
     pub fn windows(&self) -> MaintenanceWindows {
+        self.now();
         self.windows.borrow().clone()
     }
 
@@ -149,7 +163,7 @@ impl Maintenance {
         let is_current = |saved: &Option<(MaintenanceWindows, _)>| {
             saved
                 .as_ref()
-                .is_none_or(|(windows, _)| Arc::ptr_eq(windows, &self.windows()))
+                .is_none_or(|(windows, _)| Arc::ptr_eq(windows, &self.windows.borrow()))
         };
         let saved = saved.wait_for(is_current).await.ok()?;
         saved.as_ref()?.1.clone()
@@ -181,12 +195,12 @@ impl Maintenance {
 
     /// Returns the windows that hold now. It is the same allocation until they change.
     pub fn current(&self) -> MaintenanceWindows {
-        self.current_at(SystemTime::now())
+        self.current_at(self.now())
     }
 
     fn current_at(&self, now: SystemTime) -> MaintenanceWindows {
         let mut calendar = self.calendar();
-        let windows = self.windows();
+        let windows = self.windows.borrow().clone();
         if !calendar
             .valid
             .as_ref()
@@ -232,7 +246,7 @@ impl Maintenance {
             return known.targets.clone();
         }
         let mut longest_first: Vec<_> = windows.iter().collect();
-        longest_first.sort_by_key(|window| std::cmp::Reverse(window.until));
+        longest_first.sort_by_key(|window| std::cmp::Reverse((window.is_until_up(), window.until)));
         let (mut search, mut taken, mut targets) =
             (TargetSearch::new(fleet), TargetSet::new(), HashMap::new());
         for window in longest_first {
@@ -254,19 +268,66 @@ impl Maintenance {
     }
 }
 
+/// Adds a window to the `kept` ones, or updates the one with its id. Returns whether that is new and there was room for it.
+fn merge(
+    kept: &mut Vec<Arc<MaintenanceWindow>>,
+    window: MaintenanceWindow,
+    now: SystemTime,
+) -> bool {
+    if window.has_lost_its_hosts() && !window.ended {
+        return false;
+    }
+    match kept.iter_mut().find(|known| known.id == window.id) {
+        Some(known) if known.ended => return false,
+        Some(known) if window.ended => *known = Arc::new(window),
+        Some(known) => {
+            let shorter = window
+                .list
+                .and_then(|list| known.keeping(|key| list.contains(key), now));
+            let Some(shorter) = shorter else {
+                return false;
+            };
+            *known = shorter;
+        }
+        None if now < window.until => {
+            if kept.len() >= MOST_WINDOWS {
+                // The oldest one that was ended makes room, but only for one that lasts: else monitors would tell each other of
+                // ended ones for ever.
+                let ended = kept.iter().position(|known| known.ended);
+                let Some(ended) = ended.filter(|_| !window.ended) else {
+                    return false;
+                };
+                kept.remove(ended);
+            }
+            kept.push(Arc::new(window));
+        }
+        None => return false,
+    }
+    true
+}
+
 fn upcoming(
     added: &MaintenanceWindows,
     configured: &MaintenanceWindows,
     now: SystemTime,
 ) -> Vec<MaintenanceWindow> {
-    let ended: HashSet<_> = added
-        .iter()
-        .filter(|window| window.ended)
-        .map(|window| &window.id)
-        .collect();
+    let mut ends = HashMap::<_, Vec<_>>::new();
+    for ended in added.iter().filter(|window| window.ended) {
+        let times = ends.entry(ended.series()).or_default();
+        times.extend(ended.time_in_id());
+    }
+    // An ended entry `ID@TIME` ends every occurrence that holds at that time.
     let next = |window: &Arc<MaintenanceWindow>| {
-        std::iter::successors(window.occurrence(now), |one| window.occurrence(one.until))
-            .find(|one| !ended.contains(&one.id))
+        let ends = ends.get(&*window.id).filter(|_| window.repeat().is_some());
+        let mut one = window.occurrence(now)?;
+        while let Some(&end) = ends
+            .into_iter()
+            .flatten()
+            .find(|end| (one.since..one.until).contains(end))
+        {
+            one = window.occurrence_after(end, now)?;
+        }
+        Some(one)
     };
     let mut all: Vec<_> = added
         .iter()

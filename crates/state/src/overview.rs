@@ -150,6 +150,35 @@ impl Overview<'_> {
             .collect()
     }
 
+    /// Returns whether a target is `unknown` because all of its parents are dead, or are behind dead ones themselves.
+    pub fn is_behind_dead_parent(&self, index: TargetIndex) -> bool {
+        if self.verdict(index).state() != State::Unknown {
+            return false;
+        }
+        let target = self.fleet.target(index);
+        let parents = target.map_or(&[][..], |target| self.fleet.parents(target.class));
+        let is_down = |parent: TargetIndex| {
+            self.verdict(parent).state() == State::Dead || self.is_behind_dead_parent(parent)
+        };
+        !parents.is_empty() && parents.iter().all(|parent| parent.is_some_and(is_down))
+    }
+
+    /// Returns whether a target and all services on it are up. That ends maintenance with `--until-up`.
+    pub fn is_wholly_up(&self, index: TargetIndex) -> bool {
+        self.verdict(index).state().is_up()
+            && self
+                .fleet
+                .services_of(index)
+                .all(|(service, _)| self.service_verdict(service).state().is_up())
+    }
+
+    /// Returns the targets that are in maintenance until they are up, in no order.
+    pub fn known_dead(&self) -> impl Iterator<Item = (TargetIndex, &MaintenanceWindow)> {
+        let all = self.maintenance.iter();
+        all.filter(|(_, window)| window.is_until_up())
+            .map(|(&index, window)| (index, &**window))
+    }
+
     /// Returns the number in the whole fleet of a target that this monitor observes.
     pub fn in_whole(&self, own: TargetIndex) -> Option<TargetIndex> {
         let target = self.own.fleet.target(own)?;
@@ -229,6 +258,12 @@ impl Overview<'_> {
             }
         }
         counts
+    }
+
+    /// Counts these targets by group.
+    pub fn count_by_group(&self, targets: impl Iterator<Item = TargetIndex>) -> Vec<u64> {
+        let counts = self.count(targets.map(|index| (index, self.verdict(index))));
+        counts.iter().map(|states| states.iter().sum()).collect()
     }
 
     /// Returns the real time of a moment.

@@ -56,6 +56,7 @@ fn maintenance_of(target: &str) -> MaintenanceWindow {
         until: since + Duration::from_hours(1),
         ended: false,
         plan: None,
+        list: None,
     }
 }
 

@@ -24,6 +24,8 @@ use super::{
   heartprobe maintenance add rack=r7,dc=ams --for 30m --reason 'a new switch'
   heartprobe maintenance add 10.1.0.0/16 --start '2026-01-31 22:00' --for 4h --reason 'power work'
   heartprobe maintenance add 'rack=~r7|r8' --cron '0 2 * * sun' --for 2h --reason patches
+  heartprobe maintenance add web-3 --until-up --reason 'waits for a mainboard'
+  heartprobe maintenance add --incident 3f9c2a71b0de --until-up
   heartprobe maintenance end web-3")]
 pub struct MaintenanceArgs {
     #[command(subcommand)]
@@ -35,13 +37,24 @@ enum MaintenanceCommand {
     /// Begin or plan maintenance, which ends by itself
     Add {
         /// A target (in all groups that have one of this name), GROUP/TARGET, a group, a network, or a selector as for `targets --label`
-        hosts: String,
+        #[arg(required_unless_present = "incident")]
+        hosts: Option<String>,
+        /// In place of HOSTS: the hosts that this open incident has now
+        #[arg(long, value_name = "ID", conflicts_with_all = ["hosts", "start", "cron"])]
+        incident: Option<String>,
         /// How long it lasts, up to 30 days
-        #[arg(long = "for", value_name = "DURATION")]
-        duration: String,
-        /// What is done, for those who see it
-        #[arg(long, value_name = "TEXT")]
-        reason: String,
+        #[arg(
+            long = "for",
+            value_name = "DURATION",
+            required_unless_present = "until_up"
+        )]
+        duration: Option<String>,
+        /// In place of --for: mark the hosts that are down now as known dead, each until it is up again
+        #[arg(long, conflicts_with_all = ["duration", "start", "cron"])]
+        until_up: bool,
+        /// What is done, for those who see it [default with --until-up: known dead]
+        #[arg(long, value_name = "TEXT", required_unless_present = "until_up")]
+        reason: Option<String>,
         /// When it begins: 2h for in two hours, '2026-01-31 22:00', or as in RFC 3339 [default: now]
         #[arg(long, value_name = "TIME")]
         start: Option<String>,
@@ -87,7 +100,7 @@ impl EndArgs {
                     },
                     table(ended)
                 ),
-                ended.first(),
+                ended,
             )
         };
         self.api
@@ -101,7 +114,9 @@ impl MaintenanceArgs {
         match self.command {
             MaintenanceCommand::Add {
                 hosts,
+                incident,
                 duration,
+                until_up,
                 reason,
                 start,
                 cron,
@@ -117,17 +132,19 @@ impl MaintenanceArgs {
                 };
                 let time_zone = time_zone.or_else(|| cron.as_ref().and_then(|_| local_zone()));
                 let request = MaintenanceRequest {
-                    hosts,
-                    r#for: duration,
-                    reason,
+                    hosts: hosts.unwrap_or_default(),
+                    incident,
+                    r#for: duration.unwrap_or_default(),
+                    until_up,
+                    reason: reason.unwrap_or_else(|| "known dead".to_owned()),
                     start,
                     cron,
                     time_zone,
                 };
                 let body = serde_json::to_vec(&request)?;
                 let show = |added: &MaintenanceReport| {
-                    let table = table(std::slice::from_ref(added));
-                    with_warning(format!("{table}these are: {}\n", names(added)), Some(added))
+                    let all = std::slice::from_ref(added);
+                    with_warning(format!("{}these are: {}\n", table(all), names(added)), all)
                 };
                 api.send(Method::POST, "maintenance", body.into(), show)
             }
@@ -140,9 +157,12 @@ impl MaintenanceArgs {
     }
 }
 
-/// Adds the warning that a change was not saved to `text`. Also returns whether there is none.
-fn with_warning(text: String, changed: Option<&MaintenanceReport>) -> (String, bool) {
-    match changed.and_then(|report| report.warning.as_ref()) {
+/// Adds the notices to `text`, and the warning that a change was not saved. Also returns whether it was saved.
+fn with_warning(mut text: String, changed: &[MaintenanceReport]) -> (String, bool) {
+    for notice in changed.iter().flat_map(|report| &report.notices) {
+        text.extend(["warning: ", notice, "\n"]);
+    }
+    match changed.first().and_then(|report| report.warning.as_ref()) {
         Some(warning) => (format!("{text}warning: {warning}\n"), false),
         None => (text, true),
     }
@@ -176,7 +196,11 @@ fn table(windows: &[MaintenanceReport]) -> String {
             window.id.clone(),
             window.hosts.clone(),
             window.targets.to_string(),
-            window.until.clone(),
+            if window.until_up {
+                "up".to_owned()
+            } else {
+                window.until.clone()
+            },
             window.reason.clone(),
             if window.planned {
                 window.since.clone()

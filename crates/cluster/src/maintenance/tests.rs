@@ -1,4 +1,7 @@
+use heartprobe_state::maintenance::HostList;
+
 use super::*;
+use crate::ballot::Ballot;
 
 const HOUR: Duration = Duration::from_hours(1);
 
@@ -17,6 +20,7 @@ fn window(since: SystemTime) -> MaintenanceWindow {
         until: since + HOUR / 2,
         ended: false,
         plan: None,
+        list: None,
     }
 }
 
@@ -84,4 +88,39 @@ fn older_versions_understand_and_are_understood() {
     };
     assert!(matches!(read(0), Decision::Maintenance(read) if read == window(now)));
     assert!(matches!(read(1), Decision::Actions(hold) if hold == Hold::default()));
+}
+
+#[test]
+fn long_list_fits_into_messages_and_shrinks_everywhere() {
+    let list = HostList {
+        hosts: "\"".repeat(1_000),
+        keys: (0..30_000).map(|number| u64::MAX - number).collect(),
+        until_up: true,
+    };
+    let [one, other] = [Maintenance::default(), Maintenance::default()];
+    let (mut told, now) = (AnnouncedMaintenance::default(), now());
+    assert!(one.add_all(list.into_windows("a", "stale", now, None)));
+    let mut tell = || {
+        let news = told.news(&one, now + HOUR);
+        for message in &news {
+            assert!(message.len() <= Ballot::MOST_BYTES, "{}", message.len());
+            hear(message, &other, now).unwrap().unwrap();
+        }
+        news.len()
+    };
+    let listed = || -> usize {
+        let windows = other.current();
+        assert!(
+            windows
+                .iter()
+                .all(|window| window.until == MaintenanceWindow::never())
+        );
+        let lists = windows.iter().filter_map(|window| window.list.as_ref());
+        lists.map(|list| list.keys.len()).sum()
+    };
+    tell();
+    assert_eq!(listed(), 30_000);
+    one.release(&[("a@14", [u64::MAX].into())].into());
+    assert_eq!(tell(), 1, "only the part that has changed");
+    assert_eq!(listed(), 29_999);
 }

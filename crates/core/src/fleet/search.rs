@@ -73,6 +73,12 @@ impl<'a> TargetSearch<'a> {
         found
     }
 
+    /// Returns the targets with these [keys](Fleet::key_of).
+    pub fn with_keys(&self, keys: &[u64]) -> TargetSet {
+        let found = keys.iter().filter_map(|&key| self.fleet.find_key(key));
+        found.map(|index| index.0).collect()
+    }
+
     fn all(&mut self) -> &TargetSet {
         self.all
             .get_or_insert_with(|| self.fleet.iter().map(|(index, _)| index.0).collect())

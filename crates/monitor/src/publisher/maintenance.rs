@@ -3,7 +3,7 @@
 use std::{
     collections::HashSet,
     sync::Arc,
-    time::{Duration, SystemTime},
+    time::{Duration, Instant},
 };
 
 use heartprobe_core::{cause::Cause, fleet::TargetId};
@@ -18,14 +18,14 @@ use heartprobe_sys::clock;
 const CATCH_UP: Duration = Duration::from_secs(10);
 
 pub(super) struct MaintenanceEvents {
-    started: SystemTime,
+    started: Instant,
     known: MaintenanceWindows,
 }
 
 impl MaintenanceEvents {
     pub fn new() -> Self {
         Self {
-            started: SystemTime::now(),
+            started: Instant::now(),
             known: Arc::default(),
         }
     }
@@ -38,13 +38,7 @@ impl MaintenanceEvents {
             return;
         }
         let before = std::mem::replace(&mut self.known, current.clone());
-        let [old, new] = [&before, &current].map(|windows| {
-            windows
-                .iter()
-                .map(|window| &window.id)
-                .collect::<HashSet<_>>()
-        });
-        for window in before.iter().filter(|window| !new.contains(&window.id)) {
+        for window in only_in(&before, &current) {
             tracing::info!("maintenance of {window} has ended: {}", window.reason);
             publish(
                 live,
@@ -52,11 +46,15 @@ impl MaintenanceEvents {
                 &format!("maintenance has ended: {}", window.reason),
             );
         }
-        let is_catching_up = self.started.elapsed().is_ok_and(|age| age < CATCH_UP);
-        for window in current.iter().filter(|window| !old.contains(&window.id)) {
-            let until = humantime::format_rfc3339_seconds(window.until);
+        let uptime = self.started.elapsed();
+        for window in only_in(&current, &before) {
+            let until = if window.is_until_up() {
+                "each host is up".to_owned()
+            } else {
+                humantime::format_rfc3339_seconds(window.until).to_string()
+            };
             tracing::info!("maintenance of {window} until {until}: {}", window.reason);
-            if !is_catching_up || window.since >= self.started {
+            if uptime >= CATCH_UP || window.since.elapsed().unwrap_or_default() <= uptime {
                 publish(
                     live,
                     window,
@@ -65,6 +63,17 @@ impl MaintenanceEvents {
             }
         }
     }
+}
+
+/// Returns the windows that are among `these` and not among `others`. The parts of a list count as one.
+fn only_in<'a>(
+    these: &'a MaintenanceWindows,
+    others: &'a MaintenanceWindows,
+) -> impl Iterator<Item = &'a Arc<MaintenanceWindow>> {
+    let mut seen: HashSet<_> = others.iter().map(|window| window.whole_id()).collect();
+    these
+        .iter()
+        .filter(move |window| seen.insert(window.whole_id()))
 }
 
 fn publish(live: &Live, window: &MaintenanceWindow, text: &str) {

@@ -408,6 +408,7 @@ fn maintenance(ended: bool) -> MaintenanceWindow {
         until: since + Duration::from_hours(1),
         ended,
         plan: None,
+        list: None,
     }
 }
 

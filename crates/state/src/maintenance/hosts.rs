@@ -1,10 +1,10 @@
 //! Which targets people mean.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use heartprobe_core::{
-    fleet::{Fleet, Group},
-    parse::{matchers::LabelMatchers, selector},
+    fleet::{Fleet, Group, TargetSearch},
+    parse::{did_you_mean, matchers::LabelMatchers, selector},
 };
 
 use super::{Plan, Repeat};
@@ -80,7 +80,65 @@ impl Hosts {
             hosts,
             selector,
             repeat,
+            is_immediate: false,
         })
+    }
+}
+
+/// A condition that is probably mistyped, and so lets a selector cover more targets than were meant.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SelectorDoubt {
+    /// No target has its label.
+    #[error("no target has a label {name:?}; {advice}")]
+    UnknownLabel {
+        /// The name of the label.
+        name: String,
+        /// What to do.
+        advice: String,
+    },
+    /// It is negated, and no target has its value.
+    #[error("{0} excludes no target; check its value")]
+    ExcludesNothing(String),
+}
+
+impl SelectorDoubt {
+    /// Returns the first doubt about a selector, an unknown label before others.
+    pub fn find(selector: &LabelMatchers, fleet: &Fleet) -> Option<Self> {
+        let text = selector.to_string();
+        let conditions = selector::parse(&text).ok()?;
+        let names = || {
+            let labels = fleet
+                .iter()
+                .flat_map(|(_, target)| fleet.all_labels_of(target));
+            let built_in = ["group", "target", "network"].into_iter();
+            built_in.chain(labels.map(|(name, _)| &**name))
+        };
+        let is_unknown = |one: &&selector::Condition<'_>| names().all(|name| name != one.name);
+        if let Some(unknown) = conditions.iter().find(is_unknown) {
+            let names: BTreeSet<_> = names().collect();
+            return Some(Self::UnknownLabel {
+                name: unknown.name.to_owned(),
+                advice: did_you_mean(unknown.name, names).map_or_else(
+                    || "correct that condition, or leave it out".to_owned(),
+                    |close| format!("did you mean {close}?"),
+                ),
+            });
+        }
+        let mut search = TargetSearch::new(fleet);
+        // `NAME!=` asks for a label to exist, which it may well do everywhere.
+        let mut negated = conditions
+            .iter()
+            .filter(|one| one.operator.starts_with('!') && !one.value.is_empty());
+        let useless = negated.find(|one| {
+            let operator = if one.operator == "!~" { "=~" } else { "=" };
+            let value = serde_json::Value::from(&*one.value);
+            LabelMatchers::try_from(format!("{}{operator}{value}", one.name))
+                .is_ok_and(|excluded| search.find(&excluded).is_empty())
+        })?;
+        Some(Self::ExcludesNothing(format!(
+            "{}{}{}",
+            useless.name, useless.operator, useless.value
+        )))
     }
 }
 

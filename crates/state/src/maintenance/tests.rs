@@ -58,6 +58,7 @@ fn window(id: &str, hosts: &str, ends_in: Duration) -> MaintenanceWindow {
             until,
             ended: false,
             plan: None,
+            list: None,
         },
         hosts @ Hosts::Selector(_) => {
             MaintenanceWindow::planned(id, hosts.plan(None).unwrap(), reason, since, Some(until))
@@ -253,4 +254,182 @@ fn new_decision_beats_one_of_a_clock_that_is_ahead() {
         assert_eq!(maintenance.hold().is_held, is_held);
     }
     assert_eq!(maintenance.hold().at, ahead.at + 2);
+}
+
+/// Returns the list of the hosts with these numbers, which lasts until each is up.
+fn known_dead(id: &str, hosts: &[u32]) -> MaintenanceWindow {
+    let list = HostList {
+        hosts: "web/web-1".into(),
+        keys: hosts.iter().copied().map(key).collect(),
+        until_up: true,
+    };
+    list.into_windows(id, "broken", SystemTime::now(), None)
+        .remove(0)
+}
+
+fn key(host: u32) -> u64 {
+    let fleet = fleet();
+    fleet.key_of(fleet.target(TargetIndex(host)).unwrap())
+}
+
+fn covered(maintenance: &Maintenance) -> Vec<u32> {
+    let targets = maintenance.targets(&fleet());
+    let mut hosts: Vec<_> = targets.keys().map(|host| host.0).collect();
+    hosts.sort_unstable();
+    hosts
+}
+
+#[test]
+fn list_has_no_time_limit_and_no_monitor_brings_a_host_back() {
+    let (maintenance, whole) = (Maintenance::default(), known_dead("a", &[0, 1, 3]));
+    assert!(maintenance.add(whole.clone()) && !maintenance.add(whole.clone()));
+    assert!(whole.is_called("web-1"));
+    let in_ten_years = SystemTime::now() + HOUR * 24 * 3_650;
+    assert_eq!(maintenance.current_at(in_ten_years).len(), 1);
+
+    maintenance.release(&[("a@0", [key(0)].into())].into());
+    assert_eq!(covered(&maintenance), [1, 3]);
+    assert!(!maintenance.add(whole.clone()));
+    assert!(
+        maintenance.add(known_dead("a", &[0, 3])),
+        "1 is up elsewhere"
+    );
+    assert_eq!(covered(&maintenance), [3]);
+
+    maintenance.release(&[("a@0", [key(3)].into())].into());
+    assert!(!maintenance.add(whole));
+    assert!(maintenance.current().is_empty());
+    assert!(maintenance.windows()[0].until < in_ten_years, "it expires");
+}
+
+#[test]
+fn older_monitors_silence_no_host_for_a_list_and_cannot_spoil_it() {
+    let as_they_read_it = MaintenanceWindow {
+        list: None,
+        ..known_dead("a", &[0])
+    };
+    let targets = as_they_read_it.targets(&mut TargetSearch::new(&fleet()));
+    assert!(targets.is_empty());
+    let maintenance = Maintenance::default();
+    assert!(!maintenance.add(as_they_read_it.clone()));
+    assert!(maintenance.add(known_dead("a", &[0])));
+    assert!(!maintenance.add(as_they_read_it));
+    assert_eq!(covered(&maintenance), [0]);
+}
+
+#[test]
+fn parts_of_a_list_are_added_together_or_not_at_all() {
+    let maintenance = Maintenance::default();
+    let one = window("", "web", HOUR);
+    let others = (1..MOST_WINDOWS).map(|number| MaintenanceWindow {
+        id: number.to_string(),
+        ..one.clone()
+    });
+    assert!(maintenance.add_all(others.collect()));
+    assert!(!maintenance.add_all(vec![known_dead("a", &[0]), known_dead("b", &[1])]));
+    assert_eq!(maintenance.windows().len(), MOST_WINDOWS - 1);
+}
+
+#[test]
+fn overlapping_occurrences_end_together_and_the_next_one_begins() {
+    let mut series = nightly();
+    series.plan.as_mut().unwrap().repeat = Some(Repeat {
+        cron: Recurrence::parse("0 * * * *", TimeZone::UTC).unwrap(),
+        duration: 100 * HOUR,
+    });
+    let maintenance = Maintenance::default();
+    maintenance.configure([series.into()].into());
+    let midnight = UNIX_EPOCH + 24 * HOUR * 50_000;
+    let now = midnight + HOUR / 2;
+    let oldest = maintenance.upcoming(now).remove(0);
+    assert!(maintenance.add(oldest.end_of_overlapping(now).unwrap()));
+    assert!(maintenance.current_at(now).is_empty());
+    assert_eq!(maintenance.upcoming(now)[0].since, midnight + HOUR);
+    assert_eq!(maintenance.current_at(midnight + HOUR).len(), 1);
+
+    let tonight = nightly().occurrence(midnight).unwrap();
+    assert_eq!(tonight.end_of_overlapping(midnight + 3 * HOUR), None);
+}
+
+/// Returns the maintenance just after its clock was set forward by so many hours. Its window begins and ends so many hours
+/// after the time that the clock showed before the step.
+fn after_step(hours: i64, window: MaintenanceWindow, since: i64, until: i64) -> Maintenance {
+    let maintenance = Maintenance::default();
+    let now = maintenance.now();
+    let before_step = |offset: i64| match offset - hours {
+        later @ 0.. => now + HOUR * later as u32,
+        earlier => now - HOUR * earlier.unsigned_abs() as u32,
+    };
+    let window = MaintenanceWindow {
+        since: before_step(since),
+        until: before_step(until),
+        ..window
+    };
+    maintenance.windows.send_replace([window.into()].into());
+    *maintenance.clock_offset.lock().unwrap().as_mut().unwrap() -= hours * 3_600_000;
+    maintenance
+}
+
+/// Returns for how many hours the only window still holds, rounded.
+fn hours_left(maintenance: &Maintenance) -> Option<u64> {
+    let until = maintenance.current().first()?.until;
+    let left = until.duration_since(SystemTime::now()).unwrap();
+    Some((left + HOUR / 2).as_secs() / HOUR.as_secs())
+}
+
+#[test]
+fn window_without_a_start_time_keeps_its_remaining_time_over_clock_steps() {
+    let mut selector = window("a", "rack!=r1", HOUR);
+    selector.plan.as_mut().unwrap().is_immediate = true;
+    for window in [window("a", "web", HOUR), selector] {
+        for step in [-5, 5] {
+            let running = after_step(step, window.clone(), -1, 2);
+            assert_eq!(hours_left(&running), Some(2), "{window}, {step} h");
+            let over = after_step(step, window.clone(), -2, -1);
+            assert_eq!(hours_left(&over), None, "{window}, {step} h");
+        }
+    }
+}
+
+#[test]
+fn window_with_a_start_time_follows_the_clock() {
+    let planned = || window("a", "rack!=r1", HOUR);
+    assert_eq!(hours_left(&after_step(5, planned(), 4, 7)), Some(2));
+    assert_eq!(hours_left(&after_step(-5, planned(), -1, 2)), None);
+}
+
+#[test]
+fn correction_after_a_boot_with_an_early_clock_does_not_prolong_a_saved_window() {
+    let saved = window("a", "web", HOUR);
+    assert_eq!(hours_left(&after_step(900, saved, 899, 902)), Some(2));
+}
+
+#[test]
+fn mistyped_conditions_are_found() {
+    for (selector, expected) in [
+        (
+            "rakc!=r1",
+            r#"no target has a label "rakc"; did you mean rack?"#,
+        ),
+        (
+            "dc=ams,rakc!~r1|r2",
+            r#"no target has a label "rakc"; did you mean rack?"#,
+        ),
+        (
+            "owner=~.*",
+            r#"no target has a label "owner"; correct that condition, or leave it out"#,
+        ),
+        ("rack!=r11", "rack!=r11 excludes no target; check its value"),
+        (
+            "rack!=r1,target!~wbe.*",
+            "target!~wbe.* excludes no target; check its value",
+        ),
+        ("rack!=r1,group!=db,target!~web.*,dc!=", ""),
+    ] {
+        let doubt = SelectorDoubt::find(&selector.to_owned().try_into().unwrap(), &fleet());
+        assert_eq!(
+            doubt.map(|doubt| doubt.to_string()).unwrap_or_default(),
+            expected
+        );
+    }
 }

@@ -1,5 +1,6 @@
 //! Maintenance: who is in it, and how it begins and ends.
 
+mod list;
 mod request;
 
 use std::{
@@ -19,7 +20,9 @@ use heartprobe_core::{
     fleet::{Fleet, TargetId, TargetSearch, TargetSet},
 };
 use heartprobe_http::{is_json, problem::Problem};
-use heartprobe_state::maintenance::{Hosts, MOST_WINDOWS, Maintenance, MaintenanceWindow};
+use heartprobe_state::maintenance::{
+    Hosts, MOST_WINDOWS, Maintenance, MaintenanceWindow, SelectorDoubt,
+};
 use humantime::format_rfc3339_seconds;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
@@ -63,9 +66,12 @@ pub struct MaintenanceReport {
     /// When it begins.
     #[schema(format = DateTime)]
     pub since: String,
-    /// When it ends by itself.
+    /// When it ends by itself; the end of the year 9999 with `until_up`.
     #[schema(format = DateTime)]
     pub until: String,
+    /// Whether it lasts for each of its targets until that is up.
+    #[serde(default)]
+    pub until_up: bool,
     /// Why, for people.
     pub reason: String,
     /// Whether it has not begun yet.
@@ -80,11 +86,13 @@ pub struct MaintenanceReport {
     /// Set if the change holds now, but could not be saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// What may differ from what the request intended, a sentence each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<String>,
 }
 
 impl MaintenanceReport {
-    fn new(window: &MaintenanceWindow, fleet: &Fleet, search: &mut TargetSearch<'_>) -> Self {
-        let targets = window.targets(search);
+    fn new(window: &MaintenanceWindow, targets: &TargetSet, fleet: &Fleet) -> Self {
         let first = targets.iter().take(NAMED);
         let cron = window.repeat().map(|repeat| &repeat.cron);
         Self {
@@ -100,9 +108,28 @@ impl MaintenanceReport {
             since: format_rfc3339_seconds(window.since).to_string(),
             until: format_rfc3339_seconds(window.until).to_string(),
             reason: window.reason.clone(),
+            until_up: window.is_until_up(),
             warning: None,
+            notices: Vec::new(),
         }
     }
+}
+
+/// Returns each window with its targets. The parts of a list are joined.
+fn with_targets<'a>(
+    windows: impl IntoIterator<Item = &'a MaintenanceWindow>,
+    search: &mut TargetSearch<'_>,
+) -> Vec<(&'a MaintenanceWindow, TargetSet)> {
+    let mut found: Vec<(&MaintenanceWindow, TargetSet)> = Vec::new();
+    for window in windows {
+        let targets = window.targets(search);
+        let is_same = |known: &MaintenanceWindow| known.whole_id() == window.whole_id();
+        match found.iter_mut().find(|(known, _)| is_same(known)) {
+            Some((_, all)) => *all |= targets,
+            None => found.push((window, targets)),
+        }
+    }
+    found
 }
 
 pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
@@ -120,13 +147,9 @@ async fn list_maintenance(
 ) -> Response {
     let live = &shared.web.exporter.live;
     let (windows, fleet) = (query.windows(&live.maintenance), live.whole_fleet());
-    let mut search = TargetSearch::new(&fleet);
-    answer(
-        &windows
-            .iter()
-            .map(|window| MaintenanceReport::new(window, &fleet, &mut search))
-            .collect::<Vec<_>>(),
-    )
+    let windows = with_targets(&windows, &mut TargetSearch::new(&fleet)).into_iter();
+    let reports = windows.map(|(window, targets)| MaintenanceReport::new(window, &targets, &fleet));
+    answer(&reports.collect::<Vec<_>>())
 }
 
 impl PlannedQuery {
@@ -166,23 +189,54 @@ async fn begin_maintenance(
     let live = &shared.web.exporter.live;
     let fleet = live.whole_fleet();
     let now = SystemTime::now();
-    let window = request.window(&fleet, now).map_err(Problem::bad_request)?;
-    let first = window
-        .occurrence(now)
-        .ok_or_else(|| Problem::bad_request("it would be over already; choose a later start"))?;
-    let report = MaintenanceReport::new(&first, &fleet, &mut TargetSearch::new(&fleet));
-    if report.targets == 0 {
-        return Err(Problem::bad_request(format!(
-            "no target has the labels {window}; for either of two values write NAME=~A|B"
-        )));
+    request.check().map_err(Problem::bad_request)?;
+    let doubt = check_selector(&request.hosts, &fleet)?;
+    let (windows, left_out) = if request.is_for_a_list() {
+        list::windows(&request, live, now)
+    } else {
+        request
+            .window(&fleet, now)
+            .map(|window| (vec![window], None))
     }
-    if !live.maintenance.add(window) {
+    .map_err(Problem::bad_request)?;
+    let first: Vec<_> = windows
+        .iter()
+        .filter_map(|one| one.occurrence(now))
+        .collect();
+    let (first, targets) = with_targets(&first, &mut TargetSearch::new(&fleet))
+        .pop()
+        .ok_or_else(|| Problem::bad_request("it would be over already; choose a later start"))?;
+    if targets.is_empty() {
+        return Err(Problem::bad_request(no_target(&first.to_string())));
+    }
+    if !live.maintenance.add_all(windows) {
         let detail =
             format!("there are {MOST_WINDOWS} already; end one, or name a group or a label");
         return Err(Problem(StatusCode::CONFLICT, detail));
     }
-    let warning = save_warning(&live.maintenance).await;
-    Ok(answer(&MaintenanceReport { warning, ..report }))
+    Ok(answer(&MaintenanceReport {
+        warning: save_warning(&live.maintenance).await,
+        notices: doubt.into_iter().chain(left_out).collect(),
+        ..MaintenanceReport::new(first, &targets, &fleet)
+    }))
+}
+
+/// Refuses a selector with a label that no target has: negated, it would silence all hosts. Returns a lesser doubt as a notice.
+fn check_selector(hosts: &str, fleet: &Fleet) -> Result<Option<String>, Problem> {
+    let plan = Hosts::parse(hosts, fleet).and_then(|hosts| hosts.plan(None));
+    let doubt = plan
+        .ok()
+        .and_then(|plan| SelectorDoubt::find(&plan.selector, fleet));
+    match doubt {
+        Some(doubt @ SelectorDoubt::UnknownLabel { .. }) => {
+            Err(Problem::bad_request(doubt.to_string()))
+        }
+        doubt => Ok(doubt.map(|doubt| doubt.to_string())),
+    }
+}
+
+fn no_target(selector: &str) -> String {
+    format!("no target has the labels {selector}; for either of two values write NAME=~A|B")
 }
 
 /// Waits until a change is on disk, and returns what the operator has to know if it is not.
@@ -251,22 +305,24 @@ async fn end_maintenance(
         );
         return Err(Problem(StatusCode::CONFLICT, detail));
     }
-    let added = live.maintenance.windows();
+    let (added, now) = (live.maintenance.windows(), SystemTime::now());
     for &window in &windows {
         let series = added
             .iter()
             .find(|series| query.planned && series.id == window.series());
-        let ended = MaintenanceWindow {
-            ended: true,
-            ..series.map_or(window, |series| series).clone()
+        // Older monitors understand only the first entry.
+        live.maintenance
+            .add(series.map_or(window, |series| series).ended_at(now));
+        if let Some(end) = window.end_of_overlapping(now).filter(|_| series.is_none()) {
+            live.maintenance.add(end);
+        }
+        let goes_on = |current: &Arc<MaintenanceWindow>| {
+            current.id == window.id
+                || window.repeat().is_some()
+                    && current.series() == window.series()
+                    && current.since <= now
         };
-        if !live.maintenance.add(ended)
-            && live
-                .maintenance
-                .current()
-                .iter()
-                .any(|current| current.id == window.id)
-        {
+        if live.maintenance.current().iter().any(goes_on) {
             return Err(Problem(
                 StatusCode::CONFLICT,
                 format!(
@@ -276,11 +332,42 @@ async fn end_maintenance(
         }
     }
     let warning = save_warning(&live.maintenance).await;
-    let reports = windows.iter().map(|window| MaintenanceReport {
+    let ended = with_targets(windows, &mut search).into_iter();
+    let reports = ended.map(|(window, targets)| MaintenanceReport {
         warning: warning.clone(),
-        ..MaintenanceReport::new(window, &fleet, &mut search)
+        notices: what_remains(window, &targets, &live.maintenance, &fleet),
+        ..MaintenanceReport::new(window, &targets, &fleet)
     });
     Ok(answer(&reports.collect::<Vec<_>>()))
+}
+
+/// Says how the `targets` of a window that was ended are still in maintenance, or will be again.
+fn what_remains(
+    ended: &MaintenanceWindow,
+    targets: &TargetSet,
+    maintenance: &Maintenance,
+    fleet: &Arc<Fleet>,
+) -> Vec<String> {
+    let maintained = maintenance.targets(fleet);
+    let mut others = targets
+        .iter()
+        .filter_map(|target| maintained.get(&TargetIndex(target)));
+    let covered = others.next().map(|other| {
+        let (count, all, id) = (1 + others.count(), targets.len(), other.series());
+        format!("still in other maintenance, such as {id}: {count} of {all} hosts")
+    });
+    let upcoming = ended
+        .repeat()
+        .map(|_| maintenance.upcoming(SystemTime::now()));
+    let next = upcoming
+        .into_iter()
+        .flatten()
+        .find(|next| next.series() == ended.series());
+    let next = next.map(|next| {
+        let since = format_rfc3339_seconds(next.since);
+        format!("{} begins again at {since}", next.series())
+    });
+    covered.into_iter().chain(next).collect()
 }
 
 /// Returns the windows that people mean by an id or by hosts.
@@ -302,13 +389,13 @@ fn meant<'a>(
     }
     // It may have been added by a group or by labels that only this host has.
     let named: TargetSet = fleet.named(which).iter().map(|index| index.0).collect();
+    let candidates = with_targets(windows.iter().filter(|_| !named.is_empty()), search);
     let is_only = |window: &&MaintenanceWindow| {
-        let targets = window.targets(search);
-        !targets.is_empty() && targets.is_subset(&named)
+        candidates.iter().any(|(whole, targets)| {
+            !targets.is_empty()
+                && targets.is_subset(&named)
+                && whole.whole_id() == window.whole_id()
+        })
     };
-    windows
-        .iter()
-        .filter(|_| !named.is_empty())
-        .filter(is_only)
-        .collect()
+    windows.iter().filter(is_only).collect()
 }

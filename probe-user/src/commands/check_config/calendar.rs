@@ -13,6 +13,7 @@ use heartprobe_core::{
     parse::duration::rounded,
 };
 use heartprobe_jobs::Rhythm;
+use heartprobe_state::maintenance::SelectorDoubt;
 
 use crate::commands::table::{Alignment, write_table};
 
@@ -80,6 +81,12 @@ pub(super) fn write(
             next,
         ]);
         let first = window.occurrence(UNIX_EPOCH + Duration::from_millis(now));
+        let plan = window.plan.as_ref();
+        if let Some(doubt) = plan.and_then(|plan| SelectorDoubt::find(&plan.selector, fleet))
+            && targets > 0
+        {
+            warnings.push(format!("maintenance {}: {doubt}", window.id));
+        }
         if targets == 0 {
             warnings.push(format!(
                 "maintenance {} matches no target; check its hosts",

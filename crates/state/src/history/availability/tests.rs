@@ -103,6 +103,7 @@ impl Truth {
             until: UNIX_EPOCH + Duration::from_secs(1 << 35),
             ended: false,
             plan: None,
+            list: None,
         };
         live.maintenance.configure(
             (0..HOSTS)

@@ -23,9 +23,17 @@ const FURTHEST: Duration = Duration::from_hours(5 * 366 * 24);
 #[serde(deny_unknown_fields)]
 pub struct MaintenanceRequest {
     /// The targets: by their name, one as `GROUP/TARGET`, a group, a network, or a selector such as `rack=~r7|r8,dc=ams`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub hosts: String,
+    /// In place of `hosts`: the id of an open incident, for the hosts that it has now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incident: Option<String>,
     /// How long it lasts.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub r#for: String,
+    /// In place of `for`: it covers the hosts that are not up now, each until it is up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub until_up: bool,
     /// Why, for people.
     pub reason: String,
     /// When it begins: a time, or a duration from now. With `cron`, no occurrence is earlier.
@@ -40,17 +48,23 @@ pub struct MaintenanceRequest {
 }
 
 impl MaintenanceRequest {
-    pub(super) fn window(
-        &self,
-        fleet: &Fleet,
-        now: SystemTime,
-    ) -> Result<MaintenanceWindow, String> {
-        let lasts = duration::parse(&self.r#for)?;
-        if !MaintenanceWindow::DURATIONS.contains(&lasts) {
-            return Err(format!(
-                "invalid duration {:?}: expected 1s to 30days",
-                self.r#for
-            ));
+    /// Returns whether the hosts are chosen once, and not by a selector that later hosts can match.
+    pub(super) const fn is_for_a_list(&self) -> bool {
+        self.until_up || self.incident.is_some()
+    }
+
+    /// Checks what all kinds of maintenance have in common.
+    pub(super) fn check(&self) -> Result<(), String> {
+        if self.hosts.is_empty() == self.incident.is_none() {
+            return Err("expected either `hosts` or `incident`".to_owned());
+        }
+        if self.r#for.is_empty() != self.until_up {
+            return Err("expected either `for` or `until_up`".to_owned());
+        }
+        if self.is_for_a_list() && (self.start.is_some() || self.cron.is_some()) {
+            return Err(
+                "`until_up` and `incident` begin at once; leave out `start` and `cron`".to_owned(),
+            );
         }
         if self.hosts.len() + self.reason.len() + self.cron.as_ref().map_or(0, String::len)
             > MOST_TEXT
@@ -67,6 +81,27 @@ impl MaintenanceRequest {
                 "hosts and reason must be one line without invisible characters".to_owned(),
             );
         }
+        Ok(())
+    }
+
+    /// Returns the value of `for`.
+    pub(super) fn duration(&self) -> Result<Duration, String> {
+        let lasts = duration::parse(&self.r#for)?;
+        if !MaintenanceWindow::DURATIONS.contains(&lasts) {
+            return Err(format!(
+                "invalid duration {:?}: expected 1s to 30days; for hosts that are dead for longer, use --until-up",
+                self.r#for
+            ));
+        }
+        Ok(lasts)
+    }
+
+    pub(super) fn window(
+        &self,
+        fleet: &Fleet,
+        now: SystemTime,
+    ) -> Result<MaintenanceWindow, String> {
+        let lasts = self.duration()?;
         let zone = time_zone(self.time_zone.as_deref())?;
         let since = match (&self.start, &self.time_zone) {
             (None, _) => now,
@@ -83,11 +118,7 @@ impl MaintenanceRequest {
             .as_deref()
             .map(|cron| Recurrence::parse(cron, zone))
             .transpose()?;
-        let id: [u8; 4] = random::bytes().map_err(|error| format!("no random number: {error}"))?;
-        let (id, reason) = (
-            format!("{:08x}", u32::from_be_bytes(id)),
-            self.reason.clone(),
-        );
+        let (id, reason) = (new_id()?, self.reason.clone());
         Ok(match (Hosts::parse(&self.hosts, fleet)?, cron) {
             (Hosts::Labels(labels), None) if since <= now => MaintenanceWindow {
                 id,
@@ -97,17 +128,25 @@ impl MaintenanceRequest {
                 until: since + lasts,
                 ended: false,
                 plan: None,
+                list: None,
             },
             (hosts, cron) => {
                 let until = cron.is_none().then(|| since + lasts);
-                let plan = hosts.plan(cron.map(|cron| Repeat {
+                let mut plan = hosts.plan(cron.map(|cron| Repeat {
                     cron,
                     duration: lasts,
                 }))?;
+                plan.is_immediate = self.start.is_none();
                 MaintenanceWindow::planned(id, plan, reason, since, until)
             }
         })
     }
+}
+
+/// Returns the id for a new window.
+pub(super) fn new_id() -> Result<String, String> {
+    let id: [u8; 4] = random::bytes().map_err(|error| format!("no random number: {error}"))?;
+    Ok(format!("{:08x}", u32::from_be_bytes(id)))
 }
 
 #[cfg(test)]
@@ -122,6 +161,7 @@ mod tests {
             ..Default::default()
         };
         change(&mut request);
+        request.check()?;
         let now = humantime::parse_rfc3339("2026-01-01T12:00:00Z").unwrap();
         let first = request
             .window(&Fleet::default(), now)?
@@ -171,6 +211,20 @@ mod tests {
         refuses(
             |request| request.start = Some("9999-12-31".into()),
             "too far ahead",
+        );
+        refuses(|request| request.hosts.clear(), "`hosts` or `incident`");
+        refuses(
+            |request| request.incident = Some("a".into()),
+            "`hosts` or `incident`",
+        );
+        refuses(|request| request.r#for.clear(), "`for` or `until_up`");
+        refuses(|request| request.until_up = true, "`for` or `until_up`");
+        refuses(
+            |request| {
+                request.r#for.clear();
+                (request.until_up, request.start) = (true, Some("2h".into()));
+            },
+            "begin at once",
         );
         refuses(|request| request.start = Some("2025-12-31".into()), "over");
         refuses(
