@@ -53,13 +53,12 @@ fn dead_hosts_are_listed_for_people_and_programs() {
     let (before, after) = status.split_once(" since ").unwrap();
     assert_eq!(
         (code, before),
-        (
-            Some(2),
-            "test  targets  1 up, 1 dead\ncritical target=test/198.19.0.2: down"
-        )
+        (Some(2), "critical target=test/198.19.0.2: down")
     );
     assert!(
-        after.ends_with(", 3 missed in a row\nwhy: heartprobe targets --state dead\n"),
+        after.contains(", 3 missed in a row\nfirst step: heartprobe incidents ")
+            && after
+                .ends_with("\ntest  targets  1 up, 1 dead\nwhy: heartprobe targets --state dead\n"),
         "{status}"
     );
     let (code, status) = ask(&net, &["status", "--group", "test", "--nagios"]);

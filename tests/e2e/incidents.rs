@@ -338,8 +338,13 @@ fn page_leads_from_a_headline_to_the_incident_and_shows_labels_as_text() {
     let shows = |text: &str| browser.until(&format!("document.body.innerText.includes({text:?})"));
     browser.open(&format!("http://{}/", Daemon::web()));
     shows("rack=<b>r01 9 of 9 hosts down, behind tor-<b>r01");
+    shows("8 down behind a dead parent");
+    browser.until(
+        "document.querySelector('#arrangement [aria-current=true]')?.innerText === 'by rack'",
+    );
     browser.click("#headlines a");
     shows("with 8 hosts behind it");
+    shows("Check the power and the uplink of tor-<b>r01");
     assert_eq!(browser.run("return location.href"), url);
 
     // The first zone is the router of ams, and the second its first rack.

@@ -3,7 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use heartprobe_tests::{
-    behaviour::silent,
+    behaviour::{answer, silent},
     cluster::{ALIVE, Cluster, HOST, configure, until_live},
     config::fleet,
     daemon::{Daemon, State, folder, heartprobe},
@@ -17,7 +17,7 @@ use rustix::{
     process::Signal,
 };
 
-use crate::incidents::{json, printed};
+use crate::incidents::{json, printed, until_open};
 
 /// Until everybody knows, on a busy machine.
 const WITHIN: Duration = Duration::from_secs(20);
@@ -148,6 +148,55 @@ fn maintenance_reaches_all_monitors() {
     monitors[0] = Some(cluster.start(0));
     until_live(&third, 3);
     assert!(!list(0).contains("a new disk"));
+}
+
+#[test]
+fn known_dead_hosts_stay_silent_on_every_monitor_until_each_is_up() {
+    require_root!();
+    let cluster = Cluster::new(2);
+    let hosts = [HOST, ALIVE].map(|host| Host::start(&cluster.net.fleet, host));
+    let [first, second] = [0, 1].map(|number| cluster.start(number));
+    until_live(&first, 2);
+    let until_known_dead = |daemon: &Daemon<'_>, count: u64| {
+        let is_so = || (json(daemon, "summary")["groups"][0]["known_dead"] == count).then_some(());
+        poll(WITHIN, is_so).unwrap_or_else(|| panic!("not {count}\n{}", daemon.log()));
+    };
+    let tell = |arguments: &[&str]| maintenance(cluster.namespace(0), arguments);
+    first.until_state(HOST, State::Up);
+    let (code, told) = tell(&["add", HOST, "--until-up"]);
+    assert!(code == Some(2) && told.contains("use --for"), "{told}");
+
+    hosts[0].now(silent());
+    let incident = format!("down target=test/{HOST}");
+    let open = until_open(&first, &[&incident]);
+    let id = open[0]["id"].as_str().unwrap();
+    let shown = printed(cluster.namespace(0), &format!("incidents {id}"));
+    assert!(
+        shown.contains("first step") && shown.contains("missed in a row"),
+        "{shown}"
+    );
+    let (code, told) = tell(&["add", "--incident", id, "--until-up"]);
+    assert_eq!(code, Some(0), "{told}");
+    hosts[1].now(silent());
+    first.until_state(ALIVE, State::Dead);
+    assert_eq!(tell(&["add", ALIVE, "--until-up"]).0, Some(0));
+    until_known_dead(&second, 2);
+    let status = printed(cluster.namespace(1), "status");
+    assert!(status.contains("2 known dead"), "{status}");
+
+    let second = second.restart(Signal::KILL);
+    until_live(&second, 2);
+    second.until_state(HOST, State::Dead);
+    until_known_dead(&second, 2);
+    hosts[0].now(answer());
+    for monitor in [&first, &second] {
+        until_known_dead(monitor, 1);
+    }
+    hosts[0].now(silent());
+    second.until_state(HOST, State::Dead);
+    let scrape = second.scrape();
+    let in_maintenance = |host| scrape.count("heartprobe_target_maintenance", &[("target", host)]);
+    assert_eq!([HOST, ALIVE].map(in_maintenance), [None, Some(1)]);
 }
 
 #[test]

@@ -2,6 +2,7 @@ mod badge;
 mod common;
 mod description;
 mod events;
+mod known_dead;
 mod names;
 mod representation;
 mod services;

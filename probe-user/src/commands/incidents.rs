@@ -1,5 +1,7 @@
 //! `heartprobe incidents`.
 
+mod detail;
+
 use std::{fmt, process::ExitCode};
 
 use heartprobe_core::parse::moment::with_local_offset;
@@ -7,21 +9,26 @@ use heartprobe_incidents::{IncidentKind, text::hosts};
 use heartprobe_state::incidents::report::IncidentReport;
 use heartprobe_web::api::incidents::IncidentPage;
 use jiff::{Timestamp, ZonedDateTime};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{
     api::{ApiArgs, query},
     table::{Alignment, write_table},
 };
 
-/// Show the open incidents, or those of a period: one line for each cause
+/// Show the open incidents, or those of a period: one line for each cause. With an id, show that incident
 ///
 /// Times are local.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe incidents
+  heartprobe incidents 3f9c2a71b0de
   heartprobe incidents --since 12h
   heartprobe incidents --since 2026-01-01 --until 2026-02-01 --kind down")]
 pub struct IncidentsArgs {
+    /// Show this incident with its first step, timeline and hosts
+    #[arg(conflicts_with_all = ["since", "until", "group", "kind", "limit"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    id: Option<String>,
     /// Also show those that ended after this time: 12h for twelve hours ago, 2026-01-31 or '2026-01-31 03:00' in local time, or as
     /// in RFC 3339
     #[arg(long, value_name = "TIME", value_parser = with_local_offset)]
@@ -45,6 +52,12 @@ pub struct IncidentsArgs {
 impl IncidentsArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
+        if let Some(id) = &self.id {
+            let path = format!("incidents/{}", utf8_percent_encode(id, NON_ALPHANUMERIC));
+            return self.api.get(&path, |incident| {
+                (detail::text(incident, &ZonedDateTime::now()), true)
+            });
+        }
         let show: fn(&IncidentPage) -> (String, bool) = match self.since {
             Some(_) => |page| {
                 (
@@ -92,7 +105,9 @@ fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
             incident.kind.name().to_owned(),
             incident.scope.clone(),
             match (incident.kind, &incident.until) {
-                (IncidentKind::Job, _) => "1 job".to_owned(),
+                (IncidentKind::Job, _) if !incident.scope.starts_with("job=*/") => {
+                    "1 job".to_owned()
+                }
                 (_, Some(_)) => hosts(incident.peak),
                 (_, None) => hosts(incident.affected),
             },
@@ -112,13 +127,14 @@ fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
     )
 }
 
+/// Returns a time of the API in the zone of `now`.
+fn local(time: &str, now: &ZonedDateTime) -> ZonedDateTime {
+    let time = time.parse::<Timestamp>().unwrap_or_default();
+    time.to_zoned_datetime(now.time_zone().clone())
+}
+
 /// Returns `22:05 to 22:13` or `since 22:05`. A time has its date if that is not the one before it, or today's.
 fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
-    let local = |time: &str| {
-        time.parse::<Timestamp>()
-            .unwrap_or_default()
-            .to_zoned_datetime(now.time_zone().clone())
-    };
     let show = |time: &ZonedDateTime, known: &ZonedDateTime| {
         time.strftime(if time.date() == known.date() {
             "%H:%M"
@@ -127,7 +143,7 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
         })
         .to_string()
     };
-    let since = local(&incident.since);
+    let since = local(&incident.since, now);
     match &incident.until {
         Some(until) => {
             let open = if incident.ended.is_none() {
@@ -138,7 +154,7 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
             format!(
                 "{} to {}{open}",
                 show(&since, now),
-                show(&local(until), &since)
+                show(&local(until, now), &since)
             )
         }
         None => format!("since {}", show(&since, now)),

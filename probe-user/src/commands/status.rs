@@ -1,5 +1,7 @@
 //! `heartprobe status`.
 
+mod headlines;
+
 use std::{collections::BTreeMap, env, fmt, process::ExitCode};
 
 use heartprobe_core::verdict::State;
@@ -18,9 +20,6 @@ use super::{
 
 /// The states of targets that somebody should look at, the worst first.
 const TROUBLE: [State; 4] = [State::Dead, State::Zombie, State::Critical, State::Unknown];
-
-/// How many open incidents are named.
-const HEADLINES: usize = 3;
 
 /// What is said if no target is selected.
 const NOBODY: &str = "no such targets";
@@ -109,7 +108,8 @@ impl PluginStatus {
         // No verdict of a host shows these.
         let has_incident = |severity| {
             fleet.incidents.iter().any(|one| {
-                (one.kind == IncidentKind::Job || one.mesh.is_some() && one.until.is_none())
+                let is_path = one.mesh.is_some() || one.kind == IncidentKind::Partition;
+                (one.kind == IncidentKind::Job || is_path && one.until.is_none())
                     && one.severity == severity
             })
         };
@@ -147,16 +147,21 @@ fn tell_unknown(why: &str) -> Result<ExitCode, stdout::OutputError> {
     Ok(ExitCode::from(PluginStatus::Unknown as u8))
 }
 
-/// Returns how many there are in each state, and how many of these are in maintenance.
-fn show(all: &StateCounts, in_maintenance: &StateCounts) -> String {
+/// Returns how many there are in each state, and how many of these are in maintenance. The number `behind` a dead parent counts as
+/// down, and not as `unknown`.
+fn show(all: &StateCounts, in_maintenance: &StateCounts, behind: u64) -> String {
     let counts = State::ALL.into_iter().filter_map(|state| {
-        let count = all.get(state.name())?;
+        let mut count = *all.get(state.name())?;
+        if state == State::Unknown {
+            count = count.checked_sub(behind).filter(|&count| count > 0)?;
+        }
         let in_maintenance = in_maintenance.get(state.name());
         let in_maintenance = in_maintenance.map(|count| format!(" ({count} in maintenance)"));
         let in_maintenance = in_maintenance.unwrap_or_default();
         Some(format!("{count} {}{in_maintenance}", state.name()))
     });
-    counts.collect::<Vec<_>>().join(", ")
+    let behind = (behind > 0).then(|| format!("{behind} down behind a dead parent"));
+    counts.chain(behind).collect::<Vec<_>>().join(", ")
 }
 
 fn jobs(fleet: &FleetSummary) -> String {
@@ -187,7 +192,11 @@ fn plugin_output(status: PluginStatus, fleet: &FleetSummary, monitor: &str) -> S
         0 => format!("jobs: {}", jobs(fleet)),
         _ => format!(
             "targets: {}",
-            show(&targets, &sum(|group| &group.maintenance))
+            show(
+                &targets,
+                &sum(|group| &group.maintenance),
+                fleet.sum(|group| group.behind)
+            )
         ),
     };
     let texts = [text].into_iter().chain(notes(fleet, monitor));
@@ -200,17 +209,17 @@ fn plugin_output(status: PluginStatus, fleet: &FleetSummary, monitor: &str) -> S
     format!("HEARTPROBE {status}: {text} | {}", numbers.join(" "))
 }
 
-/// Returns how many targets and services of each group are in which state, and the command that tells why. It has the options that
-/// have `selected` these targets, and those that lead to the same `monitor`.
+/// Returns the open incidents, how many targets and services of each group are in which state, and the command that tells why. It
+/// has the options that have `selected` these targets, and those that lead to the same `monitor`.
 pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
     let mut rows = Vec::new();
     for group in &fleet.groups {
-        for (what, counts, in_maintenance) in [
-            ("targets", &group.targets, &group.maintenance),
-            ("services", &group.services, &group.service_maintenance),
+        for (what, counts, in_maintenance, behind) in [
+            ("targets", &group.targets, &group.maintenance, group.behind),
+            ("services", &group.services, &group.service_maintenance, 0),
         ] {
             if !counts.is_empty() {
-                let mut counts = show(counts, in_maintenance);
+                let mut counts = show(counts, in_maintenance, behind);
                 if what == "targets" && group.lossy > 0 {
                     counts = format!("{counts}; {} lossy", group.lossy);
                 }
@@ -221,11 +230,13 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
     if !fleet.jobs.is_empty() {
         rows.push(["all".to_owned(), "jobs".to_owned(), jobs(fleet)]);
     }
-    let mut text = match &*rows {
+    let mut text = headlines::text(fleet, monitor);
+    let table = match &*rows {
         [] => format!("{NOBODY}\n"),
         rows => fmt::from_fn(|f| write_table(f, rows, Alignment::Left)).to_string(),
     };
-    text.extend(notes(fleet, monitor).iter().map(|note| format!("{note}\n")));
+    text += &table;
+    text.extend(other_notes(fleet, monitor).map(|note| format!("{note}\n")));
     let is_present = |state: &State| {
         let mut groups = fleet.groups.iter();
         groups.any(|group| group.without_maintenance(*state)[0] > 0)
@@ -247,6 +258,13 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
 /// Returns what else matters at once, a sentence each: incidents, mass failures, and what is wrong with the monitor and its lists of targets.
 /// Commands in it have the options `monitor`, which lead to it.
 pub fn notes(fleet: &FleetSummary, monitor: &str) -> Vec<String> {
+    let incidents = headlines::short(fleet, monitor);
+    incidents.chain(other_notes(fleet, monitor)).collect()
+}
+
+/// Returns these notes without the incidents.
+fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = String> {
+    let known_dead = fleet.sum(|group| group.known_dead);
     let notes = [
         (
             !fleet.fit,
@@ -263,6 +281,12 @@ pub fn notes(fleet: &FleetSummary, monitor: &str) -> Vec<String> {
             "all actions are held; continue on the monitor with: heartprobe actions resume"
                 .to_owned(),
         ),
+        (
+            known_dead > 0,
+            format!(
+                "{known_dead} known dead, in maintenance until up: heartprobe maintenance list{monitor}"
+            ),
+        ),
     ];
     let notes = notes.into_iter().filter(|(holds, _)| *holds);
     let notes = notes.map(|(_, note)| note);
@@ -276,26 +300,7 @@ pub fn notes(fleet: &FleetSummary, monitor: &str) -> Vec<String> {
         }
     };
     let failures = fleet.mass_failures.iter().cloned();
-    let lasting = || {
-        fleet
-            .incidents
-            .iter()
-            .filter(|incident| incident.until.is_none())
-    };
-    let incidents = lasting()
-        .take(HEADLINES)
-        .map(|incident| format!("{} {}", incident.severity.name(), incident.summary));
-    let more = lasting()
-        .count()
-        .checked_sub(HEADLINES)
-        .filter(|&more| more > 0);
-    let more = more.map(|more| format!("and {more} more: heartprobe incidents{monitor}"));
-    incidents
-        .chain(more)
-        .chain(failures)
-        .chain(lists)
-        .chain(notes)
-        .collect()
+    failures.chain(lists).chain(notes)
 }
 
 #[cfg(test)]
@@ -385,6 +390,34 @@ mod tests {
         assert!(lost.ends_with(&command), "{lost}");
         let held = text(r#""fit": true, "actions_held": true"#, r#""up": 3"#);
         assert!(held.contains("actions resume"), "{held}");
+    }
+
+    #[test]
+    fn hosts_behind_a_dead_parent_and_known_dead_hosts_are_counted() {
+        let mut fleet = fleet(r#""fit": true"#, r#""dead": 3, "unknown": 82"#);
+        let group = &mut fleet.groups[0];
+        (group.behind, group.known_dead) = (80, 2);
+        group.maintenance.insert("dead".to_owned(), 2);
+        assert_eq!(
+            text(&fleet, "", ""),
+            "web  targets  3 dead (2 in maintenance), 2 unknown, 80 down behind a dead parent\n\
+             2 known dead, in maintenance until up: heartprobe maintenance list\n\
+             why: heartprobe targets --state dead,unknown\n"
+        );
+        let line = plugin_output(PluginStatus::of(&fleet), &fleet, "");
+        assert!(
+            line.contains("80 down") && line.contains(" unknown=82;"),
+            "{line}"
+        );
+    }
+
+    #[test]
+    fn partition_counts_without_a_mesh() {
+        let mut fleet = fleet(r#""fit": true"#, r#""up": 3"#);
+        let mut partition = heartprobe_state::metrics::testing::incident("a");
+        partition.headline.kind = IncidentKind::Partition;
+        fleet.incidents.push((&partition).into());
+        assert_eq!(PluginStatus::of(&fleet), PluginStatus::Critical);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Open and past incidents.
 
+mod first_step;
+
 use std::{cmp::Reverse, sync::Arc};
 
 use axum::{
@@ -15,6 +17,7 @@ use heartprobe_state::incidents::{
     report::{IncidentReport, rfc3339},
 };
 use heartprobe_state::readings::TargetReading;
+use heartprobe_sys::clock;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -26,11 +29,17 @@ use super::{
 };
 use crate::WebState;
 
-/// Some incidents: the open ones by urgency, then the ended ones, the last to end first.
+/// For how long after it opened an incident is new, ms.
+const NEW_FOR: u64 = 3_600_000;
+
+/// Some incidents: the new ones, the other open ones, then the ended ones, the last to end first.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct IncidentPage {
     /// The incidents.
     pub incidents: Vec<IncidentReport>,
+    /// How many of the first incidents are new: they opened within the last hour, and have not recovered.
+    #[serde(default)]
+    pub new_incidents: usize,
     /// Where the next page begins, for `after`; `null`: this is the last one.
     pub next: Option<String>,
 }
@@ -47,6 +56,9 @@ pub struct IncidentDetail {
     pub timeline: Vec<IncidentMilestone>,
     /// The labels that select its scope, if labels do.
     pub selector: Vec<[String; 2]>,
+    /// What to check or do first; `null` once it has recovered.
+    #[serde(default)]
+    pub first_step: Option<String>,
 }
 
 /// A host of an incident.
@@ -57,6 +69,9 @@ pub struct IncidentMember {
     pub id: TargetId,
     /// Its state now; `null`: it is no longer configured.
     pub state: Option<State>,
+    /// Whether it is `unknown` behind a dead parent.
+    #[serde(default)]
+    pub behind: bool,
     /// The cause of that state; for a host that is `up`, its loss, delay or MTU limit.
     pub cause: Option<String>,
 }
@@ -118,6 +133,25 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
         .routes(routes!(get_incident))
 }
 
+/// Sorts incidents as people need them at `now`, and returns how many are new. The new ones lead, and older, recovered and ended ones
+/// follow. Open ones of the same rank are sorted by severity, and then the latest first. Ended ones keep their order.
+pub(super) fn new_first(incidents: &mut [Arc<Incident>], now: u64) -> usize {
+    let is_new = |incident: &Incident| {
+        let headline = &incident.headline;
+        now.saturating_sub(headline.opened) < NEW_FOR
+            && incident.recovered.is_none()
+            && headline.ended.is_none()
+    };
+    incidents.sort_by_key(|incident| {
+        let headline = &incident.headline;
+        Reverse(headline.ended.is_none().then(|| {
+            let lasts = incident.recovered.is_none();
+            (is_new(incident), lasts, headline.severity, headline.opened)
+        }))
+    });
+    incidents.partition_point(|incident| is_new(incident))
+}
+
 /// Searches the archive, if it has incidents that memory lacks.
 async fn older(
     shared: &WebState,
@@ -168,11 +202,14 @@ async fn list_incidents(
 ) -> Result<Response, Problem> {
     let (first, PageSize(limit)) = (filter.after.0 as usize, filter.limit);
     let since = filter.since.map(|since| since.0);
-    let found = find(&shared, since, first + limit + 1, move |incident| {
+    // All open ones are among them, whatever the limit.
+    let mut found = find(&shared, since, first + limit + 1, move |incident| {
         filter.matches(incident)
     })
     .await?;
+    let new = new_first(&mut found, clock::unix_millis());
     Ok(answer(&IncidentPage {
+        new_incidents: new.saturating_sub(first).min(limit),
         next: (found.len() > first + limit).then(|| (first + limit).to_string()),
         incidents: found
             .iter()
@@ -242,6 +279,9 @@ async fn get_incident(
         IncidentMember {
             id: id.clone(),
             state: known.as_ref().map(|known| known.verdict.state()),
+            behind: known
+                .as_ref()
+                .is_some_and(|known| overview.is_behind_dead_parent(known.index)),
             cause: known.map(|known| {
                 overview
                     .reading(known.index)
@@ -260,10 +300,58 @@ async fn get_incident(
         IncidentScope::Labels(labels) => labels.iter().map(|label| label.clone().into()).collect(),
         _ => Vec::new(),
     };
+    // The verdicts of the listed members stand for those of all.
+    let shown = members.iter().filter_map(|member| {
+        let known = overview.target(overview.fleet.find(&member.id)?)?;
+        let probe = overview.fleet.class_of(known.target).probe;
+        (!known.verdict.state().is_up()).then_some((probe, known.cause))
+    });
+    let is_lasting = incident.recovered.is_none() && incident.headline.ended.is_none();
     Ok(answer(&IncidentDetail {
+        first_step: is_lasting.then(|| first_step::choose(&incident, shown)),
         report: (&*incident).into(),
         members,
         timeline: timeline.collect(),
         selector,
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_incidents::Severity;
+    use heartprobe_state::metrics::testing::incident;
+
+    use super::*;
+
+    #[test]
+    fn new_incidents_lead_however_large_the_old_ones_are() {
+        let now = 100 * NEW_FOR;
+        let make = |(id, minutes, severity): (&str, u64, Severity)| {
+            let mut incident = incident(id);
+            incident.headline.opened = now - minutes * 60_000;
+            incident.headline.severity = severity;
+            incident.affected = minutes as u32;
+            incident.recovered = id.starts_with("recovered").then_some(now);
+            incident.headline.ended = id.starts_with("ended").then_some(now);
+            Arc::new(incident)
+        };
+        let mut incidents = [
+            ("last week", 5_000, Severity::Critical),
+            ("this morning", 61, Severity::Critical),
+            ("recovered", 2, Severity::Critical),
+            ("rack", 30, Severity::Critical),
+            ("ticket", 1, Severity::Warning),
+            ("host", 5, Severity::Critical),
+            ("ended last", 9, Severity::Warning),
+            ("ended first", 3, Severity::Critical),
+        ]
+        .map(make);
+        assert_eq!(new_first(&mut incidents, now), 3);
+        assert_eq!(
+            incidents
+                .map(|incident| incident.headline.id.clone())
+                .join(", "),
+            "host, rack, ticket, this morning, last week, recovered, ended last, ended first"
+        );
+    }
 }

@@ -29,6 +29,8 @@ pub struct TargetMatcher<'a> {
     pub text: Option<TextMatcher>,
     /// Whether they are in maintenance.
     pub maintenance: Option<bool>,
+    /// Whether they are behind a dead parent.
+    pub behind: Option<bool>,
 }
 
 impl TargetMatcher<'_> {
@@ -48,6 +50,9 @@ impl TargetMatcher<'_> {
         self.group.is_none_or(is_group)
             && self.states.is_none_or(is_state)
             && self.maintenance.is_none_or(is_maintained)
+            && self
+                .behind
+                .is_none_or(|wanted| overview.is_behind_dead_parent(index) == wanted)
             && self.labels.is_none_or(has_labels)
             && self
                 .text

@@ -1,12 +1,13 @@
 //! The state of every target in one answer, one character each: what the map of the page shows.
 
 use std::{
+    collections::HashMap,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use axum::{
-    extract::State as Shared,
+    extract::{Query, State as Shared},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::Response,
 };
@@ -15,7 +16,7 @@ use heartprobe_http::problem::Problem;
 use heartprobe_state::{overview::Overview, snapshot::Live};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{WebState, representation::Representation};
@@ -28,9 +29,30 @@ const SHARED_FOR: Duration = Duration::from_millis(250);
 const MAINTENANCE: u8 = b'a';
 const USUAL: u8 = b'0';
 
-/// The last answer, and when it was written.
+/// Follows the numbers of the states: `unknown` behind a dead parent.
+const BEHIND: u8 = 7;
+
+/// The last answers, each with when it was written.
 #[derive(Default)]
-pub struct LastStates(Mutex<Option<(Instant, Arc<Representation>)>>);
+pub struct LastStates(Mutex<HashMap<StatesKind, (Instant, Arc<Representation>)>>);
+
+/// What an answer depends on, apart from the fleet.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct StatesKind {
+    /// By how many levels of the topology the targets are arranged; `None`: by group.
+    pub levels: Option<usize>,
+    /// Whether targets behind a dead parent have their own character.
+    pub behind: bool,
+}
+
+/// Which characters are used.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct StatesQuery {
+    /// Write `7`, or `h` in maintenance, for targets that are `unknown` behind a dead parent
+    #[serde(default)]
+    behind: bool,
+}
 
 /// The states of all targets.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -48,26 +70,36 @@ pub struct GroupStates {
     pub group: String,
     /// A character for each target: `0` to `6` for its state, or `a` to `g` in maintenance.
     pub states: String,
+    /// How many of its targets are in maintenance until they are up.
+    #[serde(default)]
+    pub known_dead: u64,
 }
 
-/// Returns the state that this character stands for.
+/// Returns the state in which people see the target with this character: one behind a dead parent looks dead.
 pub fn state(character: u8) -> State {
     let first = if character >= MAINTENANCE {
         MAINTENANCE
     } else {
         USUAL
     };
-    State::from_number(character.wrapping_sub(first))
+    match character.wrapping_sub(first) {
+        BEHIND => State::Dead,
+        number => State::from_number(number),
+    }
 }
 
-/// Returns the character for a target.
-pub(super) fn character(overview: &Overview<'_>, index: TargetIndex) -> char {
+/// Returns the character for a target. With `behind`, one behind a dead parent has its own.
+pub(super) fn character(overview: &Overview<'_>, index: TargetIndex, behind: bool) -> char {
     let first = if overview.maintenance.contains_key(&index) {
         MAINTENANCE
     } else {
         USUAL
     };
-    (first + overview.verdict(index).state() as u8).into()
+    let state = overview.verdict(index).state();
+    if behind && state == State::Unknown && overview.is_behind_dead_parent(index) {
+        return (first + BEHIND).into();
+    }
+    (first + state as u8).into()
 }
 
 pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
@@ -75,25 +107,35 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
 }
 
 /// Returns the state of every target, one character each
-#[utoipa::path(get, path = "/states", responses((status = 200, body = FleetStates)))]
+#[utoipa::path(get, path = "/states", params(StatesQuery), responses((status = 200, body = FleetStates)))]
 async fn get_states(
     Shared(shared): Shared<Arc<WebState>>,
+    Query(StatesQuery { behind }): Query<StatesQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let states = shared.states.get(&shared.web.exporter.live)?;
+    let kind = StatesKind {
+        levels: None,
+        behind,
+    };
+    let states = shared
+        .states
+        .get(kind, || read(&shared.web.exporter.live, behind))?;
     Ok(states.answer(&headers))
 }
 
 impl LastStates {
-    /// Returns the last answer, or a new one.
-    fn get(&self, live: &Live) -> Result<Arc<Representation>, Problem> {
+    /// Returns the last answer of this kind, or a new one.
+    pub(super) fn get<T: Serialize>(
+        &self,
+        kind: StatesKind,
+        read: impl FnOnce() -> T,
+    ) -> Result<Arc<Representation>, Problem> {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((at, states)) = &*last
-            && at.elapsed() < SHARED_FOR
-        {
+        last.retain(|_, (at, _)| at.elapsed() < SHARED_FOR);
+        if let Some((_, states)) = last.get(&kind) {
             return Ok(states.clone());
         }
-        let states = serde_json::to_vec(&read(live))
+        let states = serde_json::to_vec(&read())
             .map_err(|error| Problem(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
         let json = (
             header::CONTENT_TYPE,
@@ -103,24 +145,26 @@ impl LastStates {
             HeaderMap::from_iter([json]),
             states.into(),
         ));
-        *last = Some((Instant::now(), states.clone()));
+        last.insert(kind, (Instant::now(), states.clone()));
         Ok(states)
     }
 }
 
-fn read(live: &Live) -> FleetStates {
+fn read(live: &Live, behind: bool) -> FleetStates {
     let overview = live.overview();
     let fleet = &overview.fleet;
     let mut states = vec![String::new(); fleet.groups.len()];
     for (index, target) in fleet.iter() {
-        states[fleet.class_of(target).group as usize].push(character(&overview, index));
+        states[fleet.class_of(target).group as usize].push(character(&overview, index, behind));
     }
-    let groups = fleet.groups.iter().zip(states);
-    let groups = groups.filter(|(group, _)| !group.gone);
+    let known_dead = overview.count_by_group(overview.known_dead().map(|(index, _)| index));
+    let groups = fleet.groups.iter().zip(states).zip(known_dead);
+    let groups = groups.filter(|((group, _), _)| !group.gone);
     FleetStates {
         fleet: fleet.version,
         groups: groups
-            .map(|(group, states)| GroupStates {
+            .map(|((group, states), known_dead)| GroupStates {
+                known_dead,
                 group: group.name.to_string(),
                 states,
             })

@@ -22,6 +22,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
+    incidents::new_first,
     monitor::mass_failures,
     selection::{TargetMatcher, find_group},
 };
@@ -37,9 +38,12 @@ pub struct FleetSummary {
     /// The mass failures that last, in the words of the log.
     #[serde(default)]
     pub mass_failures: Vec<String>,
-    /// The open incidents of these targets, the most urgent first.
+    /// The open incidents of these targets, in the order of `/api/v1/incidents`.
     #[serde(default)]
     pub incidents: Vec<IncidentReport>,
+    /// How many of the first incidents are new.
+    #[serde(default)]
+    pub new_incidents: usize,
     /// Whether an operator holds all actions.
     #[serde(default)]
     pub actions_held: bool,
@@ -59,6 +63,11 @@ impl FleetSummary {
         let groups = self.groups.iter();
         let counts = groups.filter_map(|group| group.targets.get(state.name()));
         counts.copied().fold(0, u64::saturating_add)
+    }
+
+    /// Returns the sum of a number over all groups.
+    pub fn sum(&self, of: fn(&GroupSummary) -> u64) -> u64 {
+        self.groups.iter().map(of).fold(0, u64::saturating_add)
     }
 }
 
@@ -80,6 +89,12 @@ pub struct GroupSummary {
     /// How many services of targets in maintenance are in each state.
     #[serde(default)]
     pub service_maintenance: BTreeMap<String, u64>,
+    /// How many of its `unknown` targets are behind a dead parent, without those in maintenance.
+    #[serde(default)]
+    pub behind: u64,
+    /// How many of its targets are in maintenance until they are up.
+    #[serde(default)]
+    pub known_dead: u64,
 }
 
 impl GroupSummary {
@@ -168,16 +183,19 @@ pub fn summarize(
         Some(wanted) => count(overview, wanted),
         None => [overview.targets_by_state(), overview.services_by_state()],
     };
+    let is_wanted =
+        |index: &TargetIndex| wanted.is_none_or(|wanted| wanted.binary_search(index).is_ok());
     let in_maintenance = overview.maintenance.keys().copied();
-    let in_maintenance = in_maintenance
-        .filter(|index| wanted.is_none_or(|wanted| wanted.binary_search(index).is_ok()));
-    let in_maintenance: Vec<_> = in_maintenance.collect();
+    let in_maintenance: Vec<_> = in_maintenance.filter(is_wanted).collect();
     let [maintenance, service_maintenance] = count(overview, &in_maintenance);
-    let lossy = overview.lossy_targets().into_iter().filter(|index| {
-        !overview.maintenance.contains_key(index)
-            && wanted.is_none_or(|wanted| wanted.binary_search(index).is_ok())
-    });
-    let lossy = overview.count(lossy.map(|index| (index, overview.verdict(index))));
+    let is_counted =
+        |index: &TargetIndex| !overview.maintenance.contains_key(index) && is_wanted(index);
+    let lossy = overview.count_by_group(overview.lossy_targets().into_iter().filter(is_counted));
+    let behind = overview.not_up().into_iter().filter(is_counted);
+    let behind =
+        overview.count_by_group(behind.filter(|&index| overview.is_behind_dead_parent(index)));
+    let known_dead = overview.known_dead().map(|(index, _)| index);
+    let known_dead = overview.count_by_group(known_dead.filter(is_wanted));
     let groups = overview.fleet.groups.iter().enumerate();
     let groups = groups.filter(|(number, group)| {
         !group.gone && (wanted.is_none() || targets[*number].iter().any(|&count| count > 0))
@@ -186,7 +204,9 @@ pub fn summarize(
         let summary = GroupSummary {
             group: group.name.to_string(),
             targets: by_state(&targets[number]),
-            lossy: lossy[number].iter().sum(),
+            lossy: lossy[number],
+            behind: behind[number],
+            known_dead: known_dead[number],
             services: by_state(&services[number]),
             maintenance: by_state(&maintenance[number]),
             service_maintenance: by_state(&service_maintenance[number]),
@@ -219,6 +239,8 @@ async fn get_summary(
         .open
         .iter()
         .filter(|incident| filter.concerns(&overview, wanted.as_deref(), incident));
+    let mut incidents: Vec<_> = incidents.cloned().collect();
+    let new_incidents = new_first(&mut incidents, clock::unix_millis());
     let cluster = shared.web.cluster.as_deref();
     let mut jobs = BTreeMap::new();
     for job in exporter
@@ -235,7 +257,11 @@ async fn get_summary(
         fit: exporter.metrics.fitness.is_fit(),
         quorum: cluster.map(|cluster| cluster.report().quorum),
         mass_failures: mass_failures(&exporter.live),
-        incidents: incidents.map(|incident| (&**incident).into()).collect(),
+        incidents: incidents
+            .iter()
+            .map(|incident| (&**incident).into())
+            .collect(),
+        new_incidents,
         actions_held: exporter.live.maintenance.hold().is_held,
         failed_lists: failed_lists.collect(),
         groups: groups.map(|(_, group)| group).collect(),

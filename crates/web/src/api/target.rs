@@ -9,9 +9,7 @@ use axum::{
 };
 use heartprobe_core::{fleet::TargetId, verdict::State};
 use heartprobe_http::problem::Problem;
-use heartprobe_state::{
-    history::PastEvent, overview::Overview, readings::TargetReading, snapshot::Snapshot,
-};
+use heartprobe_state::{history::PastEvent, overview::Overview, readings::TargetReading};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -65,7 +63,7 @@ impl TargetDetail {
     fn of(overview: &Overview<'_>, id: &TargetId) -> Option<Self> {
         let index = overview.fleet.find(id)?;
         if let Some(reading) = overview.reading(index) {
-            return Some(Self::new(&overview.own, &reading));
+            return Some(Self::new(overview, &reading));
         }
         let known = overview.target(index)?;
         let class = overview.fleet.class_of(known.target);
@@ -84,11 +82,11 @@ impl TargetDetail {
         })
     }
 
-    fn new(snapshot: &Snapshot<'_>, reading: &TargetReading<'_>) -> Self {
+    fn new(overview: &Overview<'_>, reading: &TargetReading<'_>) -> Self {
         let recent = reading.recent_rtts().into_iter();
         let path = |(source_port, loss)| PathReport { source_port, loss };
         Self {
-            summary: TargetSummary::new(snapshot, reading),
+            summary: TargetSummary::new(overview, reading),
             interval_seconds: reading.class.interval.as_secs_f64(),
             late_after_seconds: reading.class.late_after.as_secs_f64(),
             recent_rtt_seconds: recent.map(|rtt| rtt.map(|rtt| rtt.as_secs_f64())).collect(),

@@ -45,6 +45,7 @@ pub struct TargetPage {
 
 /// A target and its verdict.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the API")]
 pub struct TargetSummary {
     /// Its group and its name.
     #[serde(flatten)]
@@ -58,6 +59,9 @@ pub struct TargetSummary {
     pub verdict: VerdictReport,
     /// Why it is in maintenance, if it is.
     pub maintenance: Option<String>,
+    /// Whether it is `unknown` behind a dead parent.
+    #[serde(default)]
+    pub behind: bool,
     /// Whether it is flapping.
     #[serde(default)]
     pub flapping: bool,
@@ -158,6 +162,8 @@ struct TargetFilter {
     text: Option<String>,
     /// In maintenance, or not
     maintenance: Option<bool>,
+    /// Behind a dead parent, or not
+    behind: Option<bool>,
     /// At most this many
     #[serde(default)]
     #[param(inline)]
@@ -220,7 +226,7 @@ impl TargetSummary {
     /// Describes the target with this number, whichever monitors observe it.
     fn of(overview: &Overview<'_>, index: TargetIndex) -> Option<Self> {
         match overview.reading(index) {
-            Some(reading) => Some(Self::new(&overview.own, &reading)),
+            Some(reading) => Some(Self::new(overview, &reading)),
             None => Some(Self::elsewhere(overview, &overview.target(index)?)),
         }
     }
@@ -235,6 +241,7 @@ impl TargetSummary {
             address: address(fleet, known.target),
             verdict: VerdictReport::new(&overview.own, known.verdict, &known.cause),
             maintenance: known.maintenance.map(|window| window.reason.clone()),
+            behind: overview.is_behind_dead_parent(known.index),
             flapping: known.is_flapping,
             lossy: false,
             loss: None,
@@ -254,7 +261,8 @@ impl TargetSummary {
         }
     }
 
-    pub(super) fn new(snapshot: &Snapshot<'_>, reading: &TargetReading<'_>) -> Self {
+    pub(super) fn new(overview: &Overview<'_>, reading: &TargetReading<'_>) -> Self {
+        let snapshot = &overview.own;
         let fleet = &snapshot.fleet;
         let services = reading.services();
         // Afterwards they would look like the present.
@@ -285,6 +293,9 @@ impl TargetSummary {
             address: address(fleet, reading.target),
             verdict: VerdictReport::new(snapshot, reading.verdict, &reading.cause()),
             maintenance: reading.maintenance().map(|window| window.reason.clone()),
+            behind: overview
+                .in_whole(reading.index)
+                .is_some_and(|index| overview.is_behind_dead_parent(index)),
             flapping: reading.is_flapping(),
             lossy: reading.is_lossy(),
             loss: reading
@@ -338,6 +349,7 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
         labels: filter.label.as_ref(),
         text: text.transpose()?,
         maintenance: filter.maintenance,
+        behind: filter.behind,
     };
     let after = filter.after.map(|after| after.0);
     let skip = filter.skip.0 as usize;

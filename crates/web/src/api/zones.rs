@@ -4,13 +4,16 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
     extract::{Query, State as Shared},
+    http::HeaderMap,
     response::Response,
 };
+use heartprobe_http::problem::Problem;
+use heartprobe_state::snapshot::Live;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use super::{answer, states::character};
+use super::states::{StatesKind, character};
 use crate::WebState;
 
 /// How targets are arranged.
@@ -20,6 +23,9 @@ use crate::WebState;
 struct ZoneQuery {
     /// By the labels of `topology` down to this one; all of them if it is none of these
     by: Option<String>,
+    /// As for `/api/v1/states`
+    #[serde(default)]
+    behind: bool,
 }
 
 /// The states of all targets.
@@ -49,7 +55,8 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
 async fn get_zones(
     Shared(shared): Shared<Arc<WebState>>,
     Query(query): Query<ZoneQuery>,
-) -> Response {
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
     let live = &shared.web.exporter.live;
     let mut levels = live.incidents.settings.load().topology.clone();
     if let Some(last) = levels
@@ -58,6 +65,16 @@ async fn get_zones(
     {
         levels.truncate(last + 1);
     }
+    let behind = query.behind;
+    let kind = StatesKind {
+        levels: Some(levels.len()),
+        behind,
+    };
+    let states = shared.states.get(kind, || read(live, levels, behind))?;
+    Ok(states.answer(&headers))
+}
+
+fn read(live: &Live, levels: Vec<String>, behind: bool) -> ZoneStates {
     let overview = live.overview();
     let fleet = &overview.fleet;
     let (mut zones, mut values) = (BTreeMap::<Vec<&str>, String>::new(), Vec::new());
@@ -68,7 +85,7 @@ async fn get_zones(
                 .iter()
                 .map(|level| fleet.label_of(target, level).unwrap_or_default()),
         );
-        let state = character(&overview, index);
+        let state = character(&overview, index, behind);
         match zones.get_mut(&values) {
             Some(states) => states.push(state),
             None => drop(zones.insert(values.clone(), state.into())),
@@ -78,8 +95,8 @@ async fn get_zones(
         values: values.into_iter().map(str::to_owned).collect(),
         states,
     });
-    answer(&ZoneStates {
+    ZoneStates {
         zones: zones.collect(),
         levels,
-    })
+    }
 }

@@ -2,7 +2,7 @@
 
 import { addressOf } from './address.js';
 import { lastEvents } from './events.js';
-import { stateMark } from './states.js';
+import { stateAfter, stateMark } from './states.js';
 import { element, since, update } from './text.js';
 
 const table = document.querySelector('#changes tbody');
@@ -29,6 +29,6 @@ function row({ time, group, target, service, from, to, cause }) {
         return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
     }
     const name = element('a', { href: addressOf({ group, target }) }, service ? `${target} ${service}` : target);
-    const cells = [name, from === to ? 'traced' : to ? stateMark(to) : 'removed', since({ since: time })];
+    const cells = [name, from === to ? 'traced' : to ? stateMark(stateAfter({ to, cause })) : 'removed', since({ since: time })];
     return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
 }

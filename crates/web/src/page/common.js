@@ -2,14 +2,14 @@
 
 import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
-import { NOT_UP } from './states.js';
+import { NOT_UP, stateFilter } from './states.js';
 import { element, number, update } from './text.js';
 
 const line = document.querySelector('#common');
 
 /** Asks for it; only of the whole fleet, and not while hosts are searched. */
 export async function askCommon({ group, label, state, text, maintenance }) {
-    return group || label || text || maintenance ? [] : (await ask('common', { state: state || NOT_UP.join() })).common;
+    return group || label || text || maintenance ? [] : (await ask('common', { state: stateFilter(state).state || NOT_UP.join() })).common;
 }
 
 /** Shows the labels that stand out. Each leads to the hosts that have it. */

@@ -1,6 +1,6 @@
 // The state of every host: the answer of `/api/v1/states`.
 
-import { NOT_UP, STATES, WORST_FIRST } from './states.js';
+import { SHOWN_NOT_UP, STATES, WORST_FIRST } from './states.js';
 
 const ZERO = '0'.charCodeAt();
 const IN_MAINTENANCE = 'a'.charCodeAt();
@@ -22,8 +22,9 @@ STATES.forEach((state, index) => {
 
 /** The hosts of a group. */
 export class Group {
-    constructor({ group, states }) {
+    constructor({ group, states, known_dead: knownDead = 0 }) {
         this.name = group;
+        this.knownDead = knownDead;
         this.hosts = new TextEncoder().encode(states);
         const counts = new Uint32Array(128);
         for (const host of this.hosts) {
@@ -32,7 +33,7 @@ export class Group {
         // Without those in maintenance: nobody needs to look at them.
         this.counts = Object.fromEntries(STATES.map((state, index) => [state, counts[ZERO + index]]));
         this.inMaintenance = counts.subarray(IN_MAINTENANCE).reduce((sum, count) => sum + count, 0);
-        this.notUp = NOT_UP.reduce((sum, state) => sum + this.counts[state], 0);
+        this.notUp = SHOWN_NOT_UP.reduce((sum, state) => sum + this.counts[state], 0);
     }
 
     /** Returns the position of the worst host from `first` on, among so many, and which part of them is not up. */

@@ -2,7 +2,7 @@
 
 import { addressOf } from './address.js';
 import { ask } from './api.js';
-import { NOT_UP, stateMark } from './states.js';
+import { NOT_UP, shownState, stateFilter, stateMark, stateName } from './states.js';
 import { element, number, since, update } from './text.js';
 
 /** How many are listed. */
@@ -16,7 +16,7 @@ export function askHosts({ group, label, state, text, maintenance }) {
         group,
         label,
         text,
-        state: state || (text || maintenance ? '' : [...NOT_UP, ...(group || label ? ['lossy'] : [])].join()),
+        ...stateFilter(state || (text || maintenance ? '' : [...NOT_UP, ...(group || label ? ['lossy'] : [])].join())),
         maintenance: maintenance || (text || label ? '' : 'false'),
         order: 'newest',
         limit: LISTED,
@@ -28,8 +28,8 @@ export function showHosts(page, view) {
     const isFiltered = view.group || view.label || view.state || view.text || view.maintenance;
     const all = isFiltered ? element('a', { href: addressOf({ isWall: view.isWall }) }, 'show all') : '';
     update(title, [[location.search, () => element('span', {}, heading(view), ' ', all)]]);
-    const signature = ({ group, target, state, since, cause, flapping, lossy, loss, maintenance }) =>
-        [group, target, state, since, cause, flapping, lossy && loss, maintenance, location].join();
+    const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance }) =>
+        [group, target, state, behind, since, cause, flapping, lossy && loss, maintenance, location].join();
     update(
         rows,
         page.targets.map((target) => [signature(target), () => row(target, view)]),
@@ -40,13 +40,13 @@ export function showHosts(page, view) {
 }
 
 function heading({ group, label, state, text, maintenance }) {
-    const which = state ? state.replaceAll(',', ', ') : text || maintenance ? 'Hosts' : group || label ? 'Not up or lossy' : 'Not up';
+    const which = state ? stateName(state).replaceAll(',', ', ') : text || maintenance ? 'Hosts' : group || label ? 'Not up or lossy' : 'Not up';
     const parts = [which, maintenance && 'in maintenance', group && `in ${group}`, label && `with ${label}`, text && `with “${text}”`];
     return parts.filter(Boolean).join(' ');
 }
 
 function row(target, view) {
-    const { group, state, cause, flapping, lossy, loss, maintenance } = target;
+    const { group, cause, flapping, lossy, loss, maintenance } = target;
     const name = element('a', { href: addressOf({ group, target: target.target }) }, target.target);
     const inGroup = element('a', { className: 'group', href: addressOf({ ...view, group }) }, group);
     const why = [cause, lossy && `loses ${Math.round(100 * loss)} % of pings`, flapping && 'flapping', maintenance && `in maintenance: ${maintenance}`]
@@ -54,7 +54,7 @@ function row(target, view) {
     return element(
         'tr',
         { className: maintenance === null || view.maintenance ? '' : 'maintenance' },
-        element('td', {}, stateMark(state)),
+        element('td', {}, stateMark(shownState(target))),
         element('th', { scope: 'row' }, name, ' ', view.group ? '' : inGroup),
         element('td', {}, since(target)),
         element('td', {}, why),

@@ -3,23 +3,9 @@
 import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { incidentLink, severityMark, symptom } from './incidents.js';
-import { stateMark } from './states.js';
+import { shownState, stateMark } from './states.js';
 import { list, table } from './table.js';
 import { element, number, showParts, since } from './text.js';
-
-/** The first step for each kind, as in the runbooks. */
-const ADVICE = {
-    down: 'Check power and network. If plain ping works, the agent is down or a firewall blocks UDP 4862.',
-    zombie: 'Check that the agent runs. If it does, suspect memory exhaustion or a hung disk.',
-    service: 'Check the service. The log of its agent says why its check fails.',
-    loss: 'The hosts are alive. Check the error and drop counters of the links that they share, and whether one is congested.',
-    mtu: 'Compare the MTU of each link and tunnel on the path, and check that ICMP errors are not filtered.',
-    flapping: 'Look for reboots, a loose cable or a duplicate address.',
-    slow: 'Check for congestion, a changed route, and CPU and memory load. If the hosts are just distant, raise late_after.',
-    disputed: 'The hosts are alive. Check the routes and firewalls between them and the monitors.',
-    partition: 'The hosts are alive, but do not reach each other. Check the links, routes and firewalls between these zones.',
-    job: 'Read the log of the job and of its scheduler. The incident ends with the next successful run.',
-};
 
 const page = document.querySelector('#page');
 
@@ -63,6 +49,7 @@ function facts(incident) {
     const ofHost = labels.target && addressOf({ group: labels.group, target: labels.target });
     const graph = ['loss', 'slow'].includes(kind) && (ofHost || (selector.length > 0 && hosts));
     return [
+        ['First step', incident.first_step],
         ['Since', since(incident)],
         ['Until', until && since({ since: until })],
         ['Dead parent', parent && element('span', {}, hostLink(parent), `, with ${number(behind)} hosts behind it`)],
@@ -73,9 +60,8 @@ function facts(incident) {
         ['Shared labels', Object.entries(labels).map((label) => label.join('=')).join(', ')],
         ['Hosts', selector.length > 0 && element('a', { href: hosts }, `all that are ${state || 'not up'} now`)],
         ['Graph', graph && element('a', { href: graph }, 'delay and loss')],
-        ['Job', kind === 'job' && element('a', { href: addressOf({ page: 'jobs', job: incident.scope.replace('job=', '') }) }, 'its last runs')],
+        ['Job', kind === 'job' && element('a', { href: addressOf({ page: 'jobs', job: incident.scope.replace(/^job=(\*\/)?/, '') }) }, 'its last runs')],
         ['Mesh', incident.mesh && element('a', { href: addressOf({ page: 'mesh', from: incident.mesh[0], to: incident.mesh[1] }) }, 'the matrix and the failing pairs of hosts')],
-        ['First step', !until && ADVICE[kind]],
     ];
 }
 
@@ -106,9 +92,9 @@ function hostLink({ group, target }) {
 }
 
 /**
- * @param {{ group: string, target: string, state: ?string, cause: ?string }} member
+ * @param {{ group: string, target: string, state: ?string, behind: boolean, cause: ?string }} member
  * @returns {(string | HTMLElement)[]}
  */
 function memberRow(member) {
-    return [member.state ? stateMark(member.state) : 'removed', hostLink(member), member.cause ?? ''];
+    return [member.state ? stateMark(shownState(member)) : 'removed', hostLink(member), member.cause ?? ''];
 }

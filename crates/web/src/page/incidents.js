@@ -5,8 +5,8 @@ import { ask } from './api.js';
 import { table } from './table.js';
 import { duration, element, number, showParts, since, update } from './text.js';
 
-/** How many headlines are shown. */
-const HEADLINES = 5;
+/** How many new incidents have a headline, and how many older ones follow them. */
+const HEADLINES = { new: 10, older: 3 };
 
 /** How many incidents the list has. */
 const LISTED = 500;
@@ -37,8 +37,8 @@ export function severityMark({ severity, until, ended }) {
  * @returns {string}
  */
 export function symptom({ kind, scope, affected, peak, total, cause, measurement, labels, until, summary, mesh }) {
-    if (mesh) {
-        return summary.slice(scope.length + 2).replace(/, (since|from) \d\d:.*/, '');
+    if (mesh || kind === 'partition') {
+        return summary.slice(mesh || summary.startsWith(`${scope}: `) ? scope.length + 2 : 0).replace(/, (since|from) \d\d:.*/, '');
     }
     if (kind === 'job') {
         return summary.replace(/; ended at .*/, '');
@@ -73,22 +73,26 @@ export function incidentLink({ id, scope }) {
 /**
  * Asks for the open incidents of a view.
  * @param {{ group: string }} view
- * @returns {Promise<Incident[]>}
+ * @returns {Promise<{ incidents: Incident[], new_incidents: number }>}
  */
-export async function askHeadlines({ group }) {
-    return (await ask('incidents', { group, limit: LISTED })).incidents;
+export function askHeadlines({ group }) {
+    return ask('incidents', { group, limit: LISTED });
 }
 
 /**
- * Shows the most urgent open incidents.
- * @param {Incident[]} incidents
+ * Shows the new incidents, and a few older ones below them. The monitor has sorted them so.
+ * @param {{ incidents: Incident[], new_incidents: number }} answer
  */
-export function showHeadlines(incidents) {
-    const lasting = [...incidents].sort((one, other) => Boolean(one.until) - Boolean(other.until));
-    const item = (incident) =>
-        element('li', {}, severityMark(incident), element('span', {}, incidentLink(incident), ' ', symptom(incident)), since(incident));
-    const items = lasting.slice(0, HEADLINES).map((incident) => [[incident.id, incident.affected, incident.summary].join(), () => item(incident)]);
-    const more = incidents.length - HEADLINES;
+export function showHeadlines({ incidents, new_incidents: newCount }) {
+    const item = (className) => (incident) => [
+        [incident.id, incident.affected, incident.summary, className].join(),
+        () => element('li', { className }, severityMark(incident), element('span', {}, incidentLink(incident), ' ', symptom(incident)), since(incident)),
+    ];
+    const items = [
+        ...incidents.slice(0, Math.min(newCount, HEADLINES.new)).map(item('')),
+        ...incidents.slice(newCount, newCount + HEADLINES.older).map(item('older')),
+    ];
+    const more = incidents.length - items.length;
     if (more > 0) {
         const link = () => element('a', { href: addressOf({ page: 'incidents' }) }, `${number(more)} more open`);
         items.push([`${more} more`, () => element('li', { className: 'more' }, link())]);

@@ -18,6 +18,7 @@ import * as availability from './report.js';
 import * as services from './services.js';
 import * as target from './target.js';
 import { updateAges } from './text.js';
+import { setTopology } from './zones.js';
 
 /** Each has a function `load`, which asks for what a view needs, and `show`, which shows it. */
 const PAGES = { fleet: overview, targets: target, incident, incidents, mesh, services, jobs, maintenance, report: availability, monitor, cluster };
@@ -44,12 +45,13 @@ function isUnsettled() {
 }
 
 async function load() {
-    const states = loadStates();
-    return Promise.all([loadReport(), loadContent(view, states), states]);
+    const monitor = loadReport();
+    const states = loadStates(monitor);
+    return Promise.all([monitor, loadContent(view, states, monitor), states]);
 }
 
 /** Returns what a view shows, or the problem with it. What the monitor would refuse each time is not asked again. */
-async function loadContent(view, states) {
+async function loadContent(view, states, monitor) {
     if (refused?.view === view) {
         return refused.problem;
     }
@@ -59,7 +61,7 @@ async function loadContent(view, states) {
             return new Problem(`There is no group “${view.group}”.`);
         }
     }
-    return PAGES[view.page].load(view, fleetVersion).catch((problem) => {
+    return PAGES[view.page].load(view, fleetVersion, monitor).catch((problem) => {
         if (!(problem instanceof Problem)) {
             throw problem;
         }
@@ -76,12 +78,14 @@ async function loadReport() {
         // The files of another version may not understand its answers.
         location.reload();
     }
+    setTopology(answer.topology);
     return answer;
 }
 
 /** Shows the states of all hosts as soon as they are there: the lists of a large fleet take longer. */
-async function loadStates() {
-    const states = await askIfChanged('states', tag);
+async function loadStates(monitor) {
+    // The monitor's topology decides which map is drawn.
+    const [states] = await Promise.all([askIfChanged('states?behind=true', tag), monitor]);
     if (states) {
         tag = states.tag;
         fleetVersion = states.answer.fleet;
@@ -122,7 +126,8 @@ function showFleet() {
         return;
     }
     const dead = groups.reduce((sum, group) => sum + group.counts.dead, 0);
-    document.title = `${view.target ?? (dead ? `${dead} dead` : 'heartprobe')} · ${location.host}`;
+    const behind = groups.reduce((sum, group) => sum + group.counts.down, 0);
+    document.title = `${view.target ?? (behind ? `${dead + behind} down` : dead ? `${dead} dead` : 'heartprobe')} · ${location.host}`;
     if (view.page === 'fleet') {
         overview.showGroups(groups, view);
     }

@@ -19,7 +19,7 @@ const COLUMNS = ['Hosts', 'Targets', 'From', 'Until', 'Repeats', 'Reason', 'Id']
 const page = document.querySelector('#page');
 
 /** @typedef {{ id: string, hosts: string, targets: number, first: { group: string, target: string }[], since: string, until: string,
- *     reason: string, planned: boolean, cron: ?string, time_zone: ?string }} Window */
+ *     until_up: boolean, reason: string, planned: boolean, cron: ?string, time_zone: ?string }} Window */
 
 /**
  * Asks for all windows.
@@ -48,8 +48,9 @@ export function show(windows) {
  * @param {Window} window
  * @returns {(string | HTMLElement)[]}
  */
-function row({ id, hosts, targets, first, since, until, reason, cron, time_zone: zone }) {
-    const address = addressOf(targets === 1 ? first[0] : { label: hosts });
-    const times = [since, until].map((time) => element('time', { dateTime: time, title: time }, TIME.format(new Date(time))));
-    return [element('a', { href: address }, hosts), number(targets), ...times, cron ? `${cron} (${zone})` : '', reason, id];
+function row({ id, hosts, targets, first, since, until, until_up: untilUp, reason, cron, time_zone: zone }) {
+    const incident = /^incident (\w+)$/.exec(hosts)?.[1];
+    const address = addressOf(targets === 1 ? first[0] : { incident, label: hosts, maintenance: untilUp && 'true' });
+    const [from, to] = [since, until].map((time) => element('time', { dateTime: time, title: time }, TIME.format(new Date(time))));
+    return [element('a', { href: address }, hosts), number(targets), from, untilUp ? 'each host is up' : to, cron ? `${cron} (${zone})` : '', reason, id];
 }

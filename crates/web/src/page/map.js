@@ -4,6 +4,7 @@ import { addressOf, go } from './address.js';
 import { ask } from './api.js';
 import { arrange, cellAt, cornerOf, neighbour } from './layout.js';
 import { Painter } from './paint.js';
+import { shownState } from './states.js';
 import { number } from './text.js';
 
 /** The part of the window's height that the map may take, and the size of its largest cells, px. */
@@ -88,7 +89,7 @@ function choose(cell) {
         if (target && chosen === cell) {
             const others = Math.min(layout.hosts, hostsOf(cell).length) - 1;
             const beside = others > 0 ? `, the worst of ${number(others + 1)} here` : '';
-            text.textContent = `${target.group} ${target.target}: ${target.state}, ${target.cause}${beside}`;
+            text.textContent = `${target.group} ${target.target}: ${shownState(target)}, ${target.cause}${beside}`;
         }
     }, REST);
 }

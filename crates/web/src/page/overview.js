@@ -8,9 +8,9 @@ import { askHosts, showHosts } from './hosts.js';
 import { askHeadlines, showHeadlines } from './incidents.js';
 import { showMap } from './map.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
-import { NOT_UP } from './states.js';
+import { SHOWN_NOT_UP, stateName } from './states.js';
 import { element, number, update } from './text.js';
-import { askZones, isByZone, showArrangements } from './zones.js';
+import { arrangement, askZones, isByZone, showArrangements } from './zones.js';
 
 /** How many groups are listed. */
 const LISTED = 12;
@@ -18,15 +18,20 @@ const LISTED = 12;
 const [counts, news, graph] = ['#counts', '#news', '#smoke'].map((selector) => document.querySelector(selector));
 const [table, note] = ['tbody', 'p'].map((selector) => document.querySelector(`#beside ${selector}`));
 
+/** The zones that were asked for last, and what they are arranged by. */
+let known = null;
+
 /** Asks for what is listed below the map. */
-export function load(view) {
-    return Promise.all([askHosts(view), askCommon(view), askChanges(view), askHeadlines(view), askZones(view), askSmoke(view)]);
+export function load(view, _, monitor) {
+    const zones = monitor.then(() => askZones(view));
+    return Promise.all([askHosts(view), askCommon(view), askChanges(view), askHeadlines(view), zones, askSmoke(view)]);
 }
 
 /** Shows the lists. */
-export function show([hosts, common, changes, incidents, zones, smoke], view, { topology }) {
+export function show([hosts, common, changes, incidents, zones, smoke], view) {
     showHeadlines(incidents);
-    showArrangements(topology, view);
+    showArrangements(view);
+    known = zones && { zones, by: arrangement(view) };
     if (zones) {
         showMap(zones, view);
     }
@@ -41,11 +46,14 @@ export function showGroups(groups, view) {
     const shown = groups.filter((group) => !view.group || group.name === view.group);
     const total = (state) => shown.reduce((sum, group) => sum + group.counts[state], 0);
     const inMaintenance = shown.reduce((sum, group) => sum + group.inMaintenance, 0);
-    showCounts(counts, total, view, inMaintenance);
-    const trouble = NOT_UP.filter((state) => total(state) > 0).map((state) => `${number(total(state))} ${state}`);
+    const knownDead = shown.reduce((sum, group) => sum + group.knownDead, 0);
+    showCounts(counts, total, view, inMaintenance, knownDead);
+    const trouble = SHOWN_NOT_UP.filter((state) => total(state) > 0).map((state) => `${number(total(state))} ${stateName(state)}`);
     news.textContent = trouble.join(', ') || 'no host is down';
     if (!isByZone(view)) {
         showMap(shown, view);
+    } else if (known?.by === arrangement(view)) {
+        showMap(known.zones, view);
     }
     listGroups(groups, view);
 }

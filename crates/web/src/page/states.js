@@ -2,13 +2,53 @@
 
 import { element } from './text.js';
 
-export const STATES = ['pending', 'up', 'overloaded', 'critical', 'dead', 'zombie', 'unknown'];
+/** Only the page has the last one: a host that is `unknown` behind a dead parent is shown as `down`. */
+export const STATES = ['pending', 'up', 'overloaded', 'critical', 'dead', 'zombie', 'unknown', 'down'];
 
 /** The states from the worst on. */
-export const WORST_FIRST = ['dead', 'zombie', 'critical', 'unknown', 'overloaded', 'pending', 'up'];
+export const WORST_FIRST = ['dead', 'down', 'zombie', 'critical', 'unknown', 'overloaded', 'pending', 'up'];
 
 /** The states of hosts that do not work, or of which nobody knows. */
-export const NOT_UP = WORST_FIRST.slice(0, 4);
+export const SHOWN_NOT_UP = WORST_FIRST.slice(0, 5);
+
+/** The same as the API knows them. */
+export const NOT_UP = SHOWN_NOT_UP.filter((state) => state !== 'down');
+
+/**
+ * Returns the state in which a host is shown.
+ * @param {{ state: string, behind: boolean }} host
+ * @returns {string}
+ */
+export function shownState({ state, behind }) {
+    return behind ? 'down' : state;
+}
+
+/**
+ * Returns the state in which a host is shown after a change.
+ * @param {{ to: ?string, cause: string }} change
+ * @returns {?string}
+ */
+export function stateAfter({ to, cause }) {
+    return shownState({ state: to, behind: to === 'unknown' && cause.startsWith('behind ') });
+}
+
+/**
+ * Returns the parameters by which the API selects the hosts that are shown in a state.
+ * @param {string} state
+ * @returns {{ state: string, behind: ?string }}
+ */
+export function stateFilter(state) {
+    return { state: state === 'down' ? 'unknown' : state, behind: { down: 'true', unknown: 'false' }[state] };
+}
+
+/**
+ * Returns what the hosts in a state are called in a count or a heading.
+ * @param {string} state
+ * @returns {string}
+ */
+export function stateName(state) {
+    return state === 'down' ? 'down behind a dead parent' : state;
+}
 
 /** Shows a state with its colour, by its own name or by another text. */
 export function stateMark(state, text = state) {

@@ -5,7 +5,7 @@ import { ask } from './api.js';
 import { lastEvents } from './events.js';
 import { pings } from './pings.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
-import { stateMark } from './states.js';
+import { shownState, stateAfter, stateMark } from './states.js';
 import { list, table } from './table.js';
 import { duration, element, milliseconds, number, showParts, since } from './text.js';
 import { timeline } from './timeline.js';
@@ -63,7 +63,7 @@ export function show({ found, changes, smoke }, { group, target }, monitor) {
     const moment = monitor.age_seconds < 3600 ? Date.now() : Math.floor(Date.now() / 60_000);
     showParts(page, [
         ...name,
-        [[state, begin, cause, flapping, maintenance, found.lossy && found.loss, found.mtu_limit], () => verdict(found)],
+        [[state, found.behind, begin, cause, flapping, maintenance, found.lossy && found.loss, found.mtu_limit], () => verdict(found)],
         [found.recent_rtt_seconds, () => pings(found)],
         graph,
         [[changes, state, moment], () => timeline(found, changes, monitor.age_seconds)],
@@ -84,7 +84,7 @@ function verdict(found) {
     return element(
         'p',
         { className: 'verdict' },
-        stateMark(found.state),
+        stateMark(shownState(found)),
         ' since ',
         since(found),
         `: ${found.cause}.${lossy}${mtu}${flapping}${maintenance}${elsewhere}`,
@@ -131,7 +131,7 @@ function history(changes) {
     const rows = changes.map((event) => [
         since({ since: event.time }),
         event.service ?? '',
-        event.to ? stateMark(event.to) : 'removed',
+        event.to ? stateMark(stateAfter(event)) : 'removed',
         event.cause,
     ]);
     return table('Changes', ['Time', 'Service', 'State', 'Why'], rows);

@@ -1,6 +1,7 @@
 // The states of a host in the last 24 hours, or since the monitor knows it.
 
 import { axis, bar, chart } from './chart.js';
+import { stateAfter } from './states.js';
 import { duration, element } from './text.js';
 
 /** What is shown at most, s. */
@@ -15,7 +16,7 @@ export function timeline({ state, age_seconds: age }, changes, running) {
     const times = own.map(({ time }) => (Date.now() - new Date(time)) / 1000);
     const all = Math.min(DAY, Math.max(running, age, times.at(-1) ?? 0));
     // Each with how long ago it began and ended, s.
-    const states = own.map(({ to }, at) => [to, times[at], times[at - 1] ?? 0]);
+    const states = own.map((change, at) => [stateAfter(change), times[at], times[at - 1] ?? 0]);
     states.push(own.length ? [own.at(-1).from, all, times.at(-1)] : [state, age, 0]);
     const shown = states.filter(([name, , end]) => name !== null && end < all);
     // Those that are not up are drawn last, so that nothing hides them.

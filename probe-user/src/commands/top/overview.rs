@@ -12,7 +12,7 @@ use ratatui::{
 
 use super::{
     answer::{TopAnswer, TopOrder},
-    screen::{fitted, rule, short, state, style},
+    screen::{fitted, rule, short, state, style, target_state, without_behind},
     view::{GROUPS, TopList, TopView},
 };
 use crate::commands::targets::why;
@@ -81,6 +81,10 @@ fn draw_groups(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAn
         .iter()
         .any(|group| group.lossy > 0)
         .then_some("lossy");
+    let behind = groups
+        .iter()
+        .any(|group| group.behind > 0)
+        .then_some("down");
     let number = |text: String| Line::from(text).right_aligned();
     let count = |count: u64, style: Style| match count {
         0 => Cell::from(number("-".to_owned()).dim()),
@@ -89,6 +93,7 @@ fn draw_groups(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAn
     let names = COLUMNS
         .map(State::name)
         .into_iter()
+        .chain(behind)
         .chain(lossy)
         .chain(maintenance);
     let head = names
@@ -98,7 +103,7 @@ fn draw_groups(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAn
     let rows = groups.iter().map(|group| {
         let states = COLUMNS.map(|state| {
             let [targets, _] = group.without_maintenance(state);
-            count(targets, style(state))
+            count(without_behind(targets, state, group.behind), style(state))
         });
         let all = group.maintenance.values().copied();
         let all = all.fold(0, u64::saturating_add);
@@ -109,6 +114,7 @@ fn draw_groups(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAn
             [name]
                 .into_iter()
                 .chain(states)
+                .chain(behind.map(|_| count(group.behind, style(State::Dead))))
                 .chain(lossy)
                 .chain(maintenance),
         )
@@ -187,7 +193,7 @@ fn draw_targets(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopA
     let rows = targets.iter().map(|target| {
         let verdict = &target.verdict;
         Row::new([
-            Line::from(vec![" ".into(), state(&verdict.state)]),
+            Line::from(vec![" ".into(), target_state(target)]),
             fitted(Line::from(&*target.id.group), group),
             fitted(Line::from(&*target.id.target), name),
             Line::from(short(verdict.age_seconds)),

@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use heartprobe_core::verdict::State;
+use heartprobe_web::api::targets::TargetSummary;
 use ratatui::{
     Frame,
     buffer::Buffer,
@@ -91,11 +92,35 @@ fn title(view: &TopView, now: SystemTime) -> Line<'_> {
         };
         return text.reversed().into();
     }
+    let behind = answer.summary.sum(|group| group.behind);
     let counts = State::ALL.into_iter().filter_map(|state| {
-        let count = answer.summary.targets(state);
+        let count = without_behind(answer.summary.targets(state), state, behind);
         (count > 0).then(|| Span::styled(format!("{count} {}  ", state.name()), style(state)))
     });
-    [url].into_iter().chain(counts).collect()
+    let behind = (behind > 0).then(|| {
+        Span::styled(
+            format!("{behind} down behind a dead parent"),
+            style(State::Dead),
+        )
+    });
+    [url].into_iter().chain(counts).chain(behind).collect()
+}
+
+/// Returns the `count` of hosts in a state without those `behind` a dead parent, which are shown as down.
+pub fn without_behind(count: u64, state: State, behind: u64) -> u64 {
+    match state {
+        State::Unknown => count.saturating_sub(behind),
+        _ => count,
+    }
+}
+
+/// Returns the state of a target in its colour; `down` behind a dead parent.
+pub fn target_state(target: &TargetSummary) -> Span<'_> {
+    if target.behind {
+        Span::styled("down", style(State::Dead))
+    } else {
+        state(&target.verdict.state)
+    }
 }
 
 /// Returns the last line: the search, or the most important keys.

@@ -12,7 +12,7 @@ use ratatui::{
 use super::{
     answer::TopAnswer,
     overview::draw_events,
-    screen::{fitted, rule, short, state},
+    screen::{fitted, rule, short, state, target_state},
 };
 use crate::commands::targets::why;
 
@@ -26,7 +26,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, detail: &Targ
     let age = short(verdict.age_seconds);
     let mut lines = vec![Line::from(vec![
         Span::from(format!(" {}/{}  ", target.id.group, target.id.target)).bold(),
-        state(&verdict.state).bold(),
+        target_state(target).bold(),
         format!(" for {age}: {}", why(target)).into(),
     ])];
     lines.extend(facts(target).into_iter().map(|(name, value)| {

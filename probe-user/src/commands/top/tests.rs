@@ -95,6 +95,29 @@ fn fleet_fits_on_the_smallest_terminal() {
 }
 
 #[test]
+fn hosts_behind_a_dead_parent_are_drawn_and_counted_as_down() {
+    let mut behind = target("web-3", "unknown", 0);
+    behind["behind"] = true.into();
+    let mut view = view(&[]);
+    let mut answer = answer(&view.query, &[behind]);
+    let group = &mut answer.summary.groups[0];
+    group.targets.insert("unknown".to_owned(), 1);
+    group.behind = 1;
+    answer.states.groups[0].states.push('7');
+    view.update(Ok(answer));
+    let screen = screen(&view, 80, 24, NOW);
+    let words = screen.split_whitespace().collect::<Vec<_>>().join(" ");
+    for expected in [
+        "1 dead 1 down behind a dead parent",
+        "web 2 - - 1 - - - 1",
+        "●✖●✖",
+        "down web web-3",
+    ] {
+        assert!(words.contains(expected), "{expected}\n{screen}");
+    }
+}
+
+#[test]
 fn enter_opens_a_target_and_escape_closes_it() {
     let [up, dead] = [target("web-1", "up", 0), target("web-2", "dead", 3)];
     let mut view = view(&[up.clone(), dead.clone()]);
