@@ -177,6 +177,10 @@ fn known_dead_hosts_stay_silent_on_every_monitor_until_each_is_up() {
     );
     let (code, told) = tell(&["add", "--incident", id, "--until-up"]);
     assert_eq!(code, Some(0), "{told}");
+    let listed = || printed(cluster.namespace(0), "incidents");
+    let is_quiet = || Some(listed()).filter(|listed| !listed.contains("\nsince "));
+    let listed = poll(WITHIN, is_quiet).unwrap_or_else(|| panic!("{}", listed()));
+    assert!(!listed.contains("recovered"), "{listed}");
     hosts[1].now(silent());
     first.until_state(ALIVE, State::Dead);
     assert_eq!(tell(&["add", ALIVE, "--until-up"]).0, Some(0));

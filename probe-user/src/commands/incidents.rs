@@ -146,10 +146,10 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
     let since = local(&incident.since, now);
     match &incident.until {
         Some(until) => {
-            let open = if incident.ended.is_none() {
-                ", recovered, not ended yet"
-            } else {
-                ""
+            let open = match incident.ended {
+                Some(_) => "",
+                None if incident.summary.contains("not recovered") => ", silenced, not ended yet",
+                None => ", recovered, not ended yet",
             };
             format!(
                 "{} to {}{open}",

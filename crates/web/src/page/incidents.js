@@ -14,6 +14,9 @@ const LISTED = 500;
 /** The periods that the list offers. */
 const PERIODS = { '12h': '12 hours', '7d': '7 days', '30d': '30 days', '365d': 'a year' };
 
+/** What a summary says of hosts that have left their incident while they were down. */
+const WITHDRAWN = 'not recovered, but in maintenance or removed';
+
 const TIME = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
 
 const [headlines, page] = ['#headlines', '#page'].map((selector) => document.querySelector(selector));
@@ -26,7 +29,10 @@ const [headlines, page] = ['#headlines', '#page'].map((selector) => document.que
  * @param {Incident} incident
  * @returns {HTMLElement}
  */
-export function severityMark({ severity, until, ended }) {
+export function severityMark({ severity, until, ended, summary }) {
+    if (until && !ended && summary.includes(WITHDRAWN)) {
+        return element('span', { className: 'state unknown' }, 'silenced');
+    }
     const colour = until ? 'up' : { critical: 'dead', warning: 'overloaded', info: 'unknown' }[severity];
     return element('span', { className: `state ${colour}` }, ended ? 'ended' : until ? 'recovered' : severity);
 }

@@ -7,6 +7,7 @@ use heartprobe_core::{
     rejection::RejectionReason,
 };
 use heartprobe_incidents::{Incident, IncidentKind, IncidentScope};
+use heartprobe_state::incidents::report::IncidentReport;
 
 /// Returns the first step for an incident, given the probe and the cause of each member that is not up.
 pub(super) fn choose(incident: &Incident, members: impl Iterator<Item = (Probe, Cause)>) -> String {
@@ -52,7 +53,7 @@ pub(super) fn choose(incident: &Incident, members: impl Iterator<Item = (Probe, 
         (IncidentKind::Disputed, _) => {
             "The hosts are alive. Check the routes and firewalls between them and the monitors."
         }
-        (IncidentKind::Partition, IncidentScope::Mesh(_)) => {
+        (IncidentKind::Partition, _) if IncidentReport::from(incident).mesh.is_some() => {
             "The hosts are alive, but do not reach each other. Check the links, routes and firewalls between these zones."
         }
         (IncidentKind::Partition, _) => {
