@@ -6,7 +6,7 @@ use heartprobe_core::{
     fleet::{Probe, TargetId},
     rejection::RejectionReason,
 };
-use heartprobe_incidents::{Incident, IncidentKind, IncidentScope};
+use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Pattern};
 use heartprobe_state::incidents::report::IncidentReport;
 
 /// Returns the first step for an incident, given the probe and the cause of each member that is not up.
@@ -16,20 +16,20 @@ pub(super) fn choose(incident: &Incident, members: impl Iterator<Item = (Probe, 
         "heartprobe maintenance add --incident {} --until-up",
         headline.id
     );
-    match &*headline.cause {
-        "never answered" => {
+    match headline.pattern {
+        Pattern::NeverAnswered => {
             return format!(
                 "These hosts have never answered. Remove them from the inventory, or correct their address, probe or firewall. \
                  To keep them without an alert, run: {known_dead}"
             );
         }
-        "rolling restart" => {
+        Pattern::Restarts => {
             return format!(
                 "If a deployment or a reboot is under way, do nothing: a host that stays down gets its own incident. \
                  Otherwise find out what restarts these hosts. To silence those that are down now, run: {known_dead}"
             );
         }
-        _ => {}
+        Pattern::Outage | Pattern::Monitors => {}
     }
     let step = match (headline.kind, &headline.scope) {
         (IncidentKind::Down, _) => return of_silence(incident, most_common(members).as_ref()),
@@ -307,11 +307,11 @@ mod tests {
 
     #[test]
     fn routine_incidents_name_the_command_that_silences_them() {
-        for (cause, expected) in [
-            ("never answered", "inventory"),
-            ("rolling restart", "deployment"),
+        for (pattern, expected) in [
+            (Pattern::NeverAnswered, "inventory"),
+            (Pattern::Restarts, "deployment"),
         ] {
-            let step = step(|incident| incident.headline.cause = cause.into(), &[]);
+            let step = step(|incident| incident.headline.pattern = pattern, &[]);
             assert!(step.contains(expected), "{step}");
             assert!(
                 step.ends_with("maintenance add --incident a1 --until-up"),

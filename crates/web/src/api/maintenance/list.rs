@@ -2,8 +2,7 @@
 
 use std::time::SystemTime;
 
-use heartprobe_core::fleet::{Fleet, TargetId, TargetSearch, TargetSet};
-use heartprobe_incidents::Incident;
+use heartprobe_core::fleet::{Fleet, TargetSearch, TargetSet};
 use heartprobe_state::{
     maintenance::{HostList, Hosts, MaintenanceWindow},
     snapshot::Live,
@@ -53,18 +52,13 @@ pub(super) fn windows(
     Ok((windows, notice))
 }
 
-/// Returns the hosts that an open incident has now.
-fn hosts_of(incident: &Incident) -> &[TargetId] {
-    &incident.members
-}
-
 fn of_incident(id: &str, live: &Live, fleet: &Fleet) -> Result<TargetSet, String> {
     let incidents = live.incidents.current();
     let incident = incidents.open.iter().find(|open| open.headline.id == id);
     let incident = incident.ok_or_else(|| {
         format!("there is no open incident {id:?}; for their ids, run: heartprobe incidents")
     })?;
-    let found = hosts_of(incident).iter().filter_map(|id| fleet.find(id));
+    let found = incident.keys.iter().filter_map(|&key| fleet.find_key(key));
     let found: TargetSet = found.map(|index| index.0).collect();
     if found.is_empty() {
         return Err(format!(
