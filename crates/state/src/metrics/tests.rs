@@ -109,13 +109,13 @@ fn only_lasting_disagreement_has_a_series() {
         .live
         .published
         .disputes
-        .set(TargetIndex(0), true, Moment(0));
+        .set(TargetIndex(0), Some("mon-2".into()), Moment(0));
     // This one has just started.
     sample
         .live
         .published
         .disputes
-        .set(TargetIndex(4), true, Moment(u64::MAX));
+        .set(TargetIndex(4), Some("mon-2".into()), Moment(u64::MAX));
     let text = text(&sample);
     let series = text
         .lines()
