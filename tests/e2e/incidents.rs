@@ -304,6 +304,8 @@ fn each_symptom_has_its_kind_and_severity() {
         assert!(added.status.success(), "{added:?}");
     }
     for _ in 0..3 {
+        // Outages within one incident are counted there, and need no ticket.
+        until_open(&daemon, &[]);
         peers[3].now(silent());
         daemon.until_state(hosts[3], State::Dead);
         peers[3].now(answer());

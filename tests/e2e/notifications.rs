@@ -16,6 +16,7 @@ use std::{
 
 use heartprobe_tests::{
     daemon::{Daemon, folder},
+    metrics::Scrape,
     net::{Namespace, Net},
     process::{Process, poll},
     prometheus::{Prometheus, alertmanager},
@@ -363,8 +364,7 @@ fn one_outage_sends_one_page() {
 
 #[test]
 fn fleet_that_is_never_healthy_hides_no_outage() {
-    const CONFIG: &str =
-        "defaults: {interval: 500ms, timeout: 450ms, late_after: 450ms, witnesses: off}\n";
+    const CONFIG: &str = "metrics: {detail: groups}\ndefaults: {interval: 500ms, timeout: 450ms, late_after: 450ms, witnesses: off}\n";
     require_root!("prometheus", "prometheus-alertmanager", "nft");
     let net = Net::new();
     let (fleet, files) = (Racks::start(&net, 15, 48), folder());
@@ -395,9 +395,12 @@ fn fleet_that_is_never_healthy_hides_no_outage() {
 
     // Eight hosts of a group die, later many more, and later a single one.
     let until_wave_is_over = || {
-        let pings = daemon.scrape().pings(&host(0, 2));
+        // Each of the three routers is pinged once in an interval.
+        let pings =
+            |scrape: &Scrape| scrape.sum("heartprobe_rtt_seconds_count", &[("group", "router")]);
+        let before = pings(&daemon.scrape());
         daemon.until("the wave is over", WITHIN, |scrape| {
-            scrape.pings(&host(0, 2)) > pings.map(|pings| pings + 26)
+            pings(scrape) > before + 3 * 26
         });
     };
     kill((2..10).map(|rack| host(rack, 1)).collect());

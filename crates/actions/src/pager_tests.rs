@@ -35,7 +35,9 @@ fn play(hosts: u32, seed: u64) -> Score {
         }
         replay.set_fleet(&week.layout.fleet(extra));
     }
-    let scores = pagers.received().map(|(name, pages)| {
+    let mut received: Vec<_> = pagers.received().collect();
+    received.dedup_by_key(|(_, pages)| *pages);
+    let scores = received.into_iter().map(|(name, pages)| {
         let mut score = oracle::score(&week, pages);
         for text in score.faults.iter_mut().chain(&mut score.noisy) {
             *text = format!("{hosts} hosts, seed {seed}, {name}: {text}");
