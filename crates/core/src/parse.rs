@@ -5,6 +5,7 @@ pub mod address;
 pub mod duration;
 pub mod matchers;
 pub mod moment;
+pub mod pattern;
 pub mod sample;
 pub mod selector;
 pub mod size;

@@ -53,6 +53,9 @@ pub(crate) struct Zones {
 
 /// Returns the hosts that take part. A host that is in several groups counts once.
 fn members(fleet: &Fleet, settings: &MeshSettings) -> Vec<(IpAddr, TargetIndex)> {
+    if let Some(selector) = &settings.selector {
+        selector.restart();
+    }
     let members = fleet
         .iter()
         .take(Hosts::MOST)

@@ -164,6 +164,11 @@ impl MeshDriver {
                 .is_some_and(|known| Arc::ptr_eq(known, &settings));
         if !is_arranged && began >= self.next_arrangement {
             mesh.set_fleet(overview.fleet.clone(), &settings);
+            if let Some(selector) = &mesh.settings().selector
+                && let Err(error) = selector.check()
+            {
+                tracing::warn!("mesh.hosts leaves out hosts: {error}");
+            }
             memory::trim();
             let period = mesh.settings().interval * PERIOD;
             let pause =

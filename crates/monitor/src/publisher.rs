@@ -344,10 +344,9 @@ impl Publisher {
         self.note_change(&self.fleet.clone(), number);
         let is_outage = flapping
             && is_outage([before, state], &cause)
-            && number.target_index(&self.fleet).is_some_and(|target| {
-                let maintenance = self.live.maintenance.targets(&self.fleet);
-                !maintenance.contains_key(&target)
-            });
+            && number
+                .target_index(&self.fleet)
+                .is_some_and(|target| !self.live.last_maintenance.load().contains_key(&target));
         let states = [
             Some(
                 self.last_run
@@ -363,7 +362,7 @@ impl Publisher {
 
     /// Publishes where the path to a target ends, as a further cause of its death.
     fn add_path_end(&mut self, target: &TargetId, end: PathEnd) {
-        let snapshot = self.live.snapshot();
+        let snapshot = self.live.snapshot_for_verdicts();
         let Some(reading) = snapshot.target(target) else {
             return;
         };

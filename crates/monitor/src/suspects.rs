@@ -178,7 +178,7 @@ impl Suspects {
         if std::mem::replace(&mut self.is_current, true) && self.is_counted {
             return;
         }
-        let new = live.maintenance.targets(fleet);
+        let new = live.last_maintenance.load_full();
         let old = std::mem::replace(&mut self.surroundings.maintenance, new);
         let new = &self.surroundings.maintenance;
         let is_same = Arc::ptr_eq(&old, new)

@@ -257,6 +257,9 @@ impl Maintenance {
             );
             taken |= new;
         }
+        for error in search.errors() {
+            tracing::warn!("a maintenance window covers no host: {error}");
+        }
         let targets = Arc::new(targets);
         found.truncate(1);
         found.push_front(FoundTargets {

@@ -67,6 +67,7 @@ impl Live {
                 self.maintenance.targets(&judged.fleet),
             ),
         };
+        self.last_whole_maintenance.store(maintenance.clone());
         Overview {
             fleet,
             maintenance,

@@ -63,6 +63,11 @@ pub struct Live {
     pub last_run: LastRun,
     /// Who is in maintenance. Operators and other monitors change it.
     pub maintenance: Arc<Maintenance>,
+    /// The targets in maintenance as the last snapshot found them. Verdicts use these, so that they never wait for a selector. The
+    /// thread for incidents takes a snapshot about every second.
+    pub last_maintenance: ArcSwap<TargetsInMaintenance>,
+    /// The same for the whole fleet, from the last overview.
+    pub last_whole_maintenance: ArcSwap<TargetsInMaintenance>,
     /// What the leader's actions have done. Other monitors tell it.
     pub orders: Arc<SharedOrders>,
     /// The incidents. Their tracker writes them, and other monitors announce theirs.
@@ -182,6 +187,8 @@ impl Live {
             },
             last_run: LastRun::default(),
             maintenance: Arc::default(),
+            last_maintenance: ArcSwap::default(),
+            last_whole_maintenance: ArcSwap::default(),
             orders: Arc::default(),
             incidents: Arc::default(),
             jobs: Arc::default(),
@@ -198,8 +205,23 @@ impl Live {
     /// Takes a snapshot.
     pub fn snapshot(&self) -> Snapshot<'_> {
         let fleet = self.fleet.load_full();
+        let maintenance = self.maintenance.targets(&fleet);
+        self.last_maintenance.store(maintenance.clone());
+        self.snapshot_of(fleet, maintenance)
+    }
+
+    /// Takes a snapshot with [`Self::last_maintenance`].
+    pub fn snapshot_for_verdicts(&self) -> Snapshot<'_> {
+        self.snapshot_of(self.fleet.load_full(), self.last_maintenance.load_full())
+    }
+
+    fn snapshot_of(
+        &self,
+        fleet: Arc<Fleet>,
+        maintenance: Arc<TargetsInMaintenance>,
+    ) -> Snapshot<'_> {
         Snapshot {
-            maintenance: self.maintenance.targets(&fleet),
+            maintenance,
             fleet,
             at: clock::monotonic(),
             disputes: self.published.disputes.all(),

@@ -2,9 +2,11 @@
 //! the work.
 
 use std::{
+    cell::OnceCell,
     io,
     marker::PhantomData,
     net::{SocketAddr, ToSocketAddrs as _},
+    sync::{Arc, Weak},
     thread::{self, JoinHandle},
 };
 
@@ -16,6 +18,11 @@ pub static SEARCHES: Semaphore = Semaphore::const_new(2);
 
 /// How much nicer (sched(7)) such threads are than those of probers: they get a ninth of a busy CPU.
 const NICENESS: i32 = 10;
+
+thread_local! {
+    /// On a thread of [`run_in_turn`]: alive while somebody waits for the result.
+    static CALLER: OnceCell<Weak<()>> = const { OnceCell::new() };
+}
 
 /// A thread whose owner waits for its end when it is dropped. Declare it after the field whose drop stops the thread.
 #[derive(Debug)]
@@ -84,11 +91,19 @@ pub async fn run_in_turn<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {
     let place = places.acquire().await.map_err(io::Error::other)?;
+    let waiting = Arc::new(());
+    let caller = Arc::downgrade(&waiting);
     run(move || {
         let _place = place;
+        let _ = CALLER.with(|cell| cell.set(caller));
         work()
     })
     .await
+}
+
+/// Returns whether nobody waits any more for the work of [`run_in_turn`] that calls this. Long loops then end early.
+pub fn is_abandoned() -> bool {
+    CALLER.with(|cell| cell.get().is_some_and(|caller| caller.strong_count() == 0))
 }
 
 /// Resolves a name with the system's resolver.

@@ -33,7 +33,11 @@ use axum::{
 };
 use heartprobe_sys::threads;
 use serde::Serialize;
-use tokio::{runtime::Handle, sync::Semaphore, time::timeout};
+use tokio::{
+    runtime::Handle,
+    sync::{Semaphore, oneshot},
+    time::timeout,
+};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::{WebState, representation::represent};
@@ -44,6 +48,9 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The places for answers from the history.
 static HISTORY_READERS: Semaphore = Semaphore::const_new(2);
+
+/// The places for changes of maintenance, which must not wait behind the searches of readers.
+static CHANGES: Semaphore = Semaphore::const_new(8);
 
 pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
     let unknown = || async { Problem(StatusCode::NOT_FOUND, "there is no such path".to_owned()) };
@@ -77,10 +84,26 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
 /// Answers a question on another thread: it may look at every target of a large fleet, and the event loop has more urgent things
 /// to do.
 pub(super) async fn search(question: Request, next: Next) -> Response {
+    answer_in_turn(&threads::SEARCHES, question, next).await
+}
+
+/// The same for a change of maintenance, which evaluates selectors.
+async fn change(request: Request, next: Next) -> Response {
+    answer_in_turn(&CHANGES, request, next).await
+}
+
+async fn answer_in_turn(places: &'static Semaphore, question: Request, next: Next) -> Response {
     let runtime = Handle::current();
-    let answered = threads::run_in_turn(&threads::SEARCHES, move || {
-        runtime.block_on(next.run(question))
-    });
+    let (_waiting, left) = oneshot::channel::<()>();
+    let answer = async {
+        // The thread must not wait for timers of a runtime that is stopping.
+        tokio::select! {
+            biased;
+            _ = left => StatusCode::SERVICE_UNAVAILABLE.into_response(),
+            answer = next.run(question) => answer,
+        }
+    };
+    let answered = threads::run_in_turn(places, move || runtime.block_on(answer));
     answered.await.unwrap_or_else(|error| {
         Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response()
     })
@@ -136,6 +159,30 @@ mod tests {
     use hyper_util::service::TowerToHyperService;
 
     use super::*;
+
+    #[tokio::test]
+    async fn search_ends_with_its_client() {
+        let (begin, mut begun) = tokio::sync::mpsc::unbounded_channel();
+        let (end, ended) = mpsc::channel();
+        let endless = move || {
+            let live = heartprobe_state::metrics::testing::sample().live;
+            let (overview, matcher) = (live.overview(), selection::TargetMatcher::default());
+            let targets: Vec<_> = overview.fleet.iter().collect();
+            let mut found = matcher.filter(&overview, targets.into_iter().cycle());
+            begin.send(found.next()).unwrap();
+            end.send(found.count()).unwrap();
+            async {}
+        };
+        let router = Router::new()
+            .route("/", get(endless))
+            .route_layer(from_fn(search));
+        let answered = TowerToHyperService::new(router).call(Request::new(Body::empty()));
+        tokio::select! {
+            _ = answered => panic!("it has ended by itself"),
+            first = begun.recv() => assert!(first.flatten().is_some()),
+        }
+        ended.recv_timeout(Duration::from_secs(20)).unwrap();
+    }
 
     #[tokio::test]
     async fn search_does_not_block_other_requests() {

@@ -5,6 +5,7 @@ mod events;
 mod known_dead;
 mod names;
 mod representation;
+mod selectors;
 mod services;
 mod targets;
 

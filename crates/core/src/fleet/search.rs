@@ -4,11 +4,12 @@ use std::{borrow::Cow, collections::HashMap, net::IpAddr};
 
 use ipnet::IpNet;
 use probe_common::index::TargetIndex;
-use regex::Regex;
-use regex_syntax::hir::literal::Extractor;
 
 use super::Fleet;
-use crate::parse::matchers::{LabelMatchers, MatchedValue, NETWORK, label_of};
+use crate::parse::{
+    matchers::{LabelMatchers, MatchedValue, NETWORK, label_of},
+    pattern::{Progress, TooCostly},
+};
 
 /// Numbers of targets.
 pub type TargetSet = roaring::RoaringBitmap;
@@ -24,8 +25,9 @@ pub struct TargetSearch<'a> {
     /// The addresses of targets without a label [`NETWORK`], in order.
     addresses: Option<Vec<(IpAddr, u32)>>,
     /// The targets of each condition so far: selectors often share a broad one.
-    known: HashMap<String, TargetSet>,
+    known: HashMap<String, Result<TargetSet, TooCostly>>,
     all: Option<TargetSet>,
+    errors: Vec<TooCostly>,
 }
 
 impl<'a> TargetSearch<'a> {
@@ -37,20 +39,30 @@ impl<'a> TargetSearch<'a> {
             addresses: None,
             known: HashMap::new(),
             all: None,
+            errors: Vec::new(),
         }
     }
 
-    /// Returns the targets of a selector.
+    /// Returns the targets of a selector. One that takes too much work has none, and [`Self::errors`] says so.
     pub fn find(&mut self, selector: &LabelMatchers) -> TargetSet {
         let mut found = self.all().clone();
         for condition in &selector.conditions {
-            if condition.is_negated {
-                found -= self.having(&condition.name, &condition.value);
-            } else {
-                found &= self.having(&condition.name, &condition.value);
+            match self.having(&condition.name, &condition.value) {
+                Ok(having) if condition.is_negated => found -= having,
+                Ok(having) => found &= having,
+                Err(error) => {
+                    let error = error.clone();
+                    self.errors.push(error);
+                    return TargetSet::new();
+                }
             }
         }
         found
+    }
+
+    /// Returns why selectors so far have found nothing, because they took too much work.
+    pub fn errors(&self) -> &[TooCostly] {
+        &self.errors
     }
 
     /// Returns the targets that have all of these labels.
@@ -60,7 +72,10 @@ impl<'a> TargetSearch<'a> {
     ) -> TargetSet {
         let mut found = self.all().clone();
         for (name, value) in labels {
-            found &= self.having(name, &MatchedValue::Text(value.clone()));
+            // Only patterns can fail.
+            if let Ok(having) = self.having(name, &MatchedValue::Text(value.clone())) {
+                found &= having;
+            }
             // Unlike in a selector, a missing label is not an empty one: stored windows must not grow.
             if value.is_empty() {
                 let has_it = |index: &u32| {
@@ -84,7 +99,7 @@ impl<'a> TargetSearch<'a> {
             .get_or_insert_with(|| self.fleet.iter().map(|(index, _)| index.0).collect())
     }
 
-    fn having(&mut self, name: &str, value: &MatchedValue) -> &TargetSet {
+    fn having(&mut self, name: &str, value: &MatchedValue) -> &Result<TargetSet, TooCostly> {
         let key = format!("{name} {value:?}");
         if !self.known.contains_key(&key) {
             let mut found = match value {
@@ -96,15 +111,15 @@ impl<'a> TargetSearch<'a> {
                             .target(index)
                             .is_some_and(|target| target.label().to_string() == *text)
                     });
-                    named.iter().map(|index| index.0).collect()
+                    Ok(named.iter().map(|index| index.0).collect())
                 }
                 MatchedValue::Text(text) | MatchedValue::Network(_, text) => {
                     self.scan(name, &[text.as_bytes().to_vec()], value)
                 }
-                MatchedValue::Pattern(pattern) => self.scan(name, &prefixes(pattern), value),
+                MatchedValue::Pattern(pattern) => self.scan(name, &pattern.prefixes, value),
             };
-            if let MatchedValue::Network(network, _) = value {
-                found |= self.inside(*network);
+            if let (MatchedValue::Network(network, _), Ok(found)) = (value, &mut found) {
+                *found |= self.inside(*network);
             }
             self.known.insert(key.clone(), found);
         }
@@ -112,7 +127,12 @@ impl<'a> TargetSearch<'a> {
     }
 
     /// Compares the values of a label that have one of these prefixes, each once.
-    fn scan(&mut self, name: &str, prefixes: &[Vec<u8>], wanted: &MatchedValue) -> TargetSet {
+    fn scan(
+        &mut self,
+        name: &str,
+        prefixes: &[Vec<u8>],
+        wanted: &MatchedValue,
+    ) -> Result<TargetSet, TooCostly> {
         let fleet = self.fleet;
         let column = self.columns.entry(name.to_owned()).or_insert_with(|| {
             let values = fleet.iter().map(|(index, target)| {
@@ -122,7 +142,7 @@ impl<'a> TargetSearch<'a> {
             column.sort_unstable();
             column
         });
-        let mut found = TargetSet::new();
+        let (mut found, mut progress) = (TargetSet::new(), Progress::default());
         for prefix in prefixes {
             let mut rest =
                 &column[column.partition_point(|(value, _)| value.as_bytes() < prefix)..];
@@ -136,13 +156,13 @@ impl<'a> TargetSearch<'a> {
                 } else {
                     rest.partition_point(|(other, _)| other == value)
                 };
-                if wanted.matches(value) {
+                if wanted.matches(value, &mut progress) == Some(true) {
                     found.extend(rest[..count].iter().map(|&(_, index)| index));
                 }
                 rest = &rest[count..];
             }
         }
-        found
+        wanted.check(&progress).map(|()| found)
     }
 
     fn inside(&mut self, network: IpNet) -> TargetSet {
@@ -162,23 +182,6 @@ impl<'a> TargetSearch<'a> {
             .map(|&(_, index)| index)
             .collect()
     }
-}
-
-/// Returns texts of which each match begins with one; the empty one if nothing is known.
-fn prefixes(pattern: &Regex) -> Vec<Vec<u8>> {
-    let known = regex_syntax::parse(pattern.as_str())
-        .ok()
-        .and_then(|syntax| {
-            let prefixes = Extractor::new().extract(&syntax);
-            Some(
-                prefixes
-                    .literals()?
-                    .iter()
-                    .map(|literal| literal.as_bytes().to_vec())
-                    .collect(),
-            )
-        });
-    known.unwrap_or_else(|| vec![Vec::new()])
 }
 
 #[cfg(test)]

@@ -1,17 +1,24 @@
 //! Compares the labels of targets with a [selector](super::selector).
 
-use std::{borrow::Cow, fmt, net::IpAddr};
+use std::{
+    borrow::Cow,
+    fmt,
+    net::IpAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
 use ipnet::IpNet;
-use regex::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 use utoipa::{
     PartialSchema, ToSchema,
     openapi::{ObjectBuilder, RefOr, Schema, Type},
 };
 
-use super::selector::{self, Condition};
-use crate::fleet::{Fleet, Target, relabel::from_go};
+use super::{
+    pattern::{Pattern, Progress, TooCostly},
+    selector::{self, Condition},
+};
+use crate::fleet::{Fleet, Target};
 
 /// Selects by address, for targets without a label of this name.
 pub(crate) const NETWORK: &str = "network";
@@ -21,9 +28,6 @@ const MAX_LENGTH: usize = 16 << 10;
 
 /// Each condition is evaluated for each target.
 const MAX_CONDITIONS: usize = 32;
-
-/// The memory that the compiled regular expressions of a selector share, bytes. Their caches get as much again.
-const MAX_COMPILED: usize = 4 << 20;
 
 /// All of these conditions.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,23 +43,39 @@ pub(crate) struct LabelMatcher {
     pub value: MatchedValue,
     /// Whether only other values match.
     pub is_negated: bool,
+    /// Of a pattern. The clones of a selector share it, and so share one limit of work.
+    progress: Arc<Mutex<Progress>>,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) enum MatchedValue {
     Text(String),
-    /// Matches from start to end.
-    Pattern(Regex),
+    Pattern(Arc<Pattern>),
     /// With the text, for targets that have a label [`NETWORK`].
     Network(IpNet, String),
 }
 
 impl MatchedValue {
-    pub fn matches(&self, value: &str) -> bool {
+    /// Returns whether a value matches; `None` once a pattern has used up its work.
+    pub fn matches(&self, value: &str, progress: &mut Progress) -> Option<bool> {
         match self {
-            Self::Text(text) | Self::Network(_, text) => text == value,
-            Self::Pattern(pattern) => pattern.is_match(value),
+            Self::Text(text) | Self::Network(_, text) => Some(text == value),
+            Self::Pattern(pattern) => pattern.matches(value, progress),
         }
+    }
+
+    /// Fails if a pattern has used up its work.
+    pub fn check(&self, progress: &Progress) -> Result<(), TooCostly> {
+        match self {
+            Self::Pattern(pattern) => pattern.check(progress),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl LabelMatcher {
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -73,6 +93,8 @@ pub(crate) fn label_of<'a>(
 
 impl LabelMatchers {
     /// Returns whether all conditions hold for a host with this address and these labels. A label that does not exist is empty.
+    ///
+    /// The work of all calls together is limited, and beyond the limit no host matches. Call [`Self::check`] after the last host.
     pub fn matches<'a>(
         &self,
         address: Option<IpAddr>,
@@ -81,12 +103,30 @@ impl LabelMatchers {
         self.conditions.iter().all(|matcher| {
             let is_same = match (&matcher.value, value(&matcher.name)) {
                 (MatchedValue::Network(network, _), None) => {
-                    address.is_some_and(|ip| network.contains(&ip))
+                    Some(address.is_some_and(|ip| network.contains(&ip)))
                 }
-                (wanted, value) => wanted.matches(&value.unwrap_or_default()),
+                (wanted, value) => {
+                    wanted.matches(&value.unwrap_or_default(), &mut matcher.progress())
+                }
             };
-            is_same != matcher.is_negated
+            is_same == Some(!matcher.is_negated)
         })
+    }
+
+    /// Checks that all hosts so far were really compared.
+    ///
+    /// # Errors
+    /// If a regular expression has used up its work.
+    pub fn check(&self) -> Result<(), TooCostly> {
+        let mut conditions = self.conditions.iter();
+        conditions.try_for_each(|matcher| matcher.value.check(&matcher.progress()))
+    }
+
+    /// Grants the whole work again, for another pass over a fleet.
+    pub fn restart(&self) {
+        for matcher in &self.conditions {
+            *matcher.progress() = Progress::default();
+        }
     }
 
     /// Returns whether all conditions hold for a target.
@@ -172,10 +212,10 @@ impl TryFrom<String> for LabelMatchers {
             ));
         }
         let is_pattern = |condition: &&Condition<'_>| condition.operator.ends_with('~');
-        let memory = MAX_COMPILED / conditions.iter().filter(is_pattern).count().max(1);
+        let patterns = conditions.iter().filter(is_pattern).count();
         let matcher = |condition: &Condition<'_>| {
             let value = if is_pattern(&condition) {
-                MatchedValue::Pattern(compile(&condition.value, memory)?)
+                MatchedValue::Pattern(Pattern::new(&condition.value, patterns)?.into())
             } else if let (NETWORK, Ok(network)) =
                 (condition.name, condition.value.parse::<IpNet>())
             {
@@ -187,6 +227,7 @@ impl TryFrom<String> for LabelMatchers {
                 name: condition.name.to_owned(),
                 value,
                 is_negated: condition.operator.starts_with('!'),
+                progress: Arc::default(),
             })
         };
         let conditions = conditions
@@ -195,26 +236,6 @@ impl TryFrom<String> for LabelMatchers {
             .collect::<Result<_, String>>()?;
         Ok(Self { text, conditions })
     }
-}
-
-/// Compiles a regular expression into at most so many bytes.
-fn compile(pattern: &str, memory: usize) -> Result<Regex, String> {
-    let compiled = RegexBuilder::new(&format!("^(?s:{})$", from_go(pattern)))
-        .size_limit(memory)
-        .dfa_size_limit(memory)
-        .build();
-    compiled.map_err(|error| {
-        if let regex::Error::CompiledTooBig(_) = error {
-            let memory = memory >> 10;
-            return format!(
-                "regular expression {pattern:?} needs more than {memory} KiB; write + or * for large counts such as {{100}}"
-            );
-        }
-        let error = error.to_string();
-        let reason = error.lines().last().unwrap_or_default();
-        let reason = reason.trim_start_matches("error: ");
-        format!("invalid regular expression {pattern:?}: {reason}")
-    })
 }
 
 #[cfg(test)]
@@ -275,7 +296,7 @@ mod tests {
         let times = |condition: &str, count| vec![condition; count].join(",");
         for (text, said) in [
             (times(r"a!~\pL{150}", 300), "300 conditions; at most 32"),
-            (times(r"a!~\pL{150}", 1), "needs more than 4096 KiB"),
+            (times(r"a!~\pL{1000}", 1), "needs more than 4096 KiB"),
             (times(r"a!~\pL{20}", 32), "needs more than 128 KiB"),
             (format!("a=~{}", r"\pL".repeat(6_000)), "at most 16384"),
             ("a=~(".to_owned(), "unclosed group"),

@@ -179,7 +179,7 @@ impl Publisher {
             let states = [before.state(), verdict.state()];
             let cause = verdict.cause(|_| "a service".into());
             let in_maintenance = || {
-                let maintenance = self.live.maintenance.targets(fleet);
+                let maintenance = self.live.last_whole_maintenance.load();
                 maintenance.contains_key(&target)
             };
             let may_flap = number

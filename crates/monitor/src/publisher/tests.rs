@@ -412,6 +412,26 @@ fn maintenance(ended: bool) -> MaintenanceWindow {
     }
 }
 
+/// Begins or ends that maintenance, and looks for its hosts as the thread for incidents does.
+fn set_maintenance(publisher: &Publisher, ended: bool) {
+    publisher.live.maintenance.add(maintenance(ended));
+    publisher.live.overview();
+}
+
+#[test]
+fn verdicts_evaluate_no_selector() {
+    let mut publisher = publisher(20);
+    publisher.publish(vec![hosts(20, MassFailureMode::Tell)]);
+    publisher.publish(opinions(0..20, State::Up, 1));
+    publisher.live.maintenance.add(maintenance(false));
+    publisher.publish(opinions(0..20, State::Dead, 2));
+    let failures = |publisher: &Publisher| publisher.live.published.mass_failures.load().len();
+    assert_eq!(failures(&publisher), 1, "nobody has looked for its hosts");
+    publisher.live.overview();
+    publisher.publish(Vec::new());
+    assert_eq!(failures(&publisher), 0);
+}
+
 #[test]
 fn hold_defers_deaths_until_mass_failure_ends() {
     let mut publisher = publisher_in_a_mass_failure();
@@ -466,7 +486,7 @@ fn hold_ends_when_a_change_ends_the_mass_failure() {
             publisher.publish(vec![hosts(20, MassFailureMode::Off)]);
         }),
         ("maintenance", |publisher| {
-            publisher.live.maintenance.add(maintenance(false));
+            set_maintenance(publisher, false);
         }),
     ];
     for (what, change) in changes {
@@ -501,9 +521,9 @@ fn mass_failure_after_a_maintenance_is_noticed() {
     let mut publisher = publisher(20);
     publisher.publish(vec![hosts(20, MassFailureMode::Tell)]);
     publisher.publish(opinions(0..20, State::Up, 1));
-    publisher.live.maintenance.add(maintenance(false));
+    set_maintenance(&publisher, false);
     publisher.publish(opinions(0..1, State::Dead, 2));
-    publisher.live.maintenance.add(maintenance(true));
+    set_maintenance(&publisher, true);
     publisher.publish(opinions(1..20, State::Critical, 3));
     publisher.publish(opinions(1..2, State::Dead, 4));
     assert_eq!(publisher.live.published.mass_failures.load().len(), 1);

@@ -34,7 +34,7 @@ use utoipa_axum::{
 };
 
 pub use self::request::MaintenanceRequest;
-use super::{answer, search};
+use super::{answer, change, search};
 use crate::WebState;
 
 /// How long an answer waits for the disk.
@@ -135,8 +135,8 @@ fn with_targets<'a>(
 pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
     OpenApiRouter::new()
         .routes(routes!(list_maintenance).layer(from_fn(search)))
-        .routes(routes!(begin_maintenance))
-        .routes(routes!(end_maintenance))
+        .routes(routes!(begin_maintenance).layer(from_fn(change)))
+        .routes(routes!(end_maintenance).layer(from_fn(change)))
 }
 
 /// Lists who is in maintenance
@@ -203,9 +203,13 @@ async fn begin_maintenance(
         .iter()
         .filter_map(|one| one.occurrence(now))
         .collect();
-    let (first, targets) = with_targets(&first, &mut TargetSearch::new(&fleet))
+    let mut search = TargetSearch::new(&fleet);
+    let (first, targets) = with_targets(&first, &mut search)
         .pop()
         .ok_or_else(|| Problem::bad_request("it would be over already; choose a later start"))?;
+    if let Some(error) = search.errors().first() {
+        return Err(Problem::bad_request(format!("hosts: {error}")));
+    }
     if targets.is_empty() {
         return Err(Problem::bad_request(no_target(&first.to_string())));
     }
@@ -214,6 +218,8 @@ async fn begin_maintenance(
             format!("there are {MOST_WINDOWS} already; end one, or name a group or a label");
         return Err(Problem(StatusCode::CONFLICT, detail));
     }
+    // Verdicts know of the window once a reader has found its targets.
+    live.overview();
     Ok(answer(&MaintenanceReport {
         warning: save_warning(&live.maintenance).await,
         notices: doubt.into_iter().chain(left_out).collect(),

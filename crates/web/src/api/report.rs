@@ -66,6 +66,7 @@ async fn get_report(
     .await?;
     let make = move |folder: &Path| sums::make(folder, &live, &query, &period, &outages, now);
     let (mut report, targets) = read_history(&shared, make).await?;
+    label.iter().try_for_each(super::selection::check_work)?;
     if let Some(label) = label.filter(|_| report.target_count == 0 && group.is_none()) {
         return Err(Problem::bad_request(format!(
             "label: no target had {label} in this period"

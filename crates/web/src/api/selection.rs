@@ -9,6 +9,7 @@ use heartprobe_core::{
 };
 use heartprobe_http::problem::Problem;
 use heartprobe_state::overview::Overview;
+use heartprobe_sys::threads;
 use probe_common::index::TargetIndex;
 use regex::{Regex, RegexBuilder};
 use serde::Deserialize;
@@ -34,6 +35,22 @@ pub struct TargetMatcher<'a> {
 }
 
 impl TargetMatcher<'_> {
+    /// Returns the wanted ones of these targets. It ends early if the client has left; call [`Self::check`] afterwards.
+    pub fn filter<'b>(
+        &self,
+        overview: &Overview<'_>,
+        targets: impl Iterator<Item = (TargetIndex, &'b Target)>,
+    ) -> impl Iterator<Item = TargetIndex> {
+        let targets = targets.take_while(|_| !threads::is_abandoned());
+        let wanted = targets.filter(|&(index, target)| self.matches(overview, index, target));
+        wanted.map(|(index, _)| index)
+    }
+
+    /// Fails if the selector took too much work, so that wanted targets were left out.
+    pub fn check(&self) -> Result<(), Problem> {
+        self.labels.map_or(Ok(()), check_work)
+    }
+
     /// Returns whether a target of the overview is wanted.
     pub fn matches(&self, overview: &Overview<'_>, index: TargetIndex, target: &Target) -> bool {
         let fleet = &overview.fleet;
@@ -59,6 +76,12 @@ impl TargetMatcher<'_> {
                 .as_ref()
                 .is_none_or(|text| text.is_in_target(target))
     }
+}
+
+/// Fails if the parameter `label` took too much work.
+pub fn check_work(selector: &LabelMatchers) -> Result<(), Problem> {
+    let checked = selector.check();
+    checked.map_err(|error| Problem::bad_request(format!("label: {error}")))
 }
 
 /// Returns the number of the group with this name.

@@ -156,10 +156,9 @@ impl SummaryFilter {
             labels: self.label.as_ref(),
             ..TargetMatcher::default()
         };
-        let wanted = fleet
-            .iter()
-            .filter(|&(index, target)| matcher.matches(overview, index, target));
-        Ok(Some(wanted.map(|(index, _)| index).collect()))
+        let wanted = matcher.filter(overview, fleet.iter()).collect();
+        matcher.check()?;
+        Ok(Some(wanted))
     }
 }
 

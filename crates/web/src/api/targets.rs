@@ -357,8 +357,7 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
     let first = after.filter(|_| filter.order.is_none());
     let targets = overview.fleet.iter();
     let targets = targets.filter(|(index, _)| first.is_none_or(|first| index.0 > first));
-    let wanted = targets.filter(|&(index, target)| matcher.matches(overview, index, target));
-    let wanted = wanted.map(|(index, _)| index);
+    let wanted = matcher.filter(overview, targets);
     let (mut found, next) = if let Some(order) = filter.order {
         let first = skip + after.unwrap_or(0) as usize;
         let found = order.arrange(overview, wanted, first..first + limit + 1);
@@ -368,6 +367,7 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
         let last = found.get(limit - 1).map(|last| last.0);
         (found, last)
     };
+    matcher.check()?;
     let has_more = found.len() > limit;
     found.truncate(limit);
     let targets = found.into_iter();

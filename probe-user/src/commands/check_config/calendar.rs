@@ -100,6 +100,8 @@ pub(super) fn write(
             warnings.push(format!("maintenance {} begins again before it ends; check its cron expression and duration", window.id));
         }
     }
+    let errors = search.errors().iter();
+    warnings.extend(errors.map(|error| format!("maintenance: {error}")));
     for table in [jobs, windows].iter().filter(|table| table.len() > 1) {
         writeln!(f)?;
         write_table(f, table, Alignment::Left)?;

@@ -7,9 +7,10 @@ use heartprobe_core::parse::matchers::LabelMatchers;
 use heartprobe_http::problem::Problem;
 use heartprobe_incidents::Incident;
 use heartprobe_state::{latency::Series, overview::Overview, snapshot::Live};
+use heartprobe_sys::threads;
 
 use super::LatencyQuery;
-use crate::api::selection::{TargetMatcher, find_group};
+use crate::api::selection::{TargetMatcher, check_work, find_group};
 
 /// A host, a group or a zone.
 #[derive(Debug, Default)]
@@ -43,7 +44,9 @@ impl Subject {
                 }
             }
             (None, None, Some(labels)) => {
-                Self::zone(&overview, &live.incidents.settings.load().topology, labels)
+                let zone = Self::zone(&overview, &live.incidents.settings.load().topology, labels);
+                check_work(labels)?;
+                zone
             }
             _ => {
                 return Err(Problem::bad_request(
@@ -92,17 +95,19 @@ impl Subject {
             labels: Some(labels),
             ..TargetMatcher::default()
         };
-        let first = fleet
-            .iter()
-            .find(|&(index, target)| matcher.matches(overview, index, target));
+        let first = matcher.filter(overview, fleet.iter()).next();
+        let first = first.and_then(|index| fleet.target(index));
         let zones = first
-            .map(|(_, target)| Series::zones(fleet, target, topology))
+            .map(|target| Series::zones(fleet, target, topology))
             .unwrap_or_default();
         let path = first
-            .map(|(_, target)| fleet.zone_of(target, topology))
+            .map(|target| fleet.zone_of(target, topology))
             .unwrap_or_default();
         let mut fits = vec![true; path.len()];
-        for (index, target) in fleet.iter().take_while(|_| !path.is_empty()) {
+        for (index, target) in fleet
+            .iter()
+            .take_while(|_| !path.is_empty() && !threads::is_abandoned())
+        {
             let shared = path
                 .iter()
                 .take_while(|(name, value)| fleet.label_of(target, name) == Some(value))

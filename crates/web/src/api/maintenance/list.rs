@@ -71,7 +71,11 @@ fn of_incident(id: &str, live: &Live, fleet: &Fleet) -> Result<TargetSet, String
 /// Returns a selector as `maintenance list` shows it, and its targets.
 fn of_selector(text: &str, fleet: &Fleet) -> Result<(String, TargetSet), String> {
     let plan = Hosts::parse(text, fleet)?.plan(None)?;
-    let found = TargetSearch::new(fleet).find(&plan.selector);
+    let mut search = TargetSearch::new(fleet);
+    let found = search.find(&plan.selector);
+    if let Some(error) = search.errors().first() {
+        return Err(format!("hosts: {error}"));
+    }
     if found.is_empty() {
         return Err(super::no_target(&plan.hosts));
     }

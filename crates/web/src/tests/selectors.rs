@@ -1,0 +1,58 @@
+//! Selectors, on each route that takes one.
+
+use heartprobe_core::fleet::{LabelSets, Name};
+use serde_json::{Value, json};
+
+use super::*;
+
+/// Starts a server whose hosts have one label each, and are named by their numbers.
+fn server(labels: impl Iterator<Item = (&'static str, String)>) -> Server {
+    let mut sets = LabelSets::default();
+    let targets = labels.enumerate().map(|(number, (name, value))| {
+        Some(Target {
+            name: Name::Given(number.to_string().into()),
+            labels: sets.number(&[(name.into(), value.into())].into()),
+            ..Target::default()
+        })
+    });
+    let targets: Vec<_> = targets.collect();
+    let table = Table::in_memory(targets.len() as u32).unwrap();
+    let live = Live::new(Arc::new(table), targets.len(), 1);
+    live.fleet.store(Arc::new(Fleet {
+        labels: sets.into_sets(),
+        ..Fleet::of_group("web", targets)
+    }));
+    Server::start(Exporter {
+        live: Arc::new(live),
+        metrics: Arc::default(),
+        sources: Vec::new(),
+    })
+}
+
+fn select(server: &Server, route: &str, selector: &str) -> WebAnswer {
+    let encoded = selector.bytes().map(|byte| format!("%{byte:02x}"));
+    let encoded = encoded.collect::<Vec<_>>().concat();
+    server.get(&format!("/api/v1/{route}?label={encoded}"))
+}
+
+fn begin_maintenance(server: &Server, hosts: &str) -> WebAnswer {
+    let body = json!({"hosts": hosts, "for": "1h", "reason": "a new disk"}).to_string();
+    let length = body.len();
+    let rest = format!("Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}");
+    server.ask("POST /api/v1/maintenance", &rest)
+}
+
+#[test]
+fn costly_selector_is_refused_by_every_route() {
+    let serial = |n: u128| n.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+    let mut server = server((0..2_000).map(|n| ("serial", format!("{:032x}", serial(n)))));
+    let costly = "serial=~.*[0-7].{16}x|(?:.?){2000}y";
+    let answers = ["targets", "summary", "latency"].map(|route| select(&server, route, costly));
+    let maintenance = begin_maintenance(&server, &costly.replace('=', "!"));
+    for answer in answers.iter().chain([&maintenance]) {
+        assert_eq!(answer.status, 400, "{}", answer.text());
+        assert!(answer.text().contains("too much work"), "{}", answer.text());
+    }
+    assert!(server.exporter.live.maintenance.windows().is_empty());
+    server.stop();
+}
