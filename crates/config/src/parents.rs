@@ -14,6 +14,8 @@ use heartprobe_yaml::{
 
 use super::ConfiguredTarget;
 
+const ONLY_PLACEHOLDER: &str = "the only placeholder here is {{ labels.NAME }}";
+
 /// A parent as the configuration writes it.
 #[derive(Clone, Debug)]
 pub(super) enum Parent {
@@ -24,33 +26,35 @@ pub(super) enum Parent {
 
 impl Parent {
     fn parse(text: &str) -> Result<Self, String> {
-        if !text.contains("{{") {
-            let id = text
-                .split_once('/')
-                .filter(|(group, target)| !group.is_empty() && !target.is_empty());
-            let id = id.map(|(group, target)| TargetId {
+        let template = text.contains("{{").then(|| Self::template(text));
+        let id = text
+            .split_once('/')
+            .filter(|(group, target)| !group.is_empty() && !target.is_empty());
+        match (template, id) {
+            (Some(Some(template)), _) => Ok(template),
+            // The name of a target can have braces.
+            (_, Some((group, target))) => Ok(Self::Fixed(TargetId {
                 group: group.into(),
                 target: target.into(),
-            });
-            return id
-                .map(Self::Fixed)
-                .ok_or_else(|| format!("invalid parent {text:?}: expected GROUP/TARGET"));
+            })),
+            (Some(None), None) => Err(format!("invalid parent {text:?}: {ONLY_PLACEHOLDER}")),
+            (None, None) => Err(format!("invalid parent {text:?}: expected GROUP/TARGET")),
         }
+    }
+
+    /// Returns `None` unless each `{{` begins a placeholder.
+    fn template(text: &str) -> Option<Self> {
         let (mut parts, mut rest) = (Vec::new(), text);
         while let Some((before, after)) = rest.split_once("{{") {
             let label = after
                 .split_once("}}")
                 .and_then(|(inside, after)| Some((inside.trim().strip_prefix("labels.")?, after)));
-            let Some((label, after)) = label.filter(|(label, _)| is_label_name(label)) else {
-                return Err(format!(
-                    "invalid parent {text:?}: the only placeholder here is {{{{ labels.NAME }}}}"
-                ));
-            };
+            let (label, after) = label.filter(|(label, _)| is_label_name(label))?;
             parts.push((before.to_owned(), Some(label.to_owned())));
             rest = after;
         }
         parts.push((rest.to_owned(), None));
-        Ok(Self::Template(parts))
+        Some(Self::Template(parts))
     }
 
     /// Returns the parent of a target with these labels; `None` if it lacks one of them. Without a slash its group is empty.
@@ -142,7 +146,10 @@ pub(super) fn check(
             .iter()
             .filter(|&id| !files && !id.group.is_empty() && !found.contains_key(id))
         {
-            let what = format!("{group}/{name} is not configured");
+            let mut what = format!("{group}/{name} is not configured");
+            if what.contains("{{") {
+                what = format!("{what}; {ONLY_PLACEHOLDER}");
+            }
             problems.add(target.place, "parents", what);
         }
     }

@@ -66,6 +66,21 @@ groups:
 }
 
 #[test]
+fn parent_can_have_braces_in_its_name() {
+    let config = |parent: &str| {
+        format!(
+            "groups:
+  - {{name: net, targets: [{{name: 'sw{{{{1}}}}', address: 192.0.2.1}}]}}
+  - {{name: web, parents: ['{parent}'], targets: [{{name: a, address: 192.0.2.2}}]}}"
+        )
+    };
+    assert_eq!(describe(&config("net/sw{{1}}"))[1], "a [sw{{1}}] 5s");
+    let errors = read(&config("net/sw{{ rack }}")).unwrap_err();
+    let said = "is not configured; the only placeholder here is {{ labels.NAME }}";
+    assert!(format!("{errors:?}").contains(said), "{errors:?}");
+}
+
+#[test]
 fn settings_of_incidents_are_read() {
     let text = "{groups: [{name: lab, targets: []}], topology: [site, rack],
         incidents: {resolve_after: 1m, max_open: 7, severities: [{groups: [lab], kinds: [down], severity: info}]}}";
