@@ -3,6 +3,7 @@
 
 pub mod address;
 pub mod duration;
+pub mod literal;
 pub mod matchers;
 pub mod moment;
 pub mod pattern;

@@ -211,10 +211,9 @@ impl TryFrom<String> for LabelMatchers {
                 "{name} is given twice, but a target has only one value; for either of them write {name}=~{first}|{second}"
             ));
         }
-        let is_pattern = |condition: &&Condition<'_>| condition.operator.ends_with('~');
-        let patterns = conditions.iter().filter(is_pattern).count();
+        let patterns = conditions.iter().filter(|one| one.is_pattern()).count();
         let matcher = |condition: &Condition<'_>| {
-            let value = if is_pattern(&condition) {
+            let value = if condition.is_pattern() {
                 MatchedValue::Pattern(Pattern::new(&condition.value, patterns)?.into())
             } else if let (NETWORK, Ok(network)) =
                 (condition.name, condition.value.parse::<IpNet>())

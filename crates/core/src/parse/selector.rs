@@ -17,7 +17,7 @@ static HEAD_WITHOUT_COMMA: LazyLock<Regex> = LazyLock::new(|| pattern(&format!(r
 static QUOTED: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#"^("(?:[^"\\]|\\.)*"|'[^']*')\s*(?:,|$)"#));
 
-fn pattern(text: &str) -> Regex {
+pub(super) fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("a valid pattern")
 }
 
@@ -30,6 +30,13 @@ pub struct Condition<'a> {
     pub operator: &'a str,
     /// A text or a regular expression, without quotes.
     pub value: Cow<'a, str>,
+}
+
+impl Condition<'_> {
+    /// Returns whether its value is a regular expression.
+    pub fn is_pattern(&self) -> bool {
+        self.operator.ends_with('~')
+    }
 }
 
 /// Reads one or more conditions.
@@ -73,12 +80,17 @@ fn split_value(text: &str) -> Result<(Cow<'_, str>, &str), String> {
         Some(next) => (&text[..next.start()], &text[next.start() + 1..]),
         None => (text, ""),
     };
-    if HEAD_WITHOUT_COMMA.is_match(value) {
+    if inner_name(value).is_some() {
         return Err(format!(
             "{value:?} seems to contain another condition: put a comma before it, or quotes around the value"
         ));
     }
     Ok((value.trim_end().into(), rest))
+}
+
+/// Returns the name of the first condition that a value seems to contain.
+pub(super) fn inner_name(value: &str) -> Option<&str> {
+    Some(HEAD_WITHOUT_COMMA.captures(value)?.get(1)?.as_str())
 }
 
 /// Returns two conditions that require different values of one label, which no target can meet.

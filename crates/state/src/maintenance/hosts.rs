@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use heartprobe_core::{
     fleet::{Fleet, Group, TargetSearch},
-    parse::{did_you_mean, matchers::LabelMatchers, selector},
+    parse::{did_you_mean, literal, matchers::LabelMatchers, selector},
 };
 
 use super::{Plan, Repeat};
@@ -48,6 +48,7 @@ impl Hosts {
         if fleet.groups.iter().any(is_meant) {
             return Ok(labels(&[("group", text)]));
         }
+        let text = &*literal::quote(text, fleet);
         let matchers = LabelMatchers::try_from(text.to_owned()).map_err(|error| {
             if text.contains('=') {
                 error

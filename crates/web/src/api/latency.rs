@@ -10,7 +10,6 @@ use axum::{
     response::Response,
 };
 use futures_util::stream;
-use heartprobe_core::parse::matchers::LabelMatchers;
 use heartprobe_http::problem::Problem;
 use heartprobe_latency::{DamagedFiles, PERCENTILES, Point, Summary, TIERS, Tier, read};
 use heartprobe_state::{
@@ -23,7 +22,11 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use self::subject::Subject;
-use super::{answer, incidents, parameters::TimeParameter, read_history};
+use super::{
+    answer, incidents,
+    parameters::{Selector, TimeParameter},
+    read_history,
+};
 use crate::WebState;
 
 /// An answer has at most so many steps, unless it asks for their length.
@@ -45,7 +48,7 @@ struct LatencyQuery {
     target: Option<String>,
     /// The zone of `topology` with these labels, such as `rack=r7`
     #[param(inline)]
-    label: Option<LabelMatchers>,
+    label: Option<Selector>,
     /// From this time on, usually a day before `until`
     #[param(inline)]
     since: Option<TimeParameter>,

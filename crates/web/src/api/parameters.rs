@@ -3,9 +3,11 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use heartprobe_core::{
-    parse::{did_you_mean, moment},
+    fleet::Fleet,
+    parse::{did_you_mean, literal, matchers::LabelMatchers, moment},
     verdict::State,
 };
+use heartprobe_http::problem::Problem;
 use serde::Deserialize;
 use utoipa::{
     PartialSchema, ToSchema,
@@ -14,6 +16,26 @@ use utoipa::{
         schema::AnyOfBuilder,
     },
 };
+
+/// A selector as it is written. Only the fleet tells what some of them mean.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Selector(String);
+
+impl Selector {
+    /// Reads it. That can take long, so not on the event loop.
+    pub fn read(&self, fleet: &Fleet) -> Result<LabelMatchers, Problem> {
+        let read = LabelMatchers::try_from(literal::quote(&self.0, fleet).into_owned());
+        read.map_err(|error| Problem::bad_request(format!("label: {error}")))
+    }
+}
+
+impl PartialSchema for Selector {
+    fn schema() -> RefOr<Schema> {
+        LabelMatchers::schema()
+    }
+}
+
+impl ToSchema for Selector {}
 
 /// How many entries an answer has.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]

@@ -6,7 +6,6 @@ use axum::{
     extract::{Query, State as Shared},
     response::Response,
 };
-use heartprobe_core::parse::matchers::LabelMatchers;
 use heartprobe_core::{fleet::Group, verdict::State};
 use heartprobe_http::problem::Problem;
 use heartprobe_incidents::Incident;
@@ -24,6 +23,7 @@ use super::{
     answer,
     incidents::new_first,
     monitor::mass_failures,
+    parameters::Selector,
     selection::{TargetMatcher, find_group},
 };
 use crate::WebState;
@@ -116,7 +116,7 @@ struct SummaryFilter {
     group: Option<String>,
     /// With these labels, as for `/api/v1/targets`
     #[param(inline)]
-    label: Option<LabelMatchers>,
+    label: Option<Selector>,
 }
 
 pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
@@ -151,9 +151,11 @@ impl SummaryFilter {
         }
         let fleet = &overview.fleet;
         let group = self.group.as_deref().map(|name| find_group(fleet, name));
+        let labels = self.label.as_ref().map(|label| label.read(fleet));
+        let labels = labels.transpose()?;
         let matcher = TargetMatcher {
             group: group.transpose()?,
-            labels: self.label.as_ref(),
+            labels: labels.as_ref(),
             ..TargetMatcher::default()
         };
         let wanted = matcher.filter(overview, fleet.iter()).collect();

@@ -6,7 +6,6 @@ use axum::{
     extract::{Query, State as Shared},
     response::Response,
 };
-use heartprobe_core::parse::matchers::LabelMatchers;
 use heartprobe_core::{
     cause::Cause,
     fleet::{Fleet, Probe, Target, TargetId, label_texts},
@@ -26,7 +25,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
-    parameters::{PageSize, Position, StateList},
+    parameters::{PageSize, Position, Selector, StateList},
     selection::{Order, TargetMatcher, TextMatcher, find_group},
 };
 use crate::WebState;
@@ -157,7 +156,7 @@ struct TargetFilter {
     state: Option<StateList>,
     /// With these labels: `rack=r7,dc!=ams`, also with `=~` and `!~` for regular expressions
     #[param(inline)]
-    label: Option<LabelMatchers>,
+    label: Option<Selector>,
     /// Whose name or address contains this
     text: Option<String>,
     /// In maintenance, or not
@@ -343,10 +342,15 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
     let group = filter.group.as_deref();
     let group = group.map(|name| find_group(&overview.fleet, name));
     let text = filter.text.as_deref().map(TextMatcher::new);
+    let labels = filter
+        .label
+        .as_ref()
+        .map(|label| label.read(&overview.fleet));
+    let labels = labels.transpose()?;
     let matcher = TargetMatcher {
         group: group.transpose()?,
         states: filter.state.as_ref(),
-        labels: filter.label.as_ref(),
+        labels: labels.as_ref(),
         text: text.transpose()?,
         maintenance: filter.maintenance,
         behind: filter.behind,

@@ -56,3 +56,57 @@ fn costly_selector_is_refused_by_every_route() {
     assert!(server.exporter.live.maintenance.windows().is_empty());
     server.stop();
 }
+
+#[test]
+fn values_are_literal_where_the_fleet_has_them_so() {
+    let labels = [
+        ("note", "a b=c"),
+        ("dsn", "a;b=c"),
+        ("q", "'x'"),
+        ("q", "x"),
+        ("sp", " x"),
+        ("sp", "y "),
+        ("rack", "r7"),
+        ("rack", "r8"),
+        ("note", "x, rack=r7"),
+        ("size", "\"7\""),
+    ];
+    let mut server = server(labels.iter().map(|&(name, value)| (name, value.to_owned())));
+    for (selector, expected) in [
+        ("note=a b=c", "0"),
+        ("note=a b=d", ""),
+        ("note=~a b=.", "0"),
+        ("note!=a b=c,note!=", "8"),
+        ("dsn=a;b=c", "1"),
+        ("q='x'", "2"),
+        ("q=x", "3"),
+        ("{q='x'}", "3"),
+        ("sp= x", "4"),
+        ("sp=y ", "5"),
+        ("note=x, rack=r7", "8"),
+        ("size=~\".\"", "9"),
+        // Spaces and quotes are syntax here.
+        ("rack='r7'", "6"),
+        ("rack= r7, q=", "6"),
+        ("rack=~r7|r8, target=7", "7"),
+        ("rack=~\"r6|r7|r8\"", "67"),
+    ] {
+        let page: Value =
+            serde_json::from_str(select(&server, "targets", selector).text()).unwrap();
+        let targets = page["targets"].as_array().expect(selector).iter();
+        let found: String = targets.filter_map(|one| one["target"].as_str()).collect();
+        assert_eq!(found, expected, "{selector}");
+        if !expected.is_empty() {
+            let window = begin_maintenance(&server, selector);
+            let window: Value = serde_json::from_str(window.text()).unwrap();
+            let first = window["first"].as_array().expect(selector).iter();
+            let found: String = first.filter_map(|one| one["target"].as_str()).collect();
+            assert_eq!(found, expected, "{selector}");
+        }
+    }
+    for typo in ["rack!=r7 q=x", "rack=~r7|r8;target=7"] {
+        let answer = select(&server, "summary", typo);
+        assert!(answer.text().contains("put a comma before it"), "{typo}");
+    }
+    server.stop();
+}

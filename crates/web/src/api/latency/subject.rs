@@ -43,7 +43,8 @@ impl Subject {
                     ..Self::default()
                 }
             }
-            (None, None, Some(labels)) => {
+            (None, None, Some(label)) => {
+                let labels = &label.read(&overview.fleet)?;
                 let zone = Self::zone(&overview, &live.incidents.settings.load().topology, labels);
                 check_work(labels)?;
                 zone
