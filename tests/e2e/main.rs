@@ -68,6 +68,7 @@ mod reload;
 mod reports;
 mod restarts;
 mod same_targets;
+mod selectors;
 mod services;
 mod shares;
 mod simulate;

@@ -101,13 +101,13 @@ pub fn serve_start<F: Future<Output = ()>>(
 pub async fn serve(listener: TcpListener, mut web: Web, stop: impl Future<Output = ()>) {
     let routes = std::mem::take(&mut web.routes);
     let access = web.access.clone();
-    let (stopping, stopped) = watch::channel(false);
+    let stopping = watch::Sender::new(false);
     let scrapes = Arc::new(Semaphore::new(SCRAPES));
     let shared = Arc::new(WebState {
         web,
         scrapes,
         states: LastStates::default(),
-        stopped,
+        stopping: stopping.clone(),
     });
     server::serve(listener, access, router(shared, routes), stop).await;
     stopping.send_replace(true);
@@ -119,7 +119,8 @@ struct WebState {
     web: Web,
     scrapes: Arc<Semaphore>,
     states: LastStates,
-    stopped: watch::Receiver<bool>,
+    /// Only scrapes subscribe. The server waits for subscribers, and must not wait for a search that holds this state.
+    stopping: watch::Sender<bool>,
 }
 
 fn router(shared: Arc<WebState>, further: OpenApiRouter) -> Router {
@@ -144,7 +145,7 @@ async fn metrics(State(shared): State<Arc<WebState>>, headers: HeaderMap) -> Res
     };
     let coding = Coding::best(&headers);
     let exporter = shared.web.exporter.clone();
-    let body = match scrape::body(exporter, coding, place, shared.stopped.clone()) {
+    let body = match scrape::body(exporter, coding, place, shared.stopping.subscribe()) {
         Ok(body) => body,
         Err(error) => {
             tracing::warn!("cannot answer a scrape: {error}");

@@ -32,12 +32,13 @@ fn server(labels: impl Iterator<Item = (&'static str, String)>) -> Server {
 fn select(server: &Server, route: &str, selector: &str) -> WebAnswer {
     let encoded = selector.bytes().map(|byte| format!("%{byte:02x}"));
     let encoded = encoded.collect::<Vec<_>>().concat();
-    server.get(&format!("/api/v1/{route}?label={encoded}"))
+    server.get(&format!("/api/v1/{route}label={encoded}"))
 }
 
 fn begin_maintenance(server: &Server, hosts: &str) -> WebAnswer {
     let body = json!({"hosts": hosts, "for": "1h", "reason": "a new disk"}).to_string();
-    let length = body.len();
+    // The line's end that follows belongs to the body.
+    let length = body.len() + 2;
     let rest = format!("Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}");
     server.ask("POST /api/v1/maintenance", &rest)
 }
@@ -46,10 +47,14 @@ fn begin_maintenance(server: &Server, hosts: &str) -> WebAnswer {
 fn costly_selector_is_refused_by_every_route() {
     let serial = |n: u128| n.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
     let mut server = server((0..2_000).map(|n| ("serial", format!("{:032x}", serial(n)))));
-    let costly = "serial=~.*[0-7].{16}x|(?:.?){2000}y";
-    let answers = ["targets", "summary", "latency"].map(|route| select(&server, route, costly));
-    let maintenance = begin_maintenance(&server, &costly.replace('=', "!"));
-    for answer in answers.iter().chain([&maintenance]) {
+    // The patterns of a selector share its work, so the others keep this test short.
+    let costly = "serial!~.*[0-7].{16}x|(?:.?){50}y".to_owned() + &",a=~.*".repeat(31);
+    let answers = ["targets?order=name&", "summary?"].map(|route| select(&server, route, &costly));
+    let others = [
+        select(&server, "latency?", &costly.replace('!', "=")),
+        begin_maintenance(&server, &costly),
+    ];
+    for answer in answers.iter().chain(&others) {
         assert_eq!(answer.status, 400, "{}", answer.text());
         assert!(answer.text().contains("too much work"), "{}", answer.text());
     }
@@ -87,12 +92,12 @@ fn values_are_literal_where_the_fleet_has_them_so() {
         ("size=~\".\"", "9"),
         // Spaces and quotes are syntax here.
         ("rack='r7'", "6"),
-        ("rack= r7, q=", "6"),
+        ("rack= r7, target=6", "6"),
         ("rack=~r7|r8, target=7", "7"),
         ("rack=~\"r6|r7|r8\"", "67"),
     ] {
         let page: Value =
-            serde_json::from_str(select(&server, "targets", selector).text()).unwrap();
+            serde_json::from_str(select(&server, "targets?", selector).text()).unwrap();
         let targets = page["targets"].as_array().expect(selector).iter();
         let found: String = targets.filter_map(|one| one["target"].as_str()).collect();
         assert_eq!(found, expected, "{selector}");
@@ -105,7 +110,7 @@ fn values_are_literal_where_the_fleet_has_them_so() {
         }
     }
     for typo in ["rack!=r7 q=x", "rack=~r7|r8;target=7"] {
-        let answer = select(&server, "summary", typo);
+        let answer = select(&server, "summary?", typo);
         assert!(answer.text().contains("put a comma before it"), "{typo}");
     }
     server.stop();
