@@ -1,5 +1,5 @@
-//! What users of a released version rely on works in every later build. The files in `compatibility/` come from the build of commit
-//! a0978bf: add to them, but change nothing that they have.
+//! What users of a released version rely on works in every later build. The files in `compatibility/` come from the builds of commits
+//! a0978bf (0.1.0) and 3ca598b6 (0.2.0): add to them, but change nothing that they have.
 
 use std::{
     fs,
@@ -193,6 +193,7 @@ fn released_configuration_keys_exist() {
         let arguments = match kind {
             "monitor" => "check-config --no-dns --config.file",
             "agent" => "agent --check --config.file",
+            "client" => "targets --url http://127.0.0.1:9 --http.config.file",
             _ => "check-config --no-dns --config.file valid.yml --web.config.file",
         };
         let text = text.replace('?', "zzzzzzzz: 1");
@@ -236,16 +237,17 @@ fn released_routes_and_labels_are_served() {
     let storage = folder();
     copy_storage(storage.path());
     let config = fs::read_to_string(released("storage/heartprobe.yml")).unwrap();
+    let config = config + "jobs: [{name: nightly, every: 1day}]\n";
     let daemon = Daemon::run_in(storage, &net.monitor, &config);
     daemon.until_state("answers", State::Up);
 
-    let mut beat = heartprobe();
-    beat.args("beat --to 127.0.0.1 --host worker --service backup".split(' '));
-    assert!(
-        Process::start(&net.monitor, &mut beat)
-            .exit(WITHIN)
-            .success()
-    );
+    for subject in ["--host worker --service backup", "--job nightly"] {
+        let mut beat = heartprobe();
+        beat.args(["beat", "--to", "127.0.0.1"])
+            .args(subject.split(' '));
+        let mut beat = Process::start(&net.monitor, &mut beat);
+        assert!(beat.exit(WITHIN).success());
+    }
     for (series, labels) in promised("labels.txt") {
         daemon.until(&format!("{series} has {labels:?}"), WITHIN, |scrape| {
             scrape.all(&series, &[]).any(|sample| {
