@@ -1,6 +1,6 @@
 //! `heartprobe import` writes configurations that are as expected, and valid.
 
-use std::{fs, path::Path, process::Output};
+use std::{fs, os::unix::fs::symlink, path::Path, process::Output};
 
 use heartprobe_tests::daemon::{folder, heartprobe};
 
@@ -104,6 +104,7 @@ fn encodings_and_line_ends_change_nothing() {
                 let text = fs::read_to_string(samples.join(file)).unwrap();
                 fs::write(folder.path().join(file), &saved_forms(&text)[form]).unwrap();
             }
+            symlink(samples.join("targets"), folder.path().join("targets")).unwrap();
             let mut command = heartprobe();
             command.args(["import", program]).args(&files[..named]);
             let output = command.current_dir(folder.path()).output().unwrap();

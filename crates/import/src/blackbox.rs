@@ -14,7 +14,7 @@ use heartprobe_yaml::{
 
 use super::{
     document, lists,
-    output::{ImportedGroup, on_one_line},
+    output::{ImportedGroup, on_one_line, quoted},
 };
 
 /// The module for a request that names none.
@@ -36,21 +36,25 @@ const CLIENT_KEYS: [&str; 5] = [
     "bearer_token_file",
 ];
 
-/// A module that pings, connects or sends a request.
+/// A module of blackbox_exporter.
 #[derive(Debug, Default)]
 pub struct ProbeModule {
     pub name: String,
     pub probe: Probe,
     pub timeout: Option<Duration>,
-    /// The keys of a group that do the same, with their values in YAML.
+    /// The keys of a group that do the same, with their values in YAML, apart from `http`.
     pub settings: Vec<(&'static str, String)>,
+    /// The entries of `http` in YAML, apart from `headers`.
+    pub http: Vec<String>,
+    /// The names of headers, with their values in YAML.
+    pub headers: Vec<(String, String)>,
     /// What else it says, as comments.
     pub notes: Vec<String>,
     /// A key without which its healthy targets would fail. They are not imported then.
     pub obstacle: Option<String>,
 }
 
-/// Reads the modules that have an equivalent. A file of Prometheus has none.
+/// Reads the modules. A file of Prometheus has none.
 pub fn read(source: &str, file: &Path, problems: &mut Problems) -> Option<Vec<ProbeModule>> {
     let top = document::parse(source, problems)?;
     let example = "{modules: ..}";
@@ -69,6 +73,14 @@ pub fn read(source: &str, file: &Path, problems: &mut Problems) -> Option<Vec<Pr
         let prober = prober.and_then(|node| text(node, &path.key("prober"), problems));
         let Some((prober, probe)) = PROBERS.into_iter().find(|(name, _)| Some(*name) == prober)
         else {
+            read.push(ProbeModule {
+                name: key.clone(),
+                obstacle: Some(format!(
+                    "the prober {:?}, not icmp, tcp or http",
+                    prober.unwrap_or_default()
+                )),
+                ..ProbeModule::default()
+            });
             continue;
         };
         let timeout = get(entries, "timeout");
@@ -103,16 +115,36 @@ pub fn sets(modules: &[ProbeModule]) -> Vec<Vec<&ProbeModule>> {
         .iter()
         .filter(|module| module.obstacle.is_none())
         .collect();
-    usable.sort_by_key(|module| (module.probe != Probe::Icmp, &module.settings));
-    let sets = usable.chunk_by(|one, other| one.settings == other.settings);
+    usable.sort_by_key(|module| (module.probe != Probe::Icmp, module.settings_for(None)));
+    let sets = usable.chunk_by(|one, other| one.settings_for(None) == other.settings_for(None));
     sets.map(<[_]>::to_vec).collect()
 }
 
 impl ProbeModule {
+    /// Returns the keys of a group that probes as it does, if Prometheus passes this parameter `hostname`.
+    pub fn settings_for(&self, host: Option<&str>) -> Vec<(&'static str, String)> {
+        let own = self.headers.iter();
+        let own = own.filter(|(name, _)| host.is_none() || !name.eq_ignore_ascii_case("host"));
+        let headers: Vec<_> = own
+            .map(|(name, value)| format!("{}: {value}", quoted(name)))
+            .chain(host.map(|host| format!("Host: {}", quoted(host))))
+            .collect();
+        let mapping = |entries: Vec<String>| {
+            (!entries.is_empty()).then(|| format!("{{{}}}", entries.join(", ")))
+        };
+        let headers = mapping(headers).map(|headers| format!("headers: {headers}"));
+        let http = mapping(headers.into_iter().chain(self.http.clone()).collect());
+        let settings = self.settings.iter().cloned();
+        settings.chain(http.map(|http| ("http", http))).collect()
+    }
+
     /// Reads the section of its prober.
     fn read_options(&mut self, options: &[Entry], folder: &Path) {
         let value = |key| get(options, key).map(on_one_line);
-        let has_fallback = value("ip_protocol_fallback").is_none_or(|value| value != "false");
+        // It reads YAML 1.1, which has more words for false.
+        let is_false =
+            |value: String| ["false", "no", "n", "off"].contains(&&*value.to_lowercase());
+        let has_fallback = !value("ip_protocol_fallback").is_some_and(is_false);
         let family = match (value("preferred_ip_protocol").as_deref(), has_fallback) {
             // It prefers IPv6 by default, but few who leave the key out mean that.
             (Some("ip4") | None, true) => None,
@@ -122,35 +154,37 @@ impl ProbeModule {
         };
         self.settings
             .extend(family.map(|family| ("address_family", family.to_owned())));
-        let (mut http, mut left_out) = (Vec::new(), ImportedGroup::default());
+        let mut left_out = ImportedGroup::default();
         for Entry { key, node, .. } in options {
             let written = on_one_line(node);
             match key.as_str() {
                 "preferred_ip_protocol" | "ip_protocol_fallback" => {}
                 "source_ip_address" => self.settings.push(("source_address", written)),
                 "method" if written == "GET" => {}
-                "method" if written != "HEAD" => self.obstacle = Some(format!("method: {written}")),
+                "method" if written == "HEAD" => {
+                    left_out.note("not imported: method: HEAD: GET is sent".to_owned());
+                }
+                "method" => self.obstacle = Some(format!("method: {written}")),
                 "valid_status_codes" if has_bad_status(node) => {
                     self.obstacle = Some(format!("{key}: {written}"));
                 }
                 "proxy_url" | "oauth2" => self.obstacle = Some(key.clone()),
-                "headers" => http.push(format!("headers: {written}")),
+                "headers" if let Value::Map(headers) = &node.value => {
+                    let header = |entry: &Entry| (entry.key.clone(), on_one_line(&entry.node));
+                    self.headers = headers.iter().map(header).collect();
+                }
                 key if self.probe == Probe::Http && CLIENT_KEYS.contains(&key) => {
                     if key == "tls_config" {
                         // It applies only to targets that begin with https://.
-                        http.push("scheme: http".to_owned());
+                        self.http.push("scheme: http".to_owned());
                     }
-                    http.push(format!(
+                    self.http.push(format!(
                         "{key}: {}",
                         lists::copied(key, node, folder, &mut left_out)
                     ));
                 }
                 _ => left_out.note(format!("not imported: {key}: {written}")),
             }
-        }
-        if !http.is_empty() {
-            self.settings
-                .push(("http", format!("{{{}}}", http.join(", "))));
         }
         self.notes = left_out.into_notes();
     }
@@ -190,6 +224,8 @@ mod tests {
             ),
             ("preferred_ip_protocol: ip6", Some("prefer-ipv6")),
             ("ip_protocol_fallback: false", Some("ipv6")),
+            ("ip_protocol_fallback: False", Some("ipv6")),
+            ("ip_protocol_fallback: no", Some("ipv6")),
         ] {
             let settings = module(&format!("{{prober: icmp, icmp: {{{options}}}}}")).settings;
             assert_eq!(
@@ -207,10 +243,12 @@ mod tests {
         let http =
             "{headers: {Host: a}, scheme: http, tls_config: {ca_file: /etc/prometheus/ca.pem}}";
         assert_eq!(
-            module.settings,
+            module.settings_for(None),
             [("probe", "http".to_owned()), ("http", http.to_owned())]
         );
         assert_eq!(module.notes, ["not imported: min_version: TLS13"]);
+        let of_virtual_host = &module.settings_for(Some("b"))[1].1;
+        assert_eq!(*of_virtual_host, http.replace("Host: a", "Host: b"));
     }
 
     #[test]

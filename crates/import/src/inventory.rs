@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use heartprobe_core::{fleet::relabel::Labels, parse::is_invisible};
 use ipnet::IpNet;
 
-use self::layout::Layout;
+use self::layout::{Layout, tables};
 use super::output::ImportedGroup;
 
 /// In the order in which they are tried: cells contain commas more often than tabs.
@@ -20,6 +20,16 @@ pub enum Expected<'a> {
     ListOrTable,
     /// It is a table. The user may have named its address column.
     Table(Option<&'a str>),
+}
+
+impl<'a> Expected<'a> {
+    /// Returns the address column that the user has named.
+    const fn column(self) -> Option<&'a str> {
+        match self {
+            Self::Table(column) => column,
+            Self::ListOrTable => None,
+        }
+    }
 }
 
 /// A row that is not empty.
@@ -40,6 +50,12 @@ impl Row {
             .filter(|cell| !cell.is_empty())
     }
 
+    /// Names it as not imported.
+    fn skip(&self, why: &str, group: &mut ImportedGroup) {
+        let cells = self.filled().collect::<Vec<_>>().join(", ");
+        group.note(format!("not imported: line {}: {cells}: {why}", self.line));
+    }
+
     fn is_comment(&self) -> bool {
         self.cell(0).starts_with('#')
             && !self.cell(0)[1..].starts_with(|c: char| c.is_ascii_digit())
@@ -54,18 +70,35 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
     let mut has_columns = false;
     for delimiter in DELIMITERS {
         let (rows, open_quote) = split(text, delimiter)?;
-        let Some(layout) = Layout::find(&rows, delimiter, expected)? else {
+        let tables = tables(&rows, expected);
+        let layouts = tables
+            .iter()
+            .map(|rows| Layout::find(rows, delimiter, expected));
+        let layouts = layouts.collect::<Result<Vec<_>, _>>()?;
+        if layouts.iter().all(Option::is_none) {
+            if let [only] = &*rows
+                && layout::heads_addresses(only)
+            {
+                return Err("the table has headings, but no rows".to_owned());
+            }
             has_columns |= rows
                 .iter()
                 .any(|row| !row.is_comment() && row.cells.len() > 1);
             continue;
-        };
+        }
         if let Some(line) = open_quote {
             return Err(format!(
                 "line {line} opens a quote that takes in the rows below it; close the quote"
             ));
         }
-        add_rows(&rows, &layout, group);
+        for (rows, layout) in tables.into_iter().zip(layouts) {
+            match layout {
+                Some(layout) => add_rows(rows, &layout, group),
+                None => rows
+                    .iter()
+                    .for_each(|row| row.skip("its table has no column of addresses", group)),
+            }
+        }
         return Ok(true);
     }
     match expected {
@@ -118,13 +151,24 @@ fn split(text: &str, delimiter: u8) -> Result<(Vec<Row>, Option<u64>), String> {
     Ok((rows, open_quote))
 }
 
-/// Returns a cell on one line, with single spaces and without invisible characters.
+/// Returns a cell on one line, with single spaces and without invisible characters. The error of a formula counts as empty.
 fn tidy(cell: &str) -> String {
+    if is_formula_error(cell.trim()) {
+        return String::new();
+    }
     let words = cell.split(|c: char| c.is_whitespace() || is_invisible(c));
     words
         .filter(|word| !word.is_empty())
         .collect::<Vec<_>>()
         .join(" ")
+}
+
+/// Returns whether a spreadsheet shows this in place of a value: `#N/A`, `#REF!` or `#NAME?`, also in other languages.
+fn is_formula_error(cell: &str) -> bool {
+    cell.strip_prefix('#').is_some_and(|rest| {
+        let is_word = !rest.contains(|c: char| c.is_lowercase() || c.is_whitespace());
+        ["N/A", "NV", "N/D", "N/B"].contains(&rest) || is_word && rest.ends_with(['!', '?'])
+    })
 }
 
 fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
@@ -138,10 +182,11 @@ fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
         ));
     }
     for (index, row) in rows.iter().enumerate() {
-        if Some(index) == layout.header || row.is_comment() {
+        if Some(index) == layout.header || row.is_comment() && !layout.has_host(row) {
             continue;
         }
         let added = match header {
+            _ if row.is_comment() => Err("it begins with #".to_owned()),
             Some(header) if row.line < header.line => Err("it is above the headings".to_owned()),
             Some(header)
                 if row
@@ -155,8 +200,7 @@ fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
             _ => add_row(row, layout, &names, group),
         };
         if let Err(what) = added {
-            let cells = row.filled().collect::<Vec<_>>().join(", ");
-            group.note(format!("not imported: line {}: {cells}: {what}", row.line));
+            row.skip(&what, group);
         }
     }
 }
@@ -169,12 +213,12 @@ fn add_row(
 ) -> Result<(), String> {
     let address = row.cell(layout.address);
     // Among IP addresses, a single word is a remark such as DHCP or Total.
-    if address.is_empty() || (layout.has_ips && !address.contains(['.', ':'])) {
+    if layout::is_no_address(address) || (layout.has_ips && !address.contains(['.', ':'])) {
         return Err("it has no address".to_owned());
     }
-    // NetBox and others write the address of an interface with the length of its prefix.
+    // NetBox and others write the address of an interface with the length of its prefix. A link of two addresses has none for the network.
     let address = match address.parse::<IpNet>() {
-        Ok(net) if net.addr() != net.network() || net.prefix_len() == net.max_prefix_len() => {
+        Ok(net) if net.addr() != net.network() || net.prefix_len() + 1 >= net.max_prefix_len() => {
             net.addr().to_string()
         }
         _ => address.to_owned(),

@@ -11,6 +11,7 @@ mod lists;
 mod output;
 mod prometheus;
 mod refused;
+mod secrets;
 mod smokeping;
 mod smokeping_prober;
 
@@ -75,10 +76,33 @@ enum ImportSource {
 impl ImportArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
+        let (config, problems) = match self.convert()? {
+            Ok(converted) => converted,
+            Err(why) => return Ok(refuse(&anyhow!(why))),
+        };
+        stdout::print(&config)?;
+        // The configuration usually goes to a file, where nobody sees the comments.
+        match omissions(&config).count() {
+            0 => {}
+            1 => tracing::warn!("1 item is not imported; a comment in the configuration says why"),
+            count => tracing::warn!(
+                "{count} items are not imported; comments in the configuration say why"
+            ),
+        }
+        anyhow::ensure!(
+            problems.len() == 0,
+            "correct the rest of the configuration by hand:\n{}",
+            problems.into_errors()
+        );
+        Ok(ExitCode::SUCCESS)
+    }
+
+    /// Returns the configuration with the problems that it still has, or why valid files give none.
+    fn convert(&self) -> Result<Result<(String, Problems), String>, Errors> {
         if self.address_column.is_some() && !matches!(self.from, ImportSource::Csv) {
-            return Ok(refuse(&anyhow!(
-                "--address-column is only for tables: heartprobe import csv"
-            )));
+            return Ok(Err(
+                "--address-column is only for tables: heartprobe import csv".to_owned(),
+            ));
         }
         let mut groups = match self.from {
             ImportSource::SmokepingProber => self.read(smokeping_prober::read)?,
@@ -105,7 +129,7 @@ impl ImportArgs {
                 let modules = self.read(blackbox::read)?;
                 if modules.is_empty() {
                     let what = "none of these files has a module that pings, or probes by TCP or HTTP: name the configuration of blackbox_exporter, too";
-                    return Ok(refuse(&anyhow!(what)));
+                    return Ok(Err(what.to_owned()));
                 }
                 self.read(|text, file, problems| {
                     prometheus::read(text, file, Some(&modules), problems)
@@ -115,8 +139,9 @@ impl ImportArgs {
         if groups.iter().all(ImportedGroup::is_empty) {
             let what = "these files have no hosts to import".to_owned();
             let reasons = groups.iter().flat_map(ImportedGroup::explained);
+            let reasons = reasons.map(|line| secrets::hide(&line));
             let lines: Vec<_> = [what].into_iter().chain(reasons).collect();
-            return Ok(refuse(&anyhow!(lines.join("\n"))));
+            return Ok(Err(lines.join("\n")));
         }
         let mut names = HashSet::new();
         for group in &mut groups {
@@ -137,23 +162,14 @@ impl ImportArgs {
         );
         let config = stdout::printable(ImportedConfig::new(groups, histogram));
         let (config, problems) = comment_refused(&config);
-        stdout::print(&config)?;
-        // The configuration usually goes to a file, where nobody sees the comments.
-        let is_omission =
-            |line: &&str| line.trim_start().starts_with('#') && line.contains("not imported: ");
-        match config.lines().filter(is_omission).count() {
-            0 => {}
-            1 => tracing::warn!("1 item is not imported; a comment in the configuration says why"),
-            count => tracing::warn!(
-                "{count} items are not imported; comments in the configuration say why"
-            ),
-        }
-        anyhow::ensure!(
-            problems.len() == 0,
-            "correct the rest of the configuration by hand:\n{}",
-            problems.into_errors()
-        );
-        Ok(ExitCode::SUCCESS)
+        let lines = config.lines().map(|line| {
+            if is_comment(line) {
+                secrets::hide(line) + "\n"
+            } else {
+                format!("{line}\n")
+            }
+        });
+        Ok(Ok((lines.collect(), problems)))
     }
 
     /// Reads lists and tables of hosts. Each file becomes a group that is named after it.
@@ -192,3 +208,16 @@ impl ImportArgs {
         Ok(read)
     }
 }
+
+fn is_comment(line: &str) -> bool {
+    line.trim_start().starts_with('#')
+}
+
+/// Returns the comments that name something as not imported.
+fn omissions(config: &str) -> impl Iterator<Item = &str> {
+    let comments = config.lines().filter(|line| is_comment(line));
+    comments.filter(|line| line.contains("not imported: "))
+}
+
+#[cfg(test)]
+mod tests;

@@ -64,10 +64,54 @@ pub fn copied(key: &str, node: &Node, folder: &Path, group: &mut ImportedGroup) 
 }
 
 /// The label with the host that Prometheus scrapes, and that heartprobe pings.
-const ADDRESS: &str = "__address__";
+pub const ADDRESS: &str = "__address__";
 
 /// The label with the host that an exporter probes.
 pub const PROBED: &str = "__param_target";
+
+/// The labels with the module of blackbox_exporter, and with the virtual host that it asks for.
+pub const MODULE: &str = "__param_module";
+pub const HOSTNAME: &str = "__param_hostname";
+
+/// Which targets of a list belong to one of the groups that a job of blackbox_exporter becomes.
+#[derive(Default)]
+pub struct ListFilter<'a> {
+    pub modules: &'a [&'a ProbeModule],
+    /// Whether the lists can have targets of other modules.
+    pub has_several_modules: bool,
+    /// The virtual hosts of the group, or with `drops_hosts` those of other groups.
+    pub hosts: &'a [&'a str],
+    pub drops_hosts: bool,
+}
+
+impl ListFilter<'_> {
+    fn rules(&self) -> impl Iterator<Item = WrittenRule<'static>> {
+        let rule = |label, values: &[&str], action| {
+            let values: Vec<_> = values.iter().map(|value| escaped(value)).collect();
+            let mut rule = WrittenRule::copy(&[label], "");
+            let regex = quoted(&values.join("|"));
+            rule.others
+                .push(format!("regex: {regex}, action: {action}"));
+            rule
+        };
+        let mut modules: Vec<_> = self.modules.iter().map(|module| &*module.name).collect();
+        // That one is also for targets that name none.
+        if modules.contains(&USUAL_MODULE) {
+            modules.push("");
+        }
+        let action = if self.drops_hosts { "drop" } else { "keep" };
+        let by_module = self
+            .has_several_modules
+            .then(|| rule(MODULE, &modules, "keep"));
+        let by_host = (!self.hosts.is_empty()).then(|| rule(HOSTNAME, self.hosts, action));
+        by_module.into_iter().chain(by_host)
+    }
+}
+
+/// Returns the regular expression for a text. Hyphens, which names often have, need no backslash.
+fn escaped(text: &str) -> String {
+    regex::escape(text).replace(r"\-", "-")
+}
 
 /// A rule of `relabel_configs` as it is written.
 struct WrittenRule<'a> {
@@ -161,9 +205,9 @@ fn bypass_exporter(rules: &mut Vec<WrittenRule<'_>>) {
 
 /// Returns a job's `relabel_configs` for its lists, without those that only an exporter needs. `added` are the labels that
 /// Prometheus adds to each target.
-pub fn rules(written: &[Node], added: &Labels, modules: Option<&[&ProbeModule]>) -> Vec<String> {
+pub fn rules(written: &[Node], added: &Labels, filter: Option<&ListFilter<'_>>) -> Vec<String> {
     let mut rules: Vec<_> = written.iter().filter_map(WrittenRule::read).collect();
-    if modules.is_some() {
+    if filter.is_some() {
         bypass_exporter(&mut rules);
     }
     for rule in &mut rules {
@@ -172,42 +216,32 @@ pub fn rules(written: &[Node], added: &Labels, modules: Option<&[&ProbeModule]>)
     // The address is the name unless there is another one.
     rules
         .retain(|rule| !rule.is_copy(rule.target, rule.target) && !rule.is_copy(ADDRESS, "target"));
+    for rule in filter.into_iter().flat_map(ListFilter::rules) {
+        rules.push(rule);
+    }
     let used = rules
         .iter()
         .flat_map(|rule| rule.source.iter().chain([&rule.target]));
     let used: BTreeSet<&str> = used.copied().collect();
-    // Without a module of the job, the lists name one for each target.
-    let has_several = used.contains("__param_module") || !added.contains_key("__param_module");
     let added = added
         .iter()
         .filter(|(name, _)| used.contains(name.as_str()));
     let added = added.map(|(name, value)| {
         let value = quoted(&value.replace('$', "$$"));
-        format!("{{replacement: {value}, target_label: {name}}}")
+        // A label of the list takes precedence.
+        format!(
+            "{{source_labels: [{name}], regex: '', replacement: {value}, target_label: {name}}}"
+        )
     });
     let mut rules: Vec<_> = added
         .chain(rules.iter().map(WrittenRule::in_yaml))
         .collect();
-    if let Some(modules) = modules
-        && has_several
-    {
-        let names: Vec<_> = modules.iter().map(|module| &*module.name).collect();
-        // That one is also for targets that name none.
-        let unnamed = if names.contains(&USUAL_MODULE) {
-            "|"
-        } else {
-            ""
-        };
-        let names = quoted(&(names.join("|") + unnamed));
-        rules.push(format!(
-            "{{source_labels: [__param_module], regex: {names}, action: keep}}"
-        ));
-    }
-    if modules
-        .into_iter()
-        .flatten()
-        .any(|module| module.probe == Probe::Http)
-    {
+    if filter.is_some_and(|filter| {
+        filter
+            .modules
+            .iter()
+            .any(|module| module.probe == Probe::Http)
+    }) {
         // Without a scheme, a host with a path would be taken for a network.
         rules.push(format!("{{source_labels: [{ADDRESS}], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: {ADDRESS}}}"));
     }
@@ -260,7 +294,11 @@ mod tests {
             let (mut problems, top) = (Problems::new(Path::new("a.yml")), problem::Path::Top);
             let node = yaml::parse(written.as_bytes(), &mut problems).unwrap();
             let added = Labels::from([("__param_module".to_owned(), "icmp".to_owned())]);
-            let imported = rules(list(&node, &top, &mut problems), &added, Some(&[]));
+            let imported = rules(
+                list(&node, &top, &mut problems),
+                &added,
+                Some(&ListFilter::default()),
+            );
             let imported = format!("[{}]", imported.join(", "));
             let node = yaml::parse(imported.as_bytes(), &mut problems).unwrap();
             let labels = [

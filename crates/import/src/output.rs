@@ -27,6 +27,9 @@ use heartprobe_yaml::{
 /// The longest timeout that a configuration can have. Other programs accept late answers, so it is that of all hosts.
 pub const TIMEOUT: Duration = Duration::from_secs(4);
 
+/// The longest interval that a configuration can have.
+pub const LONGEST_INTERVAL: Duration = Duration::from_hours(1);
+
 /// All of it.
 pub struct ImportedConfig {
     groups: Vec<ImportedGroup>,
@@ -55,6 +58,8 @@ pub struct ImportedGroup {
     hosts: HashMap<String, usize>,
     names: HashSet<String>,
     noted: HashSet<String>,
+    /// The host of each name that the targets of its lists have.
+    listed_names: HashMap<String, String>,
 }
 
 /// A host or a network.
@@ -111,6 +116,13 @@ impl ImportedGroup {
         self.notes
     }
 
+    /// Adds the comments of another group.
+    pub fn take_notes(&mut self, other: Self) {
+        for note in other.notes {
+            self.note(note);
+        }
+    }
+
     /// Adds a comment, once.
     pub fn note(&mut self, text: String) {
         if self.noted.insert(text.clone()) {
@@ -132,6 +144,22 @@ impl ImportedGroup {
     /// Adds a host, or a comment that says why not.
     pub fn add(&mut self, address: &str, name: Option<&str>, labels: &Labels) {
         if let Err(what) = self.try_add(address, name, labels) {
+            self.note(format!("not imported: {address}: {what}"));
+        }
+    }
+
+    /// Adds a comment if the monitor will skip this target of one of the group's lists.
+    pub fn check_listed(&mut self, address: &str, name: Option<&str>) {
+        let checked = self.written(address).and_then(|host| {
+            let Some(name) = name else {
+                return Ok(());
+            };
+            let first = self.listed_names.entry(name.to_owned());
+            let first = first.or_insert_with(|| host.clone());
+            let taken = || format!("{first} has the same name {name}");
+            (*first == host).then_some(()).ok_or_else(taken)
+        });
+        if let Err(what) = checked {
             self.note(format!("not imported: {address}: {what}"));
         }
     }
@@ -313,6 +341,7 @@ pub fn read_tos(value: &str) -> Option<u8> {
 /// Returns the texts of a mapping, such as labels.
 pub fn texts(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Labels> {
     let entries = named_values(node, path, "{dc: ams}", problems)?.iter();
+    let entries = entries.filter(|entry| !matches!(entry.node.value, Value::Null));
     let texts = entries.map(|Entry { key, node, .. }| {
         let value = text(node, &path.key(key), problems)?;
         Some((key.clone(), value.to_owned()))

@@ -1,59 +1,23 @@
 //! The configuration of Prometheus: hosts that it scrapes, or that its blackbox_exporter probes.
 
-use std::{
-    collections::BTreeMap,
-    path::{self, Path},
-    time::Duration,
-};
+mod job;
+mod probed;
 
-use heartprobe_config::relabel;
-use heartprobe_core::{
-    fleet::relabel::{Labels, RelabelRule, try_relabel},
-    parse::duration,
-};
+use std::path::{self, Path};
+
 use heartprobe_yaml::{
-    Entry, Node, Value,
+    Value,
     problem::{self, Problems},
-    section::{get, list, named_values, text},
+    section::{get, list, named_values},
 };
 
+use self::job::ScrapeJob;
 use super::{
-    blackbox::{self, ProbeModule, USUAL_MODULE},
+    blackbox::ProbeModule,
     document,
-    lists::{self, LISTS, PROBED},
-    output::{ImportedGroup, on_one_line, texts},
+    lists::{self, ADDRESS, PROBED},
+    output::{ImportedGroup, on_one_line},
 };
-
-/// How much sooner blackbox_exporter gives up than Prometheus.
-const TIMEOUT_OFFSET: Duration = Duration::from_millis(500);
-
-/// Labels that each target gets from its job, the keys that set them for a job or for all, and their usual values.
-const JOB_LABELS: [(&str, &str, &str); 4] = [
-    ("__scheme__", "scheme", "http"),
-    ("__metrics_path__", "metrics_path", "/metrics"),
-    ("__scrape_interval__", "scrape_interval", "1m"),
-    ("__scrape_timeout__", "scrape_timeout", "10s"),
-];
-
-/// A job while it is read.
-struct ScrapeJob<'a> {
-    group: ImportedGroup,
-    /// What Prometheus adds to the labels of each target.
-    added: Labels,
-    rules: Vec<RelabelRule>,
-    /// Set if only the targets of blackbox_exporter are imported.
-    modules: Option<Modules<'a>>,
-    /// Those that probe its targets, by name.
-    used: BTreeMap<&'a str, &'a ProbeModule>,
-}
-
-/// The modules of blackbox_exporter.
-#[derive(Clone, Copy)]
-struct Modules<'a> {
-    all: &'a [ProbeModule],
-    /// Those whose targets go into the group that is being read. They have the same settings.
-    own: &'a [&'a ProbeModule],
-}
 
 /// Reads a file. Each job becomes a group of what it scrapes. With `modules` it becomes one for each way in which they probe its targets.
 pub fn read(
@@ -80,254 +44,45 @@ pub fn read(
         Value::Map(entries) => entries,
         _ => &[],
     });
-    let mut sets = blackbox::sets(modules.unwrap_or_default());
-    if sets.is_empty() {
-        sets.push(Vec::new());
-    }
     for (index, job) in jobs.iter().enumerate() {
-        let path = path.item(index);
-        let of_job = sets.iter().map(|own| {
-            let modules = modules.map(|all| Modules { all, own });
-            let group = read_job(job, &path, global, folder, modules, problems)?;
-            Some((group, own.first().map_or("", |module| &module.name)))
-        });
-        groups.extend(tell_apart(of_job.collect::<Option<_>>()?));
+        let job = ScrapeJob::read(job, &path.item(index), global, folder, problems)?;
+        match modules {
+            Some(modules) => groups.extend(probed::groups(&job, modules)),
+            None => groups.push(scraped(&job)),
+        }
     }
     Some(groups)
 }
 
-/// Returns those of a job's groups that have targets, or else one. All but the first are also named after their module.
-fn tell_apart(of_job: Vec<(ImportedGroup, &str)>) -> Vec<ImportedGroup> {
-    let (mut empty, mut filled): (Vec<_>, Vec<_>) =
-        of_job.into_iter().partition(|(group, _)| group.is_empty());
-    if filled.is_empty() {
-        filled.push(empty.remove(0));
-    }
-    for note in empty.into_iter().flat_map(|(group, _)| group.into_notes()) {
-        filled[0].0.note(note);
-    }
-    for (group, module) in &mut filled[1..] {
-        group.name = format!("{}-{module}", group.name);
-    }
-    filled.into_iter().map(|(group, _)| group).collect()
-}
-
-fn read_job(
-    node: &Node,
-    path: &problem::Path<'_>,
-    global: &[Entry],
-    folder: &Path,
-    modules: Option<Modules<'_>>,
-    problems: &mut Problems,
-) -> Option<ImportedGroup> {
-    let entries = named_values(node, path, "{job_name: web}", problems)?;
-    let name = get(entries, "job_name");
-    let name = name.and_then(|node| text(node, &path.key("job_name"), problems));
-    let name = name.unwrap_or("job");
-    let mut added = Labels::from([("job".to_owned(), name.to_owned())]);
-    for (label, key, usual) in JOB_LABELS {
-        let value = match get(entries, key).or_else(|| get(global, key)) {
-            Some(node) => text(node, &path.key(key), problems)?,
-            None => usual,
-        };
-        added.insert(label.to_owned(), value.to_owned());
-    }
-    if let Some(node) = get(entries, "params") {
-        let path = path.key("params");
-        for Entry { key, node, .. } in named_values(node, &path, "{module: [icmp]}", problems)? {
-            if let Some(value) = list(node, &path.key(key), problems).first() {
-                let value = text(value, &path.key(key), problems)?;
-                added.insert(format!("__param_{key}"), value.to_owned());
-            }
+/// Returns the group of the hosts that a job scrapes.
+fn scraped(job: &ScrapeJob<'_>) -> ImportedGroup {
+    const BY_EXPORTER: &str = "an exporter probes it";
+    let mut group = ImportedGroup::new(job.name);
+    job.name_dropped(&mut group);
+    let is_by_exporter = job.sets(PROBED) || job.added.contains_key(PROBED);
+    for target in &job.targets {
+        match (target.label(PROBED), target.label(ADDRESS)) {
+            _ if target.is_listed && is_by_exporter => {}
+            (Some(probed), _) => group.note(format!("not imported: {probed}: {BY_EXPORTER}")),
+            (None, address) => target.add_to(&mut group, address.unwrap_or(&target.written)),
         }
     }
-    let rules_path = path.key("relabel_configs");
-    let rules = get(entries, "relabel_configs");
-    let written = rules.map_or(&[][..], |node| list(node, &rules_path, problems));
-    let rules = rules.map(|node| relabel::read_rules(node, &rules_path, problems));
-    let mut job = ScrapeJob {
-        group: ImportedGroup::new(name),
-        added,
-        rules: rules.unwrap_or_default(),
-        modules,
-        used: BTreeMap::new(),
-    };
-    if modules.is_none() && (job.sets(PROBED) || job.added.contains_key(PROBED)) {
-        job.refuse(None);
-        return Some(job.group);
+    if is_by_exporter {
+        job.refuse_lists("an exporter probes its targets", &mut group);
+    } else {
+        job.copy_lists(&mut group);
     }
-    if let Some(module) = modules.and_then(|modules| modules.own.first()) {
-        job.group.probe = module.probe;
-        job.group.settings.clone_from(&module.settings);
+    if !group.lists.is_empty() {
+        let rules = lists::rules(job.written_rules, &job.added, None);
+        group.lists.push(("relabel_configs", rules));
     }
-    if let Some(node) = get(entries, "static_configs") {
-        job.add_targets(node, &path.key("static_configs"), problems)?;
-    }
-    for Entry { key, node, .. } in entries {
-        if !key.ends_with("_sd_configs") {
-            continue;
-        }
-        if !job.can_list() {
-            job.refuse(job.added.get("__param_module").cloned().as_deref());
-        } else if let Some(kind) = LISTS.into_iter().find(|kind| kind == key) {
-            let sources = list(node, &path.key(key), problems).iter();
-            let sources = sources.map(|source| lists::copied(key, source, folder, &mut job.group));
-            let sources = sources.collect();
-            job.group.lists.push((kind, sources));
-        } else {
-            let advice = "write its targets to a file for file_sd_configs";
-            job.group.note(format!("not imported: {key}: {advice}"));
-        }
-    }
-    if !job.group.lists.is_empty() {
-        let own = modules.map(|modules| modules.own);
-        let rules = lists::rules(written, &job.added, own);
-        job.group.lists.push(("relabel_configs", rules));
-        let listed = job.listed_modules().into_iter();
-        job.used
-            .extend(listed.map(|module| (&*module.name, module)));
-    }
-    job.add_modules();
-    Some(job.group)
-}
-
-impl<'a> ScrapeJob<'a> {
-    /// Returns whether a rule sets this label.
-    fn sets(&self, label: &str) -> bool {
-        self.rules.iter().any(|rule| rule.target_label == label)
-    }
-
-    /// Returns those of its own modules that can probe the targets of its lists.
-    fn listed_modules(&self) -> Vec<&'a ProbeModule> {
-        let own = self.modules.map_or(&[][..], |modules| modules.own);
-        let can_probe = |module: &&ProbeModule| match self.added.get("__param_module") {
-            _ if self.sets("__param_module") => true,
-            Some(name) => module.name == *name,
-            // The lists can name one for each target.
-            None => self.sets(PROBED),
-        };
-        own.iter().copied().filter(can_probe).collect()
-    }
-
-    /// Returns whether its lists can have targets that are imported.
-    fn can_list(&self) -> bool {
-        self.modules.is_none() || !self.listed_modules().is_empty()
-    }
-
-    /// Says why targets with this module are left out, unless another group has them.
-    fn refuse(&mut self, module: Option<&str>) {
-        let what = match self.modules {
-            None => "targets that an exporter probes".to_owned(),
-            Some(modules) => match modules
-                .all
-                .iter()
-                .find(|known| Some(&*known.name) == module)
-            {
-                Some(ProbeModule {
-                    name,
-                    obstacle: Some(obstacle),
-                    ..
-                }) => {
-                    format!("targets of module {name}, which needs {obstacle}")
-                }
-                Some(_) => return,
-                None => "targets without an icmp, tcp or http module".to_owned(),
-            },
-        };
-        self.group.note(format!("not imported: {what}"));
-    }
-
-    /// Adds the settings of the modules that ping its targets. If there are several, the longest timeout counts.
-    fn add_modules(&mut self) {
-        let modules = self.used.values();
-        for note in modules.clone().flat_map(|module| &module.notes) {
-            self.group.note(note.clone());
-        }
-        // Prometheus gives up after an interval at the latest.
-        let scrape = ["__scrape_timeout__", "__scrape_interval__"];
-        let scrape = scrape.map(|label| duration::parse(self.added.get(label)?).ok());
-        let scrape = scrape.into_iter().flatten().min();
-        let scrape = scrape.and_then(|timeout| timeout.checked_sub(TIMEOUT_OFFSET));
-        let timeouts = modules.filter_map(|module| module.timeout.into_iter().chain(scrape).min());
-        if let Some(timeout) = timeouts.max() {
-            self.group.accept_answers_within(timeout);
-        }
-    }
-
-    /// Adds the targets of `static_configs`, as they are after relabelling.
-    fn add_targets(
-        &mut self,
-        node: &Node,
-        path: &problem::Path<'_>,
-        problems: &mut Problems,
-    ) -> Option<()> {
-        for (index, set) in list(node, path, problems).iter().enumerate() {
-            let path = path.item(index);
-            let entries = named_values(set, &path, "{targets: [..]}", problems)?;
-            let mut labels = match get(entries, "labels") {
-                Some(node) => texts(node, &path.key("labels"), problems)?,
-                None => Labels::new(),
-            };
-            for (name, value) in &self.added {
-                labels.entry(name.clone()).or_insert_with(|| value.clone());
-            }
-            let path = path.key("targets");
-            let targets =
-                get(entries, "targets").map_or(&[][..], |node| list(node, &path, problems));
-            for target in targets {
-                let mut labels = labels.clone();
-                let address = text(target, &path, problems)?;
-                labels.insert("__address__".to_owned(), address.to_owned());
-                match try_relabel(&self.rules, &mut labels) {
-                    Ok(true) => self.add_target(labels),
-                    Ok(false) => {}
-                    Err(error) => {
-                        problems.add(target.place, path, error);
-                        return None;
-                    }
-                }
-            }
-        }
-        Some(())
-    }
-
-    /// Adds a target that has these labels in the end.
-    fn add_target(&mut self, mut labels: Labels) {
-        let is_probe = labels
-            .get("__metrics_path__")
-            .is_some_and(|path| path == "/probe");
-        let module_name = labels
-            .remove("__param_module")
-            .or_else(|| is_probe.then(|| USUAL_MODULE.to_owned()));
-        let address = match self.modules {
-            None if labels.contains_key(PROBED) => None,
-            None => labels.remove("__address__"),
-            Some(modules) => {
-                let mut own = modules.own.iter().copied();
-                let module = own.find(|module| Some(&module.name) == module_name.as_ref());
-                self.used
-                    .extend(module.map(|module| (&*module.name, module)));
-                labels.remove(PROBED).filter(|_| module.is_some())
-            }
-        };
-        let Some(address) = address else {
-            return self.refuse(module_name.as_deref());
-        };
-        if labels.contains_key("__param_hostname") {
-            self.group.note(
-                "not imported: the parameter hostname: write it as Host under http.headers"
-                    .to_owned(),
-            );
-        }
-        let name = labels.remove("instance");
-        labels.remove("job");
-        labels.retain(|name, value| !name.starts_with("__") && !value.is_empty());
-        self.group.add(&address, name.as_deref(), &labels);
-    }
+    group
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
@@ -357,7 +112,8 @@ mod tests {
         let group = &groups.unwrap()[0];
         assert!(!group.is_empty());
         let times = ["timeout", "late_after"].map(|key| (key, "2s500ms".to_owned()));
-        assert_eq!(group.settings, times);
+        assert_eq!(group.settings[0], ("interval", "1m".to_owned()));
+        assert_eq!(group.settings[1..], times);
         let written = group.to_string();
         for note in ["not imported: ttl: 5", "not imported: ttl: 9"] {
             assert!(written.contains(note), "{written}");
@@ -429,7 +185,12 @@ scrape_configs:
   - {job_name: b, params: {target: [192.0.2.1]}, static_configs: [{targets: ['exporter:9115']}]}";
         let file = Path::new("prometheus.yml");
         for group in read(text, file, None, &mut Problems::new(file)).unwrap() {
-            assert!(group.is_empty() && group.to_string().contains("that an exporter probes"));
+            assert!(
+                group.is_empty()
+                    && group
+                        .to_string()
+                        .contains("192.0.2.1: an exporter probes it")
+            );
         }
     }
 }

@@ -63,6 +63,7 @@ pub fn read(text: &str, file: &Path, problems: &mut Problems) -> Vec<ImportedGro
         problems.add(Place { line, column: 1 }, problem::Path::Top, what);
     }
     read.end_section();
+    read.groups.push(read.probes.left_out);
     read.groups
 }
 
@@ -151,7 +152,12 @@ impl SmokepingFile {
         {
             let (key, value) = (key.trim(), value.trim());
             match key {
-                "host" => section.host = Some(value.to_owned()),
+                "host" => {
+                    let replaced = section.host.replace(value.to_owned());
+                    let name = &section.name;
+                    let lost = |host| format!("{name}: host = {host}: a later line replaces it");
+                    section.others.extend(replaced.map(lost));
+                }
                 "probe" => section.probe = Some(value.to_owned()),
                 _ if DISPLAY_KEYS.contains(&key) => {}
                 _ => section.others.push(format!("{key} = {value}")),
@@ -202,15 +208,14 @@ impl SmokepingFile {
         let Some(host) = host else {
             return;
         };
-        match probe {
-            Some(probe) if ping.is_none() => {
-                group.note(format!("not imported: {name}: probe = {probe}"));
-            }
-            // Hosts that report their address themselves, and graphs of several hosts.
-            _ if host.starts_with("DYNAMIC") || host.starts_with('/') => {
-                group.note(format!("not imported: {name}: host = {host}"));
-            }
-            _ => group.add(&host, Some(&name), &Labels::new()),
+        let added = match probe {
+            Some(probe) if ping.is_none() => Err(format!("probe = {probe} does not ping")),
+            _ if host.starts_with("DYNAMIC") => Err("it reports its address itself".to_owned()),
+            _ if host.starts_with('/') => Err("it is a graph of other hosts".to_owned()),
+            _ => group.try_add(&host, Some(&name), &Labels::new()),
+        };
+        if let Err(what) = added {
+            group.note(format!("not imported: {name}: host = {host}: {what}"));
         }
     }
 
@@ -288,7 +293,7 @@ host d.example.org";
         let groups = read(text, file, &mut Problems::new(file));
         let written: String = groups.iter().map(ToString::to_string).collect();
         let expected = "  - name: smokeping
-    # not imported: C: probe = FPingOfWeb
+    # not imported: C: host = c.example.org: probe = FPingOfWeb does not ping
     targets:
       - {name: A, address: a.example.org}
   - name: smokeping-Six

@@ -11,7 +11,7 @@ use heartprobe_yaml::{
 
 use super::{
     document,
-    output::{ImportedGroup, TIMEOUT, on_one_line, read_tos, texts},
+    output::{ImportedGroup, LONGEST_INTERVAL, TIMEOUT, on_one_line, read_tos, texts},
 };
 
 /// The keys of an item of `targets`.
@@ -21,7 +21,7 @@ const KEYS: [&str; 9] = [
 
 /// The intervals that are imported. smokeping_prober waits for answers while it sends further pings. Here, the timeout is part of
 /// the interval, so a shorter one would make distant hosts dead.
-const INTERVALS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(1);
+const INTERVALS: RangeInclusive<Duration> = Duration::from_secs(1)..=LONGEST_INTERVAL;
 
 /// Reads the file. Each item of `targets` becomes a group.
 pub fn read(source: &str, _: &Path, problems: &mut Problems) -> Option<Vec<ImportedGroup>> {

@@ -1,19 +1,24 @@
 defaults: {probe: icmp, timeout: 4s, late_after: 4s}
 groups:
-  # prometheus: not imported: targets without an icmp, tcp or http module
-  # node: not imported: targets without an icmp, tcp or http module
-  # process: not imported: targets without an icmp, tcp or http module
-  # mail: not imported: targets without an icmp, tcp or http module
-  # pods: not imported: targets without an icmp, tcp or http module
+  # prometheus: not imported: localhost:9090: blackbox_exporter does not probe it
+  # node: not imported: web-1.example.org:9100: blackbox_exporter does not probe it
+  # node: not imported: 192.0.2.20:9100: blackbox_exporter does not probe it
+  # node: not imported: 192.0.2.20:9256: blackbox_exporter does not probe it
+  # node: not imported: file_sd_configs targets/*.json: no icmp, tcp or http module that can be imported
+  # process: not imported: web-1.example.org:9256: blackbox_exporter does not probe it
+  # mail: not imported: dns_sd_configs _node._tcp.example.org: no icmp, tcp or http module that can be imported
+  # pods: not imported: kubernetes_sd_configs: no icmp, tcp or http module that can be imported
   - name: website
     # not imported: timeout: 5s: at most 4s
     probe: http
+    interval: 15s
     targets:
       - 'https://www.example.org'
       - 'https://www.example.org/shop'
       - {name: 'example.org:8080/healthz', address: 'http://example.org:8080/healthz'}
   - name: routers
     # not imported: timeout: 5s: at most 4s
+    interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     targets:
@@ -22,6 +27,7 @@ groups:
   - name: by_label
     # not imported: payload_size: 1400
     # not imported: timeout: 9s500ms: at most 4s
+    interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -34,6 +40,7 @@ groups:
   - name: by_label-http_2xx
     # not imported: timeout: 5s: at most 4s
     probe: http
+    interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -48,6 +55,7 @@ groups:
     # not imported: query_response: [{send: 'AAAACATSFi8='}, {expect_bytes: S}]
     # not imported: timeout: 9s500ms: at most 4s
     probe: tcp
+    interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -60,6 +68,7 @@ groups:
     probe: tcp
     address_family: prefer-ipv6
     source_address: '2001:db8::53'
+    interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -70,6 +79,7 @@ groups:
   - name: by_parameter
     # not imported: payload_size: 1400
     # not imported: timeout: 9s500ms: at most 4s
+    interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -79,6 +89,7 @@ groups:
   - name: by_parameter-http_2xx
     # not imported: timeout: 5s: at most 4s
     probe: http
+    interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -90,6 +101,7 @@ groups:
     # not imported: query_response: [{send: 'AAAACATSFi8='}, {expect_bytes: S}]
     # not imported: timeout: 9s500ms: at most 4s
     probe: tcp
+    interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -99,6 +111,7 @@ groups:
     probe: tcp
     address_family: prefer-ipv6
     source_address: '2001:db8::53'
+    interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -109,7 +122,8 @@ groups:
     probe: tcp
     address_family: prefer-ipv6
     source_address: '2001:db8::53'
+    interval: 15s
     targets:
       - 'gate.example.org:22'
       - 'gate.example.org:2222'
-  # forms: not imported: targets of module http_post_2xx, which needs method: POST
+  # forms: not imported: https://www.example.org/form: its module http_post_2xx needs method: POST

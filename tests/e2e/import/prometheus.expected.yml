@@ -16,9 +16,19 @@ groups:
     dns_sd_configs:
       - {names: [_node._tcp.example.org]}
   # pods: not imported: kubernetes_sd_configs: write its targets to a file for file_sd_configs
-  # website: not imported: targets that an exporter probes
-  # routers: not imported: targets that an exporter probes
-  # by_label: not imported: targets that an exporter probes
-  # by_parameter: not imported: targets that an exporter probes
-  # ssh: not imported: targets that an exporter probes
-  # forms: not imported: targets that an exporter probes
+  # website: not imported: https://www.example.org: an exporter probes it
+  # website: not imported: https://www.example.org/shop: an exporter probes it
+  # website: not imported: example.org:8080/healthz: an exporter probes it
+  # routers: not imported: 192.0.2.1: an exporter probes it
+  # routers: not imported: gate.example.org: an exporter probes it
+  # routers: not imported: file_sd_configs targets/*.json: an exporter probes its targets
+  # by_label: not imported: 192.0.2.3: an exporter probes it
+  # by_label: not imported: https://example.org: an exporter probes it
+  # by_label: not imported: file_sd_configs targets/*.json: an exporter probes its targets
+  # by_parameter: not imported: 192.0.2.4: an exporter probes it
+  # by_parameter: not imported: https://example.org: an exporter probes it
+  # by_parameter: not imported: file_sd_configs targets/*.json: an exporter probes its targets
+  # ssh: not imported: gate.example.org:22: an exporter probes it
+  # ssh: not imported: gate.example.org:2222: an exporter probes it
+  # ssh: not imported: gate.example.org: an exporter probes it
+  # forms: not imported: https://www.example.org/form: an exporter probes it

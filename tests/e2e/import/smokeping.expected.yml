@@ -5,9 +5,9 @@ groups:
       - {name: Local, address: localhost}
   - name: Europe
     # not imported: alerts = someloss
-    # not imported: Website: probe = Curl
-    # not imported: Home: host = DYNAMIC
-    # not imported: Both: host = /Europe/Amsterdam /Asia/Tokyo
+    # not imported: Website: host = www.example.org: probe = Curl does not ping
+    # not imported: Home: host = DYNAMIC: it reports its address itself
+    # not imported: Both: host = /Europe/Amsterdam /Asia/Tokyo: it is a graph of other hosts
     targets:
       - {name: Amsterdam, address: ams.example.org}
   - name: Asia-FPing6

@@ -43,6 +43,15 @@ const NAMES: [&str; 8] = [
 /// Parts of headings whose addresses are not those of the host.
 const OTHER_ADDRESSES: [&str; 6] = ["gateway", "mask", "subnet", "dns", "router", "version"];
 
+/// Beginnings of words in headings whose addresses are those of a management board, or of other equipment.
+const OTHER_DEVICES: [&str; 15] = [
+    "ilo", "idrac", "drac", "bmc", "ipmi", "imm", "irmc", "cimc", "xcc", "oob", "lom", "console",
+    "kvm", "pdu", "vip",
+];
+
+/// What people write in place of an address, as [`key`] returns it.
+const NO_ADDRESS: [&str; 7] = ["", "dhcp", "na", "none", "tbd", "unknown", "dynamic"];
+
 /// Titles and notes above the headings take no more rows than this.
 const HEADER_WITHIN: usize = 50;
 
@@ -66,10 +75,7 @@ impl Layout {
         delimiter: u8,
         expected: Expected<'_>,
     ) -> Result<Option<Self>, String> {
-        let wanted = match expected {
-            Expected::Table(wanted) => wanted,
-            Expected::ListOrTable => None,
-        };
+        let wanted = expected.column();
         let header = find_header(rows, wanted);
         let headings = header.map_or(&[][..], |header| &rows[header].cells);
         let keys: Vec<_> = headings.iter().map(|heading| key(heading)).collect();
@@ -93,7 +99,7 @@ impl Layout {
                     .position(|known| *known == key(wanted))
                     .or_else(number)
             }
-            None if is_table => find_address(&keys, &body)?,
+            None if is_table => find_address(headings, &keys, &body)?,
             None => None,
         };
         let Some(address) = address.filter(|_| is_table) else {
@@ -115,6 +121,42 @@ impl Layout {
             has_ips: has_ips(&body, address),
         }))
     }
+
+    /// Returns whether a row that begins with `#` would otherwise be a host.
+    pub fn has_host(&self, row: &Row) -> bool {
+        let bare = |column| row.cell(column).trim_start_matches(['#', ' ']);
+        let may_be_name = !self.has_ips && row.cells.len() > 1;
+        (0..row.cells.len()).map(bare).any(is_host)
+            || may_be_name && address::parse(bare(self.address)).is_ok()
+    }
+}
+
+/// Splits the rows before each further row of headings: sheets and exports are often joined, and their columns may differ.
+pub fn tables<'a>(rows: &'a [Row], expected: Expected<'_>) -> Vec<&'a [Row]> {
+    let first = find_header(rows, expected.column());
+    let is_header = |row: &Row| {
+        heads_addresses(row) || first.is_some_and(|first| rows[first].cells == row.cells)
+    };
+    let body = first.map_or(1, |first| first + 1);
+    let mut starts = vec![0];
+    starts.extend((body..rows.len()).filter(|&index| is_header(&rows[index])));
+    starts.push(rows.len());
+    starts
+        .windows(2)
+        .map(|ends| &rows[ends[0]..ends[1]])
+        .collect()
+}
+
+/// Returns whether a row certainly has headings. Words such as `server` and `host` are values too.
+pub fn heads_addresses(row: &Row) -> bool {
+    let is_heading = |found: String| {
+        let mut known = ADDRESSES.iter().chain(&HOSTS);
+        found != "host" && known.any(|known| *known == found)
+    };
+    row.filled().count() > 1
+        && row.filled().map(key).any(is_heading)
+        && !row.is_comment()
+        && !row.filled().any(is_host)
 }
 
 /// Returns a heading in lower case, with only its letters and digits.
@@ -139,6 +181,11 @@ fn is_known(row: &Row, wanted: Option<&str>) -> bool {
     row.filled().map(key).any(is_known)
 }
 
+/// Returns whether a cell is empty, or says that there is no address.
+pub fn is_no_address(cell: &str) -> bool {
+    NO_ADDRESS.contains(&&*key(cell))
+}
+
 fn is_ip(cell: &str) -> bool {
     let address = cell.split('/').next().unwrap_or(cell);
     address.parse::<IpAddr>().is_ok()
@@ -153,7 +200,7 @@ fn has_ips(body: &[&Row], column: usize) -> bool {
     let cells = body
         .iter()
         .map(|row| row.cell(column))
-        .filter(|cell| !cell.is_empty());
+        .filter(|cell| !is_no_address(cell));
     let ips = cells.clone().filter(|cell| is_ip(cell)).count();
     ips > 0 && 2 * ips >= cells.count()
 }
@@ -162,17 +209,47 @@ fn has_ips(body: &[&Row], column: usize) -> bool {
 fn find_header(rows: &[Row], wanted: Option<&str>) -> Option<usize> {
     let above = rows.iter().take(HEADER_WITHIN).enumerate();
     let above = above.take_while(|(_, row)| row.is_comment() || !row.filled().any(is_ip));
-    let candidates = above.filter(|(_, row)| {
-        let is_data = row.is_comment() || row.filled().any(is_host);
-        row.filled().count() > 1 && (is_known(row, wanted) || !is_data)
+    let candidates = above.filter(|&(index, row)| {
+        let is_data =
+            row.is_comment() || row.filled().any(is_host) || resembles(row, &rows[index + 1..]);
+        // Words such as `server` and `node` are values too.
+        let is_known = is_known(row, wanted) && !lacks_address(row, &rows[index + 1..]);
+        row.filled().count() > 1 && !row.filled().any(is_ip) && (is_known || !is_data)
     });
     let best =
         candidates.min_by_key(|(_, row)| Reverse((is_known(row, wanted), row.filled().count())));
     best.map(|(index, _)| index)
 }
 
+/// Returns whether a row is like the first ones below it: it lacks their address, or has their cells apart from numbers.
+fn resembles(row: &Row, below: &[Row]) -> bool {
+    let shape = |cell: &str| cell.replace(|c: char| c.is_ascii_digit(), "");
+    let is_like = |other: &Row| {
+        let mut cells = row.cells.iter().zip(&other.cells);
+        let is_numbered = |cell: &str| cell.contains(|c: char| c.is_ascii_digit());
+        other.filled().any(is_ip)
+            && cells.any(|(own, other)| is_numbered(own) && shape(own) == shape(other))
+    };
+    lacks_address(row, below) || below.iter().take(HEADER_WITHIN).any(is_like)
+}
+
+/// Returns whether a row has nothing, or a remark, wherever the next row with IP addresses has them.
+fn lacks_address(row: &Row, below: &[Row]) -> bool {
+    let mut below = below.iter().take(HEADER_WITHIN);
+    below
+        .find(|other| other.filled().any(is_ip))
+        .is_some_and(|other| {
+            let mut columns = (0..other.cells.len()).filter(|&column| is_ip(other.cell(column)));
+            columns.all(|column| is_no_address(row.cell(column)))
+        })
+}
+
 /// Returns the column of addresses: by its heading, else by its content, else that of the host names.
-fn find_address(keys: &[String], body: &[&Row]) -> Result<Option<usize>, String> {
+fn find_address(
+    headings: &[String],
+    keys: &[String],
+    body: &[&Row],
+) -> Result<Option<usize>, String> {
     // The column `Address` may have streets.
     let has_hosts = |&column: &usize| body.iter().any(|row| is_host(row.cell(column)));
     if let Some(column) = columns(keys, &ADDRESSES).find(has_hosts) {
@@ -180,7 +257,13 @@ fn find_address(keys: &[String], body: &[&Row]) -> Result<Option<usize>, String>
     }
     let is_other = |column: usize| {
         let key = keys.get(column).map_or("", String::as_str);
+        let heading = headings
+            .get(column)
+            .map_or("", String::as_str)
+            .to_lowercase();
+        let mut words = heading.split(|c: char| !c.is_alphanumeric());
         OTHER_ADDRESSES.iter().any(|part| key.contains(part))
+            || words.any(|word| OTHER_DEVICES.iter().any(|device| word.starts_with(device)))
     };
     let first_rows = body.iter().take(HEADER_WITHIN);
     let width = first_rows.map(|row| row.cells.len()).max().unwrap_or(0);

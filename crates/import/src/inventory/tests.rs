@@ -46,6 +46,7 @@ fn rows_without_a_host_get_a_comment_with_their_line() {
             "# not imported: line 1: Inventory, 2026: it is above the headings",
             "# not imported: line 4: laptop, DHCP: it has no address",
             "# not imported: line 8: spare: it has no address",
+            "# not imported: line 9: # old, 192.0.2.8: it begins with #",
             "# not imported: line 10: odd, 192.0.2.2, a, b: it has more cells than there are headings",
             "- {name: web, address: 192.0.2.1, labels: {note: 'two lines'}}",
         ]
@@ -89,14 +90,86 @@ fn address_column_is_found_by_heading_or_content() {
 }
 
 #[test]
+fn untidy_tables_lose_no_host_and_invent_none() {
+    let cases: [(&str, &[&str]); 10] = [
+        (
+            "Name,IP\na,DHCP\nb,DHCP\nc,192.0.2.1",
+            &[
+                "# not imported: line 2: a, DHCP: it has no address",
+                "# not imported: line 3: b, DHCP: it has no address",
+                "- {name: c, address: 192.0.2.1}",
+            ],
+        ),
+        (
+            "#old,server,192.0.2.9\nweb,server,192.0.2.1",
+            &[
+                "# not imported: line 1: #old, server, 192.0.2.9: it begins with #",
+                "- {address: 192.0.2.1, labels: {column_1: web, column_2: server}}",
+            ],
+        ),
+        (
+            "Asset,Hostname,IP,Rack\n#N/A,web-1,192.0.2.1,#REF!",
+            &["- {name: web-1, address: 192.0.2.1}"],
+        ),
+        (
+            "web-0,,r7\nweb-1,192.0.2.1,r7",
+            &[
+                "# not imported: line 1: web-0, r7: it has no address",
+                "- {address: 192.0.2.1, labels: {column_1: web-1, column_3: r7}}",
+            ],
+        ),
+        (
+            "mail,DHCP,server\nweb,192.0.2.1,server",
+            &[
+                "# not imported: line 1: mail, DHCP, server: it has no address",
+                "- {address: 192.0.2.1, labels: {column_1: web, column_3: server}}",
+            ],
+        ),
+        (
+            "Hostname,IP,Rack\nweb-1,192.0.2.1,r7\n\nIP,Hostname,Site\n192.0.2.2,web-2,fra",
+            &[
+                "- {name: web-1, address: 192.0.2.1, labels: {rack: r7}}",
+                "- {name: web-2, address: 192.0.2.2, labels: {site: fra}}",
+            ],
+        ),
+        (
+            "Host,Rack\nweb-1,r7\nHost,Rack\nweb-2,r8",
+            &[
+                "- {address: web-1, labels: {rack: r7}}",
+                "- {address: web-2, labels: {rack: r8}}",
+            ],
+        ),
+        (
+            "Hostname,iLO\nweb-1.example.org,192.0.2.1",
+            &["- {address: web-1.example.org, labels: {ilo: 192.0.2.1}}"],
+        ),
+        (
+            "BMC IP,Pilot\n198.51.100.1,192.0.2.1",
+            &["- {address: 192.0.2.1, labels: {bmc_ip: 198.51.100.1}}"],
+        ),
+        (
+            "Name,IP\na,192.0.2.0/31\nb,192.0.2.1/31\nc,2001:db8::/127",
+            &[
+                "- {name: a, address: 192.0.2.0}",
+                "- {name: b, address: 192.0.2.1}",
+                "- {name: c, address: '2001:db8::'}",
+            ],
+        ),
+    ];
+    for (table, expected) in cases {
+        assert_eq!(targets(table, Expected::Table(None)), expected, "{table}");
+    }
+}
+
+#[test]
 fn user_chooses_where_the_table_is_ambiguous() {
-    let table = "LAN,BMC\n192.0.2.1,198.51.100.1";
+    let table = "LAN,SAN\n192.0.2.1,198.51.100.1";
     let error = import(table, Expected::Table(None)).unwrap_err();
     assert!(
         error.contains("columns 1 and 2 both have addresses"),
         "{error}"
     );
-    for column in ["bmc", "2"] {
+    for column in ["san", "2"] {
         assert_eq!(
             targets(table, Expected::Table(Some(column))),
             ["- {address: 198.51.100.1, labels: {lan: 192.0.2.1}}"]
@@ -104,6 +177,7 @@ fn user_chooses_where_the_table_is_ambiguous() {
     }
     for (table, column, said) in [
         (table, Some("3"), "there is no column \"3\""),
+        ("Hostname,IP\n", None, "has headings, but no rows"),
         ("Rechner\tOrt\nweb\tBonn", None, "cannot tell which column"),
         (
             "IP,Note\n192.0.2.1,\"open\n192.0.2.2,b\n",

@@ -1,6 +1,6 @@
 //! SmokePing's section `Probes`: which probes ping, and how their pings leave.
 
-use crate::output::{quoted, read_tos};
+use crate::output::{ImportedGroup, quoted, read_tos};
 
 /// A probe that pings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,11 +35,22 @@ impl Ping {
 }
 
 /// The probes that are defined: modules (`+`), each followed by its instances (`++`).
-#[derive(Default)]
 pub struct Probes {
     defined: Vec<(String, Option<Ping>)>,
     /// The index of the last module.
     module: usize,
+    /// Has a comment for each key of a ping that is not imported.
+    pub left_out: ImportedGroup,
+}
+
+impl Default for Probes {
+    fn default() -> Self {
+        Self {
+            defined: Vec::new(),
+            module: 0,
+            left_out: ImportedGroup::new("Probes"),
+        }
+    }
 }
 
 impl Probes {
@@ -54,7 +65,7 @@ impl Probes {
             self.defined
                 .push((module.to_owned(), Ping::of_module(module)));
         } else if let Some((key, value)) = line.split_once('=')
-            && let Some((_, Some(ping))) = self.defined.last_mut()
+            && let Some((name, Some(ping))) = self.defined.last_mut()
         {
             let value = value.trim();
             match key.trim() {
@@ -62,7 +73,11 @@ impl Probes {
                 "sourceaddress" => ping.source = Some(value.to_owned()),
                 "interface" => ping.interface = Some(value.to_owned()),
                 "tos" => ping.dscp = read_tos(value).unwrap_or(0) >> 2,
-                _ => {}
+                "binary" => {}
+                key => {
+                    let note = format!("not imported: {name}: {key} = {value}");
+                    self.left_out.note(note);
+                }
             }
         }
     }

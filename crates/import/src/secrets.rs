@@ -1,0 +1,63 @@
+//! Keeps secrets out of comments and messages, which repeat the input and end up in logs and tickets.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+/// Each pattern keeps its first group, and the rest is replaced by the text beside it.
+static SECRETS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
+    [
+        // The user of a URL. A password can contain a slash.
+        (r"(://)(?:[^/\s]*:\S*|[^/\s]*)@", "$1<secret>@"),
+        // The same without a scheme.
+        (r#"(^|[\s'"])[^\s/:'"]+:[^\s/][^\s]*@"#, "$1<secret>@"),
+        // A query can have a token.
+        (r#"(/[^?]*\?)[^\s'"]*[^\s'":,]"#, "$1<secret>"),
+        (
+            r#"(?i)((?:[{,:] ?|^)'?[\w-]*(?:password|secret|token|credentials|authorization|api[-_]?key|cookie)'?(?:: | = ))(?:'(?:[^']|'')*'|"(?:[^"\\]|\\.)*"|\[[^\]]*\]|[^\s,{}]+)"#,
+            "$1<secret>",
+        ),
+    ]
+    .map(|(pattern, text)| (Regex::new(pattern).expect("a valid pattern"), text))
+});
+
+/// Returns a line without passwords, tokens and the queries of URLs.
+pub fn hide(line: &str) -> String {
+    SECRETS
+        .iter()
+        .fold(line.to_owned(), |line, (secret, text)| {
+            secret.replace_all(&line, *text).into_owned()
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_hidden_and_hosts_stay() {
+        for (line, expected) in [
+            (
+                "a: http://ann:sesame@web/x: why",
+                "a: http://<secret>@web/x: why",
+            ),
+            ("a: http://ann:se/sa@me@web", "a: http://<secret>@web"),
+            ("a: http://sesame@web", "a: http://<secret>@web"),
+            ("a: ann:sesame@web:80", "a: <secret>@web:80"),
+            (
+                "a: http://web/?key=sesame: why",
+                "a: http://web/?<secret>: why",
+            ),
+            (
+                "{user: a, password: 'ses''ame'}",
+                "{user: a, password: <secret>}",
+            ),
+            ("{X-Api-Key: [sesame]}", "{X-Api-Key: <secret>}"),
+            ("a: secret = sesame", "a: secret = <secret>"),
+            ("{password_file: /a}", "{password_file: /a}"),
+            ("a: http://web/@ann", "a: http://web/@ann"),
+        ] {
+            assert_eq!(hide(line), expected);
+        }
+    }
+}
