@@ -7,6 +7,7 @@ use regex::Regex;
 
 use super::{
     matchers::{LabelMatchers, NETWORK, label_of},
+    pattern::{Pattern, Progress},
     selector::{self, Condition},
 };
 use crate::fleet::Fleet;
@@ -24,23 +25,25 @@ pub fn quote<'a>(text: &'a str, fleet: &Fleet) -> Cow<'a, str> {
     if usual.as_ref().is_ok_and(|usual| *usual == literal) {
         return text.into();
     }
-    let quoted = literal.iter().map(|one| written(one, one.operator));
+    let quoted = literal.iter().map(written);
     let quoted = quoted.collect::<Vec<_>>().join(",");
     // This also limits the number of passes over the fleet.
     if LabelMatchers::try_from(quoted.clone()).is_err() {
         return text.into();
     }
+    let usual_count = usual.as_ref().map_or(0, Vec::len);
+    let occurs = |one: &Condition<'_>| occurs(one, literal.len().max(usual_count), fleet);
     let is_meant = |one: &Condition<'_>| match &usual {
         Ok(usual) if usual.contains(one) => true,
         // As one pattern, `r7|r8, dc=ams` matches r7 too.
         Ok(usual) if one.is_pattern() => {
-            let mut same_label = usual.iter().filter(|other| other.name == one.name);
-            occurs(one, fleet) && !same_label.any(|other| occurs(other, fleet))
+            let same_label = usual.iter().find(|other| other.name == one.name);
+            occurs(one) && !same_label.is_some_and(occurs)
         }
-        Ok(_) => occurs(one, fleet),
+        Ok(_) => occurs(one),
         Err(_) => {
             let has_no_more = selector::parse(&format!("{}={}", one.name, one.value)).is_ok();
-            has_no_more || !one.is_pattern() && occurs(one, fleet) || is_one_value(one, fleet)
+            has_no_more || !one.is_pattern() && occurs(one) || is_one_value(one, fleet)
         }
     };
     if literal.iter().all(is_meant) {
@@ -69,17 +72,23 @@ fn split(text: &str) -> Option<Vec<Condition<'_>>> {
     Some(conditions.collect())
 }
 
-fn written(condition: &Condition<'_>, operator: &str) -> String {
+fn written(condition: &Condition<'_>) -> String {
     let value = serde_json::Value::from(&*condition.value);
-    format!("{}{operator}{value}", condition.name)
+    format!("{}{}{value}", condition.name, condition.operator)
 }
 
-/// Returns whether some target has the value of a condition, or one that its pattern matches.
-fn occurs(condition: &Condition<'_>, fleet: &Fleet) -> bool {
-    let operator = if condition.is_pattern() { "=~" } else { "=" };
-    LabelMatchers::try_from(written(condition, operator)).is_ok_and(|selector| {
-        let mut targets = fleet.iter();
-        targets.any(|(_, target)| selector.matches_target(fleet, target))
+/// Returns whether some target has the value of a condition, or one that its pattern matches. It gets the work of one of so many
+/// `conditions`.
+fn occurs(condition: &Condition<'_>, conditions: usize, fleet: &Fleet) -> bool {
+    let label = |(_, target)| label_of(fleet, target, condition.name).unwrap_or_default();
+    let mut values = fleet.iter().map(label);
+    if !condition.is_pattern() {
+        return values.any(|value| value == condition.value);
+    }
+    Pattern::new(&condition.value, conditions).is_ok_and(|pattern| {
+        let mut progress = Progress::default();
+        let mut matches = values.map_while(|value| pattern.matches(&value, &mut progress));
+        matches.any(|matches| matches)
     })
 }
 

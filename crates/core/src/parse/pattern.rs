@@ -27,7 +27,7 @@ const MAX_COMPILED: usize = 4 << 20;
 /// The memory of their known transitions, bytes.
 const MAX_CACHE: usize = 32 << 20;
 
-/// Their work on one fleet, in bytes of the DFA states that are built: about half a second.
+/// Their work on one fleet, in bytes of the DFA states that are built.
 const MAX_WORK: usize = 100_000_000;
 
 /// Their large classes, if case is ignored. Folding the case of such a class takes milliseconds.
@@ -208,8 +208,12 @@ mod tests {
     use super::*;
 
     /// Returns how many of the values match.
-    fn count(text: &str, values: impl Iterator<Item = String>) -> Result<usize, TooCostly> {
-        let (pattern, mut progress) = (Pattern::new(text, 1).unwrap(), Progress::default());
+    fn count(
+        text: &str,
+        patterns: usize,
+        values: impl Iterator<Item = String>,
+    ) -> Result<usize, TooCostly> {
+        let (pattern, mut progress) = (Pattern::new(text, patterns).unwrap(), Progress::default());
         let matching = values.filter(|value| pattern.matches(value, &mut progress) == Some(true));
         let count = matching.count();
         pattern.check(&progress).map(|()| count)
@@ -222,18 +226,18 @@ mod tests {
 
     #[test]
     fn pattern_that_learns_nothing_runs_out_of_work() {
-        let error = count(".*[0-7].{16}x|(?:.?){2000}y", serials()).unwrap_err();
+        let error = count(".*[0-7].{16}x|(?:.?){50}y", 32, serials()).unwrap_err();
         assert!(error.to_string().contains("too much work"), "{error}");
     }
 
     #[test]
     fn usual_patterns_have_work_enough() {
-        assert_eq!(count("[0-9a-f]{32}", serials()), Ok(20_000));
+        assert_eq!(count("[0-9a-f]{32}", 32, serials()), Ok(20_000));
         let hosts = || (0..20_000).map(|n| format!("n{n}-web.example.org"));
         let list = |each: fn(u32) -> String| (0..600).map(each).collect::<Vec<_>>().join("|");
         let names = list(|n| format!(r"(?i)n{n}-web\.example\.org"));
-        assert_eq!(count(&names, hosts()), Ok(600));
-        assert_eq!(count(&list(|n| format!(".*n{n}-w.*")), hosts()), Ok(600));
+        assert_eq!(count(&names, 2, hosts()), Ok(600));
+        assert_eq!(count(&list(|n| format!(".*n{n}-w.*")), 1, hosts()), Ok(600));
     }
 
     #[test]
