@@ -18,7 +18,7 @@ muteTimes:
 policies:
   - orgId: 1
     receiver: tickets
-    group_by: [alertname, scope, group]
+    group_by: [alertname, scope, group, incident_wave]
     group_wait: 5s
     group_interval: 1m
     repeat_interval: 12h
