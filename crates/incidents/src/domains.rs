@@ -244,9 +244,13 @@ impl Domains {
         let ranked = common
             .filter(|info| info.size < self.hosts)
             .filter_map(|info| {
+                // A few hosts share some label by chance, which would mislead.
+                let chance =
+                    (f64::from(info.size) / f64::from(self.hosts)).powf(hosts.len() as f64 - 1.0);
                 let rank = match &info.scope {
-                    IncidentScope::Labels(labels) => u8::from(!topology.contains(&labels[0].0)),
-                    IncidentScope::Network(_) => 2,
+                    IncidentScope::Labels(labels) if topology.contains(&labels[0].0) => 0,
+                    IncidentScope::Labels(labels) if labels[0].0 == "group" || chance < 0.01 => 1,
+                    IncidentScope::Network(_) if chance < 0.01 => 2,
                     _ => return None,
                 };
                 Some(((info.size, rank, info.scope.to_string()), &info.scope))

@@ -381,3 +381,13 @@ fn power_cut_with_a_slow_recovery_pages_three_times() {
     );
     assert_eq!(trial.replay.open(), []);
 }
+
+#[test]
+fn hosts_that_a_second_outage_keeps_down_join_it_without_a_page() {
+    let mut trial = Trial::new(&fleet_with_web());
+    trial.fail(site(0), None, MINUTE, Some(20 * MINUTE));
+    trial.kill(web(0..600), 10 * MINUTE);
+    assert_eq!(trial.run_until(DAY).pages().len(), 2);
+    let open = trial.replay.open();
+    assert_eq!((open.len(), open[0].affected), (1, 600));
+}

@@ -351,6 +351,8 @@ impl<'a> Assignment<'a> {
                 && open.is_live(clock, window);
             if headline.severity < draft.severity || headline.scope == IncidentScope::Other {
                 false
+            } else if members.is_empty() && self.was_hidden_from(open, hosts) {
+                true
             } else if headline.scope == draft.scope {
                 let is_news = has_parent && open.incident.evidence.parent.is_none();
                 !topic.kind.is_outage() || !is_news && (is_relapse || is_live)
@@ -372,6 +374,25 @@ impl<'a> Assignment<'a> {
         self.outages(topic, |open| !open.wave.is_absorbed)
             .into_iter()
             .find(fits)
+    }
+
+    /// Returns whether hosts were already down when an outage of their scope began, and stay down while it lasts. Their earlier
+    /// outage has hidden that they are part of this one.
+    fn was_hidden_from(&self, open: &OpenIncident, hosts: &[TargetIndex]) -> bool {
+        let (headline, troubles) = (open.headline(), &self.hosts.troubles);
+        let was_down = |&host: &TargetIndex| {
+            troubles
+                .get(host)
+                .and_then(|own| own.out_since)
+                .is_some_and(|since| since < open.began)
+                && troubles
+                    .symptom(host)
+                    .is_some_and(|own| own.since < headline.since)
+        };
+        open.recovered.is_none()
+            && !headline.scope.is_unbounded()
+            && hosts.iter().all(was_down)
+            && self.within(headline, hosts).len() == hosts.len()
     }
 
     /// Opens an incident with these hosts, and returns its position.

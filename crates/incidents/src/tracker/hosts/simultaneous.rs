@@ -5,7 +5,7 @@ use std::time::Duration;
 use probe_common::index::TargetIndex;
 
 use super::{
-    SIMULTANEOUS, assign::Assignment, interval_of, rate::is_unusual, sort, waiting::Topic,
+    SIMULTANEOUS, assign::Assignment, class_of, interval_of, rate::is_unusual, sort, waiting::Topic,
 };
 use crate::{
     IncidentKind,
@@ -13,7 +13,7 @@ use crate::{
     tracker::{Clock, open::OpenIncident},
 };
 
-/// So many machines that fail at once have one cause. Beside a shared outage, two do.
+/// So many machines that fail at once have one cause. Beside a shared outage two do, unless they are to wait for `incident_after`.
 pub(super) const LEAST_SIMULTANEOUS: usize = 4;
 
 /// So many scopes that partly fail at once have one cause.
@@ -79,7 +79,10 @@ impl Assignment<'_> {
         };
         let is_one_cause = |loose: &[TargetIndex]| {
             let count = self.machines(topic, loose).len();
-            let least = if has_shared_outage {
+            let is_eager = |&host: &TargetIndex| {
+                class_of(self.fleet(), host).is_some_and(|class| class.incident_after.is_zero())
+            };
+            let least = if has_shared_outage && loose.iter().all(is_eager) {
                 2
             } else {
                 LEAST_SIMULTANEOUS
