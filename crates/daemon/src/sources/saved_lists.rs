@@ -19,6 +19,7 @@ use ring::digest::{SHA256, digest};
 pub struct SavedLists {
     folder: Arc<Path>,
     is_logged: Arc<AtomicBool>,
+    is_damage_logged: Arc<AtomicBool>,
 }
 
 impl SavedLists {
@@ -27,13 +28,22 @@ impl SavedLists {
         Self {
             folder: folder.into(),
             is_logged: Arc::default(),
+            is_damage_logged: Arc::default(),
         }
     }
 
-    /// Returns what a file or a server listed when it was valid last; `None`: nothing is known.
+    /// Returns what a file or a server listed when it was valid last; `None`: nothing is known. The first damage is logged.
     pub fn read(&self, source: &TargetSource, list: &Path) -> Option<Listing> {
-        let text = fs::read(self.folder.join(list_name(source, list))).ok()?;
-        source.read(list, &Ok(text.into())).ok()
+        let file = self.folder.join(list_name(source, list));
+        let text = fs::read(&file).ok()?;
+        let listing = source.read(list, &Ok(text.into())).ok();
+        if listing.is_none() && !self.is_damage_logged.swap(true, Relaxed) {
+            tracing::warn!(
+                "{} is damaged: the targets that it had saved are not probed until their source can be read again",
+                file.display()
+            );
+        }
+        listing
     }
 
     /// Keeps the text of a valid list. The first error is logged.
