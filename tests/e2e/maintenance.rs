@@ -172,7 +172,7 @@ fn known_dead_hosts_stay_silent_on_every_monitor_until_each_is_up() {
     let id = open[0]["id"].as_str().unwrap();
     let shown = printed(cluster.namespace(0), &format!("incidents {id}"));
     assert!(
-        shown.contains("first step") && shown.contains("missed in a row"),
+        shown.contains("first step") && shown.contains("from 0 of 2 monitors"),
         "{shown}"
     );
     let (code, told) = tell(&["add", "--incident", id, "--until-up"]);
