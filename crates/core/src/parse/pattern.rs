@@ -3,7 +3,7 @@
 //! A pattern runs as a lazy DFA. A known transition takes one lookup, and only a new one takes work, which is counted. Usual patterns
 //! soon know all that they need, whatever the size of the fleet. The count needs no clock, so all monitors agree on it.
 
-use std::fmt;
+use std::{collections::HashMap, fmt};
 
 use regex_automata::{
     Anchored,
@@ -53,7 +53,9 @@ pub(crate) struct Pattern {
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     cache: Option<Cache>,
-    /// The size of the largest state so far, bytes. Each new transition counts as this much work.
+    /// The size of each state, bytes. A new transition counts as much work as the larger of its two states.
+    sizes: HashMap<LazyStateID, usize>,
+    /// Stands in for the sizes that are not known, such as that of the first state.
     largest_state: usize,
     work: usize,
 }
@@ -102,6 +104,7 @@ impl Pattern {
     pub fn matches(&self, value: &str, progress: &mut Progress) -> Option<bool> {
         let Progress {
             cache,
+            sizes,
             largest_state,
             work,
         } = progress;
@@ -120,13 +123,20 @@ impl Pattern {
                 state = known;
                 continue;
             }
-            let before = cache.memory_usage();
+            let (from, before) = (sizes.get(&state).copied(), cache.memory_usage());
             state = self.dfa.next_state(cache, state, byte).ok()?;
-            *largest_state = cache
-                .memory_usage()
-                .saturating_sub(before)
-                .max(*largest_state);
-            *work += *largest_state;
+            match cache.memory_usage().checked_sub(before) {
+                // The cache was full, and has forgotten its states.
+                None => sizes.clear(),
+                Some(0) => {}
+                Some(size) => {
+                    let known = sizes.entry(state).or_default();
+                    *known = size.max(*known);
+                    *largest_state = size.max(*largest_state);
+                }
+            }
+            let to = sizes.get(&state).copied().unwrap_or_default();
+            *work += from.unwrap_or(*largest_state).max(to);
             if *work > self.max_work {
                 return None;
             }
