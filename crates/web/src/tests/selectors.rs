@@ -48,7 +48,7 @@ fn costly_selector_is_refused_by_every_route() {
     let serial = |n: u128| n.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
     let mut server = server((0..2_000).map(|n| ("serial", format!("{:032x}", serial(n)))));
     // The patterns of a selector share its work, so the others keep this test short.
-    let costly = "serial!~.*[0-7].{16}x|(?:.?){50}y".to_owned() + &",a=~.*".repeat(31);
+    let costly = "serial!~.*[0-7].{16}x|(?:.?){50}y".to_owned() + &",group=~.*".repeat(31);
     let answers = ["targets?order=name&", "summary?"].map(|route| select(&server, route, &costly));
     let others = [
         select(&server, "latency?", &costly.replace('!', "=")),
