@@ -44,7 +44,7 @@ impl fmt::Display for TooOld {
             Some(name) => write!(f, "this request: it does not know \"{name}\"")?,
             None => f.write_str("this command")?,
         }
-        write!(f, "; upgrade it to version {}", env!("CARGO_PKG_VERSION"))
+        f.write_str("; upgrade it to the version of this command")
     }
 }
 
