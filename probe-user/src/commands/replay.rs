@@ -33,7 +33,7 @@ use super::api::MonitorArgs;
 const ALWAYS: u64 = 0;
 
 /// How long the virtual monitor runs before the first outage, ms.
-const LEAD_TIME: u64 = 600_000;
+const LEAD_TIME: u64 = 60_000;
 
 const HOUR: u64 = 3_600_000;
 

@@ -1,6 +1,6 @@
 //! Turns the events of a running monitor into outages.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
 use heartprobe_core::{cause::Cause, fleet::Fleet, verdict::State};
 use heartprobe_incidents::{IncidentKind, replay::Outage};
@@ -10,6 +10,9 @@ use heartprobe_web::api::events::EventPage;
 
 use super::{ALWAYS, Outages};
 use crate::commands::api::{ApiClient, query};
+
+/// A new host that answers within this time was booting, ms.
+const BOOT_TIME: u64 = 300_000;
 
 pub(super) async fn read(
     client: &ApiClient,
@@ -65,7 +68,7 @@ fn symptom(event: &PastEvent) -> Option<IncidentKind> {
 /// Returns the outages that began within these events, which are in the order of time.
 fn outages(events: &[PastEvent], fleet: &Fleet) -> Outages {
     let (mut outages, mut open, mut unanswered) =
-        (Outages::default(), BTreeMap::new(), HashSet::new());
+        (Outages::default(), BTreeMap::new(), HashMap::new());
     for event in events.iter().filter(|event| !event.is_maintenance()) {
         let (subject, kind) = (event.subject(), symptom(event));
         let Some(host) = fleet.find(subject.target()) else {
@@ -78,9 +81,14 @@ fn outages(events: &[PastEvent], fleet: &Fleet) -> Outages {
         let has_ended =
             event.to.is_none_or(State::is_up) || event.to == Some(State::Zombie) && kind.is_none();
         if has_ended {
-            unanswered.remove(&key);
+            if unanswered
+                .remove(&key)
+                .is_some_and(|added| event.time < added + BOOT_TIME)
+            {
+                open.remove(&key);
+            }
         } else if event.from == Some(State::Pending) && event.service.is_none() {
-            unanswered.insert(key);
+            unanswered.entry(key).or_insert(event.time);
         }
         let is_over = |outage: &Outage| has_ended || kind.is_some_and(|kind| kind != outage.kind);
         if open.get(&key).is_some_and(is_over) {
@@ -94,7 +102,7 @@ fn outages(events: &[PastEvent], fleet: &Fleet) -> Outages {
                 host,
                 kind,
                 service: event.service.as_deref().map(Into::into),
-                start: if unanswered.contains(&key) {
+                start: if unanswered.contains_key(&key) {
                     ALWAYS
                 } else {
                     event.time
@@ -136,7 +144,7 @@ mod tests {
         ];
         let events = (1..).zip(changes).map(|(time, (state, cause))| PastEvent {
             id: time,
-            time,
+            time: time * BOOT_TIME,
             group: "web".into(),
             target: "a".into(),
             service: None,
@@ -152,7 +160,11 @@ mod tests {
             found
                 .known
                 .iter()
-                .map(|own| (own.kind, own.start, own.end))
+                .map(|own| (
+                    own.kind,
+                    own.start / BOOT_TIME,
+                    own.end.map(|end| end / BOOT_TIME)
+                ))
                 .collect::<Vec<_>>(),
             [
                 (IncidentKind::Down, ALWAYS, Some(3)),
