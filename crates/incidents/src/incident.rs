@@ -12,6 +12,9 @@ use utoipa::ToSchema;
 
 use crate::{IncidentKind, IncidentScope, Measurement, Severity};
 
+/// How many members an incident names.
+const NAMED: usize = 200;
+
 /// How many milestones an incident keeps.
 const MILESTONES: usize = 100;
 
@@ -185,6 +188,9 @@ pub struct Incident {
     pub follows: Vec<Reference>,
     /// The incidents of members that did not recover with the others.
     pub successors: Vec<Reference>,
+    /// How many further hosts behind its dead parent were down before it opened.
+    #[serde(default)]
+    pub down_before: u32,
     /// How often its members went down again together. For a rolling restart, how many hosts restarted.
     #[serde(default)]
     pub repeats: u32,
@@ -220,6 +226,7 @@ impl Incident {
             evidence: Evidence::default(),
             follows: Vec::new(),
             successors: Vec::new(),
+            down_before: 0,
             repeats: 0,
             repeated: 0,
             eased: None,
@@ -246,6 +253,13 @@ impl Incident {
             self.groups.insert(group.to_owned());
         }
         labels.for_each(|(name, value)| self.values.insert(name, value));
+    }
+
+    /// Lists a member, unless enough are listed.
+    pub(crate) fn name_member(&mut self, id: impl FnOnce() -> TargetId) {
+        let id = (self.members.len() < NAMED).then(id);
+        let new = id.filter(|id| !self.members.contains(id));
+        self.members.extend(new);
     }
 
     /// Adds a milestone. Quick changes in one direction replace each other, and the first one always stays.

@@ -56,6 +56,12 @@ impl Locale {
             (_, _, Some(flaps)) => format!("{}; {flaps}", self.hosts_summary(incident)),
             (_, _, None) => self.hosts_summary(incident),
         };
+        if incident.down_before > 0 && incident.recovered.is_none() {
+            summary = format!(
+                "{summary}; {} more down before",
+                number(incident.down_before)
+            );
+        }
         summary += &afterword(incident);
         let recovery = incident.eased.map(|eased| {
             let part = if incident.affected > 0 { "mostly " } else { "" };

@@ -217,6 +217,7 @@ fn job_that_fails_on_many_hosts_is_one_incident_on_all_monitors() {
     };
     assert_eq!(open.headline.cause, "dump failed on 20 of 20 hosts");
     assert_eq!(open.headline.labels.keys().collect::<Vec<_>>(), ["group"]);
+    assert_eq!(open.members.len(), 20);
     assert_eq!(follower.open(), leader.open());
     assert_eq!(
         step_with(&mut leader, 600, Role::Leader, dumps(1), &[])[0].affected,

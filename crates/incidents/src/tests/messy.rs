@@ -122,7 +122,7 @@ fn rack_pages_with_its_switch_however_long_after_its_first_hosts() {
             trial.run_until(30 * DAY).pages(),
             [
                 "rack=7: 4 of 20 hosts down, namely 141, 142, 143 and 144",
-                "rack=7: 16 of 20 hosts down, behind 140"
+                "rack=7: 16 of 20 hosts down, behind 140; 4 more down before"
             ]
         );
         let [(_, first), (paged, second)] = &trial.opened[..] else {

@@ -79,6 +79,7 @@ fn stale_host_that_answers_and_dies_pages() {
     trial.fail([7], None, 0, Some(10 * MINUTE));
     trial.kill([7], 11 * MINUTE);
     assert_eq!(trial.run_until(DAY).pages(), ["target=all/7: down"]);
+    assert_eq!(trial.replay.open()[0].successors, []);
 }
 
 #[test]

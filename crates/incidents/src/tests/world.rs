@@ -368,7 +368,8 @@ impl World {
             if is_overruled {
                 monitor.overruled = time;
             }
-            let is_handed_over = is_overruled || !ended.successors.is_empty();
+            let is_ticket = ended.headline.pattern.ticket().is_some();
+            let is_handed_over = is_overruled || is_ticket || !ended.successors.is_empty();
             let well_for = time - monitor.last_bad.get(&ended.headline.id).unwrap_or(&0);
             assert!(
                 is_handed_over || well_for + STEP >= resolve_after,

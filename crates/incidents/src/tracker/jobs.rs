@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_core::fleet::TargetId;
 use probe_common::siphash::identity;
 
 use super::{
@@ -284,10 +285,20 @@ impl<'b> Assignment<'_, 'b> {
         for job in jobs {
             let key = key(&job.id);
             self.waiting.remove(&key);
-            open.add(Subject::Key(key), key, clock);
+            let is_new = open.add(Subject::Key(key), key, clock);
             let labels = job.labels.iter().map(|(name, value)| (&**name, &**value));
             let group = job.labels.get("group").map(String::as_str);
-            open.edit().note_labels(group, labels);
+            let incident = open.edit();
+            incident.note_labels(group, labels);
+            if let (Some(group), Some(target)) = (group, job.labels.get("target"))
+                && is_new
+                && incident.headline.scope.has_waves()
+            {
+                incident.name_member(|| TargetId {
+                    group: group.into(),
+                    target: target.as_str().into(),
+                });
+            }
         }
         open.wave.last_arrival = Some(clock);
         describe(open, self.failing);

@@ -8,9 +8,6 @@ use probe_common::index::TargetIndex;
 use super::{Clock, START};
 use crate::{Headline, Incident, Milestone, Pattern, text::Locale};
 
-/// How many members an incident names.
-const NAMED: usize = 200;
-
 /// How many references it keeps.
 pub(super) const REFERENCES: usize = 10;
 
@@ -256,17 +253,18 @@ impl OpenIncident {
             Some(&fleet.group_of(target).name),
             labels.map(|(name, value)| (&**name, &**value)),
         );
-        if incident.members.len() < NAMED {
-            let id = fleet.id_of(target);
-            if !incident.members.contains(&id) {
-                incident.members.push(id);
-            }
-        }
+        incident.name_member(|| fleet.id_of(target));
     }
 
     /// Removes a member that now belongs to `successor`.
     pub fn hand_over(&mut self, subject: Subject, successor: &Headline) {
-        self.members.remove(&subject);
+        let member = self.members.remove(&subject);
+        self.is_changed = true;
+        // A host that came back from routine work and fails later has nothing to do with it.
+        if self.headline().pattern.ticket().is_some() && member.is_some_and(|own| !own.is_affected)
+        {
+            return;
+        }
         let successors = &mut self.edit().successors;
         if successors.len() < REFERENCES && successors.iter().all(|next| next.id != successor.id) {
             successors.push(successor.reference());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use probe_common::index::TargetIndex;
 
-use super::{assign::Assignment, waiting::Topic};
+use super::{assign::Assignment, troubles::Trouble, waiting::Topic};
 use crate::{
     Headline, IncidentKind, IncidentScope, Reference, Severity, text,
     tracker::open::{OpenIncident, REFERENCES},
@@ -164,19 +164,32 @@ impl Assignment<'_> {
             !headline.absorbs.is_empty(),
             self.step.age_of(headline.opened),
         );
+        let down_before = parent.map_or(0, |(parent, _)| self.down_before(parent, hosts));
         let open = &mut self.ledger.open[at];
         (open.wave.is_spreading, open.wave.has_parts) = (is_spreading, has_parts);
         let incident = open.edit();
         (incident.follows, incident.measurement) = (follows, measured);
         if let Some((parent, behind)) = parent {
             incident.evidence.parent = fleet.target(parent).map(|parent| fleet.id_of(parent));
-            incident.evidence.behind = behind;
+            (incident.evidence.behind, incident.down_before) = (behind, down_before);
         }
         self.join(at, hosts);
         // The wave of an adopted incident may be long over, and its growth is for the monitor that saw it to judge.
         let open = &mut self.ledger.open[at];
         open.wave.last_arrival = Some(open.began.saturating_sub(age));
         open.paged = open.paged.max(hosts.len() as u32);
+    }
+
+    /// Counts the other hosts behind a dead parent that are out of service. Otherwise "76 of 81" reads as five survivors.
+    fn down_before(&self, parent: TargetIndex, hosts: &[TargetIndex]) -> u32 {
+        let domains = self.domains();
+        let is_other = |(host, trouble): &(TargetIndex, &Trouble)| {
+            trouble.out_since.is_some()
+                && self.hosts.waiting.get(*host).is_none()
+                && hosts.binary_search(host).is_err()
+                && domains.ancestors(*host).any(|own| own == parent)
+        };
+        self.hosts.troubles.iter().filter(is_other).count() as u32
     }
 
     /// Returns the open incidents that a new one includes, or that have most of their hosts in its scope.
