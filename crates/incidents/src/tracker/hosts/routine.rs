@@ -61,12 +61,12 @@ impl Routine {
         self.batches.len() == BATCHES
     }
 
-    /// Returns how many hosts usually restart at once.
+    /// Returns how many hosts usually restart at once: the upper quartile, since two rolling restarts can overlap.
     pub fn batch_size(&self) -> usize {
         let mut sizes: Vec<_> = self.batches.iter().map(|batch| batch.hosts).collect();
         sizes.sort_unstable();
         sizes
-            .get(sizes.len().saturating_sub(1) / 2)
+            .get(sizes.len().saturating_sub(1) * 3 / 4)
             .copied()
             .unwrap_or(0)
     }
