@@ -267,7 +267,7 @@ fn between<'a, 'b>(pages: &'a [Reading<'b>], from: u64, to: u64) -> &'a [Reading
         ..pages.partition_point(|page| page.time <= to)]
 }
 
-/// A cause is announced if its first strike pages in time, a single host by name, and its pages give a quarter of its size.
+/// A cause is announced if a quarter of its first strike pages in time, a single host by name, and its pages give a quarter of its size.
 fn is_announced(week: &Week, cause: &Cause, pages: &[Reading<'_>]) -> bool {
     let (layout, (start, first)) = (&week.layout, &cause.strikes[0]);
     let is_rebooting = |other: &Cause| {
@@ -284,7 +284,7 @@ fn is_announced(week: &Week, cause: &Cause, pages: &[Reading<'_>]) -> bool {
         _ => DEADLINE,
     };
     let in_time = between(pages, *start, start + deadline);
-    if let [host] = first[..] {
+    if let (Sort::Single | Sort::Stuck, &[host]) = (cause.sort, &first[..]) {
         return in_time.iter().any(|page| page.named.contains(&host));
     }
     let covered = |host: &&u32| in_time.iter().any(|page| page.covers(layout, **host));
@@ -298,7 +298,7 @@ fn is_announced(week: &Week, cause: &Cause, pages: &[Reading<'_>]) -> bool {
                 .any(|(_, hosts)| hosts.iter().take(50).any(|&host| page.covers(layout, host)))
         });
     let size: usize = cause.strikes.iter().map(|(_, hosts)| hosts.len()).sum();
-    2 * first.iter().take(50).filter(covered).count() > first.len().min(50)
+    4 * first.iter().take(50).filter(covered).count() >= first.len().min(50)
         && 4 * about.map(|page| page.count).sum::<usize>() >= size
 }
 
