@@ -235,6 +235,9 @@ fn boot_of_a_discovered_host_is_no_outage() {
         report.unwrap_or_else(|| panic!("not {expected:?}: {:#}", json(&daemon, "report")))
     };
     until_both(State::Dead);
+    // Reports know a host from the time at which the roster notes it, which can be after so short an outage.
+    let is_listed = || (json(&daemon, "report")["target_count"] == 2).then_some(());
+    poll(WITHIN, is_listed).expect("the report lists both hosts");
     let hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
     until_both(State::Up);
     let report = until_outages([1, 0]);
