@@ -155,7 +155,7 @@ impl<'b> Assignment<'_, 'b> {
         let scope = shared_scope(&first.name);
         let fits = |own: &Headline| own.scope == scope && own.severity >= first.severity;
         let is_live = |open: &OpenIncident| {
-            // Unlike hosts, jobs that have recovered are no members, and say nothing about the wave.
+            // Unlike hosts, jobs leave as soon as they recover, so a recovery does not end the wave.
             let is_recent = |last: Clock| clock.saturating_sub(last) <= WAVE;
             !open.wave.is_absorbed && open.wave.last_arrival.is_some_and(is_recent)
         };

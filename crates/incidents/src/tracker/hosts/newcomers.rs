@@ -1,4 +1,4 @@
-//! Hosts that are new to the fleet, until their first verdict. A host that has never answered is no outage.
+//! Hosts that are new to the fleet, until their first verdict. A host that has never answered does not count as an outage.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 

@@ -30,7 +30,7 @@ const FLAP_DECAY: Duration = Duration::from_mins(25);
 /// A part of a lossy scope has a cause of its own if it loses so many times as much as the rest.
 const LOSS_FACTOR: u32 = 3;
 
-/// A scope whose incident has reported that it went down repeatedly. The milder symptoms that this causes are no news.
+/// A scope whose incident has reported that it went down repeatedly. The milder symptoms that this causes need no incident.
 #[derive(Debug)]
 pub(super) struct Flap {
     pub scope: IncidentScope,
