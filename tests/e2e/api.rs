@@ -122,6 +122,23 @@ fn dead_hosts_are_listed_for_people_and_programs() {
     }
 }
 
+/// Makes a field that the description lacks an error. The published description allows further fields, for later versions.
+fn forbid_further_fields(schema: &mut Value) {
+    match schema {
+        Value::Object(fields) => {
+            // Each part of an `allOf` describes only some of the fields.
+            let parts = fields.iter_mut().filter(|(key, _)| *key != "allOf");
+            parts.for_each(|(_, part)| forbid_further_fields(part));
+            let reference = fields.get("$ref").and_then(Value::as_str);
+            if reference.is_some_and(|reference| reference.contains("/schemas/")) {
+                fields.insert("unevaluatedProperties".into(), false.into());
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(forbid_further_fields),
+        _ => {}
+    }
+}
+
 #[test]
 fn answers_are_as_described() {
     require_root!("schemathesis");
@@ -134,6 +151,10 @@ fn answers_are_as_described() {
     assert_eq!(dead["votes"][1]["state"], "dead", "{dead}");
     let config = concat!(env!("CARGO_MANIFEST_DIR"), "/schemathesis.toml");
     let folder = tempfile::tempdir().unwrap();
+    let (_, mut description) = get(&daemon, "openapi.json");
+    forbid_further_fields(&mut description);
+    let strict = folder.path().join("openapi.json");
+    std::fs::write(&strict, description.to_string()).unwrap();
     let mut command = Command::new("schemathesis");
     command
         .args(["--no-color", "--config-file", config, "run"])
@@ -146,7 +167,8 @@ fn answers_are_as_described() {
             "10",
         ])
         .args(["--generation-database", "none"])
-        .arg("http://127.0.0.1:9862/api/v1/openapi.json")
+        .args(["--url", "http://127.0.0.1:9862"])
+        .arg(&strict)
         .current_dir(folder.path());
     let output = cluster.net.monitor.enter(|| command.output()).unwrap();
     let report = String::from_utf8_lossy(&output.stdout);

@@ -7,12 +7,11 @@ use std::{
     time::Duration,
 };
 
-use axum::{extract::State, middleware::map_response};
+use axum::{Router, extract::State, middleware::map_response, routing::put};
 use heartprobe_http::problem::as_problem;
 use heartprobe_state::maintenance::Maintenance;
 use heartprobe_sys::threads;
 use tokio::{sync::Mutex, time::timeout};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::storage::save_hold;
 
@@ -20,26 +19,27 @@ use super::storage::save_hold;
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the path that `PUT` holds all actions with, and `DELETE` ends that. A browser lets no page of another site use these.
-pub fn router(folder: PathBuf, maintenance: Arc<Maintenance>) -> OpenApiRouter {
+pub fn router(folder: PathBuf, maintenance: Arc<Maintenance>) -> Router {
     let control = HoldControl {
         folder: folder.into(),
         maintenance,
         writing: Arc::default(),
     };
-    OpenApiRouter::new()
-        .routes(routes!(hold_actions, resume_actions))
+    Router::new()
+        .route(
+            "/api/v1/actions/hold",
+            put(hold_actions).delete(resume_actions),
+        )
         .layer(map_response(as_problem))
         .with_state(control)
 }
 
-/// Holds all actions
-#[utoipa::path(put, path = "/api/v1/actions/hold", responses((status = 200, body = String)))]
+/// Holds all actions.
 async fn hold_actions(State(control): State<HoldControl>) -> String {
     control.set(true).await
 }
 
-/// Lets actions go on
-#[utoipa::path(delete, path = "/api/v1/actions/hold", responses((status = 200, body = String)))]
+/// Lets actions go on.
 async fn resume_actions(State(control): State<HoldControl>) -> String {
     control.set(false).await
 }

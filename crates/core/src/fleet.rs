@@ -18,6 +18,7 @@ pub mod relabel;
 mod renumber;
 mod search;
 mod services;
+mod set;
 mod target;
 mod unknown_services;
 mod unnumbered;
@@ -45,8 +46,9 @@ pub use self::{
     part::{GroupDigest, Part},
     plan::{Stage, plan},
     probe::Probe,
-    search::{TargetSearch, TargetSet},
+    search::TargetSearch,
     services::{AUTO_GROUP, Adopted, ExpectedService, Service},
+    set::TargetSet,
     target::{Alias, Label, Name, Origin, Target},
     unknown_services::UnknownServices,
     unread::UnreadList,

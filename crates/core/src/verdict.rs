@@ -21,25 +21,13 @@
 //! missed. Only pongs end `dead`, not an outage of the monitor.
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::cause::Cause;
 
 /// The state of a target or a service. The discriminant is the value of `heartprobe_target_state`.
 #[repr(u8)]
 #[derive(
-    Clone,
-    Copy,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    Hash,
-    PartialOrd,
-    Ord,
-    Serialize,
-    Deserialize,
-    ToSchema,
+    Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum State {

@@ -6,7 +6,6 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde::Serialize;
-use utoipa::ToResponse;
 
 /// The longest reason that axum gives, bytes.
 const MOST_REASON: usize = 10_000;
@@ -15,8 +14,7 @@ const MOST_REASON: usize = 10_000;
 pub struct Problem(pub StatusCode, pub String);
 
 /// Why there is no other answer (RFC 9457).
-#[derive(Serialize, ToResponse)]
-#[response(content_type = "application/problem+json")]
+#[derive(Serialize)]
 pub struct ProblemReport {
     /// The meaning of the status.
     title: Option<&'static str>,

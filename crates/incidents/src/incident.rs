@@ -8,7 +8,6 @@ use std::{
 
 use heartprobe_core::fleet::TargetId;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::{IncidentKind, IncidentScope, Measurement, Severity};
 
@@ -296,7 +295,7 @@ pub struct Milestone {
 }
 
 /// What points to the cause of an incident.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     /// How many hosts outside the scope had the same symptom and no incident when it opened, and of how many.
     pub elsewhere: Option<[u32; 2]>,
@@ -309,7 +308,7 @@ pub struct Evidence {
 }
 
 /// Another incident.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reference {
     /// Its id.
     pub id: String,

@@ -1,12 +1,9 @@
 //! What is wrong, and how urgent it is.
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 /// The symptom that the hosts of an incident share. Each kind explains those after it.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum IncidentKind {
     /// Dead, or silent behind a dead parent or in a held mass failure.
@@ -81,7 +78,7 @@ impl IncidentKind {
 }
 
 /// How urgent an incident is, the least first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     /// Shown, but nobody is notified.

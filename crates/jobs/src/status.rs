@@ -2,7 +2,6 @@
 
 use heartprobe_core::{calendar, parse::duration::rounded};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::{Coverage, JobRecord, JobSchedule, Outcome, Run, excuse::Excuses};
 
@@ -10,7 +9,7 @@ use crate::{Coverage, JobRecord, JobSchedule, Outcome, Run, excuse::Excuses};
 const SAME_DAY: u64 = 20 * 3_600_000;
 
 /// The state of a job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum JobState {
     /// No run has ended yet, and none is overdue.

@@ -24,17 +24,7 @@ pub enum Liveness {
 }
 
 /// The hosts of the mesh by what they contribute.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    serde::Serialize,
-    serde::Deserialize,
-    utoipa::ToSchema,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct AgentCounts {
     /// They ping their peers and report.
     pub reporting: u32,

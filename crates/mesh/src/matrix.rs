@@ -6,7 +6,6 @@ use heartprobe_core::fleet::TargetId;
 use heartprobe_incidents::MeshScope;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::{
     AgentCounts, Mesh, PERIOD,
@@ -24,7 +23,7 @@ const PERIODS: usize = 3;
 const MOST_PAIRS: usize = 100;
 
 /// The paths from the parts of one zone to the parts of another.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Matrix {
     /// The zone of the rows, as its labels; empty for the whole mesh.
     pub from: String,
@@ -45,7 +44,7 @@ pub struct Matrix {
 }
 
 /// A row or a column.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MatrixZone {
     /// Its labels from coarse to fine, as `from` and `to` take them.
     pub zone: String,
@@ -56,7 +55,7 @@ pub struct MatrixZone {
 }
 
 /// The round trips from one zone to another, in the last three reports.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MatrixCell {
     /// Index into `rows`.
     pub row: u32,
@@ -73,7 +72,7 @@ pub struct MatrixCell {
 }
 
 /// A host and a peer that loses its pings or is slow.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HostPair {
     /// The host that pings.
     pub from: TargetId,

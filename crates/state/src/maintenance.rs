@@ -247,15 +247,18 @@ impl Maintenance {
         }
         let mut longest_first: Vec<_> = windows.iter().collect();
         longest_first.sort_by_key(|window| std::cmp::Reverse((window.is_until_up(), window.until)));
-        let (mut search, mut taken, mut targets) =
-            (TargetSearch::new(fleet), TargetSet::new(), HashMap::new());
+        let (mut search, mut taken, mut targets) = (
+            TargetSearch::new(fleet),
+            TargetSet::default(),
+            HashMap::new(),
+        );
         for window in longest_first {
-            let new = window.targets(&mut search) - &taken;
+            let new = window.targets(&mut search).difference(&taken);
             targets.extend(
                 new.iter()
                     .map(|target| (TargetIndex(target), window.clone())),
             );
-            taken |= new;
+            taken.merge(&new);
         }
         for error in search.errors() {
             tracing::warn!("a maintenance window covers no host: {error}");

@@ -3,7 +3,6 @@
 pub mod cluster;
 mod common;
 pub mod csv;
-pub(super) mod description;
 mod event_stream;
 pub mod events;
 pub mod groups;
@@ -23,13 +22,15 @@ pub mod target;
 pub mod targets;
 mod zones;
 
-use std::{fmt::Display, io, path::Path, sync::Arc, time::Duration};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use axum::{
+    Router,
     extract::Request,
     http::{StatusCode, header},
     middleware::{Next, from_fn, map_response},
     response::{IntoResponse, Response},
+    routing::get,
 };
 use heartprobe_sys::threads;
 use serde::Serialize;
@@ -38,10 +39,12 @@ use tokio::{
     sync::{Semaphore, oneshot},
     time::timeout,
 };
-use utoipa_axum::router::OpenApiRouter;
 
 use super::{WebState, representation::represent};
 pub use heartprobe_http::problem::{Problem, as_problem};
+
+/// The description of the API. The end-to-end tests validate real answers against it.
+const DESCRIPTION: &str = include_str!("../../../docs/openapi.json");
 
 /// How long an answer waits for the disk: clients usually wait for 10 s.
 const DISK_TIMEOUT: Duration = Duration::from_secs(8);
@@ -52,7 +55,7 @@ static HISTORY_READERS: Semaphore = Semaphore::const_new(2);
 /// The places for changes of maintenance, which must not wait behind the searches of readers.
 static CHANGES: Semaphore = Semaphore::const_new(8);
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
+pub(super) fn router() -> Router<Arc<WebState>> {
     let unknown = || async { Problem(StatusCode::NOT_FOUND, "there is no such path".to_owned()) };
     // Large answers are also compressed on the thread that searches.
     let searches = common::router()
@@ -75,6 +78,7 @@ pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
         .merge(monitor::router())
         .merge(report::router())
         .merge(target::router())
+        .route("/openapi.json", get(async || json(DESCRIPTION)))
         .route_layer(from_fn(represent))
         .merge(searches)
         .fallback(unknown)
@@ -110,17 +114,14 @@ async fn answer_in_turn(places: &'static Semaphore, question: Request, next: Nex
 }
 
 fn answer(document: &impl Serialize) -> Response {
-    json(serde_json::to_string(document))
-}
-
-fn json(text: Result<String, impl Display>) -> Response {
-    match text {
-        Ok(text) => {
-            let content_type = [(header::CONTENT_TYPE, "application/json")];
-            (content_type, text + "\n").into_response()
-        }
+    match serde_json::to_string(document) {
+        Ok(text) => json(text + "\n"),
         Err(error) => Problem(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
+}
+
+fn json(text: impl IntoResponse) -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }
 
 /// Reads the history on another thread.

@@ -36,11 +36,10 @@ use tokio::{
     sync::{Semaphore, mpsc, oneshot, watch},
     time::timeout,
 };
-use utoipa_axum::router::OpenApiRouter;
 
 pub use self::links::ExternalLink;
 use self::{
-    api::{cluster::ClusterReader, description, states::LastStates},
+    api::{cluster::ClusterReader, states::LastStates},
     coding::Coding,
 };
 
@@ -70,7 +69,7 @@ pub struct Web {
     /// Links from the page to other programs.
     pub links: Vec<ExternalLink>,
     /// Further pages, and paths of the API.
-    pub routes: OpenApiRouter,
+    pub routes: Router,
     /// Who may ask it.
     pub access: CurrentAccess,
 }
@@ -123,10 +122,7 @@ struct WebState {
     stopping: watch::Sender<bool>,
 }
 
-fn router(shared: Arc<WebState>, further: OpenApiRouter) -> Router {
-    let api = OpenApiRouter::new().nest("/api/v1", api::router());
-    let api = api.with_state(shared.clone());
-    let api = description::router().merge(api).merge(further);
+fn router(shared: Arc<WebState>, further: Router) -> Router {
     Router::new()
         .merge(page::router())
         .merge(badge::router())
@@ -134,8 +130,9 @@ fn router(shared: Arc<WebState>, further: OpenApiRouter) -> Router {
         .route("/-/healthy", get(healthy))
         .route("/-/ready", get(ready))
         .route("/-/reload", post(reload).put(reload))
+        .nest("/api/v1", api::router())
         .with_state(shared)
-        .merge(description::publish(api))
+        .merge(further)
 }
 
 async fn metrics(State(shared): State<Arc<WebState>>, headers: HeaderMap) -> Response {

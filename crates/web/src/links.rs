@@ -3,10 +3,9 @@
 use std::str::FromStr;
 
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// A link. In its URL `{group}` and `{target}` stand for the host that the page shows.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ExternalLink {
     /// What the page calls it.
     name: String,

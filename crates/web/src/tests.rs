@@ -1,6 +1,5 @@
 mod badge;
 mod common;
-mod description;
 mod events;
 mod known_dead;
 mod names;

@@ -4,19 +4,16 @@ use std::{fmt, sync::Arc};
 
 use probe_common::siphash::identity;
 use serde::{Deserialize, Deserializer, Serialize};
-use utoipa::ToSchema;
 
 use super::{Fleet, Service, Target};
 
 /// A target, by its labels `group` and `target`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TargetId {
     /// The name of its group.
-    #[schema(value_type = String)]
     #[serde(serialize_with = "str::serialize", deserialize_with = "text")]
     pub group: Arc<str>,
     /// Its name in the group.
-    #[schema(value_type = String)]
     #[serde(serialize_with = "str::serialize", deserialize_with = "text")]
     pub target: Arc<str>,
 }

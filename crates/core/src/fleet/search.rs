@@ -5,14 +5,11 @@ use std::{borrow::Cow, collections::HashMap, net::IpAddr};
 use ipnet::IpNet;
 use probe_common::index::TargetIndex;
 
-use super::Fleet;
+use super::{Fleet, TargetSet};
 use crate::parse::{
     matchers::{LabelMatchers, MatchedValue, NETWORK, label_of},
     pattern::{Progress, TooCostly},
 };
-
-/// Numbers of targets.
-pub type TargetSet = roaring::RoaringBitmap;
 
 /// The values of a label in order, each with its target. A missing label is empty.
 type Column<'a> = Vec<(Cow<'a, str>, u32)>;
@@ -45,19 +42,25 @@ impl<'a> TargetSearch<'a> {
 
     /// Returns the targets of a selector. One that takes too much work has none, and [`Self::errors`] says so.
     pub fn find(&mut self, selector: &LabelMatchers) -> TargetSet {
-        let mut found = self.all().clone();
-        for condition in &selector.conditions {
-            match self.having(&condition.name, &condition.value) {
-                Ok(having) if condition.is_negated => found -= having,
-                Ok(having) => found &= having,
-                Err(error) => {
-                    let error = error.clone();
-                    self.errors.push(error);
-                    return TargetSet::new();
-                }
-            }
+        // Exclusions come last, so that a narrow selector never copies the whole fleet.
+        let (excluding, including): (Vec<_>, Vec<_>) =
+            (selector.conditions.iter()).partition(|condition| condition.is_negated);
+        let mut found = including.is_empty().then(|| self.all().clone());
+        for condition in including.into_iter().chain(excluding) {
+            found = Some(
+                match (self.having(&condition.name, &condition.value), found) {
+                    (Ok(having), None) => having.clone(),
+                    (Ok(having), Some(found)) if condition.is_negated => found.difference(having),
+                    (Ok(having), Some(found)) => found.intersection(having),
+                    (Err(error), _) => {
+                        let error = error.clone();
+                        self.errors.push(error);
+                        return TargetSet::default();
+                    }
+                },
+            );
         }
-        found
+        found.unwrap_or_default()
     }
 
     /// Returns why selectors so far have found nothing, because they took too much work.
@@ -70,22 +73,24 @@ impl<'a> TargetSearch<'a> {
         &mut self,
         labels: impl IntoIterator<Item = (&'b String, &'b String)>,
     ) -> TargetSet {
-        let mut found = self.all().clone();
+        let (fleet, mut found) = (self.fleet, None::<TargetSet>);
         for (name, value) in labels {
             // Only patterns can fail.
-            if let Ok(having) = self.having(name, &MatchedValue::Text(value.clone())) {
-                found &= having;
-            }
+            let Ok(having) = self.having(name, &MatchedValue::Text(value.clone())) else {
+                continue;
+            };
+            let mut both = found.map_or_else(|| having.clone(), |found| found.intersection(having));
             // Unlike in a selector, a missing label is not an empty one: stored windows must not grow.
             if value.is_empty() {
                 let has_it = |index: &u32| {
-                    let target = self.fleet.target(TargetIndex(*index));
-                    target.is_some_and(|target| self.fleet.label_of(target, name).is_some())
+                    let target = fleet.target(TargetIndex(*index));
+                    target.is_some_and(|target| fleet.label_of(target, name).is_some())
                 };
-                found = found.iter().filter(has_it).collect();
+                both = both.iter().filter(has_it).collect();
             }
+            found = Some(both);
         }
-        found
+        found.unwrap_or_else(|| self.all().clone())
     }
 
     /// Returns the targets with these [keys](Fleet::key_of).
@@ -119,7 +124,7 @@ impl<'a> TargetSearch<'a> {
                 MatchedValue::Pattern(pattern) => self.scan(name, &pattern.prefixes, value),
             };
             if let (MatchedValue::Network(network, _), Ok(found)) = (value, &mut found) {
-                *found |= self.inside(*network);
+                found.merge(&self.inside(*network));
             }
             self.known.insert(key.clone(), found);
         }
@@ -142,7 +147,7 @@ impl<'a> TargetSearch<'a> {
             column.sort_unstable();
             column
         });
-        let (mut found, mut progress) = (TargetSet::new(), Progress::default());
+        let (mut found, mut progress) = (Vec::new(), Progress::default());
         for prefix in prefixes {
             let mut rest =
                 &column[column.partition_point(|(value, _)| value.as_bytes() < prefix)..];
@@ -162,7 +167,9 @@ impl<'a> TargetSearch<'a> {
                 rest = &rest[count..];
             }
         }
-        wanted.check(&progress).map(|()| found)
+        wanted
+            .check(&progress)
+            .map(|()| found.into_iter().collect())
     }
 
     fn inside(&mut self, network: IpNet) -> TargetSet {

@@ -9,10 +9,6 @@ use std::{
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
-use utoipa::{
-    PartialSchema, ToSchema,
-    openapi::{ObjectBuilder, RefOr, Schema, Type},
-};
 
 use super::{
     pattern::{Pattern, Progress, TooCostly},
@@ -149,18 +145,6 @@ impl LabelMatchers {
         conditions.collect::<Vec<_>>().join(",").try_into()
     }
 }
-
-impl PartialSchema for LabelMatchers {
-    fn schema() -> RefOr<Schema> {
-        let text = ObjectBuilder::new()
-            .schema_type(Type::String)
-            .description(Some("All of these conditions."));
-        text.pattern(Some("^[A-Za-z_][A-Za-z0-9_]*=[A-Za-z0-9_]*$"))
-            .into()
-    }
-}
-
-impl ToSchema for LabelMatchers {}
 
 impl PartialEq for LabelMatchers {
     fn eq(&self, other: &Self) -> bool {

@@ -11,7 +11,6 @@ use heartprobe_core::{
     verdict::State,
 };
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::events::{Event, Subject};
 
@@ -34,13 +33,12 @@ pub enum Record {
 }
 
 /// A change of the verdict on a target or a service.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastEvent {
     /// Its number: later events have higher ones. 0: it was recorded before.
     pub id: u64,
     /// When it happened, ms since the Unix epoch; in JSON as in RFC 3339.
     #[serde(with = "rfc3339")]
-    #[schema(value_type = String, format = DateTime)]
     pub time: u64,
     /// The group of the target; empty for maintenance, whose hosts are in `target`.
     pub group: Box<str>,

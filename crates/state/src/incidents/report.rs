@@ -9,10 +9,9 @@ use heartprobe_incidents::{
     Evidence, Incident, IncidentKind, MeshScope, Pattern, Reference, Severity,
 };
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 /// An incident.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentReport {
     /// The same on all monitors of a cluster.
     pub id: String,
@@ -40,13 +39,10 @@ pub struct IncidentReport {
     /// The labels that all hosts of its scope share.
     pub labels: BTreeMap<String, String>,
     /// When its first symptom began.
-    #[schema(format = DateTime)]
     pub since: String,
     /// When its last host recovered, apart from those that continue in another incident; `null`: not yet.
-    #[schema(format = DateTime)]
     pub until: Option<String>,
     /// When it was closed; `null`: it is open.
-    #[schema(format = DateTime)]
     pub ended: Option<String>,
     /// What points to its cause.
     pub evidence: Evidence,

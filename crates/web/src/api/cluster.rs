@@ -3,15 +3,15 @@
 use std::{pin::Pin, sync::Arc};
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     http::StatusCode,
     response::Response,
+    routing::get,
 };
 use heartprobe_core::{fleet::TargetId, verdict::State};
 use heartprobe_http::problem::Problem;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::answer;
 use crate::WebState;
@@ -28,7 +28,7 @@ pub trait ClusterReader: Send + Sync {
 }
 
 /// A cluster, as one of its monitors sees it.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct ClusterReport {
     /// The name of that monitor.
     pub monitor: String,
@@ -49,7 +49,7 @@ pub struct ClusterReport {
 }
 
 /// A monitor of a cluster.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "the fields of the API")]
 pub struct MemberReport {
     /// Its name.
@@ -72,16 +72,14 @@ pub struct MemberReport {
 }
 
 /// The verdict of a cluster on a target.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct TargetReport {
     /// The target.
     #[serde(flatten)]
     pub id: TargetId,
     /// The verdict.
-    #[schema(value_type = State)]
     pub state: String,
     /// Since when it holds.
-    #[schema(format = DateTime)]
     pub since: String,
     /// Why.
     pub cause: String,
@@ -92,29 +90,27 @@ pub struct TargetReport {
 }
 
 /// The opinion of one monitor on a target.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct VoteReport {
     /// The name of the monitor.
     pub monitor: String,
     /// The state; `null` if the monitor does not observe the target, is not heard, or cannot judge.
-    #[schema(value_type = Option<State>)]
     pub state: Option<String>,
 }
 
 /// Which targets are asked for.
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Deserialize)]
 struct VotesQuery {
-    /// With this name, or as `GROUP/TARGET`
+    /// With this name, or as `GROUP/TARGET`.
     target: String,
-    /// In this group
+    /// In this group.
     group: Option<String>,
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new()
-        .routes(routes!(get_cluster))
-        .routes(routes!(get_votes))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new()
+        .route("/cluster", get(get_cluster))
+        .route("/cluster/votes", get(get_votes))
 }
 
 fn reader(state: &WebState) -> Result<&dyn ClusterReader, Problem> {
@@ -126,8 +122,7 @@ fn reader(state: &WebState) -> Result<&dyn ClusterReader, Problem> {
     state.web.cluster.as_deref().ok_or_else(none)
 }
 
-/// Tells about the monitors of the cluster
-#[utoipa::path(get, path = "/cluster", responses((status = 200, body = ClusterReport)))]
+/// Tells about the monitors of the cluster.
 async fn get_cluster(Shared(shared): Shared<Arc<WebState>>) -> Result<Response, Problem> {
     Ok(answer(&reader(&shared)?.report()))
 }
@@ -135,7 +130,6 @@ async fn get_cluster(Shared(shared): Shared<Arc<WebState>>) -> Result<Response, 
 /// Returns the opinion of each monitor on a target
 ///
 /// Several groups may have one with this name.
-#[utoipa::path(get, path = "/cluster/votes", params(VotesQuery), responses((status = 200, body = Vec<TargetReport>)))]
 async fn get_votes(
     Shared(shared): Shared<Arc<WebState>>,
     Query(wanted): Query<VotesQuery>,

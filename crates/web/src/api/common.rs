@@ -3,8 +3,10 @@
 use std::{cmp::Reverse, sync::Arc};
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     response::Response,
+    routing::get,
 };
 use heartprobe_incidents::{
     IncidentScope,
@@ -13,8 +15,6 @@ use heartprobe_incidents::{
 use heartprobe_state::snapshot::Live;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{answer, parameters::StateList};
 use crate::WebState;
@@ -23,17 +23,15 @@ use crate::WebState;
 const LISTED: usize = 5;
 
 /// Which targets are asked for.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 struct CommonFilter {
-    /// In one of these states
-    #[param(inline, style = Form, explode = false)]
+    /// In one of these states.
     state: StateList,
 }
 
 /// What they have in common.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct CommonReport {
     /// How many targets are in these states.
     targets: u32,
@@ -42,7 +40,7 @@ struct CommonReport {
 }
 
 /// A label that many of them have.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct CommonLabel {
     /// The name of the label, or `network`.
     label: String,
@@ -54,12 +52,11 @@ struct CommonLabel {
     of: u32,
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(get_common))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/common", get(get_common))
 }
 
-/// Returns what targets in these states have in common, apart from those in maintenance
-#[utoipa::path(get, path = "/common", params(CommonFilter), responses((status = 200, body = CommonReport)))]
+/// Returns what targets in these states have in common, apart from those in maintenance.
 async fn get_common(
     Shared(shared): Shared<Arc<WebState>>,
     Query(filter): Query<CommonFilter>,

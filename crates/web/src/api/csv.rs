@@ -9,13 +9,12 @@ use axum::{
 };
 use futures_util::Stream;
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 /// The header that says what an answer lacks, since its rows cannot.
 pub const MISSING: &str = "heartprobe-missing";
 
 /// The form of an answer.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum AnswerFormat {
     #[default]

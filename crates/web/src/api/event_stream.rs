@@ -3,10 +3,11 @@
 use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
 
 use axum::{
-    Extension,
+    Extension, Router,
     extract::{Query, State as Shared},
     http::HeaderMap,
     response::{IntoResponse as _, Response, Sse, sse},
+    routing::get,
 };
 use futures_util::{StreamExt as _, stream};
 use heartprobe_http::access::Client;
@@ -16,8 +17,6 @@ use tokio::{
     sync::broadcast::{Receiver, error::RecvError},
     time::{Instant, timeout_at},
 };
-use utoipa::IntoParams;
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::parameters::StateList;
 use crate::WebState;
@@ -26,24 +25,22 @@ use crate::WebState;
 const QUIET: Duration = Duration::from_secs(15);
 
 /// What wanted events are about.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct EventFilter {
-    /// About targets of this group
+    /// About targets of this group.
     pub group: Option<String>,
-    /// About this target, or `GROUP/TARGET`, and its services
+    /// About this target, or `GROUP/TARGET`, and its services.
     pub target: Option<String>,
-    /// With one of these new states
-    #[param(inline, style = Form, explode = false)]
+    /// With one of these new states.
     pub state: Option<StateList>,
-    /// Also the beginning and the end of maintenance
+    /// Also the beginning and the end of maintenance.
     #[serde(default)]
     pub maintenance: bool,
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(follow_events))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/events/stream", get(follow_events))
 }
 
 impl EventFilter {
@@ -84,12 +81,6 @@ impl EventFilter {
 /// Sends new events as they happen
 ///
 /// After an event `lagged` some are missing: read the states of the targets again.
-#[utoipa::path(
-    get,
-    path = "/events/stream",
-    params(EventFilter, ("Last-Event-ID" = Option<String>, Header, description = "Continue after this event")),
-    responses((status = 200, body = BTreeMap<String, String>, content_type = "text/event-stream"))
-)]
 async fn follow_events(
     Shared(shared): Shared<Arc<WebState>>,
     Query(filter): Query<EventFilter>,

@@ -3,16 +3,16 @@
 use std::{fmt, io, path::Path, sync::Arc};
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     response::Response,
+    routing::get,
 };
 use futures_util::{StreamExt as _, stream};
 use heartprobe_core::verdict::State;
 use heartprobe_http::problem::Problem;
 use heartprobe_state::history::{self, PastEvent};
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
@@ -30,7 +30,7 @@ const CSV_PART: usize = 50_000;
 pub const CSV_HEAD: [&str; 7] = ["time", "group", "target", "service", "from", "to", "cause"];
 
 /// Some of the events, newest first.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct EventPage {
     /// The events.
     pub events: Vec<PastEvent>,
@@ -42,35 +42,28 @@ pub struct EventPage {
 }
 
 /// Which events of the past are asked for.
-#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 struct PastQuery {
-    /// From this time on
-    #[param(inline)]
+    /// From this time on.
     since: Option<TimeParameter>,
-    /// Until this time
-    #[param(inline)]
+    /// Until this time.
     until: Option<TimeParameter>,
-    /// About targets of this group
+    /// About targets of this group.
     group: Option<String>,
-    /// About this target, or `GROUP/TARGET`, and its services
+    /// About this target, or `GROUP/TARGET`, and its services.
     target: Option<String>,
-    /// With one of these new states
-    #[param(inline, style = Form, explode = false)]
+    /// With one of these new states.
     state: Option<StateList>,
-    /// Also the beginning and the end of maintenance
+    /// Also the beginning and the end of maintenance.
     #[serde(default)]
     maintenance: bool,
-    /// At most this many; as CSV usually all
-    #[param(inline)]
+    /// At most this many; as CSV usually all.
     limit: Option<PageSize>,
-    /// As JSON or CSV
+    /// As JSON or CSV.
     #[serde(default)]
-    #[param(inline)]
     format: AnswerFormat,
-    /// The next page: `next` of the answer before
-    #[param(value_type = Option<String>, pattern = "^[0-9]{1,18}(-[0-9]{1,18})?$")]
+    /// The next page: `next` of the answer before.
     after: Option<EventCursor>,
 }
 
@@ -106,12 +99,11 @@ impl fmt::Display for EventCursor {
     }
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(list_events))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/events", get(list_events))
 }
 
-/// Lists changes of verdicts, newest first
-#[utoipa::path(get, path = "/events", params(PastQuery), responses((status = 200, content((EventPage = "application/json"), (String = "text/csv")))))]
+/// Lists changes of verdicts, newest first.
 async fn list_events(
     Shared(shared): Shared<Arc<WebState>>,
     Query(query): Query<PastQuery>,

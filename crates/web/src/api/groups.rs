@@ -5,11 +5,9 @@ use std::{
     sync::Arc,
 };
 
-use axum::{extract::State as Shared, response::Response};
+use axum::{Router, extract::State as Shared, response::Response, routing::get};
 use heartprobe_core::fleet::label_texts;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
@@ -18,14 +16,14 @@ use super::{
 use crate::WebState;
 
 /// All groups.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct GroupList {
     /// In the order of the configuration.
     pub groups: Vec<GroupReport>,
 }
 
 /// A group.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct GroupReport {
     /// Its targets and services in numbers.
     #[serde(flatten)]
@@ -36,12 +34,11 @@ pub struct GroupReport {
     pub pings_missed: u64,
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(list_groups))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/groups", get(list_groups))
 }
 
-/// Lists the groups with their labels and numbers
-#[utoipa::path(get, path = "/groups", responses((status = 200, body = GroupList)))]
+/// Lists the groups with their labels and numbers.
 async fn list_groups(Shared(shared): Shared<Arc<WebState>>) -> Response {
     let exporter = &shared.web.exporter;
     let overview = exporter.live.overview();

@@ -5,22 +5,24 @@ mod first_step;
 use std::{cmp::Reverse, sync::Arc};
 
 use axum::{
+    Router,
     extract::{Path, Query, State as Shared},
     http::StatusCode,
     response::Response,
+    routing::get,
 };
 use heartprobe_core::{fleet::TargetId, verdict::State};
 use heartprobe_http::problem::Problem;
 use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Measurement};
-use heartprobe_state::incidents::{
-    RECENT, archive,
-    report::{IncidentReport, rfc3339},
+use heartprobe_state::{
+    incidents::{
+        RECENT, archive,
+        report::{IncidentReport, rfc3339},
+    },
+    readings::TargetReading,
 };
-use heartprobe_state::readings::TargetReading;
 use heartprobe_sys::clock;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
@@ -33,7 +35,7 @@ use crate::WebState;
 const NEW_FOR: u64 = 3_600_000;
 
 /// Some incidents: the new ones, the other open ones, then the ended ones, the last to end first.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct IncidentPage {
     /// The incidents.
     pub incidents: Vec<IncidentReport>,
@@ -45,7 +47,7 @@ pub struct IncidentPage {
 }
 
 /// An incident with its members and its course.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct IncidentDetail {
     /// The incident.
     #[serde(flatten)]
@@ -62,7 +64,7 @@ pub struct IncidentDetail {
 }
 
 /// A host of an incident.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct IncidentMember {
     /// Its group and its name.
     #[serde(flatten)]
@@ -77,38 +79,31 @@ pub struct IncidentMember {
 }
 
 /// The size of an incident from a time on.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct IncidentMilestone {
     /// The time.
-    #[schema(format = DateTime)]
     pub time: String,
     /// How many hosts were affected.
     pub affected: u32,
 }
 
 /// Which incidents are asked for.
-#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 struct IncidentFilter {
-    /// Also those that ended after this time; without it, only open ones
-    #[param(inline)]
+    /// Also those that ended after this time; without it, only open ones.
     since: Option<TimeParameter>,
-    /// Only those that began before this time
-    #[param(inline)]
+    /// Only those that began before this time.
     until: Option<TimeParameter>,
-    /// With a member in this group
+    /// With a member in this group.
     group: Option<String>,
-    /// Of this kind
-    #[param(inline)]
+    /// Of this kind.
     kind: Option<IncidentKind>,
-    /// At most this many
+    /// At most this many.
     #[serde(default)]
-    #[param(inline)]
     limit: PageSize,
-    /// The next page: `next` of the answer before
+    /// The next page: `next` of the answer before.
     #[serde(default)]
-    #[param(inline)]
     after: Position,
 }
 
@@ -127,10 +122,10 @@ impl IncidentFilter {
     }
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new()
-        .routes(routes!(list_incidents))
-        .routes(routes!(get_incident))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new()
+        .route("/incidents", get(list_incidents))
+        .route("/incidents/{id}", get(get_incident))
 }
 
 /// Sorts incidents as people need them at `now`, and returns how many are new. The new ones lead, and older, recovered and ended ones
@@ -194,8 +189,7 @@ pub(super) async fn find(
     Ok(found)
 }
 
-/// Lists incidents
-#[utoipa::path(get, path = "/incidents", params(IncidentFilter), responses((status = 200, body = IncidentPage)))]
+/// Lists incidents.
 async fn list_incidents(
     Shared(shared): Shared<Arc<WebState>>,
     Query(filter): Query<IncidentFilter>,
@@ -252,8 +246,7 @@ fn gray_failure(reading: &TargetReading<'_>) -> Option<String> {
     (reading.verdict.state() == State::Up && !texts.is_empty()).then(|| texts.join("; "))
 }
 
-/// Describes one incident
-#[utoipa::path(get, path = "/incidents/{id}", params(("id" = String, Path, description = "Its id")), responses((status = 200, body = IncidentDetail)))]
+/// Describes one incident.
 async fn get_incident(
     Shared(shared): Shared<Arc<WebState>>,
     Path(id): Path<String>,

@@ -3,16 +3,16 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     response::Response,
+    routing::get,
 };
 use heartprobe_core::{calendar::zone_name, fleet::label_texts};
 use heartprobe_jobs::{JobState, Outcome, Run};
 use heartprobe_state::{incidents::report::rfc3339, jobs::JobReading};
 use heartprobe_sys::clock;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
@@ -21,7 +21,7 @@ use super::{
 use crate::WebState;
 
 /// Some of the jobs: those with a fault first, then in the order of the configuration.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct JobPage {
     /// The jobs.
     pub jobs: Vec<JobReport>,
@@ -30,7 +30,7 @@ pub struct JobPage {
 }
 
 /// A job.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct JobReport {
     /// `NAME` or `HOST/NAME`.
     pub id: String,
@@ -49,10 +49,8 @@ pub struct JobReport {
     /// The zone of times in `fault`.
     pub time_zone: String,
     /// When the first run is or was due that has not reported.
-    #[schema(format = DateTime)]
     pub due: String,
     /// When it last succeeded.
-    #[schema(format = DateTime)]
     pub last_success: Option<String>,
     /// The median duration of its last successful runs, s.
     pub usual_seconds: Option<f64>,
@@ -61,13 +59,11 @@ pub struct JobReport {
 }
 
 /// One run of a job.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct JobRun {
     /// When it started; `null`: that was not reported.
-    #[schema(format = DateTime)]
     pub started: Option<String>,
     /// When it ended; `null`: that was not reported, or not yet.
-    #[schema(format = DateTime)]
     pub ended: Option<String>,
     /// How long it took, s.
     pub duration_seconds: Option<f64>,
@@ -78,19 +74,16 @@ pub struct JobRun {
 }
 
 /// Which jobs are asked for.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 struct JobQuery {
-    /// Only those with this name or id
+    /// Only those with this name or id.
     name: Option<String>,
-    /// At most this many
+    /// At most this many.
     #[serde(default)]
-    #[param(inline)]
     limit: PageSize,
-    /// The next page: `next` of the answer before
+    /// The next page: `next` of the answer before.
     #[serde(default)]
-    #[param(inline)]
     after: Position,
 }
 
@@ -139,12 +132,11 @@ impl From<JobReading> for JobReport {
     }
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(list_jobs))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/jobs", get(list_jobs))
 }
 
-/// Lists jobs with their last runs
-#[utoipa::path(get, path = "/jobs", params(JobQuery), responses((status = 200, body = JobPage)))]
+/// Lists jobs with their last runs.
 async fn list_jobs(
     Shared(shared): Shared<Arc<WebState>>,
     Query(query): Query<JobQuery>,

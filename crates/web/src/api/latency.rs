@@ -5,9 +5,11 @@ mod subject;
 use std::{fmt::Write as _, io, ops::Range, path::Path, sync::Arc, time::SystemTime};
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     http::StatusCode,
     response::Response,
+    routing::get,
 };
 use futures_util::stream;
 use heartprobe_http::problem::Problem;
@@ -18,8 +20,6 @@ use heartprobe_state::{
 };
 use heartprobe_sys::threads;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use self::subject::Subject;
 use super::{
@@ -38,33 +38,27 @@ const INCIDENTS: usize = 200;
 const DAY: u64 = 86_400;
 
 /// What is asked for.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 struct LatencyQuery {
-    /// This group, or the group of `target`
+    /// This group, or the group of `target`.
     group: Option<String>,
-    /// This host
+    /// This host.
     target: Option<String>,
-    /// The zone of `topology` with these labels, such as `rack=r7`
-    #[param(inline)]
+    /// The zone of `topology` with these labels, such as `rack=r7`.
     label: Option<Selector>,
-    /// From this time on, usually a day before `until`
-    #[param(inline)]
+    /// From this time on, usually a day before `until`.
     since: Option<TimeParameter>,
-    /// Until this time, usually now
-    #[param(inline)]
+    /// Until this time, usually now.
     until: Option<TimeParameter>,
-    /// The length of a step, usually the shortest that gives at most 1,500
-    #[param(inline)]
+    /// The length of a step, usually the shortest that gives at most 1,500.
     step: Option<StepLength>,
-    /// `csv` returns only the steps
-    #[param(inline)]
+    /// `csv` returns only the steps.
     format: Option<LatencyFormat>,
 }
 
 /// In the order of [`TIERS`].
-#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Deserialize)]
 enum StepLength {
     #[serde(rename = "1m")]
     Minute,
@@ -76,7 +70,7 @@ enum StepLength {
     HalfDay,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum LatencyFormat {
     Json,
@@ -84,7 +78,7 @@ enum LatencyFormat {
 }
 
 /// Delay and loss over a time.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct LatencyReport {
     /// The host, group or zone, such as `site=fra,rack=r7`; `null` if the labels select no single zone.
     scope: Option<String>,
@@ -93,10 +87,8 @@ struct LatencyReport {
     /// Which damaged files affect the steps or the availability; `null`: none.
     damage: Option<String>,
     /// When the time began.
-    #[schema(format = DateTime)]
     since: String,
     /// When it ended.
-    #[schema(format = DateTime)]
     until: String,
     /// The length of a step, s.
     step_seconds: u64,
@@ -109,10 +101,9 @@ struct LatencyReport {
 }
 
 /// One step.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct LatencyStep {
     /// When it began.
-    #[schema(format = DateTime)]
     time: String,
     /// The 5th, 25th, 50th, 75th and 95th percentile of the round-trip times, s; `null`: there was no reply.
     rtt_seconds: Option<Vec<f64>>,
@@ -127,7 +118,7 @@ struct LatencyStep {
 }
 
 /// The availability of the last days.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct PeriodAvailability {
     /// How many.
     days: u64,
@@ -156,8 +147,8 @@ impl From<Point> for LatencyStep {
     }
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(get_latency))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/latency", get(get_latency))
 }
 
 impl LatencyQuery {
@@ -178,8 +169,7 @@ impl LatencyQuery {
     }
 }
 
-/// Returns the median, spread and loss of a host, a group or a zone over time
-#[utoipa::path(get, path = "/latency", params(LatencyQuery), responses((status = 200, content((LatencyReport = "application/json"), (String = "text/csv")))))]
+/// Returns the median, spread and loss of a host, a group or a zone over time.
 async fn get_latency(
     Shared(shared): Shared<Arc<WebState>>,
     Query(query): Query<LatencyQuery>,

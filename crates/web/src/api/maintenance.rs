@@ -9,11 +9,13 @@ use std::{
 };
 
 use axum::{
+    Router,
     body::Bytes,
     extract::{Path, Query, State},
     http::{HeaderMap, StatusCode},
     middleware::from_fn,
     response::Response,
+    routing::{delete, get, post},
 };
 use heartprobe_core::{
     calendar::zone_name,
@@ -27,11 +29,6 @@ use humantime::format_rfc3339_seconds;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{
-    router::{OpenApiRouter, UtoipaMethodRouterExt as _},
-    routes,
-};
 
 pub use self::request::MaintenanceRequest;
 use super::{answer, change, search};
@@ -43,16 +40,15 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 const NAMED: usize = 10;
 
 /// Which windows are meant.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
 struct PlannedQuery {
-    /// Also windows that have not begun. A recurring one is listed with its next occurrence, and is ended for good
+    /// Also windows that have not begun. A recurring one is listed with its next occurrence, and is ended for good.
     #[serde(default)]
     planned: bool,
 }
 
 /// A window, or one occurrence of it.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct MaintenanceReport {
     /// By which it can be ended.
     pub id: String,
@@ -64,10 +60,8 @@ pub struct MaintenanceReport {
     #[serde(default)]
     pub first: Vec<TargetId>,
     /// When it begins.
-    #[schema(format = DateTime)]
     pub since: String,
     /// When it ends by itself; the end of the year 9999 with `until_up`.
-    #[schema(format = DateTime)]
     pub until: String,
     /// Whether it lasts for each of its targets until that is up.
     #[serde(default)]
@@ -125,22 +119,27 @@ fn with_targets<'a>(
         let targets = window.targets(search);
         let is_same = |known: &MaintenanceWindow| known.whole_id() == window.whole_id();
         match found.iter_mut().find(|(known, _)| is_same(known)) {
-            Some((_, all)) => *all |= targets,
+            Some((_, all)) => all.merge(&targets),
             None => found.push((window, targets)),
         }
     }
     found
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new()
-        .routes(routes!(list_maintenance).layer(from_fn(search)))
-        .routes(routes!(begin_maintenance).layer(from_fn(change)))
-        .routes(routes!(end_maintenance).layer(from_fn(change)))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new()
+        .route("/maintenance", get(list_maintenance).layer(from_fn(search)))
+        .route(
+            "/maintenance",
+            post(begin_maintenance).layer(from_fn(change)),
+        )
+        .route(
+            "/maintenance/{which}",
+            delete(end_maintenance).layer(from_fn(change)),
+        )
 }
 
-/// Lists who is in maintenance
-#[utoipa::path(get, path = "/maintenance", params(PlannedQuery), responses((status = 200, body = Vec<MaintenanceReport>)))]
+/// Lists who is in maintenance.
 async fn list_maintenance(
     State(shared): State<Arc<WebState>>,
     Query(query): Query<PlannedQuery>,
@@ -161,13 +160,7 @@ impl PlannedQuery {
     }
 }
 
-/// Begins or plans maintenance
-#[utoipa::path(
-    post,
-    path = "/maintenance",
-    request_body = MaintenanceRequest,
-    responses((status = 200, body = MaintenanceReport))
-)]
+/// Begins or plans maintenance.
 async fn begin_maintenance(
     State(shared): State<Arc<WebState>>,
     headers: HeaderMap,
@@ -258,12 +251,6 @@ async fn save_warning(maintenance: &Maintenance) -> Option<String> {
 /// Ends the maintenance with this id, or of these hosts
 ///
 /// Of a recurring window only the current occurrence ends, unless `planned` is set.
-#[utoipa::path(
-    delete,
-    path = "/maintenance/{which}",
-    params(("which" = String, Path, description = "An id, or its hosts"), PlannedQuery),
-    responses((status = 200, body = Vec<MaintenanceReport>))
-)]
 async fn end_maintenance(
     State(shared): State<Arc<WebState>>,
     Path(which): Path<String>,
@@ -399,7 +386,7 @@ fn meant<'a>(
     let is_only = |window: &&MaintenanceWindow| {
         candidates.iter().any(|(whole, targets)| {
             !targets.is_empty()
-                && targets.is_subset(&named)
+                && targets.difference(&named).is_empty()
                 && whole.whole_id() == window.whole_id()
         })
     };

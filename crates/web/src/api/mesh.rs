@@ -3,35 +3,33 @@
 use std::sync::Arc;
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     http::StatusCode,
     response::Response,
+    routing::get,
 };
 use heartprobe_mesh::matrix::Matrix;
 use serde::Deserialize;
-use utoipa::IntoParams;
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{Problem, answer};
 use crate::WebState;
 
 /// Which zones are asked for.
-#[derive(Debug, Default, Deserialize, IntoParams)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-#[into_params(parameter_in = Query)]
 struct MeshQuery {
-    /// The zone whose parts are the rows, such as `site=fra`; without it, the whole mesh
+    /// The zone whose parts are the rows, such as `site=fra`; without it, the whole mesh.
     from: Option<String>,
-    /// The same for the columns
+    /// The same for the columns.
     to: Option<String>,
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(get_mesh))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/mesh", get(get_mesh))
 }
 
-/// Returns loss and delay between zones, and the pairs of hosts that fail
-#[utoipa::path(get, path = "/mesh", params(MeshQuery), responses((status = 200, body = Matrix)))]
+/// Returns loss and delay between zones, and the pairs of hosts that fail.
 async fn get_mesh(
     Shared(shared): Shared<Arc<WebState>>,
     Query(query): Query<MeshQuery>,

@@ -2,15 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use axum::{extract::State, response::Response};
+use axum::{Router, extract::State, response::Response, routing::get};
 use heartprobe_state::{
     metrics::{ReadResult, Unfit},
     snapshot::Live,
 };
 use humantime::format_rfc3339_millis;
 use serde::Serialize;
-use utoipa::ToSchema;
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::answer;
 use crate::{ExternalLink, WebState};
@@ -19,7 +17,7 @@ use crate::{ExternalLink, WebState};
 const LAG_SHARES: [f64; 2] = [0.5, 0.99];
 
 /// The monitor that answers.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct MonitorReport {
     /// The version of heartprobe.
     version: &'static str,
@@ -56,10 +54,9 @@ struct MonitorReport {
 }
 
 /// How something was read.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct ReadReport {
     /// When it was last read well; `null`: never.
-    #[schema(format = DateTime)]
     read_at: Option<String>,
     /// The same as an age, s.
     age_seconds: Option<f64>,
@@ -68,7 +65,7 @@ struct ReadReport {
 }
 
 /// A file or a web server that lists targets.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct SourceReport {
     /// The group that its targets join.
     group: String,
@@ -84,7 +81,7 @@ struct SourceReport {
 }
 
 /// The engines of an interface, in the words of `heartprobe_engine`.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct EngineReport {
     /// The interface.
     interface: String,
@@ -105,8 +102,8 @@ impl From<ReadResult> for ReadReport {
     }
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(get_monitor))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/monitor", get(get_monitor))
 }
 
 /// Returns the mass failures that last, a sentence each.
@@ -115,8 +112,7 @@ pub(super) fn mass_failures(live: &Live) -> Vec<String> {
     failures.iter().map(ToString::to_string).collect()
 }
 
-/// Tells about the monitor itself
-#[utoipa::path(get, path = "/monitor", responses((status = 200, body = MonitorReport)))]
+/// Tells about the monitor itself.
 async fn get_monitor(State(shared): State<Arc<WebState>>) -> Response {
     let exporter = &shared.web.exporter;
     let (fit, reasons) = exporter.metrics.fitness.get();

@@ -1,4 +1,4 @@
-//! Parameters that several paths have. Each type checks its text, and has a schema for the [description](super::description).
+//! Parameters that several paths have. Each type checks its text.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -9,13 +9,6 @@ use heartprobe_core::{
 };
 use heartprobe_http::problem::Problem;
 use serde::Deserialize;
-use utoipa::{
-    PartialSchema, ToSchema,
-    openapi::{
-        ArrayBuilder, KnownFormat, ObjectBuilder, RefOr, Schema, SchemaFormat, Type,
-        schema::AnyOfBuilder,
-    },
-};
 
 /// A selector as it is written. Only the fleet tells what some of them mean.
 #[derive(Clone, Debug, Deserialize)]
@@ -29,18 +22,9 @@ impl Selector {
     }
 }
 
-impl PartialSchema for Selector {
-    fn schema() -> RefOr<Schema> {
-        LabelMatchers::schema()
-    }
-}
-
-impl ToSchema for Selector {}
-
 /// How many entries an answer has.
-#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(try_from = "String")]
-#[schema(value_type = u16, minimum = 1, maximum = 1000, default = 100)]
 pub struct PageSize(pub usize);
 
 impl PageSize {
@@ -65,9 +49,8 @@ impl TryFrom<String> for PageSize {
 }
 
 /// A position in a list.
-#[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(try_from = "String")]
-#[schema(value_type = i32, minimum = 0)]
 pub struct Position(pub u32);
 
 impl TryFrom<String> for Position {
@@ -132,17 +115,6 @@ impl TryFrom<String> for StateList {
     }
 }
 
-impl PartialSchema for StateList {
-    fn schema() -> RefOr<Schema> {
-        let word = ObjectBuilder::new()
-            .schema_type(Type::String)
-            .enum_values(Some(Self::words()));
-        ArrayBuilder::new().items(word).min_items(Some(1)).into()
-    }
-}
-
-impl ToSchema for StateList {}
-
 /// A time, ms since the Unix epoch.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(try_from = "String")]
@@ -162,16 +134,3 @@ impl TryFrom<String> for TimeParameter {
         moment::parse(&text, SystemTime::now()).map(Self::from)
     }
 }
-
-impl PartialSchema for TimeParameter {
-    fn schema() -> RefOr<Schema> {
-        let text = || ObjectBuilder::new().schema_type(Type::String);
-        let time = text().format(Some(SchemaFormat::KnownFormat(KnownFormat::DateTime)));
-        let age = text().pattern(Some("^(0|([0-9]{1,5}(ms|s|m|h|d))+)$"));
-        let either = AnyOfBuilder::new().item(time).item(age);
-        let description = "A time, or an age such as `2h` or `1h30m`.";
-        either.description(Some(description)).into()
-    }
-}
-
-impl ToSchema for TimeParameter {}

@@ -9,14 +9,15 @@ mod types;
 use std::{path::Path, sync::Arc};
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     http::StatusCode,
     response::Response,
+    routing::get,
 };
 use futures_util::{StreamExt as _, stream};
 use heartprobe_http::problem::Problem;
 use heartprobe_sys::clock;
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use self::query::ReportQuery;
 pub use self::types::{
@@ -33,19 +34,13 @@ use crate::WebState;
 /// How many rows of CSV are sent at once.
 const CSV_PART: usize = 1_000;
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(get_report))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/report", get(get_report))
 }
 
 /// Tells how available groups and targets were
 ///
 /// The targets that were down for longest come first.
-#[utoipa::path(
-    get,
-    path = "/report",
-    params(ReportQuery),
-    responses((status = 200, content((FleetReport = "application/json"), (String = "text/csv"))))
-)]
 async fn get_report(
     Shared(shared): Shared<Arc<WebState>>,
     Query(query): Query<ReportQuery>,

@@ -13,7 +13,6 @@ use heartprobe_sys::threads;
 use probe_common::index::TargetIndex;
 use regex::{Regex, RegexBuilder};
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 use super::parameters::StateList;
 
@@ -141,7 +140,7 @@ impl TextMatcher {
 }
 
 /// Which targets come first, other than in the order of the configuration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Order {
     /// Those whose state has changed last.

@@ -3,14 +3,14 @@
 use std::{cmp::Reverse, sync::Arc};
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     response::Response,
+    routing::get,
 };
 use heartprobe_core::fleet::{Service, Target, TargetId};
 use heartprobe_http::problem::Problem;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
@@ -21,7 +21,7 @@ use super::{
 use crate::WebState;
 
 /// Some of the services.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct ServicePage {
     /// The services.
     pub services: Vec<HostedService>,
@@ -30,7 +30,7 @@ pub struct ServicePage {
 }
 
 /// A service and its target.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct HostedService {
     /// The target.
     #[serde(flatten)]
@@ -41,33 +41,28 @@ pub struct HostedService {
 }
 
 /// Which services are asked for.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 struct ServiceFilter {
-    /// On targets of this group
+    /// On targets of this group.
     group: Option<String>,
-    /// In one of these states
-    #[param(inline, style = Form, explode = false)]
+    /// In one of these states.
     state: Option<StateList>,
-    /// Whose name, or that of the target, contains this
+    /// Whose name, or that of the target, contains this.
     text: Option<String>,
-    /// At most this many
+    /// At most this many.
     #[serde(default)]
-    #[param(inline)]
     limit: PageSize,
-    /// The next page: `next` of the answer before
+    /// The next page: `next` of the answer before.
     #[serde(default)]
-    #[param(inline)]
     after: Position,
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(list_services))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/services", get(list_services))
 }
 
-/// Lists services with their verdicts
-#[utoipa::path(get, path = "/services", params(ServiceFilter), responses((status = 200, body = ServicePage)))]
+/// Lists services with their verdicts.
 async fn list_services(
     Shared(shared): Shared<Arc<WebState>>,
     Query(filter): Query<ServiceFilter>,

@@ -7,17 +7,17 @@ use std::{
 };
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::Response,
+    routing::get,
 };
 use heartprobe_core::verdict::State;
 use heartprobe_http::problem::Problem;
 use heartprobe_state::{overview::Overview, snapshot::Live};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{WebState, representation::Representation};
 
@@ -46,16 +46,15 @@ pub(super) struct StatesKind {
 }
 
 /// Which characters are used.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
 struct StatesQuery {
-    /// Write `7`, or `h` in maintenance, for targets that are `unknown` behind a dead parent
+    /// Write `7`, or `h` in maintenance, for targets that are `unknown` behind a dead parent.
     #[serde(default)]
     behind: bool,
 }
 
 /// The states of all targets.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct FleetStates {
     /// Changes with the fleet, as in `/api/v1/targets`.
     pub fleet: u64,
@@ -64,7 +63,7 @@ pub struct FleetStates {
 }
 
 /// The states of a group's targets.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct GroupStates {
     /// The name of the group.
     pub group: String,
@@ -102,12 +101,11 @@ pub(super) fn character(overview: &Overview<'_>, index: TargetIndex, behind: boo
     (first + state as u8).into()
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(get_states))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/states", get(get_states))
 }
 
-/// Returns the state of every target, one character each
-#[utoipa::path(get, path = "/states", params(StatesQuery), responses((status = 200, body = FleetStates)))]
+/// Returns the state of every target, one character each.
 async fn get_states(
     Shared(shared): Shared<Arc<WebState>>,
     Query(StatesQuery { behind }): Query<StatesQuery>,

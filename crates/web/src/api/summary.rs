@@ -3,8 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     response::Response,
+    routing::get,
 };
 use heartprobe_core::{fleet::Group, verdict::State};
 use heartprobe_http::problem::Problem;
@@ -16,8 +18,6 @@ use heartprobe_state::{
 use heartprobe_sys::clock;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
@@ -29,7 +29,7 @@ use super::{
 use crate::WebState;
 
 /// The whole fleet in numbers.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct FleetSummary {
     /// Whether the monitor can judge.
     pub fit: bool,
@@ -72,7 +72,7 @@ impl FleetSummary {
 }
 
 /// A group in numbers.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct GroupSummary {
     /// Its name.
     pub group: String,
@@ -108,19 +108,17 @@ impl GroupSummary {
 }
 
 /// Which targets are counted.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 struct SummaryFilter {
-    /// Of this group
+    /// Of this group.
     group: Option<String>,
-    /// With these labels, as for `/api/v1/targets`
-    #[param(inline)]
+    /// With these labels, as for `/api/v1/targets`.
     label: Option<Selector>,
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(get_summary))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/summary", get(get_summary))
 }
 
 impl SummaryFilter {
@@ -217,8 +215,7 @@ pub fn summarize(
     groups.map(summary).collect()
 }
 
-/// Counts the targets and services of each group by state
-#[utoipa::path(get, path = "/summary", params(SummaryFilter), responses((status = 200, body = FleetSummary)))]
+/// Counts the targets and services of each group by state.
 async fn get_summary(
     Shared(shared): Shared<Arc<WebState>>,
     Query(filter): Query<SummaryFilter>,

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use axum::{
+    Router,
     extract::{Path, State as Shared},
     http::StatusCode,
     response::Response,
+    routing::get,
 };
 use heartprobe_core::{fleet::TargetId, verdict::State};
 use heartprobe_http::problem::Problem;
 use heartprobe_state::{history::PastEvent, overview::Overview, readings::TargetReading};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
@@ -25,7 +25,7 @@ use crate::WebState;
 const EVENTS: usize = 20;
 
 /// A target with all that is known of it.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct TargetDetail {
     /// What a list of targets has, too.
     #[serde(flatten)]
@@ -39,7 +39,6 @@ pub struct TargetDetail {
     pub recent_rtt_seconds: Vec<Option<f64>>,
     /// What this monitor alone thinks of it. In a cluster the verdict can be another one. `unknown` if only others observe it.
     #[serde(default)]
-    #[schema(value_type = State)]
     pub opinion: String,
     /// What each monitor of the cluster thinks of it; empty without a cluster.
     #[serde(default)]
@@ -101,17 +100,11 @@ impl TargetDetail {
     }
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(get_target))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/targets/{group}/{target}", get(get_target))
 }
 
-/// Returns all that is known of a target
-#[utoipa::path(
-    get,
-    path = "/targets/{group}/{target}",
-    params(("group" = String, Path), ("target" = String, Path)),
-    responses((status = 200, body = TargetDetail))
-)]
+/// Returns all that is known of a target.
 async fn get_target(
     Shared(shared): Shared<Arc<WebState>>,
     Path([group, target]): Path<[String; 2]>,

@@ -3,8 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     response::Response,
+    routing::get,
 };
 use heartprobe_core::{
     cause::Cause,
@@ -20,8 +22,6 @@ use heartprobe_state::{
 };
 use probe_common::index::{ServiceIndex, TargetIndex};
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     answer,
@@ -31,7 +31,7 @@ use super::{
 use crate::WebState;
 
 /// Some of the targets.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct TargetPage {
     /// Changes with the fleet: as long as it is the same as in `/api/v1/states`, positions there are those here.
     #[serde(default)]
@@ -43,7 +43,7 @@ pub struct TargetPage {
 }
 
 /// A target and its verdict.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a field of the API")]
 pub struct TargetSummary {
     /// Its group and its name.
@@ -95,7 +95,7 @@ pub struct TargetSummary {
 }
 
 /// What became of pings.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct PingReport {
     /// How many were sent.
     pub sent: u32,
@@ -106,7 +106,7 @@ pub struct PingReport {
 }
 
 /// One of several network paths to a target.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct PathReport {
     /// The port from which pings take it.
     pub source_port: u16,
@@ -115,7 +115,7 @@ pub struct PathReport {
 }
 
 /// A service and its verdict.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct ServiceReport {
     /// Its name.
     pub service: String,
@@ -130,13 +130,11 @@ pub struct ServiceReport {
 }
 
 /// What a target or a service is found to be.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct VerdictReport {
     /// The state.
-    #[schema(value_type = State)]
     pub state: String,
     /// Since when.
-    #[schema(format = DateTime)]
     pub since: String,
     /// The same as an age, s.
     pub age_seconds: f64,
@@ -145,42 +143,35 @@ pub struct VerdictReport {
 }
 
 /// Which targets are asked for.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 struct TargetFilter {
-    /// Of this group
+    /// Of this group.
     group: Option<String>,
-    /// In one of these states
-    #[param(inline, style = Form, explode = false)]
+    /// In one of these states.
     state: Option<StateList>,
-    /// With these labels: `rack=r7,dc!=ams`, also with `=~` and `!~` for regular expressions
-    #[param(inline)]
+    /// With these labels: `rack=r7,dc!=ams`, also with `=~` and `!~` for regular expressions.
     label: Option<Selector>,
-    /// Whose name or address contains this
+    /// Whose name or address contains this.
     text: Option<String>,
-    /// In maintenance, or not
+    /// In maintenance, or not.
     maintenance: Option<bool>,
-    /// Behind a dead parent, or not
+    /// Behind a dead parent, or not.
     behind: Option<bool>,
-    /// At most this many
+    /// At most this many.
     #[serde(default)]
-    #[param(inline)]
     limit: PageSize,
-    /// The next page: `next` of the answer before
-    #[param(inline)]
+    /// The next page: `next` of the answer before.
     after: Option<Position>,
-    /// All but the first of them
+    /// All but the first of them.
     #[serde(default)]
-    #[param(inline)]
     skip: Position,
-    /// Which come first; usually they are in the order of the configuration
-    #[param(inline)]
+    /// Which come first; usually they are in the order of the configuration.
     order: Option<Order>,
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(list_targets))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/targets", get(list_targets))
 }
 
 impl VerdictReport {
@@ -327,8 +318,7 @@ fn address(fleet: &Fleet, target: &Target) -> Option<String> {
     })
 }
 
-/// Lists targets with their verdicts
-#[utoipa::path(get, path = "/targets", params(TargetFilter), responses((status = 200, body = TargetPage)))]
+/// Lists targets with their verdicts.
 async fn list_targets(
     Shared(shared): Shared<Arc<WebState>>,
     Query(filter): Query<TargetFilter>,

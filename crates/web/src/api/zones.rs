@@ -3,33 +3,32 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
+    Router,
     extract::{Query, State as Shared},
     http::HeaderMap,
     response::Response,
+    routing::get,
 };
 use heartprobe_http::problem::Problem;
 use heartprobe_state::snapshot::Live;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::states::{StatesKind, character};
 use crate::WebState;
 
 /// How targets are arranged.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 struct ZoneQuery {
-    /// By the labels of `topology` down to this one; all of them if it is none of these
+    /// By the labels of `topology` down to this one; all of them if it is none of these.
     by: Option<String>,
-    /// As for `/api/v1/states`
+    /// As for `/api/v1/states`.
     #[serde(default)]
     behind: bool,
 }
 
 /// The states of all targets.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct ZoneStates {
     /// The names of the labels, from coarse to fine.
     levels: Vec<String>,
@@ -38,7 +37,7 @@ struct ZoneStates {
 }
 
 /// The targets with the same values of these labels.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
 struct Zone {
     /// The value of each level; empty for targets without that label.
     values: Vec<String>,
@@ -46,12 +45,11 @@ struct Zone {
     states: String,
 }
 
-pub(super) fn router() -> OpenApiRouter<Arc<WebState>> {
-    OpenApiRouter::new().routes(routes!(get_zones))
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/zones", get(get_zones))
 }
 
-/// Returns the state of every target by site and rack, one character each
-#[utoipa::path(get, path = "/zones", params(ZoneQuery), responses((status = 200, body = ZoneStates)))]
+/// Returns the state of every target by site and rack, one character each.
 async fn get_zones(
     Shared(shared): Shared<Arc<WebState>>,
     Query(query): Query<ZoneQuery>,

@@ -10,7 +10,6 @@ use heartprobe_core::{
 use heartprobe_state::maintenance::{Hosts, MaintenanceWindow, Repeat};
 use heartprobe_sys::random;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 /// The most that the hosts, the reason and the cron expression take, bytes.
 const MOST_TEXT: usize = 1_000;
@@ -19,7 +18,7 @@ const MOST_TEXT: usize = 1_000;
 const FURTHEST: Duration = Duration::from_hours(5 * 366 * 24);
 
 /// What is asked for.
-#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MaintenanceRequest {
     /// The targets: by their name, one as `GROUP/TARGET`, a group, a network, or a selector such as `rack=~r7|r8,dc=ams`.

@@ -8,7 +8,6 @@ use heartprobe_core::{
     parse::matchers::LabelMatchers,
 };
 use serde::Deserialize;
-use utoipa::IntoParams;
 
 use crate::api::{
     csv::AnswerFormat,
@@ -19,38 +18,29 @@ use crate::api::{
 const USUAL_LENGTH: Duration = Duration::from_hours(30 * 24);
 
 /// What is asked for.
-#[derive(Debug, Default, Deserialize, IntoParams)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub(super) struct ReportQuery {
-    /// From this time on, usually 30 days ago
-    #[param(inline)]
+    /// From this time on, usually 30 days ago.
     since: Option<TimeParameter>,
-    /// Until this time, usually now and never later
-    #[param(inline)]
+    /// Until this time, usually now and never later.
     until: Option<TimeParameter>,
-    /// This month in place of `since` and `until`, such as 2026-11
-    #[param(pattern = "^[0-9]{4}-[0-9]{2}$")]
+    /// This month in place of `since` and `until`, such as 2026-11.
     month: Option<String>,
-    /// The zone of the month, usually UTC
+    /// The zone of the month, usually UTC.
     time_zone: Option<String>,
-    /// Only this group
+    /// Only this group.
     pub group: Option<String>,
-    /// Only targets while they had these labels
-    #[param(inline)]
+    /// Only targets while they had these labels.
     pub label: Option<LabelMatchers>,
-    /// Also sum by this label
-    #[param(pattern = "^[A-Za-z_][A-Za-z0-9_]*$")]
+    /// Also sum by this label.
     pub by: Option<String>,
-    /// The availability that is aimed at, in percent
-    #[param(exclusive_minimum = 1, exclusive_maximum = 100)]
+    /// The availability that is aimed at, in percent.
     pub objective: Option<f64>,
-    /// At most this many targets; as CSV usually all
-    #[param(inline)]
+    /// At most this many targets; as CSV usually all.
     pub limit: Option<PageSize>,
-    /// As JSON or CSV
+    /// As JSON or CSV.
     #[serde(default)]
-    #[param(inline)]
     pub format: AnswerFormat,
 }
 

@@ -3,16 +3,13 @@
 use heartprobe_core::fleet::TargetId;
 use heartprobe_state::incidents::report::IncidentReport;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 /// What became of a window of time.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct FleetReport {
     /// When it began.
-    #[schema(format = DateTime)]
     pub since: String,
     /// When it ended.
-    #[schema(format = DateTime)]
     pub until: String,
     /// Each group, in the order of the configuration, then those that were removed.
     pub groups: Vec<GroupAvailability>,
@@ -42,7 +39,7 @@ pub struct FleetReport {
 }
 
 /// What became of the targets with one value of a label.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct ZoneAvailability {
     /// The value; empty for targets without the label.
     pub zone: String,
@@ -54,7 +51,7 @@ pub struct ZoneAvailability {
 }
 
 /// What an incident has cost.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct IncidentCost {
     /// The downtime of the report's hosts in it, s. Beyond 200 hosts it is extrapolated.
     pub host_seconds: f64,
@@ -63,7 +60,7 @@ pub struct IncidentCost {
 }
 
 /// What became of a group.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct GroupAvailability {
     /// Its name.
     pub group: String,
@@ -75,7 +72,7 @@ pub struct GroupAvailability {
 }
 
 /// What became of a target.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct TargetAvailability {
     /// Its group and its name.
     #[serde(flatten)]
@@ -86,7 +83,7 @@ pub struct TargetAvailability {
 }
 
 /// The times of a target, or of all targets of a group together.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct AvailabilityReport {
     /// Which part of the known time it was up, of 1; `null` if nothing is known.
     pub availability: Option<f64>,
