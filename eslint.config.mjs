@@ -14,7 +14,7 @@ const unchecked = [
 ];
 
 export default [
-  { ignores: ["**/target/", ...unchecked.map((name) => `crates/web/src/page/${name}.js`)] },
+  { ignores: ["**/target/", ...unchecked.map((name) => `crates/monitor/web/src/page/${name}.js`)] },
   js.configs.recommended,
   { languageOptions: { globals: { ...globals.browser } } },
 ];

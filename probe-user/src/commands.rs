@@ -1,10 +1,8 @@
 //! The command line: one file for each command.
 
 mod actions;
-mod agent;
 mod api;
 mod ask;
-mod beat;
 mod beat_urls;
 mod check_config;
 mod check_kernel;
@@ -13,7 +11,6 @@ mod demo;
 mod events;
 mod extract;
 mod generate;
-mod guard;
 mod health;
 mod incidents;
 mod init;
@@ -22,24 +19,23 @@ mod keygen;
 mod maintenance;
 mod mesh;
 mod ping;
-mod reflect;
 mod replay;
 mod report;
 mod run;
 mod status;
-mod table;
 mod targets;
 mod too_old;
 mod top;
 mod version;
-mod wrapper;
 
 use std::process::ExitCode;
 
-use anyhow::Context as _;
 use clap::{Parser, Subcommand};
-use heartprobe_config as config;
-use heartprobe_sys::{log, memory, privileges, stdout};
+use heartprobe_agent::{
+    commands::HostCommand,
+    program::{self, Program},
+};
+use heartprobe_os::log;
 
 /// A heartbeat prober: pings a fleet over UDP, measures every pong in the kernel, and shows which hosts are
 /// up, overloaded, critical, dead or zombies.
@@ -61,11 +57,9 @@ enum HeartprobeCommand {
     Import(heartprobe_import::ImportArgs),
     Extract(extract::ExtractArgs),
     Run(run::RunArgs),
-    Reflect(reflect::ReflectArgs),
-    Agent(agent::AgentArgs),
-    Beat(beat::BeatArgs),
+    #[command(flatten)]
+    Host(HostCommand),
     BeatUrls(beat_urls::BeatUrlsArgs),
-    Guard(guard::GuardArgs),
     Demo(demo::DemoArgs),
     Simulate(heartprobe_simulate::SimulateArgs),
     Actions(actions::ActionsArgs),
@@ -90,33 +84,35 @@ enum HeartprobeCommand {
     Generate(generate::GenerateArgs),
 }
 
-impl Cli {
-    /// Returns the log options, if the command runs as a daemon.
+impl Program for Cli {
+    fn refuse_arguments(error: &clap::Error) -> Option<ExitCode> {
+        status::refuse_arguments(error)
+    }
+
+    fn confine(&self) {
+        if let HeartprobeCommand::Host(command) = &self.command {
+            command.confine();
+        }
+    }
+
     fn log(&self) -> Option<log::LogOptions> {
         match &self.command {
             HeartprobeCommand::Run(args) => Some(args.log),
-            HeartprobeCommand::Reflect(args) => Some(args.log),
-            HeartprobeCommand::Agent(args) => Some(args.log),
-            HeartprobeCommand::Beat(args) => Some(args.log),
+            HeartprobeCommand::Host(command) => command.log(),
             _ => None,
         }
     }
 
-    /// Runs the command. Returns exit code 0 if all is well, 1 if not, and 2 if the user must change the arguments or the
-    /// configuration. `status` and `ask` have those of the programs that run them.
     fn run(self) -> anyhow::Result<ExitCode> {
         match self.command {
             HeartprobeCommand::Init(args) => args.run(),
             HeartprobeCommand::Import(args) => args.run(),
             HeartprobeCommand::Extract(args) => args.run(),
             HeartprobeCommand::Run(args) => args.run(),
-            HeartprobeCommand::Reflect(args) => args.run(),
-            HeartprobeCommand::Agent(args) => args.run(),
-            HeartprobeCommand::Beat(args) => args.run(),
+            HeartprobeCommand::Host(command) => command.run(),
             HeartprobeCommand::BeatUrls(args) => args.run(),
             HeartprobeCommand::Jobs(args) => args.run(),
             HeartprobeCommand::Mesh(args) => args.run(),
-            HeartprobeCommand::Guard(args) => args.run(),
             HeartprobeCommand::Demo(args) => args.run(),
             HeartprobeCommand::Simulate(args) => args.run(),
             HeartprobeCommand::Actions(args) => args.run(),
@@ -141,51 +137,7 @@ impl Cli {
     }
 }
 
-/// Runs the program: reads the command line, starts the log, and runs the command.
+/// Runs the program `heartprobe`.
 pub fn main() -> ExitCode {
-    memory::set_up();
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
-        // Help and version are also errors of the parser.
-        Err(told) => {
-            if let Some(code) = status::refuse_arguments(&told) {
-                return code;
-            }
-            return match told.print().map_err(stdout::OutputError::from) {
-                Err(error) if !told.use_stderr() => fail(&error.into()),
-                _ => ExitCode::from(told.exit_code() as u8),
-            };
-        }
-    };
-    let daemon = cli.log();
-    // Before the first thread is started: all others inherit it.
-    if daemon.is_some() {
-        privileges::hide_memory();
-    }
-    if let HeartprobeCommand::Reflect(args) = &cli.command {
-        args.confine();
-    }
-    if let Err(error) = log::start(daemon).context("starting the log's thread") {
-        return fail(&error);
-    }
-    let code = cli.run().unwrap_or_else(|error| fail(&error));
-    log::finish();
-    code
-}
-
-/// Logs an error, and returns its exit code.
-fn fail(error: &anyhow::Error) -> ExitCode {
-    let errors = error
-        .chain()
-        .find_map(|e| e.downcast_ref::<config::Errors>());
-    if let Some(errors) = errors {
-        // Each line begins with a place in the file, which editors can open.
-        log::fatal(&errors.to_string());
-        return ExitCode::from(2);
-    }
-    if stdout::is_closed(error) {
-        return ExitCode::SUCCESS;
-    }
-    log::fatal(&format!("heartprobe: {error:#}"));
-    ExitCode::FAILURE
+    program::main::<Cli>()
 }

@@ -13,14 +13,14 @@ use std::{net::SocketAddr, path::Path};
 use heartprobe_agent as host;
 use heartprobe_cluster::{ballot::Ballot, gossip::Gossip, members::MemberStatus};
 use heartprobe_config as config;
-use heartprobe_core::time::Moment;
-use heartprobe_mesh::{
+use heartprobe_history::record;
+use heartprobe_mesh_agent::{
     agent::{MeshAgent, Route},
     wire as mesh_wire,
 };
-use heartprobe_monitor::{SavedCounters, SavedVerdicts};
-use heartprobe_state::history::record;
-use heartprobe_sys::network;
+use heartprobe_net::network;
+use heartprobe_pipeline::{SavedCounters, SavedVerdicts};
+use heartprobe_time::Moment;
 use heartprobe_yaml::problem::Problems;
 use probe_common::{
     beat::Beat,
@@ -116,7 +116,12 @@ pub fn config(bytes: &[u8]) {
 
 fn read_config(bytes: &[u8]) -> Option<config::Config> {
     let mut problems = Problems::new(Path::new("heartprobe.yml"));
-    let config = config::parse(bytes, Path::new("/nowhere"), &mut problems);
+    let config = config::parse(
+        bytes,
+        Path::new("/nowhere"),
+        &crate::features::all().sections(),
+        &mut problems,
+    );
     let is_valid = problems.len() == 0;
     assert!(config.is_some() || !is_valid, "refused without a reason");
     let text = problems.into_errors().to_string();

@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod commands;
+mod features;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 

@@ -1,7 +1,7 @@
 //! The limit of any engine on this wire: one thread that sends finished pings and does nothing else, while the fleet answers them.
 
 #[expect(dead_code, reason = "the daemon uses more of it")]
-#[path = "../../crates/sys/src/xdp_socket.rs"]
+#[path = "../../crates/base/net/src/xdp_socket.rs"]
 mod xdp_socket;
 
 use std::{

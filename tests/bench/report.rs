@@ -7,16 +7,16 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use heartprobe_core::{fleet::TargetId, verdict::State};
-use heartprobe_state::{
-    events::Subject,
-    history::{self, PastEvent, record::Record},
-};
+use heartprobe_fleet::TargetId;
+use heartprobe_history as history;
+use heartprobe_history::{PastEvent, record::Record};
+use heartprobe_live::events::Subject;
 use heartprobe_tests::{
     daemon::{Daemon, folder, heartprobe},
     net::Net,
     process::Process,
 };
+use heartprobe_verdicts::verdict::State;
 use serde_json::json;
 
 use crate::{

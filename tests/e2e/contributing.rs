@@ -88,14 +88,14 @@ fn worked_examples_compile() {
 
     copy.create("daemon/src/sources/leases.rs", source);
     copy.add("daemon/src/sources.rs", "mod files;", "pub mod leases;");
-    let leases = "leases: tokio::sync::watch::Receiver<Vec<heartprobe_core::fleet::Target>>,";
+    let leases = "leases: tokio::sync::watch::Receiver<Vec<heartprobe_fleet::Target>>,";
     copy.add("daemon/src/lib.rs", "pub struct Daemon {", leases);
     let start = "leases: crate::sources::leases::follow(),";
     copy.add("daemon/src/lib.rs", "let mut daemon = Self {", start);
     copy.add("daemon/src/follow.rs", "tokio::select! {", changed);
     let leases = "leases: self.leases.borrow().clone(),";
     copy.add("daemon/src/changes.rs", "let job = Job {", leases);
-    let leases = "pub leases: Vec<heartprobe_core::fleet::Target>,";
+    let leases = "pub leases: Vec<heartprobe_fleet::Target>,";
     copy.add("daemon/src/planner/job.rs", "pub struct Job {", leases);
     copy.add(
         "daemon/src/planner/job.rs",

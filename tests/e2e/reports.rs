@@ -5,7 +5,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use heartprobe_state::incidents::report::rfc3339;
+use heartprobe_live::incidents::report::rfc3339;
 use heartprobe_tests::{
     browser::Browser,
     config,

@@ -22,7 +22,7 @@ const HOST: &str = "198.18.0.2";
 const URL: &str = "https://127.0.0.1:9863";
 
 /// A private key and its certificate for 127.0.0.1, valid until 2126.
-const IDENTITY: &str = include_str!("../../crates/http/src/tests.pem");
+const IDENTITY: &str = include_str!("../../crates/base/http/src/tests.pem");
 
 /// Everybody's password is `sesame`.
 const WEB: &str = "\

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use heartprobe_core::{
+use heartprobe_tests::daemon::State;
+use heartprobe_verdicts::{
     audit::{Auditor, Deadlines, Mistake, Span},
     verdict,
 };
-use heartprobe_tests::daemon::State;
 
 /// The monitor's settings, and how much later than documented a verdict may be.
 #[derive(Clone, Copy, Debug)]

@@ -7,12 +7,12 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use heartprobe_core::audit::{Mistake, Span};
 use heartprobe_tests::{
     daemon::{Daemon, State},
     http,
     net::Namespace,
 };
+use heartprobe_verdicts::audit::{Mistake, Span};
 use serde_json::Value;
 
 use crate::{

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_core::audit::Span;
+use heartprobe_verdicts::audit::Span;
 
 /// Whom a disturbance affects that affects all targets.
 pub const EVERYBODY: Range<usize> = 0..usize::MAX;

@@ -6,12 +6,12 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_core::audit::Span;
 use heartprobe_tests::{
     daemon::{Daemon, State},
     http,
     net::Namespace,
 };
+use heartprobe_verdicts::audit::Span;
 use serde_json::Value;
 
 use crate::{judge::Sighting, targets::Targets, truth::Truth};

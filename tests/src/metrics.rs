@@ -99,7 +99,7 @@ impl Sample {
 }
 
 fn sample(line: &str) -> Option<Sample> {
-    let sample = heartprobe_core::parse::sample::Sample::parse(line)?;
+    let sample = heartprobe_values::sample::Sample::parse(line)?;
     let labels = sample.labels.into_iter();
     Some(Sample {
         name: sample.name.into(),

@@ -11,7 +11,7 @@
 
 use std::{fs, path::Path, process::Command, sync::Arc};
 
-use heartprobe_sys::namespace;
+use heartprobe_net::namespace;
 
 /// The name of the wire's end in both namespaces.
 pub const WIRE: &str = "hp0";

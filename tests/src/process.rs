@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_sys::namespace::kill_with_thread;
+use heartprobe_net::namespace::kill_with_thread;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::net::Namespace;

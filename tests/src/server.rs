@@ -18,7 +18,7 @@ use tokio_rustls::rustls::{
 use crate::net::Namespace;
 
 /// A private key and its certificate for 127.0.0.1, and when that expires.
-pub const VALID: &str = include_str!("../../crates/http/src/tests.pem");
+pub const VALID: &str = include_str!("../../crates/base/http/src/tests.pem");
 /// In s since the Unix epoch.
 pub const VALID_UNTIL: u64 = 4_951_213_373;
 

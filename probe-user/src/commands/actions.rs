@@ -9,20 +9,19 @@ use std::{
 
 use anyhow::Context as _;
 use heartprobe_actions::{
-    Action, ActionEvent, ActionPhase, ActionRule, DEFAULT_FOLDER, DeliveryContext, Trigger, hold,
+    Action, ActionEvent, ActionPhase, ActionRule, AdminState, DeliveryContext, Trigger, hold,
     incident_event,
 };
 use heartprobe_config as config;
-use heartprobe_core::{
-    fleet::{Fleet, ServiceId, Target},
-    verdict::State,
-};
+use heartprobe_fleet::{Fleet, ServiceId, Target};
 use heartprobe_incidents::{Evidence, IncidentKind, Severity};
-use heartprobe_state::{events::Subject, incidents::report::IncidentReport, orders::AdminState};
-use heartprobe_sys::{
+use heartprobe_live::{events::Subject, incidents::report::IncidentReport};
+use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
 };
+use heartprobe_storage::DEFAULT_FOLDER;
+use heartprobe_verdicts::verdict::State;
 
 use super::api::DEFAULT_URL;
 
@@ -112,10 +111,14 @@ fn set_hold(folder: &Path, is_held: bool) -> anyhow::Result<ExitCode> {
 
 impl TestArgs {
     fn run(self) -> anyhow::Result<ExitCode> {
-        let mut config = config::load(&self.config)?;
+        let mut config = crate::features::load_config(&self.config)?;
         let lists = config.read_lists(true)?;
         config.add(&lists);
-        let rules = config.actions.clone();
+        let rules = config
+            .features
+            .get::<heartprobe_actions::ActionSettings>()
+            .rules
+            .clone();
         let Some(rule) = rules.iter().find(|rule| *rule.name == *self.rule) else {
             let names: Vec<_> = rules.iter().map(|rule| &*rule.name).collect();
             let error =

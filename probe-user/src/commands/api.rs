@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use flate2::read::GzDecoder;
 use heartprobe_config as config;
 use heartprobe_http::{HttpClient, HttpError, parse_url};
-use heartprobe_sys::{
+use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
 };

@@ -2,7 +2,7 @@
 
 use std::{process::ExitCode, time::Duration};
 
-use heartprobe_sys::{
+use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
 };

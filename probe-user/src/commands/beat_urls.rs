@@ -3,10 +3,9 @@
 use std::{fmt, path::PathBuf, process::ExitCode};
 
 use heartprobe_config as config;
-use heartprobe_core::fleet::Fleet;
-use heartprobe_sys::{program::refuse, stdout};
-
-use super::table::{Alignment, write_table};
+use heartprobe_fleet::Fleet;
+use heartprobe_os::{program::refuse, stdout};
+use heartprobe_values::table::{Alignment, write_table};
 
 /// Print the secret URLs at which jobs and services report by HTTP
 ///
@@ -31,8 +30,9 @@ pub struct BeatUrlsArgs {
 impl BeatUrlsArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        let mut config = config::load(&self.config_file)?;
-        if config.tokens.is_empty() {
+        let mut config = crate::features::load_config(&self.config_file)?;
+        let settings = config.features.get::<heartprobe_jobs::JobSettings>();
+        if settings.tokens.is_empty() {
             return Ok(refuse(&anyhow::anyhow!(
                 "there are no URLs; create a secret with: heartprobe keygen --out url-secret, and add to the configuration: url_secret_file: url-secret"
             )));
@@ -43,7 +43,7 @@ impl BeatUrlsArgs {
         }
         config.add(&lists);
         let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
-        let jobs = config
+        let jobs = settings
             .jobs
             .iter()
             .map(|job| ("job", job.id(), job.identity()));
@@ -72,7 +72,7 @@ impl BeatUrlsArgs {
                     format!(
                         "{}/{}",
                         base.trim_end_matches('/'),
-                        config.tokens.token(subject)?
+                        settings.tokens.token(subject)?
                     ),
                 ])
             });

@@ -1,13 +1,11 @@
 //! `heartprobe check-config`.
 
-mod actions;
 mod calendar;
 mod cluster;
 mod false_deaths;
 mod incidents;
 mod limits;
 mod names;
-mod programs;
 mod targets;
 mod traffic;
 
@@ -21,26 +19,23 @@ use std::{
 };
 
 use heartprobe_config::{self as config, Config, ReadList, TargetHost};
-use heartprobe_core::{
-    fleet::{Class, Detail, Fleet, HttpQuery},
-    mass_failure::MassFailureMode,
-    parse::duration::show,
+use heartprobe_fleet::{Class, Detail, Fleet, HttpQuery};
+use heartprobe_live::exposition::{
+    SERIES_PER_GROUP, SERIES_PER_HISTOGRAM, SERIES_PER_SERVICE, SERIES_PER_TARGET,
 };
-use heartprobe_state::{
-    histograms::RttHistograms,
-    metrics::exposition::{
-        SERIES_PER_GROUP, SERIES_PER_HISTOGRAM, SERIES_PER_SERVICE, SERIES_PER_TARGET,
-    },
+use heartprobe_os::{clock, program::refuse, stdout};
+use heartprobe_rows::histograms::RttHistograms;
+use heartprobe_values::{
+    duration::show,
+    table::{Alignment, write_table},
 };
-use heartprobe_sys::{clock, program::refuse, stdout};
+use heartprobe_verdicts::mass_failure::MassFailureMode;
 use probe_common::wire;
 
 use self::{
-    actions::ActionReport,
     targets::{ListTable, TargetTable},
     traffic::Traffic,
 };
-use super::table::{Alignment, write_table};
 
 /// A session that is too short for this many beats causes a warning.
 const BEATS_A_SESSION: u64 = 3;
@@ -80,7 +75,7 @@ pub struct CheckConfigArgs {
 impl CheckConfigArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        let mut config = config::load(&self.config_file)?;
+        let mut config = crate::features::load_config(&self.config_file)?;
         if let Some(file) = self.web_config.clone() {
             heartprobe_http::server_config::check(file)?;
         }
@@ -108,13 +103,9 @@ impl CheckConfigArgs {
         stdout::print(ConfigReport(&config))?;
         let incidents = config.incidents.clone();
         stdout::print(ListTable(lists))?;
-        let rules = config.actions.clone();
         let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
         for warning in incidents::warnings(&incidents, &fleet) {
             stdout::line(format_args!("warning: {warning}"))?;
-        }
-        if let Some(mesh) = &config.mesh {
-            stdout::line(incidents::describe_mesh(mesh, &fleet))?;
         }
         for problem in fleet.parent_problems().values() {
             stdout::line(format_args!("warning: {problem}"))?;
@@ -125,12 +116,8 @@ impl CheckConfigArgs {
         stdout::print(fmt::from_fn(|f| {
             calendar::write(f, &config, &fleet, clock::unix_millis())
         }))?;
-        if !rules.is_empty() {
-            let report = ActionReport {
-                rules: &rules,
-                fleet: &fleet,
-            };
-            stdout::print(report)?;
+        for feature in &config.features.0 {
+            stdout::print(fmt::from_fn(|f| feature.describe(&fleet, f)))?;
         }
         Ok(())
     }

@@ -7,13 +7,9 @@ use heartprobe_engine::{QueueError, open_queues};
 use heartprobe_kernel::{
     AttachError, FleetSize, Hook, Kernel, LoadError, MapSizes, Mode, Transmitter, XdpMode, check,
 };
-use heartprobe_sys::{
-    network::{self, Link},
-    stdout,
-    xdp_socket::XdpSocket,
-};
-
-use super::table::{Alignment, write_table};
+use heartprobe_net::{network, network::Link, xdp_socket::XdpSocket};
+use heartprobe_os::stdout;
+use heartprobe_values::table::{Alignment, write_table};
 
 /// Check which eBPF and AF_XDP features this kernel supports
 ///
@@ -115,7 +111,7 @@ fn check_interfaces(
     transmitter: &mut Result<Transmitter, String>,
     names: &[String],
 ) -> anyhow::Result<bool> {
-    let network = heartprobe_sys::program::runtime()?
+    let network = heartprobe_os::program::runtime()?
         .block_on(network::follow())
         .network;
     let network = network.borrow().clone();

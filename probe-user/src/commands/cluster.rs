@@ -3,14 +3,15 @@
 use std::{fmt, process::ExitCode, time::Duration};
 
 use clap::{Args, Subcommand};
-use heartprobe_core::{parse::duration, verdict::State};
+use heartprobe_values::{
+    duration,
+    table::{Alignment, write_table},
+};
+use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::cluster::{ClusterReport, MemberReport, TargetReport};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::{
-    api::ApiArgs,
-    table::{Alignment, write_table},
-};
+use super::api::ApiArgs;
 
 /// Show the members and votes of a cluster
 #[derive(Debug, Args)]

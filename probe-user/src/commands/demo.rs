@@ -9,19 +9,21 @@ mod script;
 use std::{io::IsTerminal as _, process::ExitCode, sync::Arc, time::Duration};
 
 use anyhow::Context;
-use heartprobe_actions as actions;
-use heartprobe_core::{
-    fleet::{Fleet, Stage},
-    parse::duration::parse as parse_duration,
-};
+use heartprobe_config::section::FeatureSettings;
+use heartprobe_feature::{FeatureConfig, Features};
+use heartprobe_fleet::{Fleet, Stage};
 use heartprobe_http::{
     HttpClient,
     bind::{BindError, bind},
 };
 use heartprobe_incidents::{IncidentSettings, text::Locale};
-use heartprobe_monitor::{self as monitor, BeatOptions, Monitor, PingOptions};
-use heartprobe_state::{metrics::InterfaceEngine, table::Table};
-use heartprobe_sys::{network::Link, program::stop_signal, stdout};
+use heartprobe_metrics::InterfaceEngine;
+use heartprobe_net::network::Link;
+use heartprobe_os::{program::stop_signal, stdout};
+use heartprobe_pipeline as monitor;
+use heartprobe_pipeline::{BeatOptions, Monitor, PingOptions};
+use heartprobe_rows::table::Table;
+use heartprobe_values::duration::parse as parse_duration;
 use heartprobe_web::{self as web, Web};
 use jiff::tz::TimeZone;
 use tokio::{
@@ -72,7 +74,7 @@ impl DemoArgs {
     async fn demo(self) -> anyhow::Result<ExitCode> {
         let mut stop = stop_signal()?;
         let mut monitor = start().await?;
-        let (url, server) = serve(&mut monitor, &self.listen).await?;
+        let (url, server, features) = serve(&mut monitor, &self.listen).await?;
         let api = ApiClient::new(HttpClient::default(), &url);
         let stopped = async {
             let ended = async {
@@ -93,6 +95,7 @@ impl DemoArgs {
         };
         server.abort();
         monitor.stop()?;
+        features.stop().await;
         shown.map(|()| ExitCode::SUCCESS)
     }
 }
@@ -118,7 +121,6 @@ async fn start() -> anyhow::Result<Monitor> {
     let stage = Stage::new(&Fleet::default(), fleet);
     let fleet = stage.fleet.clone();
     monitor.set_fleet(stage);
-    monitor.set_mesh(Some(mesh::settings()))?;
     let port = monitor
         .settings
         .ports
@@ -130,8 +132,11 @@ async fn start() -> anyhow::Result<Monitor> {
     Ok(monitor)
 }
 
-/// Serves the page, the API and the metrics of the monitor, and returns where.
-async fn serve(monitor: &mut Monitor, address: &str) -> anyhow::Result<(String, JoinHandle<()>)> {
+/// Starts the features, serves the page, the API and the metrics of the monitor, and returns where.
+async fn serve(
+    monitor: &mut Monitor,
+    address: &str,
+) -> anyhow::Result<(String, JoinHandle<()>, Features)> {
     let listener = match bind(address).await {
         Err(BindError::InUse(_)) => bind("127.0.0.1:0").await?,
         bound => bound?,
@@ -143,6 +148,14 @@ async fn serve(monitor: &mut Monitor, address: &str) -> anyhow::Result<(String, 
         ..IncidentSettings::default()
     };
     monitor.live.incidents.settings.store(settings.into());
+    let mut features = crate::features::all();
+    let config = FeatureConfig {
+        settings: FeatureSettings(vec![Arc::new(heartprobe_mesh::MeshSection(Some(
+            mesh::settings(),
+        )))]),
+        keys: fleet::KEYS,
+    };
+    features.attach(&monitor.live, &config);
     monitor
         .track_incidents(
             None,
@@ -153,7 +166,7 @@ async fn serve(monitor: &mut Monitor, address: &str) -> anyhow::Result<(String, 
         )
         .await?;
     let exporter = Arc::new(monitor.exporter(None));
-    let routes = actions::health(exporter.live.clone()).into();
+    let routes = features.start(&monitor.handle(), &config)?;
     // There is no configuration to reload.
     let web = Web {
         exporter,
@@ -165,7 +178,7 @@ async fn serve(monitor: &mut Monitor, address: &str) -> anyhow::Result<(String, 
         access: watch::channel(Arc::default()).1,
     };
     let server = web::serve(listener, web, std::future::pending());
-    Ok((url, tokio::spawn(server)))
+    Ok((url, tokio::spawn(server), features))
 }
 
 /// Without a terminal: logs every change, and now and then prints what `heartprobe status` does.

@@ -2,9 +2,13 @@
 
 use std::{fmt, process::ExitCode, time::Duration};
 
-use heartprobe_core::{parse::moment::with_local_offset, verdict::State};
-use heartprobe_state::history::PastEvent;
-use heartprobe_sys::{program::runtime, stdout};
+use heartprobe_history::PastEvent;
+use heartprobe_os::{program::runtime, stdout};
+use heartprobe_values::{
+    moment::with_local_offset,
+    table::{Alignment, write_table},
+};
+use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::{
     csv::csv,
     events::{CSV_HEAD, EventPage, csv_row},
@@ -12,10 +16,7 @@ use heartprobe_web::api::{
 use hyper::{Method, body::Bytes};
 use tokio::time::sleep;
 
-use super::{
-    api::{ApiArgs, ApiClient, query, read},
-    table::{Alignment, write_table},
-};
+use super::api::{ApiArgs, ApiClient, query, read};
 
 /// How often new events are asked for.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);

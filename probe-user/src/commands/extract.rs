@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, bail};
-use heartprobe_sys::stdout;
+use heartprobe_os::stdout;
 
 /// The files of `deploy/`, as path and text; `build.rs` lists them.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/deploy.rs"));

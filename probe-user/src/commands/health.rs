@@ -3,7 +3,7 @@
 use std::{process::ExitCode, time::Duration};
 
 use heartprobe_http::parse_url;
-use heartprobe_sys::{program::runtime, stdout};
+use heartprobe_os::{program::runtime, stdout};
 use hyper::{Request, StatusCode, Uri, body::Bytes};
 use tokio::time::timeout;
 

@@ -4,17 +4,17 @@ mod detail;
 
 use std::{fmt, process::ExitCode};
 
-use heartprobe_core::parse::moment::with_local_offset;
 use heartprobe_incidents::{IncidentKind, text::hosts};
-use heartprobe_state::incidents::report::IncidentReport;
+use heartprobe_live::incidents::report::IncidentReport;
+use heartprobe_values::{
+    moment::with_local_offset,
+    table::{Alignment, write_table},
+};
 use heartprobe_web::api::incidents::IncidentPage;
 use jiff::{Timestamp, ZonedDateTime};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::{
-    api::{ApiArgs, query},
-    table::{Alignment, write_table},
-};
+use super::api::{ApiArgs, query};
 
 /// Show the open incidents, or those of a period: one line for each cause. With an id, show that incident
 ///
@@ -163,7 +163,7 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_state::metrics::testing::incident;
+    use heartprobe_live::testing::incident;
     use jiff::tz::{TimeZone, offset};
 
     use super::*;

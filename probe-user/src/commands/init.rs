@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::Context as _;
 use heartprobe_config as config;
-use heartprobe_sys::stdout;
+use heartprobe_os::stdout;
 
 use super::keygen;
 
@@ -87,7 +87,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("new/heartprobe.yml");
         assert!(create(&file).unwrap().starts_with("created "));
-        let config = config::load(&file).unwrap();
+        let config = crate::features::load_config(&file).unwrap();
         assert!(config.keyed);
         assert_eq!(config.targets.len(), 1);
 
@@ -108,6 +108,9 @@ mod tests {
         let file = folder.path().join("heartprobe.yml");
         create(&file).unwrap();
         fs::write(&file, CONFIG.replace("\n#  ", "\n  ")).unwrap();
-        assert_eq!(config::load(&file).unwrap().targets.len(), 3 + 254);
+        assert_eq!(
+            crate::features::load_config(&file).unwrap().targets.len(),
+            3 + 254
+        );
     }
 }

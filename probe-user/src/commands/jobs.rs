@@ -2,13 +2,13 @@
 
 use std::{fmt, process::ExitCode};
 
-use heartprobe_core::parse::duration::rounded;
-use heartprobe_web::api::jobs::{JobPage, JobReport, JobRun};
-
-use super::{
-    api::{ApiArgs, query},
+use heartprobe_jobs::api::{JobPage, JobReport, JobRun};
+use heartprobe_values::{
+    duration::rounded,
     table::{Alignment, write_table},
 };
+
+use super::api::{ApiArgs, query};
 
 /// Show jobs and their last runs
 ///

@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::Context;
-use heartprobe_sys::stdout;
+use heartprobe_os::stdout;
 use heartprobe_yaml::{keys, keys::new_key};
 
 /// Make a new key for the fleet

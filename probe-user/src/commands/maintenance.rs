@@ -3,16 +3,17 @@
 use std::{fmt, process::ExitCode};
 
 use clap::{Args, Subcommand};
-use heartprobe_core::{calendar::local_zone, parse::moment::in_zone};
-use heartprobe_sys::program::refuse;
+use heartprobe_os::program::refuse;
+use heartprobe_time::calendar::local_zone;
+use heartprobe_values::{
+    moment::in_zone,
+    table::{Alignment, write_table},
+};
 use heartprobe_web::api::maintenance::{MaintenanceReport, MaintenanceRequest};
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::{
-    api::ApiArgs,
-    table::{Alignment, write_table},
-};
+use super::api::ApiArgs;
 
 /// Silence alerts for hosts under maintenance
 ///

@@ -6,11 +6,9 @@ use std::{
 };
 
 use heartprobe_mesh::matrix::{HostPair, Matrix, MatrixCell};
+use heartprobe_values::table::{Alignment, write_table};
 
-use super::{
-    api::{ApiArgs, query},
-    table::{Alignment, write_table},
-};
+use super::api::{ApiArgs, query};
 
 /// With more columns, the worst paths are listed in place of a grid.
 const MOST_COLUMNS: usize = 12;

@@ -13,21 +13,17 @@ use std::{
 };
 
 use anyhow::Context;
-use heartprobe_core::{
-    fleet::{AddressFamily, Egress, HttpQuery},
-    parse::{
-        address::{self, AddressKind, ParsedAddress},
-        duration::parse as parse_duration,
-        url,
-    },
-};
-use heartprobe_http::{
-    probe_config::{self, HttpSettings},
-    redact,
-};
-use heartprobe_sys::{
-    program::{refuse, runtime, stop_signal},
-    udp::Via,
+use heartprobe_fleet::HttpQuery;
+use heartprobe_http::redact;
+use heartprobe_net::udp::Via;
+use heartprobe_os::program::{refuse, runtime, stop_signal};
+use heartprobe_probes::{settings as probe_config, settings::HttpSettings};
+use heartprobe_values::{
+    address,
+    address::{AddressKind, ParsedAddress},
+    duration::parse as parse_duration,
+    egress::{AddressFamily, Egress},
+    url,
 };
 use heartprobe_yaml::keys;
 use probe_common::{maps::ProbeKind, siphash::Key, stamp::STAMP_PORT, wire::REFLECTOR_PORT};

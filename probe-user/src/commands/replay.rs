@@ -12,20 +12,18 @@ use std::{
 
 use anyhow::anyhow;
 use heartprobe_config as config;
-use heartprobe_core::{
-    calendar::{self, TimeZone},
-    fleet::Fleet,
-    parse::{duration::rounded, moment::with_local_offset},
-};
+use heartprobe_fleet::Fleet;
 use heartprobe_incidents::{
     IncidentSettings, Severity,
     replay::{Outage, Replay},
     text::{self, Locale},
 };
-use heartprobe_sys::{
+use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
 };
+use heartprobe_time::{calendar, calendar::TimeZone};
+use heartprobe_values::{duration::rounded, moment::with_local_offset};
 
 use super::api::MonitorArgs;
 
@@ -77,7 +75,7 @@ struct Outages {
 impl ReplayArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        let mut config = config::load(&self.config_file)?;
+        let mut config = crate::features::load_config(&self.config_file)?;
         let lists = config.read_lists(true)?;
         config.add(&lists);
         let settings = IncidentSettings::clone(&config.incidents);

@@ -2,20 +2,16 @@
 
 use std::{fmt, process::ExitCode, time::Duration};
 
-use heartprobe_core::{
-    calendar::{self, TimeZone},
-    parse::moment::in_zone,
-};
-use heartprobe_sys::{program::refuse, stdout};
-use heartprobe_web::api::{
-    csv::csv,
-    report::{AvailabilityReport, FleetReport},
-};
-
-use super::{
-    api::{ApiArgs, ApiClient, query},
+use heartprobe_os::{program::refuse, stdout};
+use heartprobe_reports::{AvailabilityReport, FleetReport};
+use heartprobe_time::{calendar, calendar::TimeZone};
+use heartprobe_values::{
+    moment::in_zone,
     table::{Alignment, write_table},
 };
+use heartprobe_web::api::csv::csv;
+
+use super::api::{ApiArgs, ApiClient, query};
 
 /// Report the availability of groups, zones and targets
 ///

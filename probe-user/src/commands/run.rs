@@ -11,35 +11,30 @@ use std::{
 };
 
 use anyhow::Context;
-use heartprobe_actions as actions;
 use heartprobe_config::{self as config, Config};
-use heartprobe_core::{parse::size, verdict::State};
 use heartprobe_daemon::Daemon;
-use heartprobe_http::access::CurrentAccess;
+use heartprobe_history as history;
+use heartprobe_history::{History, HistoryFolder};
 use heartprobe_incidents::text::Locale;
-use heartprobe_monitor::{self as monitor, LatencyRecorder, SavedState, StateSaver};
-use heartprobe_state::{
-    history::{self, History, HistoryFolder},
-    metrics::Exporter,
-    snapshot::Live,
+use heartprobe_live::{exposition::Exporter, snapshot::Live};
+use heartprobe_os::{
+    log, open_files, processes, program::stop_signal, systemd, systemd::notify, threads,
 };
-use heartprobe_sys::{
-    log, open_files, processes,
-    program::stop_signal,
-    systemd::{self, notify},
-    threads,
-};
+use heartprobe_pipeline as monitor;
+use heartprobe_pipeline::{SavedState, StateSaver};
+use heartprobe_values::size;
+use heartprobe_verdicts::verdict::State;
 use heartprobe_web::{self as web, ExternalLink, Web};
 use jiff::tz::TimeZone;
 use sd_notify::NotifyState;
 use tokio::{
-    net::TcpListener,
     signal::unix::{SignalKind, signal},
     sync::{mpsc, oneshot},
     task::JoinSet,
 };
 
 use self::storage::StorageFolder;
+use crate::features::{self, FeatureFlags};
 
 /// Probe the configured fleet and serve the results to Prometheus
 ///
@@ -83,18 +78,6 @@ pub struct RunArgs {
     #[arg(long = "web.external-links", value_name = "NAME=URL")]
     links: Vec<ExternalLink>,
 
-    /// Address for heartbeats by HTTP, such as :9863, see docs/jobs.md [default: none]
-    #[arg(long = "beats.listen-address", value_name = "ADDRESS:PORT")]
-    beats_listen: Option<String>,
-
-    /// TLS for heartbeats by HTTP, in the format of --web.config.file
-    #[arg(
-        long = "beats.config.file",
-        value_name = "FILE",
-        requires = "beats_listen"
-    )]
-    beats_config: Option<PathBuf>,
-
     /// The name of this monitor in cluster.monitors [default: the one with this host's name]
     #[arg(long = "cluster.name", value_name = "NAME")]
     cluster_name: Option<String>,
@@ -108,9 +91,8 @@ pub struct RunArgs {
     #[arg(long = "storage.retention.size", value_name = "SIZE", default_value = "100MB", value_parser = size::parse)]
     retention: u64,
 
-    /// Maximum size of the history of delay and loss; a year takes 200KB for each host. 0 records none
-    #[arg(long = "storage.latency.size", value_name = "SIZE", default_value = "2GB", value_parser = parse_latency_size)]
-    latency_size: u64,
+    #[command(flatten)]
+    features: FeatureFlags,
 
     /// Options for the log.
     #[command(flatten)]
@@ -139,12 +121,10 @@ impl RunArgs {
         processes::adopt()?;
         let mut stop = stop_signal()?;
         let mut hangup = signal(SignalKind::hangup())?;
-        let config = config::load(&self.config)?;
-        let rules = config.actions.clone();
+        let config = features::load_config(&self.config)?;
         let access =
             heartprobe_http::server_config::follow(self.web_config.clone(), self.allows_changes)?;
         let listener = heartprobe_http::bind::bind(&self.listen).await?;
-        let beats = self.bind_beats().await?;
         let (starting, started) = oneshot::channel::<()>();
         let started = web::serve_start(&listener, access.clone(), async { drop(started.await) })?;
         tokio::spawn(started);
@@ -167,7 +147,7 @@ impl RunArgs {
                 },
             )
             .await?;
-        daemon.start_actions(storage.path.clone(), rules)?;
+        let routes = daemon.start_features()?;
         drop(starting);
         tracing::info!("metrics on {scheme}://{}/metrics", listener.local_addr()?);
         let exporter = Arc::new(daemon.exporter());
@@ -178,9 +158,6 @@ impl RunArgs {
             earlier: daemon.earlier_state(),
         };
         let mut readers = Self::start_readers(&saver);
-        if let Some((listener, access)) = beats {
-            readers.spawn(daemon.beat_listener().serve(listener, access));
-        }
         let folder = HistoryFolder {
             path: storage.path.join(history::FOLDER),
             most: self.retention,
@@ -189,12 +166,9 @@ impl RunArgs {
         readers.spawn(history::keep_roster(live.clone(), folder.clone()));
         let recorder = History::start(live.clone(), &exporter.metrics, folder);
         let recorder = recorder.context("starting the thread that records events")?;
-        let latency = self.record_latency(&live, &storage.path)?;
         let (reload, mut reloads) = mpsc::channel(1);
         let (end, ended) = oneshot::channel::<()>();
         let cluster = daemon.cluster();
-        let control = actions::control(storage.path.clone(), live.maintenance.clone());
-        let routes = control.merge(actions::health(live.clone()).into());
         let web = Web {
             exporter: exporter.clone(),
             reload,
@@ -219,49 +193,12 @@ impl RunArgs {
         readers.abort_all();
         // The last save needs it after the daemon has gone.
         let _earlier = saver.earlier.upgrade();
-        let stopped = daemon.stop();
+        let (stopped, features) = daemon.stop();
         recorder.close();
-        drop(latency);
-        saver.save_last().await;
+        tokio::join!(saver.save_last(), features.stop());
         server.await.context("serving the metrics")?;
         // The error that ended the prober says more than that it has ended.
         stopped.and(followed).map(|()| ExitCode::SUCCESS)
-    }
-
-    /// Opens the port for heartbeats by HTTP. Clients wait in its queue while the monitor starts.
-    async fn bind_beats(&self) -> anyhow::Result<Option<(TcpListener, CurrentAccess)>> {
-        let Some(address) = &self.beats_listen else {
-            return Ok(None);
-        };
-        // A token is the permission for its POST requests.
-        let access = heartprobe_http::server_config::follow(self.beats_config.clone(), true)?;
-        let listener = heartprobe_http::bind::bind(address).await;
-        let listener = listener
-            .map_err(|error| anyhow::anyhow!(error.to_string().replace("--web.", "--beats.")))?;
-        tracing::info!(
-            "heartbeats by HTTP on {}://{}",
-            access.borrow().scheme(),
-            listener.local_addr()?
-        );
-        Ok(Some((listener, access)))
-    }
-
-    fn record_latency(
-        &self,
-        live: &Arc<Live>,
-        storage: &Path,
-    ) -> anyhow::Result<Option<LatencyRecorder>> {
-        let start = || {
-            LatencyRecorder::start(
-                live.clone(),
-                storage.join(heartprobe_latency::FOLDER),
-                self.latency_size,
-            )
-        };
-        (self.latency_size > 0)
-            .then(start)
-            .transpose()
-            .context("starting the thread that records delay and loss")
     }
 
     /// Starts the tasks that read verdicts: for systemd, for the log, and for the next start.
@@ -280,16 +217,21 @@ impl RunArgs {
         let cluster = config.cluster.clone();
         let membership = cluster.map(|cluster| cluster.membership(self.cluster_name.clone()));
         let membership = membership.transpose()?;
-        let saved = SavedState::read(storage).await;
-        Daemon::start(config, self.config.clone(), membership, saved, storage).await
-    }
-}
-
-fn parse_latency_size(text: &str) -> Result<u64, String> {
-    if text == "0" {
-        Ok(0)
-    } else {
-        size::parse(text)
+        let mut features = features::all();
+        let (saved, opened) = tokio::join!(
+            SavedState::read(storage),
+            features.open(&self.features.0, storage)
+        );
+        opened?;
+        Daemon::start(
+            config,
+            self.config.clone(),
+            membership,
+            saved,
+            storage,
+            features,
+        )
+        .await
     }
 }
 
@@ -321,7 +263,13 @@ async fn report(exporter: Arc<Exporter>) {
         return;
     };
     loop {
-        if exporter.live.probers.stall(Instant::now()).is_none() {
+        if exporter
+            .live
+            .observed
+            .probers
+            .stall(Instant::now())
+            .is_none()
+        {
             let status = status(&exporter.live);
             notify(&[NotifyState::Watchdog, NotifyState::Status(&status)]);
         }

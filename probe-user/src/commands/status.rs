@@ -4,19 +4,17 @@ mod headlines;
 
 use std::{collections::BTreeMap, env, fmt, process::ExitCode};
 
-use heartprobe_core::verdict::State;
 use heartprobe_incidents::{IncidentKind, Severity};
-use heartprobe_sys::{
+use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
 };
+use heartprobe_values::table::{Alignment, write_table};
+use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::summary::{FleetSummary, GroupSummary};
 use hyper::{Method, body::Bytes};
 
-use super::{
-    api::{ApiArgs, options, query, read},
-    table::{Alignment, write_table},
-};
+use super::api::{ApiArgs, options, query, read};
 
 /// The states of targets that somebody should look at, the worst first.
 const TROUBLE: [State; 4] = [State::Dead, State::Zombie, State::Critical, State::Unknown];
@@ -114,7 +112,7 @@ impl PluginStatus {
             })
         };
         let is_empty =
-            fleet.jobs.is_empty() && fleet.groups.iter().all(|group| group.targets.is_empty());
+            jobs(fleet).is_empty() && fleet.groups.iter().all(|group| group.targets.is_empty());
         let is_blind = !fleet.fit || fleet.quorum == Some(false) || !fleet.failed_lists.is_empty();
         if has(State::Dead) || has(State::Zombie) || has_incident(Severity::Critical) {
             Self::Critical
@@ -164,13 +162,14 @@ fn show(all: &StateCounts, in_maintenance: &StateCounts, behind: u64) -> String 
     counts.chain(behind).collect::<Vec<_>>().join(", ")
 }
 
+/// Returns how many jobs are in each state; empty if there are none.
 fn jobs(fleet: &FleetSummary) -> String {
-    fleet
-        .jobs
-        .iter()
-        .map(|(state, count)| format!("{count} {state}"))
-        .collect::<Vec<_>>()
-        .join(", ")
+    let by_state = fleet.features.get("jobs").and_then(|jobs| jobs.as_object());
+    let counts = by_state
+        .into_iter()
+        .flatten()
+        .map(|(state, count)| format!("{count} {state}"));
+    counts.collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the line that Nagios shows, and after `|` the numbers of which it draws graphs. Commands in it have the options `monitor`.
@@ -188,7 +187,7 @@ fn plugin_output(status: PluginStatus, fleet: &FleetSummary, monitor: &str) -> S
         .values()
         .fold(0_u64, |all, count| all.saturating_add(*count));
     let text = match all {
-        0 if fleet.jobs.is_empty() => NOBODY.to_owned(),
+        0 if jobs(fleet).is_empty() => NOBODY.to_owned(),
         0 => format!("jobs: {}", jobs(fleet)),
         _ => format!(
             "targets: {}",
@@ -227,7 +226,7 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
             }
         }
     }
-    if !fleet.jobs.is_empty() {
+    if !jobs(fleet).is_empty() {
         rows.push(["all".to_owned(), "jobs".to_owned(), jobs(fleet)]);
     }
     let mut text = headlines::text(fleet, monitor);
@@ -414,7 +413,7 @@ mod tests {
     #[test]
     fn partition_counts_without_a_mesh() {
         let mut fleet = fleet(r#""fit": true"#, r#""up": 3"#);
-        let mut partition = heartprobe_state::metrics::testing::incident("a");
+        let mut partition = heartprobe_live::testing::incident("a");
         partition.headline.kind = IncidentKind::Partition;
         fleet.incidents.push((&partition).into());
         assert_eq!(PluginStatus::of(&fleet), PluginStatus::Critical);

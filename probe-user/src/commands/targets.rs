@@ -2,17 +2,17 @@
 
 use std::{fmt, process::ExitCode, time::Duration};
 
-use heartprobe_sys::{
+use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
 };
-use heartprobe_web::api::csv::csv;
-use heartprobe_web::api::targets::{TargetPage, TargetSummary};
-
-use super::{
-    api::{ApiArgs, ApiClient, query},
-    table::{Alignment, write_table},
+use heartprobe_values::table::{Alignment, write_table};
+use heartprobe_web::api::{
+    csv::csv,
+    targets::{TargetPage, TargetSummary},
 };
+
+use super::api::{ApiArgs, ApiClient, query};
 
 /// The most targets that one answer has.
 const PAGE: u16 = 1_000;

@@ -17,7 +17,7 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use heartprobe_sys::{
+use heartprobe_os::{
     program::{runtime, stop_signal},
     threads,
 };

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use heartprobe_state::metrics::EBPF_DIGEST;
-use heartprobe_sys::stdout;
+use heartprobe_os::stdout;
+use heartprobe_rows::EBPF_DIGEST;
 
 /// Print the versions of the program, its eBPF object and the wire format
 #[derive(Debug, clap::Args)]

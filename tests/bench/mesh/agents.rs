@@ -10,8 +10,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_mesh::wire::{self, Arrival, Body, Header, LONGEST, PeerReport, Report};
-use heartprobe_sys::udp::{Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions};
+use heartprobe_mesh_agent::{
+    wire,
+    wire::{Arrival, Body, Header, LONGEST, PeerReport, Report},
+};
+use heartprobe_net::udp::{Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions};
 use heartprobe_tests::net::Namespace;
 use probe_common::{maps::Reflector, siphash::Key, wire::Packet};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
@@ -27,7 +30,7 @@ const BATCH: usize = 64;
 
 /// Between two reports of an agent, and until it asks for a new assignment, ms.
 const PERIOD: u64 = 10_000;
-const RENEWAL: u64 = heartprobe_mesh::RENEWAL as u64 * PERIOD;
+const RENEWAL: u64 = heartprobe_mesh_agent::RENEWAL as u64 * PERIOD;
 
 /// Leads from one host to the next that reports, so that a rack does not report at once: a prime above the number of hosts.
 const STRIDE: u64 = 1_299_709;

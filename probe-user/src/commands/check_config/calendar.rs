@@ -1,38 +1,19 @@
-//! The next runs of jobs, and the next times of recurring maintenance.
+//! The next times of recurring maintenance.
 
 use std::{
     fmt,
-    iter::successors,
     time::{Duration, UNIX_EPOCH},
 };
 
 use heartprobe_config::Config;
-use heartprobe_core::{
-    calendar::{TimeZone, format},
-    fleet::{Fleet, TargetSearch},
-    parse::duration::rounded,
+use heartprobe_fleet::{Fleet, TargetSearch};
+use heartprobe_live::maintenance::SelectorDoubt;
+use heartprobe_values::{
+    duration::rounded,
+    table::{Alignment, write_table},
 };
-use heartprobe_jobs::Rhythm;
-use heartprobe_state::maintenance::SelectorDoubt;
 
-use crate::commands::table::{Alignment, write_table};
-
-/// How many times are shown.
-const SHOWN: usize = 3;
-
-fn next_times(after: impl Fn(u64) -> Option<u64>, now: u64, zone: &TimeZone) -> String {
-    let times = successors(after(now), |&time| after(time)).take(SHOWN);
-    times
-        .map(|time| format(time, zone, "%a %Y-%m-%d %H:%M %Z"))
-        .collect::<Vec<_>>()
-        .join(", ")
-}
-
-fn shown(duration: Duration) -> String {
-    rounded(duration.as_millis() as u64)
-}
-
-/// Writes both tables for `now`, ms since the Unix epoch.
+/// Writes the table for `now`, ms since the Unix epoch.
 pub(super) fn write(
     f: &mut fmt::Formatter<'_>,
     config: &Config,
@@ -40,29 +21,6 @@ pub(super) fn write(
     now: u64,
 ) -> fmt::Result {
     let mut warnings = Vec::new();
-    let mut jobs =
-        vec![["job", "schedule", "grace", "max duration", "next runs"].map(str::to_owned)];
-    for job in &config.jobs {
-        let schedule = &job.schedule;
-        let next = match &schedule.rhythm {
-            Rhythm::Cron(cron) => next_times(|time| cron.after(time), now, &schedule.zone),
-            Rhythm::Every(period) => format!("{} after each start", shown(*period)),
-        };
-        jobs.push([
-            job.id(),
-            schedule.rhythm.to_string(),
-            shown(schedule.grace),
-            shown(schedule.max_duration),
-            next,
-        ]);
-        if let Some(host) = job
-            .host
-            .as_ref()
-            .filter(|host| fleet.named(host).is_empty())
-        {
-            warnings.push(format!("job {}: {host} is no target, so its outages and maintenance do not silence the job", job.name));
-        }
-    }
     let mut search = TargetSearch::new(fleet);
     let mut windows =
         vec![["maintenance", "hosts", "targets", "lasts", "next times"].map(str::to_owned)];
@@ -72,12 +30,12 @@ pub(super) fn write(
         .filter_map(|window| Some((window, window.repeat()?)))
     {
         let targets = window.targets(&mut search).len();
-        let next = next_times(|time| repeat.cron.after(time), now, repeat.cron.zone());
+        let next = repeat.cron.next_times(now);
         windows.push([
             window.id.clone(),
             window.to_string(),
             targets.to_string(),
-            shown(repeat.duration),
+            rounded(repeat.duration.as_millis() as u64),
             next,
         ]);
         let first = window.occurrence(UNIX_EPOCH + Duration::from_millis(now));
@@ -102,9 +60,9 @@ pub(super) fn write(
     }
     let errors = search.errors().iter();
     warnings.extend(errors.map(|error| format!("maintenance: {error}")));
-    for table in [jobs, windows].iter().filter(|table| table.len() > 1) {
+    if windows.len() > 1 {
         writeln!(f)?;
-        write_table(f, table, Alignment::Left)?;
+        write_table(f, &windows, Alignment::Left)?;
     }
     warnings
         .iter()

@@ -3,9 +3,10 @@
 use std::fmt;
 
 use heartprobe_config::Config;
-use heartprobe_core::parse::duration::show;
-
-use crate::commands::table::{Alignment, write_table};
+use heartprobe_values::{
+    duration::show,
+    table::{Alignment, write_table},
+};
 
 /// Writes a line for each pinged class. `hosts` has the number of IPv4 and IPv6 hosts of each.
 pub fn write(f: &mut fmt::Formatter<'_>, config: &Config, hosts: &[[u64; 2]]) -> fmt::Result {

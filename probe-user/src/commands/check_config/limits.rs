@@ -1,13 +1,10 @@
 //! Checks whether the fleet fits into the kernel's tables on this machine.
 
 use heartprobe_config::TransmitConfig;
-use heartprobe_core::fleet::Fleet;
 use heartprobe_daemon::{FleetLoad, Routing};
-use heartprobe_sys::{
-    network::{self, Conntrack},
-    open_files,
-    program::runtime,
-};
+use heartprobe_fleet::Fleet;
+use heartprobe_net::{network, network::Conntrack};
+use heartprobe_os::{open_files, program::runtime};
 
 /// No table of the kernel is too small for so many targets.
 const HARMLESS: usize = 100;

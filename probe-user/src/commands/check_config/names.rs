@@ -8,11 +8,9 @@ use std::{
 
 use futures_util::{StreamExt, stream};
 use heartprobe_config::{Config, ConfiguredTarget, ReadList, TargetHost};
-use heartprobe_core::fleet::AddressFamily;
-use heartprobe_sys::{
-    program::runtime,
-    resolve::{AT_ONCE, LookupResult, System, Unresolved, summary},
-};
+use heartprobe_net::resolve::{AT_ONCE, LookupResult, System, Unresolved, summary};
+use heartprobe_os::program::runtime;
+use heartprobe_values::egress::AddressFamily;
 use heartprobe_yaml::problem::{Errors, Place};
 use tokio::time::{Instant, timeout_at};
 

@@ -3,9 +3,8 @@
 use std::fmt;
 
 use heartprobe_config::ReadList;
-use heartprobe_core::fleet::Fleet;
-
-use crate::commands::table::{Alignment, write_table};
+use heartprobe_fleet::Fleet;
+use heartprobe_values::table::{Alignment, write_table};
 
 /// Prints how many targets each list has; nothing without lists.
 pub struct ListTable<'a>(pub &'a [ReadList]);

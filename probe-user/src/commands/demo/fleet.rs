@@ -8,11 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_core::{
-    fleet::{Class, ExpectedService, Fleet, Group, Name, Target, TargetId},
-    session::SessionPolicy,
-};
-use heartprobe_sys::{clock, random};
+use heartprobe_fleet::{Class, ExpectedService, Fleet, Group, Name, Target, TargetId};
+use heartprobe_os::{clock, random};
+use heartprobe_verdicts::session::SessionPolicy;
 use probe_common::{
     index::ClassIndex,
     maps::Reflector,
@@ -186,7 +184,7 @@ async fn serve(host: u32, socket: Arc<UdpSocket>, begin: Instant) {
         ..Reflector::default()
     };
     let mut agent = DemoAgent::new(host, socket.clone(), begin);
-    let mut bytes = [0; heartprobe_mesh::wire::LONGEST];
+    let mut bytes = [0; heartprobe_mesh_agent::wire::LONGEST];
     loop {
         let (length, monitor) = tokio::select! {
             Ok(received) = socket.recv_from(&mut bytes) => received,

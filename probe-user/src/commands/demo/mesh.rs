@@ -6,13 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_core::time::Moment;
-use heartprobe_mesh::{
-    MeshSettings,
+use heartprobe_mesh::MeshSettings;
+use heartprobe_mesh_agent::{
     agent::{DuePing, MeshAgent, Route, Transport},
     wire,
 };
-use heartprobe_sys::clock;
+use heartprobe_os::clock;
+use heartprobe_time::Moment;
 use probe_common::wire::Message;
 use tokio::{net::UdpSocket, time::sleep};
 

@@ -2,8 +2,8 @@
 
 use std::{fmt::Write as _, fs, path::Path, time::Duration};
 
-use heartprobe_core::verdict::State;
 use heartprobe_http::HttpClient;
+use heartprobe_verdicts::verdict::State;
 use ratatui::{
     Terminal,
     backend::TestBackend,
@@ -42,7 +42,7 @@ const LOOK: Duration = Duration::from_millis(300);
 #[ignore = "draws pictures: cargo xtask pictures"]
 async fn draw_the_terminal() {
     let mut monitor = start().await.unwrap();
-    let (url, server) = serve(&mut monitor, "127.0.0.1:9862").await.unwrap();
+    let (url, server, _features) = serve(&mut monitor, "127.0.0.1:9862").await.unwrap();
     // Then the list of events is full.
     sleep(Duration::from_secs(30)).await;
     let has_all = |drawn: &Terminal<TestBackend>| {

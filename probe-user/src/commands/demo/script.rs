@@ -116,7 +116,7 @@ pub fn beats(number: u32, at: Duration) -> bool {
 
 /// Returns the output of SplitMix64 with this number.
 const fn mix(seed: u64) -> u64 {
-    heartprobe_core::mix(seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
+    heartprobe_fleet::mix(seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
 #[cfg(test)]

@@ -6,11 +6,11 @@ use heartprobe_incidents::{
     Reference,
     text::{hosts, number},
 };
+use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::incidents::{IncidentDetail, IncidentMember};
 use jiff::ZonedDateTime;
 
 use super::{local, period};
-use crate::commands::table::{Alignment, write_table};
 
 /// How many members are listed, so that the first step stays on the screen.
 const LISTED: usize = 20;
@@ -124,7 +124,7 @@ fn member(member: &IncidentMember) -> [String; 3] {
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_state::metrics::testing::incident;
+    use heartprobe_live::testing::incident;
     use jiff::tz::{TimeZone, offset};
     use serde_json::{from_value, json};
 

@@ -5,9 +5,11 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use heartprobe_core::{connection::ConnectionResult, fleet::Egress, time::Moment};
 use heartprobe_engine::{ConnectionRequest, Dialer, Finding};
-use heartprobe_sys::clock;
+use heartprobe_os::clock;
+use heartprobe_time::Moment;
+use heartprobe_values::egress::Egress;
+use heartprobe_verdicts::connection::ConnectionResult;
 
 use super::{
     PingLoop,

@@ -5,7 +5,7 @@ use std::{
     net::SocketAddr,
 };
 
-use heartprobe_core::fleet::HttpQuery;
+use heartprobe_fleet::HttpQuery;
 use probe_common::wire::REFLECTOR_PORT;
 
 /// A host and its counts. Pings that never left, or may still be answered, are not lost.

@@ -11,16 +11,16 @@ use std::{
 };
 
 use anyhow::Context;
-use heartprobe_core::{
-    in_flight::{PingInFlight, PingsInFlight},
-    time::Moment,
-};
 use heartprobe_engine::push_ping;
-use heartprobe_state::table::Table;
-use heartprobe_sys::{
-    clock, random,
-    udp::{ICMP_NEEDS, Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions, Via, Waker, wait},
+use heartprobe_net::udp::{
+    ICMP_NEEDS, Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions, Via, Waker, wait,
 };
+use heartprobe_os::{clock, random};
+use heartprobe_rows::{
+    in_flight::{PingInFlight, PingsInFlight},
+    table::Table,
+};
+use heartprobe_time::Moment;
 use probe_common::{
     icmp::Echo,
     index::{ClassIndex, TargetIndex},

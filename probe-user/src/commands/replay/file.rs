@@ -3,12 +3,10 @@
 use std::{fs, io, path::Path, time::UNIX_EPOCH};
 
 use csv::{ReaderBuilder, StringRecord, Trim};
-use heartprobe_core::{
-    fleet::Fleet,
-    parse::moment::{self, with_local_offset},
-};
+use heartprobe_fleet::Fleet;
 use heartprobe_incidents::{IncidentKind, replay::Outage};
-use heartprobe_sys::text;
+use heartprobe_os::text;
+use heartprobe_values::{moment, moment::with_local_offset};
 
 use super::{ALWAYS, Outages};
 
@@ -126,7 +124,7 @@ fn time(cell: &str) -> Result<Option<u64>, String> {
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_core::fleet::{Name, Target};
+    use heartprobe_fleet::{Name, Target};
 
     use super::*;
 

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use heartprobe_core::{cause::Cause, fleet::Fleet, verdict::State};
+use heartprobe_fleet::Fleet;
+use heartprobe_history::PastEvent;
 use heartprobe_incidents::{IncidentKind, replay::Outage};
-use heartprobe_state::history::PastEvent;
-use heartprobe_sys::stdout;
+use heartprobe_os::stdout;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
 use heartprobe_web::api::events::EventPage;
 
 use super::{ALWAYS, Outages};
@@ -118,7 +119,7 @@ fn outages(events: &[PastEvent], fleet: &Fleet) -> Outages {
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_core::fleet::{Name, Target};
+    use heartprobe_fleet::{Name, Target};
 
     use super::*;
 

@@ -9,8 +9,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use heartprobe_actions::DEFAULT_FOLDER;
-use heartprobe_monitor::lock_folder;
+use heartprobe_storage::{DEFAULT_FOLDER, lock::lock_folder};
 
 /// A folder that no other monitor uses.
 pub struct StorageFolder {

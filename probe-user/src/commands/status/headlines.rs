@@ -1,6 +1,6 @@
 //! The open incidents in `status` and `top`. The monitor sorts them: the new ones first.
 
-use heartprobe_state::incidents::report::IncidentReport;
+use heartprobe_live::incidents::report::IncidentReport;
 use heartprobe_web::api::summary::FleetSummary;
 
 /// How many incidents are named where lines are scarce, and how many older ones follow the new ones elsewhere.
@@ -55,7 +55,7 @@ pub(super) fn text(fleet: &FleetSummary, monitor: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_state::metrics::testing::incident;
+    use heartprobe_live::testing::incident;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use heartprobe_core::fleet::TargetId;
-use heartprobe_state::history::PastEvent;
+use heartprobe_fleet::TargetId;
+use heartprobe_history::PastEvent;
 use heartprobe_web::api::{
     events::EventPage, states::FleetStates, summary::FleetSummary, target::TargetDetail,
     targets::TargetPage,

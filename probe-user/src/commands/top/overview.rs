@@ -1,6 +1,6 @@
 //! Draws the fleet: groups with their hosts by state, a sign for each host, those in trouble, and the last events.
 
-use heartprobe_core::verdict::State;
+use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::states::{self, FleetStates};
 use ratatui::{
     Frame,

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use heartprobe_core::verdict::State;
+use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::targets::TargetSummary;
 use ratatui::{
     Frame,

@@ -6,7 +6,8 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use heartprobe_core::{fleet::TargetId, verdict::State};
+use heartprobe_fleet::TargetId;
+use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::summary::GroupSummary;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 

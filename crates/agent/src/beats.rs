@@ -1,4 +1,0 @@
-//! Beats of services: their contents, their destinations, and the socket that sends them.
-
-pub mod endpoint;
-pub mod socket;

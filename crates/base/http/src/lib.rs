@@ -1,0 +1,91 @@
+//! The HTTP client and the HTTP server that monitor, agent and commands share, with their TLS, passwords and settings. It opens TCP
+//! connections and reads certificates, and knows no route and nothing about fleets.
+//!
+//! Each request of the client has a connection of its own and no time limit: put `tokio::time::timeout` around [`HttpClient::send`].
+
+#![forbid(unsafe_code)]
+
+pub mod access;
+mod alt_names;
+mod authorities;
+pub mod bind;
+mod certificates;
+mod client;
+pub mod client_config;
+mod credentials;
+mod error;
+mod passwords;
+pub mod problem;
+mod proxy;
+pub mod server;
+pub mod server_config;
+pub mod tls;
+mod x509;
+
+use hyper::{
+    Uri,
+    header::{CONTENT_TYPE, HeaderMap},
+};
+use ring::digest::{SHA256, digest};
+
+pub use self::{
+    authorities::reload_system_authorities,
+    client::{ClientOptions, HttpClient, OpenAnswer},
+    credentials::Credentials,
+    error::HttpError,
+    proxy::Proxy,
+    tls::TlsOptions,
+};
+
+/// Returns whether these headers announce JSON, with or without parameters such as `charset=utf-8`.
+pub fn is_json(headers: &HeaderMap) -> bool {
+    let content_type = headers
+        .get(CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok());
+    let media_type = content_type.and_then(|value| value.split(';').next());
+    media_type.is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json"))
+}
+
+/// Returns a URL as everybody may see it. Its query can have a token: four digits in its place tell two URLs apart, and say too
+/// little to guess it. There is never a password: [`parse_url`] refuses user names.
+pub fn redacted(url: &Uri) -> String {
+    redact(&url.to_string())
+}
+
+/// Returns the text of a URL likewise, without its fragment.
+pub fn redact(url: &str) -> String {
+    let url = url.split('#').next().unwrap_or(url);
+    let Some((before, query)) = url.split_once('?') else {
+        return url.to_owned();
+    };
+    let digest = digest(&SHA256, query.as_bytes());
+    let digits = u16::from_be_bytes([digest.as_ref()[0], digest.as_ref()[1]]);
+    format!("{before}?redacted-{digits:04x}")
+}
+
+/// Reads a URL of a server that [`HttpClient`] can send requests to.
+///
+/// # Errors
+/// What is wrong, and what to write instead, without the URL: it can have a token or a password.
+pub fn parse_url(url: &str) -> Result<Uri, String> {
+    let expected = "expected http://HOST:PORT/PATH or https://HOST:PORT/PATH";
+    let uri: Uri = url
+        .parse()
+        .map_err(|error| format!("invalid URL ({error}): {expected}"))?;
+    let authority = uri.authority().map_or("", |authority| authority.as_str());
+    if !matches!(uri.scheme_str(), Some("http" | "https")) || authority.is_empty() {
+        return Err(format!("invalid URL: {expected}"));
+    }
+    if authority.contains('@') {
+        return Err("invalid URL: a user name in it is not supported".to_owned());
+    }
+    // The parser takes any text for a port. An IPv6 address ends with a bracket.
+    let has_port = authority.contains(':') && !authority.ends_with(']');
+    if has_port && uri.port_u16().is_none_or(|port| port == 0) {
+        return Err("invalid port in the URL: expected 1 to 65535".to_owned());
+    }
+    Ok(uri)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,208 @@
+//! TLS of the client.
+
+use std::{path::PathBuf, sync::Arc};
+
+use anyhow::Context as _;
+use tokio_rustls::rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, SignatureScheme,
+    client::{
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_name,
+    },
+    crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
+    pki_types::{CertificateDer, ServerName, UnixTime},
+    server::ParsedCertificate,
+};
+
+use crate::{
+    authorities::{Authorities, Chain},
+    certificates::{cryptography, read_certificates, read_identity},
+    x509,
+};
+
+/// Signatures that ring cannot verify. They are offered only where nothing is verified.
+const UNVERIFIED_SCHEMES: [SignatureScheme; 2] = [
+    SignatureScheme::ECDSA_NISTP521_SHA512,
+    SignatureScheme::RSA_PKCS1_SHA1,
+];
+
+/// How connections by TLS are made. Files have the PEM format.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TlsOptions {
+    /// Certificates of the authorities that servers are trusted by; `None`: those of the system.
+    pub ca: Option<PathBuf>,
+    /// The certificate and the private key that prove to servers who this is.
+    pub identity: Option<(PathBuf, PathBuf)>,
+    /// The name that the server's certificate must have; `None`: the host of the URL.
+    pub server_name: Option<String>,
+    /// Whether any certificate is accepted.
+    pub skips_verification: bool,
+}
+
+impl TlsOptions {
+    /// Reads the files.
+    pub(super) fn load(&self) -> anyhow::Result<ClientConfig> {
+        self.config(self.verifier()?)
+    }
+
+    /// Returns a configuration for a client that makes no such connection, without reading any file.
+    pub(super) fn unused() -> anyhow::Result<ClientConfig> {
+        let nobody = Trust::File(Arc::new(Authorities::new(Vec::new())));
+        Self::default().config(Verifier::new(nobody, None))
+    }
+
+    /// Reads the authorities.
+    pub fn verifier(&self) -> anyhow::Result<Arc<Verifier>> {
+        let trust = match self.ca.as_deref().map(read_certificates).transpose()? {
+            _ if self.skips_verification => Trust::Anyone,
+            Some(certificates) => Trust::File(Arc::new(Authorities::new(certificates))),
+            None => {
+                // Read now, so that no handshake waits for the disk.
+                Authorities::system();
+                Trust::System
+            }
+        };
+        let name = self.server_name.clone().map(ServerName::try_from);
+        let name = name
+            .transpose()
+            .context("server_name is not a DNS name or an address")?;
+        Ok(Verifier::new(trust, name))
+    }
+
+    /// Reads the identity.
+    pub fn config(&self, verifier: Arc<Verifier>) -> anyhow::Result<ClientConfig> {
+        let config = ClientConfig::builder_with_provider(cryptography())
+            .with_safe_default_protocol_versions()?
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
+        let Some((certificate, key)) = &self.identity else {
+            return Ok(config.with_no_client_auth());
+        };
+        let (chain, secret) = read_identity(certificate, key)?;
+        config
+            .with_client_auth_cert(chain, secret)
+            .with_context(|| {
+                let (certificate, key) = (certificate.display(), key.display());
+                format!("{key} is not the key of {certificate}")
+            })
+    }
+}
+
+/// A certificate that rustls cannot verify.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "it has X.509 version 1 or an RSA key below 2,048 bits; replace it, or set insecure_skip_verify"
+)]
+pub struct OutdatedCertificate;
+
+/// Which servers are accepted.
+#[derive(Debug)]
+enum Trust {
+    /// The handshake's signature is not checked either: it only proves the possession of a certificate that anyone could have made.
+    Anyone,
+    System,
+    File(Arc<Authorities>),
+}
+
+/// Verifies servers as rustls does, but for a configured name, or not at all.
+#[derive(Debug)]
+pub struct Verifier {
+    trust: Trust,
+    name: Option<ServerName<'static>>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Verifier {
+    fn new(trust: Trust, name: Option<ServerName<'static>>) -> Arc<Self> {
+        Arc::new(Self {
+            trust,
+            name,
+            algorithms: cryptography().signature_verification_algorithms,
+        })
+    }
+
+    /// Returns when the accepted certificates of a server expire, s since the Unix epoch. Without verification all of them count.
+    pub fn expiry(&self, sent: &[CertificateDer<'_>]) -> Option<u64> {
+        let Some(authorities) = self.authorities() else {
+            return sent.iter().filter_map(|der| x509::not_after(der)).min();
+        };
+        let (own, intermediates) = sent.split_first()?;
+        authorities.expiry(self.chain(own, intermediates), UnixTime::now())
+    }
+
+    /// Returns `None` if nothing is verified.
+    fn authorities(&self) -> Option<Arc<Authorities>> {
+        match &self.trust {
+            Trust::Anyone => None,
+            Trust::System => Some(Authorities::system()),
+            Trust::File(authorities) => Some(authorities.clone()),
+        }
+    }
+
+    fn chain<'a>(
+        &self,
+        own: &'a CertificateDer<'a>,
+        intermediates: &'a [CertificateDer<'a>],
+    ) -> Chain<'a> {
+        Chain {
+            own,
+            intermediates,
+            algorithms: self.algorithms.all,
+        }
+    }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        host: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if let Some(authorities) = self.authorities() {
+            // rustls would only report a bad encoding or signature.
+            if x509::is_outdated(certificate) {
+                let reason = OtherError(Arc::new(OutdatedCertificate));
+                return Err(CertificateError::Other(reason).into());
+            }
+            let parsed = ParsedCertificate::try_from(certificate)?;
+            authorities.verify(self.chain(certificate, intermediates), now)?;
+            verify_server_name(&parsed, self.name.as_ref().unwrap_or(host))?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        match self.trust {
+            Trust::Anyone => Ok(HandshakeSignatureValid::assertion()),
+            _ => verify_tls12_signature(message, certificate, signature, &self.algorithms),
+        }
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        match self.trust {
+            Trust::Anyone => Ok(HandshakeSignatureValid::assertion()),
+            _ => verify_tls13_signature(message, certificate, signature, &self.algorithms),
+        }
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        let mut schemes = self.algorithms.supported_schemes();
+        if matches!(self.trust, Trust::Anyone) {
+            schemes.extend(UNVERIFIED_SCHEMES);
+        }
+        schemes
+    }
+}

@@ -1,0 +1,139 @@
+//! The network configuration of this machine, by rtnetlink: its links, the routes to targets, and the neighbours to which pings
+//! are sent first.
+//!
+//! Links and routes are read again completely when one of them changes. Neighbours are reported one by one, because there can be
+//! thousands that change separately.
+
+mod carrier;
+mod diversions;
+mod dump;
+mod follow;
+mod gro;
+mod ipsec;
+mod limits;
+mod link;
+mod local;
+mod losses;
+mod neighbour;
+mod netlink;
+mod routes;
+
+use std::net::IpAddr;
+
+use probe_common::index::InterfaceIndex;
+
+pub use self::{
+    carrier::{carriers, read_links},
+    diversions::Diversions,
+    follow::{NetworkFollower, follow},
+    gro::enable_gro,
+    limits::{Conntrack, neighbour_limits},
+    link::{Exit, Link},
+    local::local_prefixes,
+    losses::{FrameLoss, FrameLosses, received_frames},
+    neighbour::{Neighbour, NeighbourUpdate},
+    netlink::{Netlink, Sources},
+    routes::{RoutePath, Routes},
+};
+
+/// Links and routes at one moment.
+#[derive(Debug, Default)]
+pub struct Network {
+    /// All interfaces.
+    pub links: Vec<Link>,
+    /// The routes of the main and the local table.
+    pub routes: Routes,
+    /// The destinations for which these routes may not apply.
+    pub diversions: Diversions,
+}
+
+/// How pings reach a target: everything that their frames need.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NextHop {
+    /// The interface of the route.
+    pub interface: InterfaceIndex,
+    /// The destination of frames: the gateway, or the target itself.
+    pub neighbour: IpAddr,
+    /// This machine's address on that route. It has the target's address family, which can differ from the neighbour's.
+    pub source: IpAddr,
+}
+
+impl Network {
+    /// Returns a network without information: everything is reached through one unknown interface.
+    pub fn unknown() -> Self {
+        Self {
+            links: vec![Link::unknown()],
+            routes: Routes::all_by(InterfaceIndex::default()),
+            diversions: Diversions::default(),
+        }
+    }
+
+    /// Returns the link of an interface.
+    pub fn link(&self, index: InterfaceIndex) -> Option<&Link> {
+        self.links.iter().find(|link| link.index == index)
+    }
+
+    /// Returns the interfaces, each once, by which packets leave that are routed to these: for a VLAN that is its parent.
+    pub fn served(&self, interfaces: &[InterfaceIndex]) -> Vec<InterfaceIndex> {
+        let served = interfaces
+            .iter()
+            .map(|&index| self.exit(index).map_or(index, |exit| exit.interface));
+        let mut served: Vec<InterfaceIndex> = served.collect();
+        served.sort_unstable();
+        served.dedup();
+        served
+    }
+
+    /// Returns how frames leave by an interface, if it is an Ethernet or a VLAN on one.
+    pub fn exit(&self, index: InterfaceIndex) -> Option<Exit> {
+        let link = self.link(index)?;
+        let mac = link.ethernet?;
+        let Some(vlan) = link.vlan else {
+            return Some(Exit {
+                interface: index,
+                tag: 0,
+                mac,
+                mtu: link.mtu,
+            });
+        };
+        let parent = self.link(vlan.parent?)?;
+        let is_plain = parent.ethernet.is_some() && parent.vlan.is_none();
+        is_plain.then_some(Exit {
+            interface: parent.index,
+            tag: vlan.tag,
+            mac,
+            mtu: link.mtu,
+        })
+    }
+
+    /// Returns the same if raw frames can leave that way. A bridge that filters VLANs looks for the tag by `skb->protocol`, which
+    /// AF_XDP leaves at 0, and so would put a tagged frame into its default VLAN.
+    pub fn raw_exit(&self, index: InterfaceIndex) -> Option<Exit> {
+        let exit = self.exit(index)?;
+        (exit.tag == 0 || !self.link(exit.interface)?.filters_vlans).then_some(exit)
+    }
+}
+
+/// Reads a message of the kernel, as [`follow`] does.
+pub fn read(message: &[u8]) {
+    use rtnetlink::{
+        packet_core::{NetlinkMessage, NetlinkPayload::InnerMessage},
+        packet_route::RouteNetlinkMessage as Message,
+    };
+    ipsec::destination(message);
+    let Ok(message) = NetlinkMessage::<Message>::deserialize(message) else {
+        return;
+    };
+    match message.payload {
+        InnerMessage(Message::NewLink(link)) => drop(Link::read(link)),
+        InnerMessage(Message::NewNeighbour(neighbour)) => drop(Neighbour::read(&neighbour)),
+        InnerMessage(Message::NewRoute(route)) => drop(Routes::read(&[route])),
+        InnerMessage(Message::NewRule(rule)) => drop(Diversions::read(&[rule], &[], None)),
+        _ => {}
+    }
+}
+
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;

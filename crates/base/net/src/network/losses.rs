@@ -1,0 +1,192 @@
+//! Frames that NICs lose, because this machine does not fetch them in time.
+
+use std::{
+    collections::{HashMap, HashSet},
+    fs,
+};
+
+use heartprobe_os::clock;
+use heartprobe_time::Moment;
+use probe_common::index::InterfaceIndex;
+
+use super::Link;
+
+/// Frames that an interface dropped between two readings of its counters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FrameLoss {
+    /// The interface.
+    pub interface: InterfaceIndex,
+    /// How many frames.
+    pub frames: u64,
+    /// The time of the earlier reading.
+    pub since: Moment,
+    /// The time of the later reading.
+    pub until: Moment,
+}
+
+/// A NIC is lossy if it loses one of so many frames. Fewer hardly ever contain several pongs of one host in a row.
+const ONE_OF: u64 = 20;
+
+/// A change of the network asks again at once. Within so short a time, a single lost frame would be a large share.
+const SHORTEST_WINDOW: u64 = 1_000_000_000;
+
+/// The counters in which drivers report a full ring: ena and gve use only the last two. Not `rx_dropped`, which also counts
+/// protocols that this machine does not speak.
+const LOSS_COUNTERS: [&str; 3] = ["rx_missed_errors", "rx_over_errors", "rx_fifo_errors"];
+
+/// The frames in the ring of a veth. A veth has only `rx_dropped`, which can mean a full ring only if as many frames arrived.
+const VETH_RING: u64 = 256;
+
+/// The counters of an interface.
+#[derive(Clone, Copy, Debug, Default)]
+struct FrameCounts {
+    received: u64,
+    lost: u64,
+    /// `rx_dropped` of a veth.
+    dropped: u64,
+}
+
+/// The losses of the interfaces in use.
+#[derive(Debug, Default)]
+pub struct FrameLosses {
+    /// The counters at the last call of [`Self::is_lossy`], and of [`Self::poll`].
+    judged: HashMap<InterfaceIndex, (Moment, FrameCounts)>,
+    polled: HashMap<InterfaceIndex, (Moment, FrameCounts)>,
+    lossy: HashSet<InterfaceIndex>,
+}
+
+impl FrameLosses {
+    /// Returns the frames that an interface has lost since the last call, if there are any.
+    pub fn poll(&mut self, link: &Link) -> Option<FrameLoss> {
+        let (at, counts) = (clock::monotonic(), read(link));
+        let (since, before) = self.polled.insert(link.index, (at, counts))?;
+        let frames = counts.lost_since(before);
+        (frames > 0).then(|| FrameLoss {
+            interface: link.index,
+            frames,
+            since,
+            until: clock::monotonic(),
+        })
+    }
+
+    /// Returns whether an interface has lost many of its frames since the last call, and logs when that begins and ends.
+    pub fn is_lossy(&mut self, link: &Link) -> bool {
+        let at = clock::monotonic();
+        let judged = self.judged.get(&link.index);
+        if judged.is_some_and(|&(since, _)| at.since(since) < SHORTEST_WINDOW) {
+            return self.lossy.contains(&link.index);
+        }
+        let (interface, now) = (&link.name, read(link));
+        let before = self.judged.insert(link.index, (at, now));
+        let is_lossy = before.is_some_and(|(_, before)| now.is_lossy_since(before));
+        if is_lossy && self.lossy.insert(link.index) {
+            tracing::warn!(
+                "{interface} loses frames, because this machine does not fetch them in time: silent hosts may be alive, so none is held to be \
+                 dead. Give the machine more CPU time, or the interface a larger ring: ethtool -G {interface} rx 4096. \
+                 Stop the monitor first if it uses AF_XDP on i40e or ice"
+            );
+        } else if !is_lossy && self.lossy.remove(&link.index) {
+            tracing::info!("{interface} loses no frames any more");
+        }
+        is_lossy
+    }
+}
+
+impl FrameCounts {
+    const fn lost_since(self, before: Self) -> u64 {
+        let lost = self.lost.saturating_sub(before.lost);
+        if self.received.saturating_sub(before.received) < VETH_RING {
+            return lost;
+        }
+        lost.saturating_add(self.dropped.saturating_sub(before.dropped))
+    }
+
+    const fn is_lossy_since(self, before: Self) -> bool {
+        let lost = self.lost_since(before);
+        let received = self.received.saturating_sub(before.received);
+        lost > 0 && lost.saturating_mul(ONE_OF) >= lost.saturating_add(received)
+    }
+}
+
+/// Returns how many frames an interface has received since it exists.
+pub fn received_frames(link: &Link) -> u64 {
+    read(link).received
+}
+
+/// Reads the counters from files: unlike netlink, they do not wait for others who configure the network. Missing ones are zero.
+fn read(link: &Link) -> FrameCounts {
+    let count = |name| {
+        let text = fs::read_to_string(format!("/sys/class/net/{}/statistics/{name}", link.name));
+        text.map_or(0, |text| text.trim().parse().unwrap_or(0))
+    };
+    let lost = LOSS_COUNTERS
+        .map(count)
+        .into_iter()
+        .fold(0, u64::saturating_add);
+    // A veth lies in a network namespace, of which sysfs may show another one.
+    let devices = link
+        .is_veth
+        .then(|| fs::read_to_string("/proc/self/net/dev"));
+    let veth = devices.and_then(|devices| received_and_dropped(&devices.ok()?, &link.name));
+    let (received, dropped) = veth.unwrap_or_else(|| (count("rx_packets"), 0));
+    FrameCounts {
+        received,
+        lost,
+        dropped,
+    }
+}
+
+/// Finds the counters of an interface in the text of `/proc/net/dev`.
+fn received_and_dropped(devices: &str, interface: &str) -> Option<(u64, u64)> {
+    let mut lines = devices.lines().filter_map(|line| line.split_once(':'));
+    let (_, columns) = lines.find(|(name, _)| name.trim() == interface)?;
+    let column = |number| columns.split_whitespace().nth(number)?.parse().ok();
+    Some((column(1)?, column(3)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BEFORE: FrameCounts = FrameCounts {
+        received: 1_000,
+        lost: 500,
+        dropped: 7,
+    };
+
+    #[test]
+    fn few_lost_frames_do_not_make_an_interface_lossy() {
+        let is_lossy = |received, lost| {
+            let now = FrameCounts {
+                received,
+                lost,
+                ..BEFORE
+            };
+            now.is_lossy_since(BEFORE)
+        };
+        assert!(!is_lossy(1_000, 500));
+        assert!(!is_lossy(2_000, 550), "one of 21");
+        assert!(is_lossy(1_950, 550), "one of 20");
+        assert!(!is_lossy(10, 0), "the counters were reset");
+    }
+
+    #[test]
+    fn drops_of_a_quiet_veth_are_unknown_protocols() {
+        let lost = |received| {
+            let now = FrameCounts {
+                received,
+                dropped: 10,
+                ..BEFORE
+            };
+            now.lost_since(BEFORE)
+        };
+        assert_eq!((lost(1_255), lost(1_256)), (0, 3));
+    }
+
+    #[test]
+    fn counters_are_found_by_the_whole_name() {
+        let devices = "Inter-|   Receive\n face |bytes packets errs drop\n  veth01: 9 8 7 6 5\n veth0: 100 20 0 3 0\n";
+        assert_eq!(received_and_dropped(devices, "veth0"), Some((20, 3)));
+        assert_eq!(received_and_dropped(devices, "veth"), None);
+    }
+}

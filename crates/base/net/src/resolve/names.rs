@@ -1,0 +1,255 @@
+//! What is known of each name, and when it is looked up (again). Pure: it is handed the time and the answers.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    fmt::Write as _,
+    hash::{DefaultHasher, Hash, Hasher},
+    net::IpAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use heartprobe_values::egress::HostAddresses;
+
+use super::{LookupResult, ResolvedName, Unresolved};
+
+/// Answers are valid at least and at most this long, whatever their TTL.
+const MIN_TTL: Duration = Duration::from_secs(5);
+const MAX_TTL: Duration = Duration::from_hours(1);
+
+/// The pause after the first failure. It doubles with each further one, and stays under a minute.
+const RETRY: Duration = Duration::from_secs(5);
+const LONGEST_RETRY: Duration = Duration::from_secs(50);
+
+/// Names and reasons that a summary spells out.
+const EXAMPLES: usize = 3;
+
+/// The names that targets are called by.
+///
+/// A name is one target at one address: the current one as long as it is among the answers, else the first A record, else the
+/// first AAAA record. A known address is kept if the lookup fails, or one of its queries does.
+#[derive(Debug, Default)]
+pub struct Names {
+    known: HashMap<Arc<str>, LookedUpName>,
+    /// Those that are not being looked up, by the time of their next lookup.
+    queue: BTreeSet<(Instant, Arc<str>)>,
+}
+
+#[derive(Debug, Default)]
+struct LookedUpName {
+    address: Option<IpAddr>,
+    /// One of the other family, for groups that ask for that. It is chosen and kept likewise.
+    other: Option<IpAddr>,
+    /// Whether all questions were answered when it got this address.
+    is_certain: bool,
+    /// Why the last lookup gave none.
+    failure: Option<Unresolved>,
+    /// Failed lookups in a row.
+    failures: u32,
+    /// The next lookup; `None` during one.
+    due: Option<Instant>,
+}
+
+/// The addresses of names, as far as they are known.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Addresses(HashMap<Arc<str>, HostAddresses>);
+
+impl Addresses {
+    /// Returns the address of a name in any case.
+    pub fn get(&self, name: &str) -> Option<IpAddr> {
+        self.both(name).map(|both| both.usual)
+    }
+
+    /// Returns its addresses of both families.
+    pub fn both(&self, name: &str) -> Option<HostAddresses> {
+        self.0.get(&*name.to_ascii_lowercase()).copied()
+    }
+}
+
+impl Names {
+    /// Follows these names from now on, and no others. New ones are due at once.
+    pub fn set<'a>(&mut self, names: impl IntoIterator<Item = &'a str>, now: Instant) {
+        let mut before = std::mem::take(&mut self.known);
+        self.queue.clear();
+        for name in names {
+            let name: Arc<str> = name.to_ascii_lowercase().into();
+            if self.known.contains_key(&name) {
+                continue;
+            }
+            let known = before.remove(&name).unwrap_or(LookedUpName {
+                due: Some(now),
+                ..LookedUpName::default()
+            });
+            if let Some(due) = known.due {
+                self.queue.insert((due, name.clone()));
+            }
+            self.known.insert(name, known);
+        }
+    }
+
+    /// Makes the names due that failed: there may be an answer now.
+    pub fn retry(&mut self, now: Instant) {
+        for (name, known) in &mut self.known {
+            // One that is being looked up is not due.
+            if let (Some(_), Some(due)) = (&known.failure, known.due) {
+                self.queue.remove(&(due, name.clone()));
+                self.queue.insert((now, name.clone()));
+                (known.due, known.failures) = (Some(now), 0);
+            }
+        }
+    }
+
+    /// Makes every name due: there may be other answers now. Lookups under way are forgotten.
+    pub fn expire(&mut self, now: Instant) {
+        self.queue.clear();
+        for (name, known) in &mut self.known {
+            known.due = Some(now);
+            self.queue.insert((now, name.clone()));
+        }
+    }
+
+    /// Returns the time of the next lookup.
+    pub fn next_due(&self) -> Option<Instant> {
+        self.queue.first().map(|&(due, _)| due)
+    }
+
+    /// Returns the next name that is due, if there is one: its lookup begins.
+    pub fn begin(&mut self, now: Instant) -> Option<Arc<str>> {
+        self.next_due().filter(|&due| due <= now)?;
+        let (_, name) = self.queue.pop_first()?;
+        if let Some(known) = self.known.get_mut(&name) {
+            known.due = None;
+        }
+        Some(name)
+    }
+
+    /// Takes the answer to a lookup.
+    pub fn end(&mut self, name: &Arc<str>, answer: LookupResult, now: Instant) -> Change {
+        let Some(known) = self.known.get_mut(name) else {
+            return Change::None;
+        };
+        let (before, other_before) = (known.address, known.other);
+        let had_failed = known.failure.take();
+        // Half an answer moves no host, and a host that has its address from one moves as soon as there is a whole one.
+        let certain = before.filter(|_| known.is_certain);
+        let answer = match answer {
+            Ok(ResolvedName {
+                doubt: Some(reason),
+                ..
+            }) if certain.is_some() => Err(reason),
+            answer => answer,
+        };
+        let pause = match answer {
+            Ok(found) => {
+                known.failures = 0;
+                known.address = choose(certain, &found.addresses);
+                let is_other = |ip: &IpAddr| {
+                    known
+                        .address
+                        .is_some_and(|usual| usual.is_ipv4() != ip.is_ipv4())
+                };
+                let others: Vec<_> = found.addresses.iter().copied().filter(is_other).collect();
+                let current = [before, other_before].into_iter().flatten().find(is_other);
+                known.other = choose(current, &others).or(current);
+                known.is_certain = found.doubt.is_none();
+                found.ttl.clamp(MIN_TTL, MAX_TTL)
+            }
+            Err(failure) => {
+                let pause = RETRY * 2_u32.pow(known.failures.min(4));
+                known.failures += 1;
+                known.failure = Some(failure);
+                pause.min(LONGEST_RETRY)
+            }
+        };
+        let due = now + spread(name, pause);
+        if let Some(due) = known.due.replace(due) {
+            self.queue.remove(&(due, name.clone()));
+        }
+        self.queue.insert((due, name.clone()));
+        match known.address {
+            Some(_) if before.is_none() => Change::Resolved,
+            Some(address) if before != Some(address) => Change::Moved(address),
+            _ if known.other != other_before => Change::Resolved,
+            _ if known.failure.is_some() && known.failure != had_failed => Change::Failed,
+            _ => Change::None,
+        }
+    }
+
+    /// Returns all addresses that are known.
+    pub fn addresses(&self) -> Addresses {
+        let known = self.known.iter();
+        Addresses(
+            known
+                .filter_map(|(name, known)| {
+                    let (usual, other) = (known.address?, known.other);
+                    Some((name.clone(), HostAddresses { usual, other }))
+                })
+                .collect(),
+        )
+    }
+
+    /// Returns all names.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &Arc<str>> {
+        self.known.keys()
+    }
+
+    /// Returns the names whose last lookup failed, with the reason.
+    pub fn failures(&self) -> impl Iterator<Item = (&str, &Unresolved)> {
+        let known = self.known.iter();
+        known.filter_map(|(name, known)| Some((&**name, known.failure.as_ref()?)))
+    }
+}
+
+/// What an answer changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// Nothing.
+    None,
+    /// The name has its first address, or a new one of its other family.
+    Resolved,
+    /// The name has another address than before.
+    Moved(IpAddr),
+    /// The lookup failed, and not for the same reason as the one before.
+    Failed,
+}
+
+/// Failures in one line, by reason: `a.example, b.example and 9 more: no such name; …`.
+pub fn summary<'a>(failures: impl Iterator<Item = (&'a str, &'a Unresolved)>) -> String {
+    let mut reasons: BTreeMap<&Unresolved, BTreeSet<&str>> = BTreeMap::new();
+    for (name, reason) in failures {
+        reasons.entry(reason).or_default().insert(name);
+    }
+    let mut text = String::new();
+    for (reason, names) in reasons.iter().take(EXAMPLES) {
+        let separator = if text.is_empty() { "" } else { "; " };
+        let examples: Vec<&str> = names.iter().copied().take(EXAMPLES).collect();
+        // Writing to a string cannot fail.
+        let _ = write!(text, "{separator}{}", examples.join(", "));
+        if names.len() > EXAMPLES {
+            let _ = write!(text, " and {} more", names.len() - EXAMPLES);
+        }
+        let _ = write!(text, ": {reason}");
+    }
+    let rest: usize = reasons.values().skip(EXAMPLES).map(BTreeSet::len).sum();
+    if rest > 0 {
+        let _ = write!(text, "; and {rest} more");
+    }
+    text
+}
+
+fn choose(current: Option<IpAddr>, answers: &[IpAddr]) -> Option<IpAddr> {
+    current
+        .filter(|address| answers.contains(address))
+        .or_else(|| answers.iter().copied().find(IpAddr::is_ipv4))
+        .or_else(|| answers.first().copied())
+}
+
+/// Returns up to an eighth longer, by the name: so that names that were looked up together are not due together for ever.
+fn spread(name: &str, pause: Duration) -> Duration {
+    let mut hasher = DefaultHasher::new();
+    name.hash(&mut hasher);
+    pause + pause / 8 * (hasher.finish() % 1024) as u32 / 1024
+}
+
+#[cfg(test)]
+mod tests;

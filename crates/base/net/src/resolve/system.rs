@@ -1,0 +1,246 @@
+//! The system's resolver: what `/etc/resolv.conf` and `/etc/hosts` say, and a lookup by them.
+
+use std::{
+    fmt::Display,
+    fs,
+    net::{IpAddr, SocketAddr},
+    os::unix::fs::MetadataExt,
+    time::Duration,
+};
+
+use heartprobe_os::threads;
+use heartprobe_values::address;
+use hickory_resolver::{
+    Resolver, TokioResolver,
+    config::{NameServerConfig, ResolveHosts, ResolverConfig, ServerOrderingStrategy},
+    net::{NetError, runtime::TokioRuntimeProvider},
+    proto::rr::Name,
+};
+use tokio::time::timeout;
+
+use super::{LookupResult, ResolvedName, Unresolved, hosts::HostsFile};
+
+const RESOLV_CONF: &str = "/etc/resolv.conf";
+const HOSTS: &str = "/etc/hosts";
+
+/// Time for an answer, and how often a question is repeated.
+const TIMEOUT: Duration = Duration::from_secs(2);
+const RETRIES: usize = 1;
+
+/// Time for one lookup with all its questions: a short name is asked for in each search domain.
+pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// How long an answer is valid that comes without a TTL.
+const NO_TTL: Duration = Duration::from_mins(1);
+
+/// The system's files as they were read last.
+pub struct System {
+    hosts: HostsFile,
+    pub(super) dns: Result<TokioResolver, String>,
+    /// The domains that a short name may be in, and how many dots make a name long.
+    pub(super) search: (Vec<Name>, usize),
+    /// Whom it asks, for error messages.
+    servers: String,
+    versions: [Option<Version>; 2],
+}
+
+/// Inode, size and time of change of a file.
+type Version = (u64, u64, i64, i64);
+
+impl System {
+    /// Reads the system's files. A missing or broken one is not an error, but is ignored.
+    pub fn read() -> Self {
+        let versions = versions();
+        let text = |path| fs::read(path).unwrap_or_default();
+        let (conf, _) = resolv_conf::Config::parse_with_errors(&text(RESOLV_CONF));
+        Self {
+            hosts: HostsFile::parse(&String::from_utf8_lossy(&text(HOSTS))),
+            dns: resolver(&conf).map_err(|error| error.to_string()),
+            search: (search(&conf), conf.ndots as usize),
+            servers: servers(&conf),
+            versions,
+        }
+    }
+
+    /// Returns whether the files are still the ones that were read.
+    pub fn is_current(&self) -> bool {
+        self.versions == versions()
+    }
+
+    /// Returns the answer from `/etc/hosts`, if the name is there.
+    pub fn in_hosts(&self, name: &str) -> Option<LookupResult> {
+        let addresses = self.hosts.get(name)?;
+        Some(usable(addresses.to_vec(), Duration::MAX, None))
+    }
+
+    /// Looks a name up. Takes 8 s at most.
+    ///
+    /// # Errors
+    /// Why there is no address.
+    pub async fn look_up(&self, name: &str) -> LookupResult {
+        let answer = timeout(LOOKUP_TIMEOUT, self.resolve(name)).await;
+        answer.unwrap_or_else(|_| Err(self.silent()))
+    }
+
+    /// Returns the failure of a lookup that was not answered in time.
+    pub fn silent(&self) -> Unresolved {
+        self.no_answer(&NetError::Timeout)
+    }
+
+    async fn resolve(&self, name: &str) -> LookupResult {
+        if let Some(answer) = self.in_hosts(name) {
+            return answer;
+        }
+        match self.addresses(name).await {
+            // What DNS does not know may still be known to the system: its own name, mDNS, LDAP.
+            Err(unknown @ (Unresolved::NoSuchName | Unresolved::NoAddress)) => {
+                match threads::look_up(name, 0).await {
+                    Ok(found) => usable(found.iter().map(SocketAddr::ip).collect(), NO_TTL, None),
+                    Err(_) => Err(unknown),
+                }
+            }
+            answer => answer,
+        }
+    }
+
+    /// Returns the failure of a lookup that DNS could not answer.
+    pub(super) fn no_answer(&self, why: &dyn Display) -> Unresolved {
+        Unresolved::NoAnswer(format!("no answer from {}: {why}", self.servers))
+    }
+}
+
+/// Leaves out the addresses that the configuration refuses, too.
+pub(super) fn usable(
+    mut addresses: Vec<IpAddr>,
+    ttl: Duration,
+    doubt: Option<Unresolved>,
+) -> LookupResult {
+    let mut refused = None;
+    addresses.retain(|&address| match address::usable(address) {
+        Ok(_) => true,
+        Err(reason) => {
+            refused.get_or_insert(reason);
+            false
+        }
+    });
+    match refused {
+        _ if !addresses.is_empty() => Ok(ResolvedName {
+            addresses,
+            ttl,
+            doubt,
+        }),
+        Some(reason) => Err(Unresolved::Unusable(reason)),
+        None => Err(Unresolved::NoAddress),
+    }
+}
+
+fn resolver(conf: &resolv_conf::Config) -> Result<TokioResolver, NetError> {
+    let server = if conf.use_vc {
+        NameServerConfig::tcp
+    } else {
+        NameServerConfig::udp_and_tcp
+    };
+    let servers = conf
+        .get_nameservers_or_local()
+        .iter()
+        .map(|ip| server(ip.into()))
+        .collect();
+    resolver_of(servers, conf)
+}
+
+/// Returns a resolver that asks these servers.
+pub(super) fn resolver_of(
+    servers: Vec<NameServerConfig>,
+    conf: &resolv_conf::Config,
+) -> Result<TokioResolver, NetError> {
+    let config = ResolverConfig::from_parts(None, search(conf), servers);
+    let mut builder = Resolver::builder_with_config(config, TokioRuntimeProvider::default());
+    let options = builder.options_mut();
+    options.ndots = conf.ndots as usize;
+    options.edns0 = conf.edns0;
+    if conf.rotate {
+        options.server_ordering_strategy = ServerOrderingStrategy::RoundRobin;
+    }
+    // If two servers are asked at once and both answers are too long for UDP, hickory 0.26 does not ask by TCP.
+    options.num_concurrent_reqs = 1;
+    options.timeout = TIMEOUT;
+    options.attempts = RETRIES;
+    options.use_hosts_file = ResolveHosts::Never;
+    // Else it takes any port for a moment, also that of a reflector which is about to start.
+    options.os_port_selection = true;
+    // Who asks keeps the answers, and decides when to ask again.
+    options.cache_size = 0;
+    builder.build()
+}
+
+/// Returns the domains that a short name may be in; invalid ones are left out.
+fn search(conf: &resolv_conf::Config) -> Vec<Name> {
+    let mut domains: Vec<String> = conf.get_last_search_or_domain().cloned().collect();
+    if domains.is_empty() {
+        domains.extend(conf.get_system_domain());
+    }
+    domains
+        .iter()
+        .filter_map(|domain| Name::from_ascii(domain).ok())
+        .collect()
+}
+
+fn servers(conf: &resolv_conf::Config) -> String {
+    if conf.nameservers.is_empty() {
+        return format!("this host ({RESOLV_CONF} names no server)");
+    }
+    let servers: Vec<String> = conf.nameservers.iter().map(ToString::to_string).collect();
+    servers.join(", ")
+}
+
+fn versions() -> [Option<Version>; 2] {
+    [RESOLV_CONF, HOSTS].map(|path| {
+        let file = fs::metadata(path).ok()?;
+        Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn conf(text: &str) -> resolv_conf::Config {
+        resolv_conf::Config::parse_with_errors(text.as_bytes()).0
+    }
+
+    #[test]
+    fn broken_resolv_conf_is_used_as_far_as_possible() {
+        let conf =
+            conf("nameserver 192.0.2.53\nnameserver nonsense\nsearch bad..domain lan_1\nfoo\n");
+        assert_eq!(servers(&conf), "192.0.2.53");
+        assert_eq!(search(&conf), [Name::from_ascii("lan_1").unwrap()]);
+        assert!(resolver(&conf).is_ok());
+    }
+
+    #[tokio::test]
+    async fn local_server_is_used_without_resolv_conf() {
+        let conf = conf("");
+        assert!(servers(&conf).contains("names no server"));
+        assert!(resolver(&conf).is_ok());
+    }
+
+    #[test]
+    fn unusable_addresses_are_no_answer() {
+        let parse = |text: &str| text.parse::<IpAddr>().unwrap();
+        let (good, bad) = (parse("192.0.2.1"), parse("0.0.0.0"));
+        let ttl = Duration::from_secs(9);
+        let found = usable(vec![bad, good], ttl, None).unwrap();
+        assert_eq!(found.addresses, [good]);
+        let refused = usable(vec![bad, parse("224.0.0.1")], ttl, None).unwrap_err();
+        assert_eq!(refused.to_string(), "0.0.0.0 is not the address of a host");
+        assert_eq!(usable(Vec::new(), ttl, None), Err(Unresolved::NoAddress));
+    }
+
+    #[tokio::test]
+    async fn localhost_needs_no_server() {
+        for name in ["localhost", "LOCALHOST."] {
+            let found = System::read().look_up(name).await.unwrap();
+            assert!(found.addresses.iter().all(IpAddr::is_loopback), "{found:?}");
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! The clocks, and whether the real-time clock is synchronised.
+
+use heartprobe_time::{BootTime, Moment};
+use rustix::time::{ClockId, clock_gettime};
+
+/// Two readings of the clocks take less than this if nothing interrupts them, ns.
+const TIGHT: u64 = 1_000;
+
+/// A clock, for code that also runs in virtual time.
+pub trait Clock {
+    /// Returns the time by which everything is decided.
+    fn monotonic(&self) -> Moment;
+    /// Returns the same moment by the clock that continues during suspend.
+    fn boot_time(&self) -> BootTime;
+}
+
+/// The clock of this machine.
+#[derive(Clone, Copy, Debug)]
+pub struct SystemClock;
+
+impl Clock for SystemClock {
+    fn monotonic(&self) -> Moment {
+        monotonic()
+    }
+
+    fn boot_time(&self) -> BootTime {
+        boot_time()
+    }
+}
+
+/// Returns `CLOCK_MONOTONIC`, which `bpf_ktime_get_ns` also reads. Everything is decided by it.
+pub fn monotonic() -> Moment {
+    Moment(read(ClockId::Monotonic))
+}
+
+/// Returns `CLOCK_BOOTTIME`: the same time, including suspend.
+pub fn boot_time() -> BootTime {
+    BootTime(read(ClockId::Boottime))
+}
+
+/// Returns `CLOCK_REALTIME`, ns since the Unix epoch. It can be stepped, and decides no verdict.
+pub fn realtime() -> u64 {
+    read(ClockId::Realtime)
+}
+
+/// Returns the real time, ms since the Unix epoch.
+pub fn unix_millis() -> u64 {
+    realtime() / 1_000_000
+}
+
+/// Returns when this machine booted by the real-time clock, ms since the Unix epoch. Only a step of that clock changes it.
+pub fn boot_unix_millis() -> i64 {
+    offset_from(ClockId::Boottime).cast_signed() / 1_000_000
+}
+
+/// Returns the difference that leads from the monotonic to the real-time clock, ns (modulo 2^64).
+///
+/// The clocks are read one after the other, and the thread may lose its CPU in between. So the closest of a few readings counts;
+/// otherwise a busy machine would show longer round trips.
+pub fn offset() -> u64 {
+    offset_from(ClockId::Monotonic)
+}
+
+fn offset_from(clock: ClockId) -> u64 {
+    let mut best = (u64::MAX, 0);
+    for _ in 0..3 {
+        let before = read(clock);
+        let real = realtime();
+        let width = read(clock) - before;
+        if width < best.0 {
+            best = (width, real.wrapping_sub(before + width / 2));
+        }
+        if width < TIGHT {
+            break;
+        }
+    }
+    best.1
+}
+
+/// Returns whether the real-time clock is synchronised (NTP, PTP), as adjtimex(2) reports.
+pub fn is_synchronised() -> bool {
+    // SAFETY: it consists of integers, so any bytes are valid.
+    let mut state: libc::timex = unsafe { std::mem::zeroed() };
+    // SAFETY: the call reads and writes only that value. Without a mode it does not change the clock.
+    let answer = unsafe { libc::adjtimex(&raw mut state) };
+    answer != -1 && state.status & libc::STA_UNSYNC == 0
+}
+
+fn read(clock: ClockId) -> u64 {
+    let time = clock_gettime(clock);
+    time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn offset_converts_between_clocks() {
+        let before = realtime();
+        let between = monotonic().0.wrapping_add(offset());
+        let after = realtime();
+        // A slewed clock moves by at most 500 ppm, far less than 1 ms.
+        assert!(before < between + 1_000_000 && between < after + 1_000_000);
+    }
+}

@@ -1,0 +1,266 @@
+//! Inventories: tables with a row for each host, as spreadsheets and databases export them.
+
+mod layout;
+
+use std::collections::HashSet;
+
+use heartprobe_fleet::relabel::Labels;
+use heartprobe_values::is_invisible;
+use ipnet::IpNet;
+
+use self::layout::{Layout, tables};
+use super::output::ImportedGroup;
+
+/// In the order in which they are tried: cells contain commas more often than tabs.
+const DELIMITERS: [u8; 4] = *b"\t;,|";
+
+/// What is known of a file before it is read.
+#[derive(Clone, Copy)]
+pub enum Expected<'a> {
+    /// It may be a list of hosts with remarks, so it is a table only if it clearly looks like one.
+    ListOrTable,
+    /// It is a table. The user may have named its address column.
+    Table(Option<&'a str>),
+}
+
+impl<'a> Expected<'a> {
+    /// Returns the address column that the user has named.
+    const fn column(self) -> Option<&'a str> {
+        match self {
+            Self::Table(column) => column,
+            Self::ListOrTable => None,
+        }
+    }
+}
+
+/// A row that is not empty.
+struct Row {
+    line: u64,
+    cells: Vec<String>,
+}
+
+impl Row {
+    fn cell(&self, column: usize) -> &str {
+        self.cells.get(column).map_or("", String::as_str)
+    }
+
+    fn filled(&self) -> impl Iterator<Item = &str> {
+        self.cells
+            .iter()
+            .map(String::as_str)
+            .filter(|cell| !cell.is_empty())
+    }
+
+    /// Names it as not imported.
+    fn skip(&self, why: &str, group: &mut ImportedGroup) {
+        let cells = self.filled().collect::<Vec<_>>().join(", ");
+        group.note(format!("not imported: line {}: {cells}: {why}", self.line));
+    }
+
+    fn is_comment(&self) -> bool {
+        self.cell(0).starts_with('#')
+            && !self.cell(0)[1..].starts_with(|c: char| c.is_ascii_digit())
+    }
+}
+
+/// Adds the hosts of a table to the group. Returns `false`, and adds nothing, if the text has only one column.
+///
+/// # Errors
+/// If the table cannot be read without guessing.
+pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Result<bool, String> {
+    let mut has_columns = false;
+    for delimiter in DELIMITERS {
+        let (rows, open_quote) = split(text, delimiter)?;
+        let tables = tables(&rows, expected);
+        let layouts = tables
+            .iter()
+            .map(|rows| Layout::find(rows, delimiter, expected));
+        let layouts = layouts.collect::<Result<Vec<_>, _>>()?;
+        if layouts.iter().all(Option::is_none) {
+            if let [only] = &*rows
+                && layout::heads_addresses(only)
+            {
+                return Err("the table has headings, but no rows".to_owned());
+            }
+            has_columns |= rows
+                .iter()
+                .any(|row| !row.is_comment() && row.cells.len() > 1);
+            continue;
+        }
+        if let Some(line) = open_quote {
+            return Err(format!(
+                "line {line} opens a quote that takes in the rows below it; close the quote"
+            ));
+        }
+        for (rows, layout) in tables.into_iter().zip(layouts) {
+            match layout {
+                Some(layout) => add_rows(rows, &layout, group),
+                None => rows
+                    .iter()
+                    .for_each(|row| row.skip("its table has no column of addresses", group)),
+            }
+        }
+        return Ok(true);
+    }
+    match expected {
+        Expected::Table(Some(column)) => Err(format!(
+            "there is no column {column:?}; --address-column takes a heading, or a number from 1"
+        )),
+        Expected::Table(None) if has_columns => Err(
+            "cannot tell which column has the addresses; name it: heartprobe import csv --address-column HEADING FILE".to_owned(),
+        ),
+        _ => Ok(false),
+    }
+}
+
+/// Returns the rows, and the line of the first one with a cell that contains further rows.
+fn split(text: &str, delimiter: u8) -> Result<(Vec<Row>, Option<u64>), String> {
+    let mut reader = csv::ReaderBuilder::new()
+        .delimiter(delimiter)
+        .has_headers(false)
+        .flexible(true)
+        .from_reader(text.as_bytes());
+    let (mut rows, mut open_quote) = (Vec::<Row>::new(), None);
+    for record in reader.records() {
+        let record = record.map_err(|error| error.to_string())?;
+        // The position is before the empty lines that precede the record.
+        let line = record.position().map_or(0, |position| {
+            let rest = text
+                .get(position.byte() as usize..)
+                .unwrap_or_default()
+                .bytes();
+            position.line() + rest.take_while(|&byte| byte == b'\n').count() as u64
+        });
+        let width = rows
+            .last()
+            .map_or(0, |row| row.cells.len())
+            .max(record.len());
+        let is_row = |line: &str| width > 1 && line.split(char::from(delimiter)).count() >= width;
+        if record
+            .iter()
+            .flat_map(|cell| cell.lines().skip(1))
+            .any(is_row)
+        {
+            open_quote = open_quote.or(Some(line));
+        }
+        let cells = record.iter().map(tidy).collect();
+        let row = Row { line, cells };
+        if row.filled().next().is_some() {
+            rows.push(row);
+        }
+    }
+    Ok((rows, open_quote))
+}
+
+/// Returns a cell on one line, with single spaces and without invisible characters. The error of a formula counts as empty.
+fn tidy(cell: &str) -> String {
+    if is_formula_error(cell.trim()) {
+        return String::new();
+    }
+    let words = cell.split(|c: char| c.is_whitespace() || is_invisible(c));
+    words
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+/// Returns whether a spreadsheet shows this in place of a value: `#N/A`, `#REF!` or `#NAME?`, also in other languages.
+fn is_formula_error(cell: &str) -> bool {
+    cell.strip_prefix('#').is_some_and(|rest| {
+        let is_word = !rest.contains(|c: char| c.is_lowercase() || c.is_whitespace());
+        ["N/A", "NV", "N/D", "N/B"].contains(&rest) || is_word && rest.ends_with(['!', '?'])
+    })
+}
+
+fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
+    let header = layout.header.map(|header| &rows[header]);
+    let width = rows.iter().map(|row| row.cells.len()).max().unwrap_or(0);
+    let names = label_names(header, width);
+    if let Some(header) = header {
+        group.note(format!(
+            "addresses are from the column {:?}",
+            header.cell(layout.address)
+        ));
+    }
+    for (index, row) in rows.iter().enumerate() {
+        if Some(index) == layout.header || row.is_comment() && !layout.has_host(row) {
+            continue;
+        }
+        let added = match header {
+            _ if row.is_comment() => Err("it begins with #".to_owned()),
+            Some(header) if row.line < header.line => Err("it is above the headings".to_owned()),
+            Some(header)
+                if row
+                    .cells
+                    .iter()
+                    .skip(header.cells.len())
+                    .any(|cell| !cell.is_empty()) =>
+            {
+                Err("it has more cells than there are headings".to_owned())
+            }
+            _ => add_row(row, layout, &names, group),
+        };
+        if let Err(what) = added {
+            row.skip(&what, group);
+        }
+    }
+}
+
+fn add_row(
+    row: &Row,
+    layout: &Layout,
+    names: &[String],
+    group: &mut ImportedGroup,
+) -> Result<(), String> {
+    let address = row.cell(layout.address);
+    // Among IP addresses, a single word is a remark such as DHCP or Total.
+    if layout::is_no_address(address) || (layout.has_ips && !address.contains(['.', ':'])) {
+        return Err("it has no address".to_owned());
+    }
+    // NetBox and others write the address of an interface with the length of its prefix. A link of two addresses has none for the network.
+    let address = match address.parse::<IpNet>() {
+        Ok(net) if net.addr() != net.network() || net.prefix_len() + 1 >= net.max_prefix_len() => {
+            net.addr().to_string()
+        }
+        _ => address.to_owned(),
+    };
+    let is_label = |column| column != layout.address && Some(column) != layout.name;
+    let cells = row.cells.iter().enumerate();
+    let labels: Labels = cells
+        .filter(|(column, cell)| is_label(*column) && !cell.is_empty())
+        .map(|(column, cell)| (names[column].clone(), cell.clone()))
+        .collect();
+    group.try_add(
+        &address,
+        layout.name.map(|column| row.cell(column)),
+        &labels,
+    )
+}
+
+/// Returns a different label name for each column: `rack_unit` for `Rack unit`, and `column_3` if the heading gives none.
+fn label_names(header: Option<&Row>, width: usize) -> Vec<String> {
+    let mut taken = HashSet::new();
+    let name = |column: usize| {
+        let heading = header
+            .map_or("", |header| header.cell(column))
+            .to_ascii_lowercase();
+        let words = heading.split(|c: char| !c.is_ascii_alphanumeric());
+        let mut name = words
+            .filter(|word| !word.is_empty())
+            .collect::<Vec<_>>()
+            .join("_");
+        if name.is_empty() {
+            name = format!("column_{}", column + 1);
+        } else if name.starts_with(|c: char| c.is_ascii_digit()) {
+            name.insert(0, '_');
+        }
+        while !taken.insert(name.clone()) {
+            name = format!("{name}_{}", column + 1);
+        }
+        name
+    };
+    (0..width).map(name).collect()
+}
+
+#[cfg(test)]
+mod tests;

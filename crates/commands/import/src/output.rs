@@ -1,0 +1,414 @@
+//! The configuration that is written.
+
+use std::{
+    collections::{HashMap, HashSet},
+    fmt,
+    time::Duration,
+};
+
+use heartprobe_config::labels::unreserved;
+use heartprobe_fleet::{
+    Probe,
+    relabel::{Labels, is_label_name},
+};
+use heartprobe_values::{address, address::AddressKind, duration::show, url};
+use heartprobe_yaml::{
+    Entry, Node, Value,
+    problem::{Path, Problems},
+    section::{named_values, text},
+};
+
+/// The longest timeout that a configuration can have. Other programs accept late answers, so it is that of all hosts.
+pub const TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The longest interval that a configuration can have.
+pub const LONGEST_INTERVAL: Duration = Duration::from_hours(1);
+
+/// All of it.
+pub struct ImportedConfig {
+    groups: Vec<ImportedGroup>,
+    /// Whether each target has a histogram of its own, as it had before.
+    histogram: bool,
+    /// The DSCP of all pings.
+    dscp: u8,
+}
+
+/// A group of targets. One without any is written as a comment.
+#[derive(Debug, Default)]
+pub struct ImportedGroup {
+    pub name: String,
+    /// What is not imported, and why.
+    notes: Vec<String>,
+    /// Decides whether ports and URLs are kept.
+    pub probe: Probe,
+    /// The DSCP of its pings.
+    pub dscp: u8,
+    /// Keys and their values in YAML.
+    pub settings: Vec<(&'static str, String)>,
+    /// Keys and the items of their lists in YAML.
+    pub lists: Vec<(&'static str, Vec<String>)>,
+    targets: Vec<ImportedTarget>,
+    /// The position in `targets` of each id, until `drop_known`.
+    hosts: HashMap<String, usize>,
+    names: HashSet<String>,
+    noted: HashSet<String>,
+    /// The host of each name that the targets of its lists have.
+    listed_names: HashMap<String, String>,
+}
+
+/// A host or a network.
+#[derive(Debug)]
+struct ImportedTarget {
+    /// The same however the address is written.
+    id: String,
+    address: String,
+    name: Option<String>,
+    /// In YAML.
+    labels: Option<String>,
+}
+
+impl ImportedTarget {
+    /// Returns it in YAML, without a name that is the address of one of the `hosts`.
+    fn item(&self, hosts: &HashMap<String, usize>) -> String {
+        let is_free = |name: &&String| !hosts.contains_key(&name.to_ascii_lowercase());
+        let (name, labels) = (self.name.as_ref().filter(is_free), &self.labels);
+        let address = quoted(&self.address);
+        if name.is_none() && labels.is_none() {
+            return address;
+        }
+        let name = name.map(|name| format!("name: {}", quoted(name)));
+        let labels = labels.as_ref().map(|labels| format!("labels: {labels}"));
+        let address = Some(format!("address: {address}"));
+        let keys: Vec<_> = [name, address, labels].into_iter().flatten().collect();
+        format!("{{{}}}", keys.join(", "))
+    }
+}
+
+impl ImportedGroup {
+    /// Returns a group without targets.
+    pub fn new(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether it has neither targets nor lists of them.
+    pub fn is_empty(&self) -> bool {
+        self.targets.is_empty() && self.lists.is_empty()
+    }
+
+    /// Returns what is not imported, and why, a line each with the name of the group.
+    pub fn explained(&self) -> impl Iterator<Item = String> {
+        let name = quoted(&self.name);
+        let notes = self.notes.iter().flat_map(|note| note.lines());
+        notes.map(move |note| format!("{name}: {note}"))
+    }
+
+    /// Returns its comments.
+    pub fn into_notes(self) -> Vec<String> {
+        self.notes
+    }
+
+    /// Adds the comments of another group.
+    pub fn take_notes(&mut self, other: Self) {
+        for note in other.notes {
+            self.note(note);
+        }
+    }
+
+    /// Adds a comment, once.
+    pub fn note(&mut self, text: String) {
+        if self.noted.insert(text.clone()) {
+            self.notes.push(text);
+        }
+    }
+
+    /// Makes all answers within this time good, as they were before.
+    pub fn accept_answers_within(&mut self, timeout: Duration) {
+        if timeout > TIMEOUT {
+            let (timeout, most) = (show(timeout), show(TIMEOUT));
+            self.note(format!("not imported: timeout: {timeout}: at most {most}"));
+        } else if timeout < TIMEOUT {
+            let keys = ["timeout", "late_after"];
+            self.settings.extend(keys.map(|key| (key, show(timeout))));
+        }
+    }
+
+    /// Adds a host, or a comment that says why not.
+    pub fn add(&mut self, address: &str, name: Option<&str>, labels: &Labels) {
+        if let Err(what) = self.try_add(address, name, labels) {
+            self.note(format!("not imported: {address}: {what}"));
+        }
+    }
+
+    /// Adds a comment if the monitor will skip this target of one of the group's lists.
+    pub fn check_listed(&mut self, address: &str, name: Option<&str>) {
+        let checked = self.written(address).and_then(|host| {
+            let Some(name) = name else {
+                return Ok(());
+            };
+            let first = self.listed_names.entry(name.to_owned());
+            let first = first.or_insert_with(|| host.clone());
+            let taken = || format!("{first} has the same name {name}");
+            (*first == host).then_some(()).ok_or_else(taken)
+        });
+        if let Err(what) = checked {
+            self.note(format!("not imported: {address}: {what}"));
+        }
+    }
+
+    /// Adds a host, unless the group has it.
+    pub fn try_add(
+        &mut self,
+        address: &str,
+        name: Option<&str>,
+        labels: &Labels,
+    ) -> Result<(), String> {
+        let host = self.written(address)?;
+        let id = match self.probe {
+            Probe::Http => host.clone(),
+            _ => host.trim_end_matches('.').to_ascii_lowercase(),
+        };
+        // A URL that was written without its scheme keeps that name.
+        let is_needless = |name: &str| {
+            [&host, ""].contains(&name) || name == address && self.probe != Probe::Http
+        };
+        let name = name.filter(|name| !is_needless(name));
+        let mut name = name.map(str::to_owned);
+        let labels = self.labels(labels);
+        if let Some(first) = self.hosts.get(&id).map(|&first| &self.targets[first]) {
+            let adds_nothing = (name.is_none() || name == first.name)
+                && (labels.is_none() || labels == first.labels);
+            let lost =
+                || format!("the group already has {host}, with another name or other labels");
+            return adds_nothing.then_some(()).ok_or_else(lost);
+        }
+        self.hosts.insert(id.clone(), self.targets.len());
+        if let Some(taken) = name.take_if(|name| !self.names.insert(name.clone())) {
+            self.note(format!(
+                "not imported: the name {taken} of {host}: another host has it"
+            ));
+        }
+        self.targets.push(ImportedTarget {
+            id,
+            address: host,
+            name,
+            labels,
+        });
+        Ok(())
+    }
+
+    /// Returns a target as the configuration writes it. Hosts that are pinged lose their port, which is that of another program.
+    fn written(&self, address: &str) -> Result<String, String> {
+        if self.probe == Probe::Http {
+            let url = if address.contains("://") {
+                address.to_owned()
+            } else {
+                format!("http://{address}")
+            };
+            url::parse(&url).ok_or("expected http:// or https://")??;
+            return Ok(url);
+        }
+        let parsed = address::parse(address)?;
+        match parsed.kind {
+            AddressKind::Name(host)
+                if host.starts_with('-') || !host.contains(char::is_alphanumeric) =>
+            {
+                Err(format!("{host:?} is not a host name"))
+            }
+            _ if self.probe == Probe::Tcp => Ok(parsed
+                .port
+                .map(|_| address.to_owned())
+                .ok_or("it has no port")?),
+            AddressKind::Ip(_, host) | AddressKind::Name(host) => Ok(host.to_owned()),
+            AddressKind::Network(net) => Ok(net.to_string()),
+        }
+    }
+
+    /// Leaves out hosts that are `known` from other groups, and adds its own to them.
+    pub fn drop_known(&mut self, known: &mut HashSet<String>) {
+        let before = self.targets.len();
+        self.targets
+            .retain(|target| known.insert(target.id.clone()));
+        if self.targets.len() < before {
+            self.note("not imported: hosts that groups above have".to_owned());
+        }
+    }
+
+    /// Returns labels in YAML, if there are any.
+    pub fn labels(&mut self, labels: &Labels) -> Option<String> {
+        let mut written = Vec::new();
+        for (name, value) in labels {
+            if is_label_name(name) {
+                let name = unreserved(name, |name| labels.contains_key(name));
+                written.push(format!("{name}: {}", quoted(value)));
+            } else {
+                self.note(format!("not imported: label {name}: {value}"));
+            }
+        }
+        (!written.is_empty()).then(|| format!("{{{}}}", written.join(", ")))
+    }
+}
+
+impl ImportedConfig {
+    /// Returns the configuration with these groups.
+    pub fn new(mut groups: Vec<ImportedGroup>, histogram: bool) -> Self {
+        let mut dscp = groups.first().map_or(0, |group| group.dscp);
+        if groups.iter().any(|group| group.dscp != dscp) {
+            dscp = 0;
+            for group in groups.iter_mut().filter(|group| group.dscp != 0) {
+                group.settings.push(("dscp", group.dscp.to_string()));
+            }
+        }
+        Self {
+            groups,
+            histogram,
+            dscp,
+        }
+    }
+}
+
+impl fmt::Display for ImportedConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.dscp != 0 {
+            writeln!(f, "dscp: {}", self.dscp)?;
+        }
+        let histogram = if self.histogram {
+            ", rtt_histogram: target"
+        } else {
+            ""
+        };
+        let timeout = show(TIMEOUT);
+        writeln!(
+            f,
+            "defaults: {{probe: icmp, timeout: {timeout}, late_after: {timeout}{histogram}}}\ngroups:"
+        )?;
+        self.groups.iter().try_for_each(|group| group.fmt(f))
+    }
+}
+
+impl fmt::Display for ImportedGroup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_empty() {
+            return self
+                .explained()
+                .try_for_each(|note| writeln!(f, "  # {note}"));
+        }
+        writeln!(f, "  - name: {}", quoted(&self.name))?;
+        for note in self.notes.iter().flat_map(|note| note.lines()) {
+            writeln!(f, "    # {note}")?;
+        }
+        for (key, value) in &self.settings {
+            writeln!(f, "    {key}: {value}")?;
+        }
+        // Networks come first, so that a host that is also in one is the duplicate, not the network.
+        let (networks, hosts): (Vec<_>, Vec<_>) = self
+            .targets
+            .iter()
+            .partition(|target| target.id.contains('/'));
+        let targets = networks.into_iter().chain(hosts);
+        let targets = targets.map(|target| target.item(&self.hosts));
+        let targets = ("targets", targets.collect());
+        for (key, items) in self.lists.iter().chain([&targets]) {
+            if !items.is_empty() {
+                writeln!(f, "    {key}:")?;
+            }
+            for item in items {
+                writeln!(f, "      - {item}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads a type of service, which may be hexadecimal or binary.
+pub fn read_tos(value: &str) -> Option<u8> {
+    let (digits, radix) = match value.get(..2) {
+        Some("0x") => (&value[2..], 16),
+        Some("0b") => (&value[2..], 2),
+        _ => (value, 10),
+    };
+    u8::from_str_radix(digits, radix).ok()
+}
+
+/// Returns the texts of a mapping, such as labels.
+pub fn texts(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Labels> {
+    let entries = named_values(node, path, "{dc: ams}", problems)?.iter();
+    let entries = entries.filter(|entry| !matches!(entry.node.value, Value::Null));
+    let texts = entries.map(|Entry { key, node, .. }| {
+        let value = text(node, &path.key(key), problems)?;
+        Some((key.clone(), value.to_owned()))
+    });
+    texts.collect()
+}
+
+/// Returns a text in YAML, with quotes where they are needed.
+pub fn quoted(text: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
+    if text.starts_with(|c: char| c.is_ascii_alphanumeric() || "/_".contains(c))
+        && text.chars().all(is_plain)
+        && !text.eq_ignore_ascii_case("null")
+    {
+        text.to_owned()
+    } else if text.contains(char::is_control) {
+        // A string of JSON is one of YAML, too.
+        serde_json::Value::from(text).to_string()
+    } else {
+        format!("'{}'", text.replace('\'', "''"))
+    }
+}
+
+/// Returns a value in YAML, on one line.
+pub fn on_one_line(node: &Node) -> String {
+    match &node.value {
+        Value::Null | Value::Unquoted => "null".to_owned(),
+        Value::Text(text) => quoted(text),
+        Value::List(items) => {
+            let items: Vec<_> = items.iter().map(on_one_line).collect();
+            format!("[{}]", items.join(", "))
+        }
+        Value::Map(entries) => {
+            let entry =
+                |Entry { key, node, .. }: &Entry| format!("{}: {}", quoted(key), on_one_line(node));
+            let entries: Vec<_> = entries.iter().map(entry).collect();
+            format!("{{{}}}", entries.join(", "))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_host_has_the_address_of_another_as_its_name() {
+        let mut group = ImportedGroup::new("a");
+        group.add("a.example", Some("b.example"), &Labels::new());
+        group.add("b.example", Some("c"), &Labels::new());
+        let config = ImportedConfig::new(vec![group], false).to_string();
+        let targets = "      - a.example\n      - {name: c, address: b.example}\n";
+        assert!(config.ends_with(targets), "{config}");
+    }
+
+    #[test]
+    fn repeated_hosts_get_a_comment_if_something_is_lost() {
+        let mut group = ImportedGroup::new("a");
+        for (address, name) in [
+            ("192.0.2.1", Some("web")),
+            ("192.0.2.1:9100", None),
+            ("192.0.2.1", Some("mail")),
+            ("192.0.2.2", Some("web")),
+        ] {
+            group.add(address, name, &Labels::new());
+        }
+        assert_eq!(group.targets.len(), 2);
+        assert_eq!(
+            group.notes,
+            [
+                "not imported: 192.0.2.1: the group already has 192.0.2.1, with another name or other labels",
+                "not imported: the name web of 192.0.2.2: another host has it",
+            ]
+        );
+    }
+}

@@ -1,0 +1,304 @@
+//! A job of Prometheus, with the targets that it has now.
+
+use std::path::Path;
+
+use heartprobe_config::relabel;
+use heartprobe_fleet::relabel::{Labels, RelabelRule, try_relabel};
+use heartprobe_os::files;
+use heartprobe_yaml::{
+    self as yaml, Entry, Format, Node, Value,
+    problem::{self, Problems},
+    section::{get, list, named_values, text},
+};
+
+use crate::{
+    lists::{self, ADDRESS, HOSTNAME, LISTS, MODULE},
+    output::{ImportedGroup, texts},
+};
+
+/// Labels that each target gets from its job, the keys that set them for a job or for all, and their usual values.
+const JOB_LABELS: [(&str, &str, &str); 4] = [
+    ("__scheme__", "scheme", "http"),
+    ("__metrics_path__", "metrics_path", "/metrics"),
+    ("__scrape_interval__", "scrape_interval", "1m"),
+    ("__scrape_timeout__", "scrape_timeout", "10s"),
+];
+
+/// The largest list that is read, bytes, as for the monitor.
+const MOST_LIST_BYTES: u64 = 512 << 20;
+
+const DNS_NAME: &str = "__meta_dns_name";
+
+/// An item of `scrape_configs`.
+pub struct ScrapeJob<'a> {
+    pub name: &'a str,
+    /// What Prometheus adds to the labels of each target.
+    pub added: Labels,
+    /// Its `relabel_configs`.
+    pub written_rules: &'a [Node],
+    pub targets: Vec<JobTarget>,
+    /// Its static targets that the rules drop.
+    dropped: Vec<String>,
+    /// Its lists whose targets are not known now.
+    pub unread: Vec<String>,
+    rules: Vec<RelabelRule>,
+    entries: &'a [Entry],
+    folder: &'a Path,
+}
+
+/// A target after relabelling.
+pub struct JobTarget {
+    /// Its address before.
+    pub written: String,
+    pub labels: Labels,
+    /// Whether it is from a list that the monitor can read itself.
+    pub is_listed: bool,
+}
+
+impl<'a> ScrapeJob<'a> {
+    /// Reads a job, and its files of targets, which are relative to `folder`.
+    pub fn read(
+        node: &'a Node,
+        path: &problem::Path<'_>,
+        global: &[Entry],
+        folder: &'a Path,
+        problems: &mut Problems,
+    ) -> Option<Self> {
+        let entries = named_values(node, path, "{job_name: web}", problems)?;
+        let name = get(entries, "job_name");
+        let name = name.and_then(|node| text(node, &path.key("job_name"), problems));
+        let name = name.unwrap_or("job");
+        let mut added = Labels::from([("job".to_owned(), name.to_owned())]);
+        for (label, key, usual) in JOB_LABELS {
+            let value = match get(entries, key).or_else(|| get(global, key)) {
+                Some(node) => text(node, &path.key(key), problems)?,
+                None => usual,
+            };
+            added.insert(label.to_owned(), value.to_owned());
+        }
+        if let Some(node) = get(entries, "params") {
+            let path = path.key("params");
+            for Entry { key, node, .. } in named_values(node, &path, "{module: [icmp]}", problems)?
+            {
+                if let Some(value) = list(node, &path.key(key), problems).first() {
+                    let value = text(value, &path.key(key), problems)?;
+                    added.insert(format!("__param_{key}"), value.to_owned());
+                }
+            }
+        }
+        let rules_path = path.key("relabel_configs");
+        let rules = get(entries, "relabel_configs");
+        let written_rules = rules.map_or(&[][..], |node| list(node, &rules_path, problems));
+        let rules = rules.map(|node| relabel::read_rules(node, &rules_path, problems));
+        let mut job = Self {
+            name,
+            added,
+            written_rules,
+            targets: Vec::new(),
+            dropped: Vec::new(),
+            unread: Vec::new(),
+            rules: rules.unwrap_or_default(),
+            entries,
+            folder,
+        };
+        let path = path.key("static_configs");
+        let sets =
+            get(entries, "static_configs").map_or(&[][..], |node| list(node, &path, problems));
+        for (index, set) in sets.iter().enumerate() {
+            job.read_set(set, &path.item(index), None, problems)?;
+        }
+        job.read_lists();
+        Some(job)
+    }
+
+    /// Returns whether a rule sets this label.
+    pub fn sets(&self, label: &str) -> bool {
+        self.rules.iter().any(|rule| rule.target_label == label)
+    }
+
+    /// Returns its keys for service discovery.
+    fn discovery(&self) -> impl Iterator<Item = &'a Entry> + use<'a> {
+        let entries = self.entries.iter();
+        entries.filter(|entry| entry.key.ends_with("_sd_configs"))
+    }
+
+    pub fn has_discovery(&self) -> bool {
+        self.discovery().next().is_some()
+    }
+
+    /// Gives a group the lists that it can have, and names the others.
+    pub fn copy_lists(&self, group: &mut ImportedGroup) {
+        for Entry { key, node, .. } in self.discovery() {
+            if let Some(kind) = LISTS.into_iter().find(|kind| kind == key) {
+                let sources = items(node).iter();
+                let sources = sources.map(|source| lists::copied(key, source, self.folder, group));
+                let sources = sources.collect();
+                group.lists.push((kind, sources));
+            } else {
+                let advice = "write its targets to a file for file_sd_configs";
+                group.note(format!("not imported: {key}: {advice}"));
+            }
+        }
+    }
+
+    /// Names all its lists as not imported.
+    pub fn refuse_lists(&self, why: &str, group: &mut ImportedGroup) {
+        for Entry { key, node, .. } in self.discovery() {
+            let places = ["files", "url", "names"].into_iter();
+            let places: Vec<_> = places.flat_map(|key| values(node, key)).collect();
+            let name = format!("{key} {}", places.join(", "));
+            group.note(format!("not imported: {}: {why}", name.trim_end()));
+        }
+    }
+
+    /// Adds the targets of the lists, as far as that needs no network.
+    fn read_lists(&mut self) {
+        for Entry { key, node, .. } in self.discovery() {
+            match key.as_str() {
+                "file_sd_configs" => {
+                    for pattern in values(node, "files") {
+                        let pattern = self.folder.join(pattern).to_string_lossy().into_owned();
+                        if self.read_files(&pattern).is_none() {
+                            self.unread.push(pattern);
+                        }
+                    }
+                }
+                "dns_sd_configs" if self.probes_by_dns_name() => {
+                    // The name stands for its records.
+                    for name in values(node, "names") {
+                        let labels = Labels::from([(DNS_NAME.to_owned(), name.to_owned())]);
+                        let address = format!("{name}:80");
+                        if self.add(&address, labels, true).is_err() {
+                            self.unread.push(name.to_owned());
+                        }
+                    }
+                }
+                "dns_sd_configs" => self.unread.extend(values(node, "names").map(str::to_owned)),
+                "http_sd_configs" => self.unread.extend(values(node, "url").map(str::to_owned)),
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns whether all records of a DNS name get the same module and virtual host.
+    fn probes_by_dns_name(&self) -> bool {
+        let rules = self.rules.iter();
+        let choices = rules.filter(|rule| [MODULE, HOSTNAME].contains(&&*rule.target_label));
+        let mut sources = choices.flat_map(|rule| &rule.source_labels);
+        sources.all(|label| label == DNS_NAME)
+    }
+
+    /// Returns `None` unless there are such files, and all of them can be read.
+    fn read_files(&mut self, pattern: &str) -> Option<()> {
+        let files = glob::glob(pattern).ok()?;
+        let read: Vec<_> = files.map(|file| self.read_file(&file.ok()?)).collect();
+        (!read.is_empty() && !read.contains(&None)).then_some(())
+    }
+
+    fn read_file(&mut self, file: &Path) -> Option<()> {
+        // A pipe would keep its reader waiting.
+        let text = file.is_file().then(|| files::read(file, MOST_LIST_BYTES))?;
+        let format = if file.extension()?.eq_ignore_ascii_case("json") {
+            Format::Json
+        } else {
+            Format::Yaml
+        };
+        let [mut of_syntax, mut of_sets] = [file; 2].map(Problems::new);
+        yaml::parse_list(&text.ok()?, format, &mut of_syntax, &mut |set| {
+            self.read_set(set, &problem::Path::Top, Some(file), &mut of_sets);
+        });
+        (of_syntax.len() + of_sets.len() == 0).then_some(())
+    }
+
+    /// Adds some targets that share their labels, from `static_configs` or from a file.
+    fn read_set(
+        &mut self,
+        set: &Node,
+        path: &problem::Path<'_>,
+        file: Option<&Path>,
+        problems: &mut Problems,
+    ) -> Option<()> {
+        let entries = named_values(set, path, "{targets: [..]}", problems)?;
+        let filled = |key| get(entries, key).filter(|node| !matches!(node.value, Value::Null));
+        let mut labels = match filled("labels") {
+            Some(node) => texts(node, &path.key("labels"), problems)?,
+            None => Labels::new(),
+        };
+        labels.extend(file.map(|file| ("__meta_filepath".into(), file.display().to_string())));
+        let path = path.key("targets");
+        for target in filled("targets").map_or(&[][..], |node| list(node, &path, problems)) {
+            let address = text(target, &path, problems)?;
+            let added = self.add(address, labels.clone(), file.is_some());
+            added
+                .map_err(|error| problems.add(target.place, path, error))
+                .ok()?;
+        }
+        Some(())
+    }
+
+    fn add(&mut self, address: &str, mut labels: Labels, is_listed: bool) -> Result<(), String> {
+        labels.retain(|_, value| !value.is_empty());
+        for (name, value) in &self.added {
+            labels.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+        labels.insert(ADDRESS.to_owned(), address.to_owned());
+        let written = address.to_owned();
+        if try_relabel(&self.rules, &mut labels).map_err(|error| error.to_string())? {
+            labels.retain(|_, value| !value.is_empty());
+            self.targets.push(JobTarget {
+                written,
+                labels,
+                is_listed,
+            });
+        } else if !is_listed {
+            self.dropped.push(written);
+        }
+        Ok(())
+    }
+
+    /// Names the static targets that its rules drop. The rules for lists are copied.
+    pub fn name_dropped(&self, group: &mut ImportedGroup) {
+        for address in &self.dropped {
+            group.note(format!("not imported: {address}: relabel_configs drop it"));
+        }
+    }
+}
+
+impl JobTarget {
+    pub fn label(&self, name: &str) -> Option<&str> {
+        self.labels.get(name).map(String::as_str)
+    }
+
+    /// Adds it to a group with this address. One of a list gets only a comment if the monitor would skip it.
+    pub fn add_to(&self, group: &mut ImportedGroup, address: &str) {
+        let name = self.label("instance");
+        if self.is_listed {
+            return group.check_listed(address, name);
+        }
+        let mut labels = self.labels.clone();
+        labels.retain(|name, _| !name.starts_with("__") && name != "instance" && name != "job");
+        group.add(address, name, &labels);
+    }
+}
+
+/// Returns the items of a list; any other value counts as its only item.
+fn items(node: &Node) -> &[Node] {
+    match &node.value {
+        Value::List(items) => items,
+        _ => std::slice::from_ref(node),
+    }
+}
+
+/// Returns the texts that a key has in the sources of a kind of discovery.
+fn values<'a>(sources: &'a Node, key: &'a str) -> impl Iterator<Item = &'a str> {
+    let nodes = items(sources)
+        .iter()
+        .filter_map(move |source| match &source.value {
+            Value::Map(entries) => get(entries, key),
+            _ => None,
+        });
+    nodes.flat_map(items).filter_map(|node| match &node.value {
+        Value::Text(text) => Some(text.as_str()),
+        _ => None,
+    })
+}

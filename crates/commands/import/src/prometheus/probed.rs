@@ -1,0 +1,260 @@
+//! The targets that blackbox_exporter probes for a job. They become a group for each set of modules and each virtual host, because
+//! only a group can have settings for its requests.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use heartprobe_fleet::Probe;
+use heartprobe_values::{duration, duration::show};
+
+use super::job::{JobTarget, ScrapeJob};
+use crate::{
+    blackbox::{self, ProbeModule, USUAL_MODULE},
+    lists::{self, HOSTNAME, ListFilter, MODULE, PROBED},
+    output::{ImportedGroup, LONGEST_INTERVAL},
+};
+
+/// How much sooner blackbox_exporter gives up than Prometheus.
+const TIMEOUT_OFFSET: Duration = Duration::from_millis(500);
+
+const INTERVAL: &str = "__scrape_interval__";
+const METRICS_PATH: &str = "__metrics_path__";
+
+const NOT_PROBED: &str = "blackbox_exporter does not probe it";
+
+/// A group while it gets its targets.
+#[derive(Default)]
+struct Draft<'a> {
+    group: ImportedGroup,
+    /// The modules that probe its targets, by name.
+    used: BTreeMap<&'a str, &'a ProbeModule>,
+    has_listed: bool,
+}
+
+/// The groups of one set of modules, by virtual host.
+type Drafts<'a> = BTreeMap<Option<&'a str>, Draft<'a>>;
+
+/// Returns the groups of a job; at least one, for its comments.
+pub fn groups(job: &ScrapeJob<'_>, modules: &[ProbeModule]) -> Vec<ImportedGroup> {
+    let mut left_out = ImportedGroup::new(job.name);
+    job.name_dropped(&mut left_out);
+    let (mut groups, mut takes_lists) = (Vec::new(), false);
+    for set in blackbox::sets(modules) {
+        let mut drafts = Drafts::new();
+        add_targets(job, modules, &set, &mut drafts);
+        takes_lists |= add_lists(job, &set, &mut drafts);
+        let mut name = job.name.to_owned();
+        if !groups.is_empty() {
+            name = format!("{name}-{}", set[0].name);
+        }
+        for (host, mut draft) in drafts {
+            add_settings(job, set[0], host, &mut draft);
+            draft.group.name = match host.filter(|_| host != usual_host(job, &set)) {
+                Some(host) => format!("{name}-{host}"),
+                None => name.clone(),
+            };
+            if draft.group.is_empty() {
+                left_out.take_notes(draft.group);
+            } else {
+                groups.push(draft.group);
+            }
+        }
+    }
+    for target in &job.targets {
+        let is_named_with_list = target.is_listed && !takes_lists && target.label(PROBED).is_none();
+        if let Err(why) = module_of(target, modules)
+            && !is_named_with_list
+        {
+            let address = target.label(PROBED).unwrap_or(&target.written);
+            let host = target.label(HOSTNAME);
+            let host = host.map(|host| format!(" for {host}")).unwrap_or_default();
+            left_out.note(format!("not imported: {address}{host}: {why}"));
+        }
+    }
+    if takes_lists {
+        name_unread(job, modules, &mut left_out);
+    } else {
+        job.refuse_lists(
+            "no icmp, tcp or http module that can be imported",
+            &mut left_out,
+        );
+    }
+    match groups.first_mut() {
+        Some(first) => first.take_notes(left_out),
+        None => groups.push(left_out),
+    }
+    groups
+}
+
+/// Returns the module that probes a target, or why the target is not imported.
+fn module_of<'a>(
+    target: &JobTarget,
+    modules: &'a [ProbeModule],
+) -> Result<&'a ProbeModule, String> {
+    let is_probe = target.label(METRICS_PATH).is_some_and(is_probe_path);
+    let name = target.label(MODULE).or(is_probe.then_some(USUAL_MODULE));
+    let name = name.filter(|_| target.label(PROBED).is_some());
+    let name = name.ok_or(NOT_PROBED)?;
+    let module = modules.iter().find(|module| module.name == name);
+    let module = module.ok_or_else(|| format!("none of these files has its module {name}"))?;
+    match &module.obstacle {
+        Some(obstacle) => Err(format!("its module {name} needs {obstacle}")),
+        None => Ok(module),
+    }
+}
+
+fn is_probe_path(path: &str) -> bool {
+    path.ends_with("/probe")
+}
+
+/// Returns the virtual host of the targets that name none.
+fn usual_host<'a>(job: &'a ScrapeJob<'_>, set: &[&ProbeModule]) -> Option<&'a str> {
+    let host = job.added.get(HOSTNAME).map(String::as_str);
+    host.filter(|host| !host.is_empty() && set[0].probe == Probe::Http)
+}
+
+fn draft<'a, 'b>(
+    drafts: &'b mut Drafts<'a>,
+    host: Option<&'a str>,
+    probe: Probe,
+) -> &'b mut Draft<'a> {
+    let draft = drafts.entry(host).or_default();
+    draft.group.probe = probe;
+    draft
+}
+
+/// Adds the targets of these modules.
+fn add_targets<'a>(
+    job: &'a ScrapeJob<'_>,
+    all: &'a [ProbeModule],
+    set: &[&ProbeModule],
+    drafts: &mut Drafts<'a>,
+) {
+    for target in &job.targets {
+        let (Ok(module), Some(address)) = (module_of(target, all), target.label(PROBED)) else {
+            continue;
+        };
+        if set.iter().all(|own| own.name != module.name) {
+            continue;
+        }
+        let host = target
+            .label(HOSTNAME)
+            .filter(|_| module.probe == Probe::Http);
+        let draft = draft(drafts, host, module.probe);
+        draft.used.insert(&module.name, module);
+        draft.has_listed |= target.is_listed;
+        target.add_to(&mut draft.group, address);
+        for (label, key) in [(INTERVAL, "interval"), ("__scrape_timeout__", "timeout")] {
+            if let Some(own) = target.label(label).filter(|own| *own != job.added[label]) {
+                let note =
+                    format!("not imported: the {key} {own} of {address}: give it an override");
+                draft.group.note(note);
+            }
+        }
+    }
+}
+
+/// Gives the job's lists to the groups of these modules. Returns `false` if the lists can have no target for them.
+fn add_lists<'a>(job: &'a ScrapeJob<'_>, set: &[&'a ProbeModule], drafts: &mut Drafts<'a>) -> bool {
+    let of_job = job.added.get(MODULE).map(String::as_str);
+    let listed = || job.targets.iter().filter(|target| target.is_listed);
+    let is_probe = is_probe_path(&job.added[METRICS_PATH]) || job.sets(METRICS_PATH);
+    let can_probe = |module: &&&ProbeModule| {
+        job.sets(MODULE)
+            || of_job.map_or(is_probe && job.sets(PROBED), |name| name == module.name)
+            || listed().any(|target| target.label(MODULE) == Some(&module.name))
+    };
+    let used: Vec<_> = set.iter().filter(can_probe).collect();
+    if used.is_empty() || !job.has_discovery() {
+        return false;
+    }
+    let has_several_modules = job.sets(MODULE)
+        || of_job.is_none()
+        || listed().any(|target| target.label(MODULE) != of_job);
+    let usual = usual_host(job, set);
+    draft(drafts, usual, set[0].probe).has_listed = true;
+    let with_lists = drafts.iter().filter(|(_, draft)| draft.has_listed);
+    let others = with_lists
+        .map(|(host, _)| *host)
+        .filter(|host| *host != usual);
+    let others: Vec<_> = others.map(Option::unwrap_or_default).collect();
+    for (&host, draft) in drafts.iter_mut().filter(|(_, draft)| draft.has_listed) {
+        job.copy_lists(&mut draft.group);
+        if draft.group.lists.is_empty() {
+            continue;
+        }
+        let own = [host.unwrap_or_default()];
+        let filter = ListFilter {
+            modules: set,
+            has_several_modules,
+            hosts: if host == usual { &others } else { &own },
+            drops_hosts: host == usual,
+        };
+        let rules = lists::rules(job.written_rules, &job.added, Some(&filter));
+        draft.group.lists.push(("relabel_configs", rules));
+        let used = used.iter().map(|module| (&*module.name, **module));
+        draft.used.extend(used);
+        if host == usual
+            && set[0].probe == Probe::Http
+            && (job.sets(HOSTNAME) || !others.is_empty())
+        {
+            let note = "a virtual host that the lists get later is probed here, without its Host, until it has a group of its own";
+            draft.group.note(note.to_owned());
+        }
+    }
+    true
+}
+
+/// Names what may be lost of lists whose targets are not known.
+fn name_unread(job: &ScrapeJob<'_>, modules: &[ProbeModule], group: &mut ImportedGroup) {
+    let left_out = modules.iter().filter(|module| module.obstacle.is_some());
+    let left_out: Vec<_> = left_out.map(|module| &*module.name).collect();
+    let lists_choose = job.sets(MODULE) || !job.added.contains_key(MODULE);
+    for list in &job.unread {
+        if lists_choose && !left_out.is_empty() {
+            let modules = left_out.join(", ");
+            group.note(format!("not imported: any targets of {list} with one of the modules {modules}: the list was not read"));
+        }
+        if job.sets(HOSTNAME) {
+            group.note(format!("not imported: the virtual hosts of {list}: the list was not read; give each a group with Host under http.headers"));
+        }
+    }
+}
+
+/// Adds the settings of the job, and of the modules that probe the group. If there are several, the longest timeout counts.
+fn add_settings(
+    job: &ScrapeJob<'_>,
+    first: &ProbeModule,
+    host: Option<&str>,
+    draft: &mut Draft<'_>,
+) {
+    let Draft { group, used, .. } = draft;
+    if group.is_empty() {
+        return;
+    }
+    group.settings = first.settings_for(host);
+    for note in used.values().flat_map(|module| &module.notes) {
+        group.note(note.clone());
+    }
+    let written = &job.added[INTERVAL];
+    let interval = duration::parse(written).ok().filter(|time| !time.is_zero());
+    if interval.is_none_or(|interval| interval > LONGEST_INTERVAL) {
+        let most = show(LONGEST_INTERVAL);
+        group.note(format!(
+            "not imported: scrape_interval: {written}: at most {most}"
+        ));
+    }
+    let setting = interval.map(|interval| ("interval", show(interval.min(LONGEST_INTERVAL))));
+    group.settings.extend(setting);
+    // Prometheus gives up after an interval at the latest.
+    let scrape = duration::parse(&job.added["__scrape_timeout__"]).ok();
+    let scrape = scrape.into_iter().chain(interval).min();
+    let scrape = scrape.map(|time| {
+        let sooner = time.checked_sub(TIMEOUT_OFFSET);
+        sooner.filter(|time| !time.is_zero()).unwrap_or(time)
+    });
+    let timeouts = used.values();
+    let timeouts = timeouts.filter_map(|module| module.timeout.into_iter().chain(scrape).min());
+    if let Some(timeout) = timeouts.max() {
+        group.accept_answers_within(timeout);
+    }
+}

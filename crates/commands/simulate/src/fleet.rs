@@ -1,0 +1,260 @@
+//! The simulated fleet: its addresses, its connections to the monitors, and their configuration.
+
+use std::{
+    fmt::Write as _,
+    fs::File,
+    io::{self, Write as _},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket},
+};
+
+use heartprobe_net::{namespace::Namespace, network::enable_gro};
+use ipnet::{IpNet, Ipv4Net, Ipv4Subnets, Ipv6Net, Ipv6Subnets};
+use rustix::{
+    fs::{Mode, OFlags, openat},
+    mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen},
+};
+
+/// The name of the interface that leads a monitor to the fleet.
+const WIRE: &str = "hp0";
+
+/// Returns the name of the fleet's interface that leads to the monitor with this number.
+pub fn wire(monitor: usize) -> String {
+    format!("hp{monitor}")
+}
+
+/// The maximum number of targets of a monitor.
+pub const MOST: u32 = 1 << 20;
+
+/// How long frames wait for the fleet while others arrive, ns: a usual `rx-usecs`.
+const MODERATION_NS: u32 = 50_000;
+
+/// Number of addresses in 198.18.0.0/15, which is reserved for such measurements (RFC 2544).
+const BENCHMARKING: u32 = 1 << 17;
+
+/// A fleet with consecutive addresses. The connection uses addresses for documentation (RFC 5737, RFC 3849).
+#[derive(Clone, Copy, Debug)]
+pub struct SimulatedFleet {
+    /// A prefix that contains all addresses.
+    pub prefix: IpNet,
+    /// Number of hosts, from the first address on: 1 to [`MOST`].
+    pub hosts: u32,
+}
+
+impl SimulatedFleet {
+    /// Creates a fleet with this many hosts.
+    pub fn new(hosts: u32, ipv6: bool) -> Self {
+        let v4 = |a, b, length| Ipv4Net::new_assert(Ipv4Addr::new(a, b, 0, 0), length).into();
+        let prefix = if ipv6 {
+            Ipv6Net::new_assert(Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 0, 0), 108).into()
+        } else if hosts <= BENCHMARKING {
+            v4(198, 18, 15)
+        } else {
+            v4(10, 0, 12)
+        };
+        Self { prefix, hosts }
+    }
+
+    /// Returns the two ends of the connection between a monitor and the fleet: that of the monitor comes first.
+    fn ends(&self, monitor: usize) -> [IpAddr; 2] {
+        [1, 2].map(|end| match self.prefix {
+            IpNet::V4(_) => Ipv4Addr::new(192, 0, 2, (4 * monitor + end) as u8).into(),
+            IpNet::V6(_) => {
+                Ipv6Addr::new(0x2001, 0xdb8, 0, monitor as u16, 0, 0, 0, end as u16).into()
+            }
+        })
+    }
+
+    /// Assigns all addresses of the fleet to a namespace, and connects monitors with it, which reach each other through it. There
+    /// are no other connections.
+    pub fn plug(&self, monitors: &[Namespace], fleet: &Namespace) -> anyhow::Result<()> {
+        let (prefix, is_ipv6) = (self.prefix, self.prefix.addr().is_ipv6());
+        fleet.ip("link set lo up")?;
+        for (number, monitor) in monitors.iter().enumerate() {
+            self.plug_monitor(number, monitor, fleet)?;
+        }
+        // The kernel itself must not reply for late hosts.
+        let (family, settings) = if is_ipv6 {
+            // For IPv6, a local route alone does not allow a socket to send from an address of the prefix.
+            (
+                "-6",
+                [
+                    "ipv6/conf/all/forwarding",
+                    "ipv6/ip_nonlocal_bind",
+                    "ipv6/icmp/echo_ignore_all",
+                ]
+                .as_slice(),
+            )
+        } else {
+            (
+                "-4",
+                ["ipv4/ip_forward", "ipv4/icmp_echo_ignore_all"].as_slice(),
+            )
+        };
+        fleet.ip(&format!("{family} route add local {prefix} dev lo"))?;
+        for setting in settings {
+            fleet.enter(|| std::fs::write(format!("/proc/sys/net/{setting}"), "1"))?;
+        }
+        Ok(())
+    }
+
+    fn plug_monitor(
+        &self,
+        number: usize,
+        monitor: &Namespace,
+        fleet: &Namespace,
+    ) -> anyhow::Result<()> {
+        let (there, wire) = (fleet.path(), wire(number));
+        // A queue for each CPU, as a NIC has.
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        let queues = format!("numtxqueues {cpus} numrxqueues {cpus}");
+        monitor.ip(&format!(
+            "link add {WIRE} {queues} type veth peer name {wire} {queues} netns {there}"
+        ))?;
+        monitor.ip("link set lo up")?;
+        monitor.ip(&format!("link set {WIRE} up"))?;
+        fleet.ip(&format!("link set {wire} up"))?;
+        let [own, gateway] = self.ends(number);
+        let (length, options, monitors) = if own.is_ipv6() {
+            (64, " nodad", "2001:db8::/48")
+        } else {
+            (30, "", "192.0.2.0/24")
+        };
+        // After both ends are up: otherwise an IPv6 address does not answer for the first second.
+        monitor.ip(&format!("addr add {own}/{length} dev {WIRE}{options}"))?;
+        fleet.ip(&format!("addr add {gateway}/{length} dev {wire}{options}"))?;
+        for prefix in [self.prefix.to_string(), monitors.to_owned()] {
+            monitor.ip(&format!("route add {prefix} via {gateway}"))?;
+        }
+        monitor.enter(|| greet(gateway))?;
+        // Without it the simulation only needs more CPU time.
+        let _ = fleet.enter(|| moderate(&wire));
+        // For a monitor without an XDP program.
+        monitor.enter(|| enable_gro(WIRE))?;
+        Ok(())
+    }
+
+    /// Returns all hosts as targets of a configuration, in the largest possible networks.
+    pub fn targets(&self) -> Vec<String> {
+        let mut targets = Vec::new();
+        match self.prefix.addr() {
+            IpAddr::V4(first) => {
+                let last = Ipv4Addr::from_bits(first.to_bits() + (self.hosts - 1));
+                for block in Ipv4Subnets::new(first, last, 0) {
+                    targets.push(block.to_string());
+                    // Network and broadcast addresses are not part of a network in the configuration, but they are hosts here.
+                    if block.prefix_len() <= 30 {
+                        targets.push(block.network().to_string());
+                        targets.push(block.broadcast().to_string());
+                    }
+                }
+            }
+            IpAddr::V6(first) => {
+                let last = Ipv6Addr::from_bits(first.to_bits() + u128::from(self.hosts - 1));
+                let blocks = Ipv6Subnets::new(first, last, 0);
+                targets.extend(blocks.map(|block| block.to_string()));
+            }
+        }
+        targets
+    }
+
+    /// Returns the part of a monitor's configuration that names the others, of so many in all. Without others there is none.
+    pub fn cluster(&self, monitors: usize, own: usize, key: &str) -> String {
+        if monitors == 1 {
+            return String::new();
+        }
+        let members = (0..monitors).map(|number| {
+            let [address, _] = self.ends(number);
+            format!("mon-{number}: \"{address}\"")
+        });
+        let members: Vec<_> = members.collect();
+        format!(
+            "cluster:\n  name: mon-{own}\n  monitors: {{{}}}\n  keys: {{current: {key}}}\n",
+            members.join(", ")
+        )
+    }
+
+    /// Returns a configuration that probes the fleet, with these lines at the top.
+    pub fn configuration(&self, top: &[String]) -> String {
+        let mut text = String::new();
+        for line in top {
+            // Writing to a string never fails.
+            let _ = writeln!(text, "{line}");
+        }
+        text.push_str("groups:\n- name: fleet\n  targets:\n");
+        for target in self.targets() {
+            let _ = writeln!(text, "  - \"{target}\"");
+        }
+        text
+    }
+}
+
+/// Has an interface of this thread's namespace process its frames in batches, as interrupt moderation does on a NIC. Otherwise the
+/// fleet's answer to each single frame would cost the monitor's CPU as much as the ping.
+fn moderate(interface: &str) -> io::Result<()> {
+    // The sysfs that is mounted shows another namespace. This one is mounted nowhere.
+    let context = fsopen("sysfs", FsOpenFlags::FSOPEN_CLOEXEC)?;
+    fsconfig_create(&context)?;
+    let sysfs = fsmount(
+        context,
+        FsMountFlags::FSMOUNT_CLOEXEC,
+        MountAttrFlags::empty(),
+    )?;
+    for (setting, value) in [
+        ("gro_flush_timeout", MODERATION_NS),
+        ("napi_defer_hard_irqs", 1),
+    ] {
+        let path = format!("class/net/{interface}/{setting}");
+        let file = openat(
+            &sysfs,
+            path,
+            OFlags::WRONLY | OFlags::CLOEXEC,
+            Mode::empty(),
+        )?;
+        File::from(file).write_all(value.to_string().as_bytes())?;
+    }
+    Ok(())
+}
+
+/// Makes the kernel resolve the gateway, as on any machine that has used its network.
+fn greet(gateway: IpAddr) -> io::Result<()> {
+    const DISCARD: u16 = 9;
+    let any = if gateway.is_ipv6() {
+        "[::]:0"
+    } else {
+        "0.0.0.0:0"
+    };
+    UdpSocket::bind(any)?
+        .send_to(b"", (gateway, DISCARD))
+        .map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_config as config;
+
+    use super::*;
+
+    #[test]
+    fn configuration_lists_exactly_the_simulated_hosts() {
+        let sizes = [1, 2, 3, 5, 1000, 10_000, BENCHMARKING, BENCHMARKING + 1];
+        for (hosts, ipv6) in sizes.into_iter().flat_map(|n| [(n, false), (n, true)]) {
+            let fleet = SimulatedFleet::new(hosts, ipv6);
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(file.path(), fleet.configuration(&[])).unwrap();
+            let config = config::load(file.path(), &[]).unwrap();
+            let mut found: Vec<IpAddr> = config
+                .targets
+                .iter()
+                .map(|target| match target.host {
+                    config::TargetHost::Ip(ip) => ip,
+                    config::TargetHost::Name(ref name) => panic!("{name}"),
+                })
+                .collect();
+            found.sort_unstable();
+            found.dedup();
+            assert_eq!(found.len(), hosts as usize);
+            assert_eq!(found[0], fleet.prefix.addr());
+            assert!(found.iter().all(|ip| fleet.prefix.contains(ip)));
+        }
+    }
+}

@@ -1,0 +1,319 @@
+//! Compares the monitor's verdicts with the truth of the simulation. Pure: no clock, no I/O.
+//!
+//! A verdict follows the truth within the limits of the policy: a silent host must be found within [`JudgeRules::bound`], but not
+//! before enough pings can have been missed. All times are in ns of the monotonic clock.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
+
+use heartprobe_verdicts::{
+    audit::{Auditor, Deadlines, Span},
+    verdict::{Outcome, PingState, Policy, State},
+};
+use probe_common::simulation::{HostRole, Phase, Simulation};
+
+use super::scrape::Scrape;
+
+/// How much a verdict may differ from the policy's times, ns, because pings take time on a busy machine.
+pub const GRACE: u64 = 500_000_000;
+
+/// After this many pings the verdict on a lossy host is certain: at least one was answered, which makes it up, or it is dead.
+const MEMORY: u32 = 64;
+
+/// The rules of the monitor, and the delay of late hosts.
+#[derive(Clone, Copy, Debug)]
+pub struct JudgeRules {
+    /// Time between two pings of a host.
+    pub interval: u64,
+    /// Time after which a ping is missed.
+    pub timeout: u64,
+    /// Time after which a pong is late.
+    pub late_after: u64,
+    /// Time after which late hosts answer.
+    pub delay: u64,
+    /// Missed pings for each verdict.
+    pub policy: Policy,
+    /// The most retries that a silent host gets.
+    pub retries: u32,
+}
+
+impl JudgeRules {
+    /// Returns how soon after its death a host must be critical or dead by the policy.
+    pub fn bound(&self, state: State) -> u64 {
+        u64::from(self.missed_for(state)) * self.interval + self.timeout
+    }
+
+    fn missed_for(&self, state: State) -> u32 {
+        match state {
+            State::Critical => self.policy.critical_after.into(),
+            _ => self.policy.dead_after,
+        }
+    }
+
+    /// Returns the shortest silence that allows this verdict: from the first missed ping to the last.
+    fn least(&self, state: State) -> u64 {
+        u64::from(self.missed_for(state) - 1) * self.interval
+    }
+
+    /// Returns how long the state before a phase can still show: until the first ping of the phase is judged.
+    pub fn settles(&self) -> u64 {
+        u64::from(self.policy.up_after) * self.interval + self.timeout + GRACE
+    }
+
+    fn deadlines(&self) -> Deadlines {
+        let onset = |state| {
+            let earliest = (self.least(state) + self.timeout).saturating_sub(GRACE);
+            Duration::from_nanos(earliest)..=Duration::from_nanos(self.bound(state) + GRACE)
+        };
+        Deadlines {
+            interval: Duration::from_nanos(self.interval),
+            timeout: Duration::from_nanos(self.timeout),
+            critical: onset(State::Critical),
+            dead: onset(State::Dead),
+            recovery: Duration::from_nanos(self.settles()),
+        }
+    }
+
+    /// Returns the shortest phase whose verdicts can be distinguished.
+    pub fn shortest_phase(&self) -> u64 {
+        self.bound(State::Dead) + self.settles() + GRACE
+    }
+
+    /// Returns the time after which all hosts have been judged.
+    pub fn warm_up(&self) -> u64 {
+        self.bound(State::Dead) + GRACE
+    }
+}
+
+/// A false verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FalseVerdict {
+    /// The behaviour of the host.
+    pub role: HostRole,
+    /// Whether it answered at that time.
+    pub answered: bool,
+    /// The verdict.
+    pub held: State,
+    /// When it was first seen.
+    pub at: u64,
+}
+
+/// How long it took to detect deaths.
+#[derive(Clone, Debug, Default)]
+pub struct Detections {
+    /// How often hosts became silent.
+    pub deaths: u32,
+    /// Times until each was critical or dead.
+    pub critical: Vec<u64>,
+    /// Times until each was dead.
+    pub dead: Vec<u64>,
+}
+
+/// Deaths of lossy hosts: correct by the policy, but the hosts lived.
+#[derive(Clone, Debug, Default)]
+pub struct Mistakes {
+    /// How many there were.
+    pub count: u32,
+    /// For how long they lasted together.
+    pub duration: u64,
+    /// The hosts that are dead now, and when they were last seen so.
+    open: HashMap<u32, u64>,
+}
+
+impl Mistakes {
+    fn see(&mut self, number: u32, is_dead: bool, now: u64) {
+        let before = if is_dead {
+            self.open.insert(number, now)
+        } else {
+            self.open.remove(&number)
+        };
+        self.count += u32::from(is_dead && before.is_none());
+        self.duration += before.map_or(0, |before| now - before);
+    }
+}
+
+/// A host that is silent.
+#[derive(Clone, Copy, Debug)]
+struct HostSilence {
+    since: u64,
+    critical: bool,
+    dead: bool,
+}
+
+/// The results so far.
+#[derive(Debug)]
+pub struct Judge {
+    rules: JudgeRules,
+    auditor: Auditor,
+    /// Since when all hosts have been judged; `None`: not known yet.
+    pub settled: Option<u64>,
+    /// The first false verdict of each host, by its number.
+    pub wrong: BTreeMap<u32, FalseVerdict>,
+    /// Hosts that were unknown, and when that was first seen.
+    pub unknown: BTreeMap<u32, u64>,
+    /// Detected deaths.
+    pub detections: Detections,
+    /// Deaths by loss.
+    pub mistakes: Mistakes,
+    silent: HashMap<u32, HostSilence>,
+    /// When the monitor was started again.
+    restarted: Option<u64>,
+}
+
+impl Judge {
+    /// Creates a judge without results.
+    pub fn new(rules: JudgeRules) -> Self {
+        Self {
+            rules,
+            auditor: Auditor::new(rules.deadlines(), Vec::new(), Vec::new()),
+            settled: None,
+            wrong: BTreeMap::new(),
+            unknown: BTreeMap::new(),
+            detections: Detections::default(),
+            mistakes: Mistakes::default(),
+            silent: HashMap::new(),
+            restarted: None,
+        }
+    }
+
+    /// Notes that the monitor was started again at `now`. Returns until when each host has been judged.
+    pub fn restart(&mut self, now: u64) -> u64 {
+        self.restarted = Some(now);
+        now + self.rules.warm_up()
+    }
+
+    /// Returns whether nothing can be said yet of a host with this verdict, because the monitor was started again. One that is well
+    /// may be pending until its first answer. The others may have changed while no monitor ran.
+    fn is_starting(&self, role: HostRole, held: State, at: u64) -> bool {
+        let lasts = match role {
+            HostRole::Well if held == State::Pending => self.rules.settles(),
+            HostRole::Well => 0,
+            _ => self.rules.warm_up(),
+        };
+        self.restarted.is_some_and(|since| at < since + lasts)
+    }
+
+    /// Compares a scrape with the truth, as soon as all hosts have been judged.
+    pub fn look(&mut self, fleet: &Simulation, scrape: &Scrape) {
+        let Some(settled) = self.settled else {
+            return;
+        };
+        for (number, &held) in (0..fleet.hosts).zip(&scrape.states) {
+            let role = fleet.role(number);
+            if role == HostRole::Well && held == State::Up {
+                continue;
+            }
+            let [from, until] = scrape.between;
+            if self.is_starting(role, held, from) {
+                continue;
+            }
+            let phase = fleet.phase(role, number, until);
+            self.detect(settled, number, phase, held, until);
+            if role == HostRole::Lossy {
+                self.mistakes.see(number, held == State::Dead, until);
+            }
+            let pings = scrape.pings[number as usize];
+            let is_true = |at| self.is_true(fleet, number, held, pings, at);
+            if held == State::Unknown {
+                self.unknown.entry(number).or_insert(until);
+            } else if !is_true(from) && !is_true(until) {
+                self.wrong.entry(number).or_insert(FalseVerdict {
+                    role,
+                    answered: phase.answers,
+                    held,
+                    at: until,
+                });
+            }
+        }
+    }
+
+    /// Returns whether a verdict can be true for a host at this time.
+    fn is_true(&self, fleet: &Simulation, number: u32, held: State, pings: u32, at: u64) -> bool {
+        let role = fleet.role(number);
+        let rules = &self.rules;
+        match role {
+            HostRole::Well => held == State::Up,
+            HostRole::Late if rules.delay > rules.late_after => held == State::Overloaded,
+            HostRole::Late => matches!(held, State::Up | State::Overloaded),
+            HostRole::Lossy => pings == 0 || self.follows(fleet, number, held, pings),
+            HostRole::Dead | HostRole::Flapping | HostRole::Outage => {
+                let phase = fleet.phase(role, number, at);
+                let span = |from, until| Span {
+                    from: Duration::from_nanos(from),
+                    until: Duration::from_nanos(until),
+                };
+                let silence = match phase {
+                    Phase {
+                        answers: false,
+                        since,
+                    } => Some(span(since, u64::MAX)),
+                    Phase { since: 0, .. } => None,
+                    Phase { since, .. } => {
+                        Some(span(fleet.phase(role, number, since - 1).since, since))
+                    }
+                };
+                self.auditor
+                    .mistake(held, span(at, at), silence.as_slice())
+                    .is_none()
+            }
+        }
+    }
+
+    /// Returns whether this many pings, of which the last may not be judged yet, can lead to this verdict on a lossy host.
+    fn follows(&self, fleet: &Simulation, number: u32, held: State, pings: u32) -> bool {
+        let open = (self.rules.timeout + GRACE).div_ceil(self.rules.interval) as u32 + 1;
+        // Which pings were retries is not known. Any of them may be in flight, and an unanswered one changes no verdict.
+        let judged = pings.saturating_sub(open + self.rules.retries);
+        let mut ping_state = PingState::default();
+        for seq in judged.saturating_sub(MEMORY) + 1..=pings {
+            let outcome = if fleet.loses(number, seq) {
+                Outcome::Missed
+            } else {
+                Outcome::Good
+            };
+            ping_state = ping_state.after(outcome, self.rules.policy);
+            if seq >= judged && ping_state.state == held {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Notes when a death was detected.
+    fn detect(&mut self, settled: u64, number: u32, phase: Phase, held: State, now: u64) {
+        if phase.answers || phase.since < settled {
+            return;
+        }
+        let silence = HostSilence {
+            since: phase.since,
+            critical: false,
+            dead: false,
+        };
+        let known = self.silent.entry(number).or_insert_with(|| {
+            self.detections.deaths += 1;
+            silence
+        });
+        if known.since != phase.since {
+            self.detections.deaths += 1;
+            *known = silence;
+        }
+        // The verdict still belongs to the time before, unless it can only belong to this phase.
+        let elapsed = now - phase.since;
+        if elapsed + GRACE < self.rules.least(State::Critical) + self.rules.timeout {
+            return;
+        }
+        if matches!(held, State::Critical | State::Dead) && !known.critical {
+            known.critical = true;
+            self.detections.critical.push(elapsed);
+        }
+        if held == State::Dead && !known.dead {
+            known.dead = true;
+            self.detections.dead.push(elapsed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

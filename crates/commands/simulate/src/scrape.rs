@@ -1,0 +1,205 @@
+//! Reads the metrics that a simulation needs, of one monitor or of several that agree.
+
+use std::{
+    io::{self, BufRead},
+    net::{IpAddr, SocketAddr},
+};
+
+use heartprobe_os::clock;
+use heartprobe_values::sample::Sample;
+use heartprobe_verdicts::verdict::State;
+use probe_common::{address::Address, simulation::Simulation};
+
+/// One scrape of all monitors, whose memory is reused.
+#[derive(Clone, Debug, Default)]
+pub struct Scrape {
+    /// When the scrape was requested and when it was read, ns of the monotonic clock. Its values are from the time in between.
+    pub between: [u64; 2],
+    /// Pongs that counted.
+    pub pongs: u64,
+    /// Pings that were missed.
+    pub missed: u64,
+    /// Pings that were due and not sent.
+    pub unsent: u64,
+    /// The engines for pings and pongs.
+    pub engine: String,
+    /// How late pings left.
+    pub lag: Lag,
+    /// By number of the host. Hosts without series are up, and while monitors do not agree yet, a host is not.
+    pub states: Vec<State>,
+    /// Pings sent, by number of the host; 0 without series.
+    pub pings: Vec<u32>,
+}
+
+impl Scrape {
+    /// Begins a scrape of monitors that probe this fleet.
+    pub fn begin(&mut self, fleet: &Simulation) {
+        let hosts = fleet.hosts as usize;
+        self.between = [clock::monotonic().0; 2];
+        (self.pongs, self.missed, self.unsent) = (0, 0, 0);
+        self.lag = Lag::default();
+        self.engine.clear();
+        self.states.clear();
+        self.states.resize(hosts, State::Up);
+        self.pings.clear();
+        self.pings.resize(hosts, 0);
+    }
+
+    /// Adds the metrics of a monitor.
+    ///
+    /// # Errors
+    /// Errors of `text`, and lines that are not in the format.
+    pub fn read(&mut self, fleet: &Simulation, mut text: impl BufRead) -> io::Result<()> {
+        let mut line = String::new();
+        while text.read_line(&mut line)? > 0 {
+            let sample = line.trim_end();
+            if !sample.starts_with('#') && self.take(fleet, sample).is_none() {
+                let what = format!("not a metric: {sample:.80}");
+                return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+            }
+            line.clear();
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, fleet: &Simulation, line: &str) -> Option<()> {
+        let sample = Sample::parse(line)?;
+        let host = || {
+            let target = sample.label("target")?;
+            // STAMP has another port than the usual one, so it is a part of the name.
+            let with_port = target.parse().map(|at: SocketAddr| at.ip());
+            let ip: IpAddr = with_port.or_else(|_| target.parse()).ok()?;
+            fleet
+                .number(Address::from(ip))
+                .map(|number| number as usize)
+        };
+        let count = sample.value as u64;
+        match sample.name {
+            "heartprobe_target_state" => {
+                let (host, state) = (host()?, *State::ALL.get(count as usize)?);
+                if state != State::Up {
+                    self.states[host] = state;
+                }
+            }
+            "heartprobe_target_pings_total" => self.pings[host()?] = count as u32,
+            "heartprobe_pongs_total" if ["ok", "late"].contains(&sample.label("fate")?) => {
+                self.pongs += count;
+            }
+            "heartprobe_pings_missed_total" => self.missed += count,
+            "heartprobe_pings_unsent_total" => self.unsent += count,
+            "heartprobe_engine_info" => {
+                let [transmit, receive] = ["transmit", "receive"].map(|name| sample.label(name));
+                self.engine = format!("transmit {}, receive {}", transmit?, receive?);
+            }
+            "heartprobe_ping_lag_seconds_bucket" => {
+                let bound = sample.label("le")?.parse().ok()?;
+                self.lag.add(bound, count);
+            }
+            _ => {}
+        }
+        Some(())
+    }
+}
+
+/// A histogram of how late pings left: upper bounds in seconds, and how many pings are below each.
+#[derive(Clone, Debug, Default)]
+pub struct Lag(Vec<(f64, u64)>);
+
+impl Lag {
+    fn add(&mut self, bound: f64, pings: u64) {
+        match self
+            .0
+            .iter_mut()
+            .find(|(known, _)| known.total_cmp(&bound).is_eq())
+        {
+            Some((_, count)) => *count += pings,
+            None => self.0.push((bound, pings)),
+        }
+    }
+
+    /// Returns the bound in seconds that 99 % of the pings since `before` kept; `None` without pings.
+    pub fn p99_since(&self, before: &Self) -> Option<f64> {
+        let since = |at: usize| {
+            let (bound, count) = self.0[at];
+            let then = before.0.get(at).map_or(0, |&(_, count)| count);
+            (bound, count.saturating_sub(then))
+        };
+        let (_, all) = since(self.0.len().checked_sub(1)?);
+        let reached = |&(_, count): &(f64, u64)| all > 0 && count as f64 >= 0.99 * all as f64;
+        (0..self.0.len())
+            .map(since)
+            .find(reached)
+            .map(|(bound, _)| bound)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, Ipv4Addr};
+
+    use super::*;
+
+    const TEXT: &str = r#"# HELP heartprobe_target_state The verdict.
+heartprobe_target_up{group="fleet",target="198.18.0.1"} 0
+heartprobe_target_state{group="fleet",target="198.18.0.1"} 4
+heartprobe_target_pings_total{group="fleet",target="198.18.0.1:862"} 17
+heartprobe_pongs_total{fate="ok"} 5
+heartprobe_pongs_total{fate="late"} 2
+heartprobe_pongs_total{fate="stale"} 100
+heartprobe_ping_lag_seconds_bucket{le="0.001"} 980
+heartprobe_ping_lag_seconds_bucket{le="0.01"} 990
+heartprobe_ping_lag_seconds_bucket{le="+Inf"} 1000
+heartprobe_pings_missed_total 3
+heartprobe_engine_info{interface="hp0",transmit="kernel",receive="xdp-native"} 1
+heartprobe_pings_unsent_total 1e3
+"#;
+
+    fn fleet() -> Simulation {
+        Simulation {
+            first: Address::from(IpAddr::V4(Ipv4Addr::new(198, 18, 0, 0))),
+            hosts: 3,
+            ..Simulation::default()
+        }
+    }
+
+    #[test]
+    fn required_metrics_are_read() {
+        let mut scrape = Scrape::default();
+        // Twice: nothing remains of the first scrape.
+        for _ in 0..2 {
+            scrape.begin(&fleet());
+            scrape.read(&fleet(), TEXT.as_bytes()).unwrap();
+        }
+        assert_eq!(scrape.states, [State::Up, State::Dead, State::Up]);
+        assert_eq!(scrape.pings, [0, 17, 0]);
+        assert_eq!(scrape.engine, "transmit kernel, receive xdp-native");
+        assert_eq!((scrape.pongs, scrape.missed, scrape.unsent), (7, 3, 1000));
+        assert_eq!(scrape.lag.p99_since(&Lag::default()), Some(0.01));
+        assert_eq!(scrape.lag.p99_since(&scrape.lag), None);
+    }
+
+    #[test]
+    fn host_is_up_if_all_monitors_agree() {
+        let mut scrape = Scrape::default();
+        scrape.begin(&fleet());
+        scrape.read(&fleet(), TEXT.as_bytes()).unwrap();
+        let other = TEXT.replace("198.18.0.1\"} 4", "198.18.0.2\"} 3");
+        scrape.read(&fleet(), other.as_bytes()).unwrap();
+        assert_eq!(scrape.states, [State::Up, State::Dead, State::Critical]);
+        assert_eq!((scrape.pongs, scrape.missed, scrape.unsent), (14, 6, 2000));
+        assert_eq!(scrape.lag.0[0], (0.001, 1960));
+    }
+
+    #[test]
+    fn foreign_metrics_are_an_error() {
+        for text in [
+            "nonsense\n",
+            "heartprobe_target_state{target=\"198.18.0.3\"} 1\n",
+        ] {
+            let mut scrape = Scrape::default();
+            scrape.begin(&fleet());
+            let read = scrape.read(&fleet(), text.as_bytes());
+            assert!(read.is_err(), "{text}");
+        }
+    }
+}

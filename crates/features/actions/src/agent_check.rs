@@ -1,0 +1,158 @@
+//! Answers HAProxy's agent checks: it asks for a server, and gets a word that says how much to send there.
+//!
+//! Only `up`, `down` and weights are used. `ready`, `drain` and `maint` would change the administrative state, which belongs to
+//! the operators of HAProxy: a server that they have taken out stays out.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_live::{events::Subject, snapshot::Live};
+use heartprobe_net::clients::Clients;
+use heartprobe_verdicts::verdict::State;
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    net::{TcpListener, TcpStream},
+    time::sleep,
+};
+
+use super::{
+    ActionEvent, ActionPhase, ActionRule,
+    kind::{ActionKind, OrderPolicy, ServerContext, Task},
+    listen::listen,
+    rule_targets::LatestRuleTargets,
+};
+
+/// In which a question has to come and its answer to leave.
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Questions that are answered at a time.
+const MAX_QUESTIONS: usize = 512;
+
+/// Longer names are cut.
+const LONGEST_NAME: u64 = 512;
+
+/// How long nobody is accepted after an error.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Where agent checks are answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AgentCheck {
+    /// The address that HAProxy connects to.
+    pub listen: SocketAddr,
+    /// The share of its weight that an overloaded server keeps, in percent.
+    pub overloaded_weight: u8,
+}
+
+impl ActionKind for AgentCheck {
+    fn policy(&self) -> OrderPolicy {
+        OrderPolicy::server("agent_check")
+    }
+
+    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+        let word = self.word(
+            event.to.state().unwrap_or_default(),
+            event.action == ActionPhase::Start,
+        );
+        Ok(format!(
+            "HAProxy gets the answer {word:?} at {}",
+            self.listen
+        ))
+    }
+
+    fn server(&self, context: ServerContext) -> Option<Task<'static, ()>> {
+        let ServerContext {
+            rule,
+            live,
+            targets,
+            ..
+        } = context;
+        Some(Box::pin(self.clone().serve(rule, live, targets)))
+    }
+}
+
+impl AgentCheck {
+    /// Answers agent checks until it is dropped.
+    async fn serve(
+        self,
+        rule: Arc<ActionRule>,
+        live: Arc<Live>,
+        rule_targets: Arc<LatestRuleTargets>,
+    ) {
+        let listener = listen(&rule.name, self.listen, TcpListener::bind).await;
+        // By address.
+        let mut clients = Clients::new(MAX_QUESTIONS, QUESTION_TIMEOUT);
+        loop {
+            let Ok((stream, from)) = listener.accept().await else {
+                sleep(RETRY_INTERVAL).await;
+                continue;
+            };
+            let (check, rule, live, rule_targets) = (
+                self.clone(),
+                rule.clone(),
+                live.clone(),
+                rule_targets.clone(),
+            );
+            // HAProxy asks again if it gets no answer.
+            clients.serve(from.ip(), async move {
+                converse(stream, |name| {
+                    check.answer(name, &rule, &live, &rule_targets)
+                })
+                .await
+            });
+        }
+    }
+
+    /// Returns the answer for a server that is named `TARGET` or `GROUP/TARGET`; nothing where its state is not known, or where
+    /// the limits hold: HAProxy then leaves it as it is.
+    fn answer(
+        &self,
+        name: &str,
+        rule: &ActionRule,
+        live: &Live,
+        rule_targets: &LatestRuleTargets,
+    ) -> String {
+        let Some(rule_targets) = rule_targets.load_full() else {
+            return String::new();
+        };
+        let overview = live.overview();
+        let fleet = &overview.fleet;
+        let Some(id) = find(name, rule, fleet) else {
+            return String::new();
+        };
+        let state = fleet.find(&id).map(|index| overview.verdict(index).state());
+        let is_active = rule_targets.active.contains(&Subject::Target(id));
+        self.word(state.unwrap_or_default(), is_active)
+    }
+
+    /// Returns the word for a server in this state, which the rule acts on or not.
+    pub fn word(&self, state: State, is_active: bool) -> String {
+        match (is_active, state) {
+            (true, State::Dead | State::Critical) => format!("down #{}", state.name()),
+            (true, State::Zombie | State::Overloaded | State::Up) => "up 0%".to_owned(),
+            (false, State::Up) => "up 100%".to_owned(),
+            (false, State::Overloaded) => format!("up {}%", self.overloaded_weight),
+            _ => String::new(),
+        }
+    }
+}
+
+/// Finds the target that HAProxy means among those that the rule covers.
+fn find(name: &str, rule: &ActionRule, fleet: &Fleet) -> Option<TargetId> {
+    let named = fleet.named(name).into_iter();
+    let mut named = named.filter_map(|index| fleet.target(index));
+    let found = named.find(|target| rule.scope.contains(fleet, target))?;
+    Some(fleet.id_of(found))
+}
+
+/// Reads a line and sends the answer.
+async fn converse(stream: TcpStream, answer: impl Fn(&str) -> String) -> std::io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    let mut name = String::new();
+    (&mut stream)
+        .take(LONGEST_NAME)
+        .read_line(&mut name)
+        .await?;
+    let line = answer(name.trim()) + "\n";
+    stream.write_all(line.as_bytes()).await?;
+    stream.shutdown().await
+}

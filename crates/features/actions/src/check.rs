@@ -1,0 +1,118 @@
+//! What actions cover.
+
+mod programs;
+
+use std::{
+    collections::BTreeSet,
+    fmt::{self, Write as _},
+};
+
+use heartprobe_fleet::Fleet;
+use heartprobe_values::{
+    duration::show,
+    table::{Alignment, write_table},
+};
+use heartprobe_verdicts::verdict::State;
+
+use crate::{Action, ActionRules, Coverage, Trigger};
+
+/// Targets that are named of each action.
+const NAMED: usize = 3;
+
+/// The actions of a configuration, as text.
+pub struct ActionReport<'a> {
+    /// The rules.
+    pub rules: &'a ActionRules,
+    /// The targets, with their services.
+    pub fleet: &'a Fleet,
+}
+
+impl fmt::Display for ActionReport<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let headings = ["action", "does", "on", "after", "at most", "covers"];
+        let mut rows = vec![headings.map(str::to_owned)];
+        let mut warnings = String::new();
+        for rule in self.rules.iter() {
+            let coverage = Coverage::of(&rule.scope, self.fleet);
+            let limits = coverage
+                .groups
+                .values()
+                .map(|group| rule.limits.limit(group.members));
+            let states: Vec<_> = rule.states.iter().map(|state| state.name()).collect();
+            let (on, at_most) = match &rule.trigger {
+                Trigger::Verdicts => (states.join(", "), limits.sum::<usize>().to_string()),
+                Trigger::Incidents(severities) => {
+                    let severities: Vec<_> =
+                        severities.iter().map(|severity| severity.name()).collect();
+                    (
+                        format!("{} incidents", severities.join(", ")),
+                        "-".to_owned(),
+                    )
+                }
+            };
+            rows.push([
+                rule.name.to_string(),
+                rule.action.name().to_owned(),
+                on,
+                show(rule.wait),
+                at_most,
+                self.covered(&coverage),
+            ]);
+            let mut alone: Vec<_> = coverage
+                .groups
+                .iter()
+                .filter(|(_, group)| rule.limits.limit(group.members) == 0)
+                .map(|(name, _)| &**name)
+                .collect();
+            alone.sort_unstable();
+            if let Action::File(file) = &rule.action
+                && let Err(error) = file.render(rule, self.fleet, &BTreeSet::new(), |_| State::Up)
+            {
+                writeln!(warnings, "warning: action {}: {error}", rule.name)?;
+            }
+            for missing in programs::missing(&rule.action) {
+                writeln!(warnings, "warning: action {}: {missing}", rule.name)?;
+            }
+            if coverage.groups.is_empty() {
+                writeln!(warnings, "warning: action {} covers no target", rule.name)?;
+            } else if !alone.is_empty() && rule.trigger == Trigger::Verdicts {
+                writeln!(
+                    warnings,
+                    "warning: action {} never acts on the last target of a group, and has only one in: {}; write at_most: 100% to act on it",
+                    rule.name,
+                    alone.join(", ")
+                )?;
+            }
+        }
+        writeln!(f)?;
+        write_table(f, &rows, Alignment::Left)?;
+        f.write_str(&warnings)
+    }
+}
+
+impl ActionReport<'_> {
+    /// Returns how many targets or services there are, with the first names.
+    fn covered(&self, coverage: &Coverage) -> String {
+        let targets = coverage
+            .targets
+            .iter()
+            .filter_map(|&index| self.fleet.target(index));
+        let services = coverage
+            .services
+            .iter()
+            .filter_map(|&index| self.fleet.service(index));
+        let services = services.filter_map(|service| {
+            let target = self.fleet.host_of(service)?;
+            Some(format!("{} {}", target.label(), service.name))
+        });
+        let names = targets
+            .map(|target| target.label().to_string())
+            .chain(services);
+        let count = coverage.targets.len() + coverage.services.len();
+        let mut names: Vec<_> = names.take(NAMED).collect();
+        if count > NAMED {
+            names.push("..".to_owned());
+        }
+        format!("{count}: {}", names.join(", "))
+    }
+}

@@ -1,0 +1,400 @@
+//! Drives the rules: a thread that looks at verdicts several times a second, and has orders carried out by tasks.
+//!
+//! It reads overviews, so it misses nothing that still holds, however late it is. Events only tell the states before.
+
+mod dispatch;
+
+use std::{
+    collections::HashMap,
+    path::{Path, PathBuf},
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+use heartprobe_live::{
+    events::{Event, Subject},
+    leadership::{Leadership, Term},
+    snapshot::Live,
+};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_os::clock;
+use heartprobe_time::{BootTime, Moment};
+use heartprobe_verdicts::verdict::State;
+use tokio::{
+    runtime::Handle,
+    sync::{
+        broadcast::{Receiver, error::TryRecvError},
+        watch,
+    },
+};
+
+use super::{
+    Action, ActionRule, ActionRules, ActionStorage, DeliveryError, Trigger, Webhook,
+    haproxy::ServerStates,
+    kind::ServerContext,
+    observation::Observation,
+    pace::Pace,
+    permission::Permission,
+    runner::{Origins, RuleRunner},
+    storage,
+};
+use crate::{
+    metrics::{ActionMetrics, SuspendReason},
+    shared_orders::{AdminState, ReceiverId, SharedOrders, TargetOrders},
+};
+
+/// How often verdicts are looked at.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How often rules are looked at while no verdict changes, and how often orders are written to disk, ns.
+const RULE_INTERVAL: u64 = 500_000_000;
+
+/// After a longer pause of this thread the whole monitor may have been paused, and knows only how targets were before.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// How long rules for incidents wait after a gap, so that the other monitors can report what has happened meanwhile.
+const CATCH_UP: Duration = Duration::from_secs(3);
+
+/// What actions need.
+pub struct ActionOptions {
+    /// The verdicts.
+    pub live: Arc<Live>,
+    /// Whether the monitor can judge.
+    pub metrics: Arc<MonitorMetrics>,
+    /// Whether this monitor is the one that acts.
+    pub leadership: watch::Receiver<Leadership>,
+    /// The folder where the monitor keeps its state.
+    pub folder: PathBuf,
+}
+
+/// What the director is told.
+pub enum DirectorMessage {
+    /// These are the rules from now on.
+    Rules(ActionRules),
+    /// A message or command was carried out, or failed.
+    Finished {
+        /// The number of the runner that it is of.
+        runner: u64,
+        /// Whom it was about.
+        subjects: Vec<Subject>,
+        /// The state that an operator has set in HAProxy, or why it failed.
+        result: Result<AdminState, DeliveryError>,
+    },
+    /// The monitor stops.
+    End,
+}
+
+/// All rules at work.
+pub struct Director {
+    options: ActionOptions,
+    metrics: Arc<ActionMetrics>,
+    storage: ActionStorage,
+    runtime: Handle,
+    notices: mpsc::Sender<DirectorMessage>,
+    runners: Vec<RuleRunner>,
+    /// The rate limit of each receiver of webhooks.
+    paces: HashMap<ReceiverId, Pace>,
+    /// The servers that are acted on, by the socket of their HAProxy.
+    servers: HashMap<Box<str>, Arc<ServerStates>>,
+    /// The orders of rules that every monitor decides on for itself, because others ask it.
+    own_orders: Arc<SharedOrders>,
+    /// How many runners there have been.
+    numbers: u64,
+    events: Receiver<Arc<Event>>,
+    origins: Origins,
+    observation: Observation,
+    /// When this thread ran last, also if the machine slept since.
+    ran: BootTime,
+    /// When this monitor has caught up with its cluster after the last gap.
+    caught_up: Moment,
+    /// Whether an operator held all actions when that was looked at last.
+    is_held: bool,
+    /// The newest event when verdicts were looked at last, and when that was.
+    looked: (u64, Moment),
+    /// When orders were written to disk last.
+    saved: Moment,
+}
+
+impl Director {
+    /// Creates a director without rules. `notices` lead to the one who calls [`Director::run`].
+    ///
+    /// # Errors
+    /// If no thread can be started.
+    pub fn new(
+        options: ActionOptions,
+        runtime: Handle,
+        notices: mpsc::Sender<DirectorMessage>,
+    ) -> std::io::Result<Self> {
+        Ok(Self {
+            metrics: Arc::new(ActionMetrics::new(&options.metrics)),
+            storage: ActionStorage::open(&options.folder, options.live.maintenance.clone())?,
+            events: options.live.whole_events().subscribe(),
+            options,
+            runtime,
+            notices,
+            runners: Vec::new(),
+            paces: HashMap::new(),
+            servers: HashMap::new(),
+            own_orders: Arc::default(),
+            numbers: 0,
+            origins: HashMap::new(),
+            observation: Observation::default(),
+            ran: clock::boot_time(),
+            caught_up: Moment(0),
+            is_held: false,
+            looked: (0, Moment(0)),
+            saved: Moment(0),
+        })
+    }
+
+    /// Follows verdicts and notices until the end is told.
+    pub fn run(mut self, rules: &ActionRules, inbox: &mpsc::Receiver<DirectorMessage>) {
+        // The verdicts may be those of the last run.
+        self.observation.interrupt(clock::monotonic());
+        self.set_rules(rules);
+        loop {
+            match inbox.recv_timeout(CHECK_INTERVAL) {
+                Ok(DirectorMessage::Rules(rules)) => self.set_rules(&rules),
+                Ok(DirectorMessage::Finished {
+                    runner,
+                    subjects,
+                    result,
+                }) => self.finish(runner, &subjects, &result),
+                Err(mpsc::RecvTimeoutError::Timeout) => {}
+                Ok(DirectorMessage::End) | Err(mpsc::RecvTimeoutError::Disconnected) => break,
+            }
+            self.look(clock::monotonic());
+        }
+        self.save();
+        self.storage.close();
+    }
+
+    /// Follows these rules from now on. What a rule does that is gone, or does something else now, is ended.
+    fn set_rules(&mut self, rules: &ActionRules) {
+        let now = clock::monotonic();
+        let is_kept = |runner: &RuleRunner| rules.iter().any(|rule| runner.may_follow(rule));
+        let is_written = |path: &Path| {
+            let mut rules = rules.iter().filter(|rule| !rule.dry_run);
+            rules.any(|rule| matches!(&rule.action, Action::File(file) if file.path == path))
+        };
+        let overview = self.options.live.overview();
+        self.runners.retain_mut(|runner| {
+            if !runner.is_retired && is_kept(runner) {
+                return true;
+            }
+            // A file that nobody writes any more must leave nobody out for good.
+            if !matches!(&runner.rule.action, Action::File(file) if !is_written(&file.path)) {
+                runner.server = None;
+            }
+            if runner.is_retired {
+                return true;
+            }
+            self.metrics.remove(&runner.rule.name);
+            // A later rule of this name starts without them.
+            self.storage.write(runner.rule.name.clone(), Vec::new());
+            if runner.leads {
+                runner.retire(&overview, now);
+                save(runner, &self.storage);
+            }
+            runner.leads
+        });
+        drop(overview);
+        for rule in rules.iter() {
+            let mut runners = self.runners.iter_mut();
+            match runners.find(|runner| !runner.is_retired && runner.may_follow(rule)) {
+                Some(runner) => runner.follow(rule.clone(), now),
+                None => self.add(rule),
+            }
+        }
+        self.paces.retain(|receiver, pace| {
+            pace.revive();
+            let mut webhooks = self.runners.iter().filter_map(webhook);
+            webhooks.any(|webhook| webhook.receiver() == *receiver)
+        });
+        self.looked = (0, Moment(0));
+    }
+
+    /// Starts a rule, with what it did before a restart of the monitor.
+    fn add(&mut self, rule: &Arc<ActionRule>) {
+        let known = if rule.action.takes_orders() {
+            &self.options.live.extensions.board::<SharedOrders>()
+        } else {
+            &self.own_orders
+        };
+        let before = self.storage.read(&rule.name);
+        let before = before.map(|text| serde_json::from_slice::<Vec<TargetOrders>>(&text));
+        match before.transpose() {
+            Ok(orders) => {
+                let orders = orders.into_iter().flatten();
+                orders.for_each(|orders| known.merge(orders));
+            }
+            Err(error) => {
+                tracing::warn!(
+                    "action {}: cannot read what it did before: {error}; it starts without that",
+                    rule.name
+                );
+            }
+        }
+        let earlier = self.runners.iter_mut();
+        // This one waits until they have ended what they did.
+        earlier
+            .filter(|runner| runner.rule.name == rule.name)
+            .for_each(|runner| runner.orders.hurry());
+        self.metrics.add(&rule.name);
+        self.numbers += 1;
+        let mut runner = RuleRunner::new(self.numbers, rule.clone(), known.clone());
+        let context = ServerContext {
+            rule: rule.clone(),
+            live: self.options.live.clone(),
+            targets: runner.rule_targets.clone(),
+            metrics: self.metrics.clone(),
+        };
+        let server = rule.action.kind().server(context).filter(|_| !rule.dry_run);
+        runner.server = server.map(|server| self.runtime.spawn(server).into());
+        self.runners.push(runner);
+    }
+
+    /// Looks at verdicts and starts what is due at `now`.
+    fn look(&mut self, now: Moment) {
+        self.follow_events();
+        let live = self.options.live.clone();
+        let before = std::mem::replace(&mut self.ran, clock::boot_time());
+        let is_unfit = !self.options.metrics.fitness.is_fit();
+        let is_ready = live.observed.probers.is_ready();
+        let is_interrupted = is_unfit || !is_ready || self.ran.since(before) > PAUSE;
+        if is_interrupted {
+            self.observation.interrupt(now);
+        }
+        if live.extensions.board::<SharedOrders>().are_shared()
+            && (is_interrupted || !live.extensions.board::<SharedOrders>().are_current(now))
+        {
+            self.caught_up = now + CATCH_UP.as_nanos() as u64;
+        }
+        // Until the first fleet is probed, nobody knows who is covered.
+        if !is_ready || live.whole_fleet().groups.is_empty() {
+            return;
+        }
+        let is_held = self.storage.is_held();
+        self.tell_of_hold(is_held);
+        self.metrics.suspend(|reason| match reason {
+            SuspendReason::Held => is_held,
+            SuspendReason::Unfit => is_unfit,
+        });
+        let permission = Permission::new(is_held, !is_unfit, self.term());
+        if permission == Permission::Nothing {
+            self.runners.iter_mut().for_each(RuleRunner::pause);
+            self.looked = (0, Moment(0));
+            self.start_orders(None, now);
+            return;
+        }
+        let sequence = live.whole_events().sequence();
+        let overview = live.overview();
+        if sequence != self.looked.0 || now - self.looked.1 >= RULE_INTERVAL {
+            self.looked = (sequence, now);
+            self.observation.follow(&overview.fleet, now);
+            for runner in &mut self.runners {
+                if runner.is_retired {
+                    runner.release();
+                    continue;
+                }
+                // A rule that serves queries answers on every monitor, leader or not.
+                runner.leads = permission == Permission::Act || runner.server.is_some();
+                let dropped = match &runner.rule.clone().trigger {
+                    Trigger::Verdicts => {
+                        runner.look(&overview, &self.origins, &self.observation, now)
+                    }
+                    Trigger::Incidents(severities) => {
+                        let is_catching_up = now < self.caught_up;
+                        runner.look_at_incidents(severities, &live.incidents, is_catching_up, now)
+                    }
+                };
+                let name = &runner.rule.name;
+                self.metrics.count(name, "dropped", dropped);
+                self.metrics.show(name, runner.figures(&overview));
+            }
+        }
+        self.start_orders(Some(&overview), now);
+        let is_led_elsewhere = self.options.leadership.borrow().is_elsewhere();
+        self.runners.retain(|runner| {
+            let is_ending = runner.orders.waiting().next().is_some() && !is_led_elsewhere;
+            if !runner.is_retired || is_ending || runner.is_served() {
+                return true;
+            }
+            storage::warn_of_unended(&runner.orders.left());
+            self.storage.write(runner.file(), Vec::new());
+            false
+        });
+        if now - self.saved >= RULE_INTERVAL {
+            self.saved = now;
+            self.save();
+        }
+    }
+
+    /// Logs when an operator holds all actions, and when they go on.
+    fn tell_of_hold(&mut self, is_held: bool) {
+        match (std::mem::replace(&mut self.is_held, is_held), is_held) {
+            (false, true) => {
+                tracing::warn!("all actions are held; continue with: heartprobe actions resume");
+            }
+            (true, false) => tracing::info!("actions go on"),
+            _ => {}
+        }
+    }
+
+    /// Notes the states that targets were in before.
+    fn follow_events(&mut self) {
+        loop {
+            match self.events.try_recv() {
+                Ok(event) if event.to.is_none_or(State::is_up) => {
+                    self.origins.remove(&event.subject);
+                }
+                // It is in the same state, for a reason that is known better.
+                Ok(event) if event.from == event.to => {}
+                Ok(event) => {
+                    if let Some(from) = event.from {
+                        self.origins.insert(event.subject.clone(), from);
+                    }
+                }
+                // The state before is then told as unknown.
+                Err(TryRecvError::Lagged(_)) => self.origins.clear(),
+                Err(TryRecvError::Empty | TryRecvError::Closed) => return,
+            }
+        }
+    }
+
+    /// Returns the term of this monitor, if it leads and knows what others have done.
+    fn term(&self) -> Option<Term> {
+        let term = self.options.leadership.borrow().term(clock::boot_time());
+        let is_current = || {
+            self.options
+                .live
+                .extensions
+                .board::<SharedOrders>()
+                .are_current(clock::monotonic())
+        };
+        term.filter(|_| is_current())
+    }
+
+    /// Has changed orders written to disk.
+    fn save(&mut self) {
+        for runner in &mut self.runners {
+            save(runner, &self.storage);
+        }
+    }
+}
+
+/// Returns the webhook that a rule sends requests to, if any.
+fn webhook(runner: &RuleRunner) -> Option<&Webhook> {
+    runner
+        .rule
+        .action
+        .webhook()
+        .filter(|_| !runner.rule.dry_run)
+}
+
+/// Has the orders of a rule written, if they have changed.
+fn save(runner: &mut RuleRunner, storage: &ActionStorage) {
+    if let Some(orders) = runner.save() {
+        storage.write(runner.file(), orders);
+    }
+}

@@ -1,0 +1,174 @@
+//! Hands the orders that are due to tasks, as fast as their receivers allow, and takes in the results.
+
+use std::{collections::HashSet, sync::Arc};
+
+use heartprobe_live::{events::Subject, overview::Overview};
+use heartprobe_os::{clock, random};
+use heartprobe_time::Moment;
+
+use super::{Director, DirectorMessage, save, webhook};
+use crate::{
+    Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger, orders::OrderFate,
+    runner::RuleRunner, shared_orders::AdminState,
+};
+
+/// Why an order is dropped without a request.
+const GONE: &str =
+    "the receiver answered 410 Gone, and gets nothing for an hour; check webhook.url and reload";
+
+impl Director {
+    /// Has the orders carried out that are due, if this monitor leads. Without an overview, actions are suspended, and only open
+    /// alerts are repeated.
+    pub(super) fn start_orders(&mut self, overview: Option<&Overview<'_>>, now: Moment) {
+        let Some(term) = self.term() else {
+            return;
+        };
+        let retired = self.runners.iter().filter(|runner| runner.is_retired);
+        let ending = retired.flat_map(|runner| {
+            let subjects = runner.orders.waiting();
+            subjects.map(|subject| (runner.rule.name.clone(), subject.clone()))
+        });
+        let ending: HashSet<(Arc<str>, Subject)> = ending.collect();
+        // Several rules can share the rate limit of one receiver.
+        let mut turns: Vec<usize> = (0..self.runners.len()).collect();
+        turns.sort_by_cached_key(|&turn| {
+            let runner = &self.runners[turn];
+            webhook(runner).and_then(|_| runner.orders.urgency(now))
+        });
+        for turn in turns {
+            let runner = &mut self.runners[turn];
+            if runner.rule.trigger != Trigger::Verdicts && now < self.caught_up {
+                continue;
+            }
+            let name = runner.rule.name.clone();
+            let is_ending = |subject: &Subject| {
+                !ending.is_empty() && ending.contains(&(name.clone(), subject.clone()))
+            };
+            let quota = runner.rule.action.format().and_then(MessageFormat::quota);
+            let pace = webhook(runner).map(|hook| self.paces.entry(hook.receiver()).or_default());
+            let is_gone = pace.as_ref().is_some_and(|pace| pace.is_gone(now));
+            let pace = pace.filter(|_| !is_gone);
+            let most = match &pace {
+                // The pause of a former receiver must not hold up the rule that replaces this one.
+                Some(pace) if runner.orders.is_hurried() => pace.tokens(quota, now),
+                Some(pace) => pace.tokens(quota, now).min(pace.allowance(now)),
+                None => usize::MAX,
+            };
+            let messages = match overview {
+                Some(overview) => runner.start(
+                    Some(term),
+                    most,
+                    overview,
+                    &self.observation,
+                    is_ending,
+                    now,
+                ),
+                None => runner.refresh(term, most, now),
+            };
+            if let Some(pace) = pace {
+                for _ in &messages {
+                    pace.start(quota, now);
+                }
+            }
+            // What a monitor has forgotten, because it was killed, it would never end.
+            if !messages.is_empty() {
+                save(runner, &self.storage);
+            }
+            for events in messages {
+                self.spawn(turn, events, is_gone);
+            }
+        }
+    }
+
+    /// Has a task carry out one message or command of the runner at `index`.
+    fn spawn(&mut self, index: usize, events: Vec<ActionEvent>, is_gone: bool) {
+        let runner = &self.runners[index];
+        let (notices, number, rule) = (self.notices.clone(), runner.number, runner.rule.clone());
+        let subjects: Vec<_> = events.iter().map(ActionEvent::subject).collect();
+        let context = match &rule.action {
+            Action::Haproxy(haproxy) => DeliveryContext {
+                servers: self
+                    .servers
+                    .entry(haproxy.socket.clone())
+                    .or_default()
+                    .clone(),
+                inherited: runner.orders.inherited(&subjects[0]),
+            },
+            _ => DeliveryContext::default(),
+        };
+        self.runtime.spawn(async move {
+            let result = match &rule.action {
+                _ if rule.dry_run => Ok(AdminState::Ready),
+                _ if is_gone => Err(DeliveryError::refused(GONE.to_owned())),
+                Action::Webhook(webhook) => webhook.send(&events).await.map(|()| AdminState::Ready),
+                // Only webhooks join orders.
+                action => action.carry_out(&events[0], &context).await,
+            };
+            // The director may have ended meanwhile.
+            let _ = notices.send(DirectorMessage::Finished {
+                runner: number,
+                subjects,
+                result,
+            });
+        });
+    }
+
+    /// Notes how a message or command ended.
+    pub(super) fn finish(
+        &mut self,
+        number: u64,
+        subjects: &[Subject],
+        result: &Result<AdminState, DeliveryError>,
+    ) {
+        let mut runners = self.runners.iter_mut();
+        let Some(runner) = runners.find(|runner| runner.number == number) else {
+            return;
+        };
+        let jitter = random::bytes::<1>().map_or(0.5, |[byte]| f64::from(byte) / 255.0);
+        let now = clock::monotonic();
+        let outcome = result.as_ref().map(drop).map_err(|error| error.kind);
+        if let Ok(state) = result {
+            for subject in subjects {
+                runner.orders.set_operator_state(subject, *state);
+            }
+        }
+        if let Some(pace) = webhook(runner).and_then(|hook| self.paces.get_mut(&hook.receiver())) {
+            pace.finish(outcome, now);
+        }
+        let fates = runner.finish(subjects, outcome, jitter, now);
+        for (subject, fate) in subjects.iter().zip(fates) {
+            self.metrics.count(&runner.rule.name, fate.name(), 1);
+            let error = result.as_ref().err().map(ToString::to_string);
+            log(runner, subject, fate, error);
+        }
+    }
+}
+
+/// Logs the failure of an order, unless it repeats the last one.
+fn log(runner: &mut RuleRunner, subject: &Subject, fate: OrderFate, error: Option<String>) {
+    let name = &runner.rule.name;
+    match (fate, error) {
+        (OrderFate::Refused, Some(error)) => {
+            // A rule with `repeat` has the same order refused repeatedly.
+            let error = format!("{subject}: refused, not tried again: {error}");
+            if runner.rule.repeat.is_none() || runner.last_error.as_ref() != Some(&error) {
+                tracing::error!("action {name}: {error}");
+            }
+            runner.last_error = Some(error);
+        }
+        (OrderFate::GivenUp, Some(error)) => {
+            tracing::error!("action {name}: {subject}: given up: {error}");
+        }
+        (OrderFate::Dropped, Some(error)) => {
+            tracing::warn!(
+                "action {name}: {subject}: {error}; not tried again, since the target has changed"
+            );
+        }
+        (_, Some(error)) if runner.last_error.as_ref() != Some(&error) => {
+            tracing::warn!("action {name}: {subject}: {error}; trying again");
+            runner.last_error = Some(error);
+        }
+        (_, Some(_)) => {}
+        (_, None) => runner.last_error = None,
+    }
+}

@@ -1,0 +1,142 @@
+//! Connects actions to the monitor.
+
+use std::{
+    convert::Infallible,
+    io,
+    path::{Path, PathBuf},
+    sync::{Arc, mpsc},
+    thread,
+    time::Duration,
+};
+
+use anyhow::Context as _;
+use clap::ArgMatches;
+use heartprobe_cluster::topic::Topic;
+use heartprobe_config::section::Section;
+use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle};
+use heartprobe_live::snapshot::Live;
+use heartprobe_os::threads;
+use heartprobe_web::Routes;
+use tokio::runtime::Handle;
+
+use crate::{
+    ActionRules,
+    config::{self, ActionSettings},
+    control,
+    director::{ActionOptions, Director, DirectorMessage},
+    health,
+    shared_orders::SharedOrders,
+    storage,
+};
+
+/// How long the end of the monitor waits for their thread: a disk that hangs does not keep it from its end.
+const END_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// The feature.
+#[derive(Default)]
+pub struct Actions {
+    /// Without a storage folder nothing is carried out.
+    folder: Option<PathBuf>,
+    director: Option<DirectorThread>,
+}
+
+impl Feature for Actions {
+    fn section(&self) -> Option<Section> {
+        Some(config::SECTION)
+    }
+
+    fn open<'a>(
+        &'a mut self,
+        _flags: &'a ArgMatches,
+        storage: &'a Path,
+    ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+        self.folder = Some(storage.to_owned());
+        Box::pin(async { Ok(()) })
+    }
+
+    fn attach(&mut self, live: &Live, _config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
+        Some(live.extensions.board::<SharedOrders>())
+    }
+
+    fn start(&mut self, monitor: &MonitorHandle, config: &FeatureConfig) -> anyhow::Result<Routes> {
+        let MonitorHandle {
+            live,
+            metrics,
+            leadership,
+            ..
+        } = monitor.clone();
+        let mut router = health::router(live.clone());
+        if let Some(folder) = self.folder.take() {
+            router = router.merge(control::router(folder.clone(), live.maintenance.clone()));
+            let director = DirectorThread::start(ActionOptions {
+                live,
+                metrics,
+                leadership,
+                folder,
+            });
+            self.director = Some(director.context("starting the thread of actions")?);
+            self.reload(config);
+        }
+        Ok(router.with_state(()).into())
+    }
+
+    fn reload(&mut self, config: &FeatureConfig) {
+        if let Some(director) = &self.director {
+            director.set_rules(config.settings.get::<ActionSettings>().rules.clone());
+        }
+    }
+}
+
+/// The thread of the director, until this is dropped.
+#[derive(Debug)]
+struct DirectorThread {
+    notices: mpsc::Sender<DirectorMessage>,
+    /// Closed when their thread has ended.
+    ended: mpsc::Receiver<Infallible>,
+}
+
+impl DirectorThread {
+    /// Starts their thread, which waits for rules.
+    ///
+    /// # Errors
+    /// If no thread can be started.
+    fn start(options: ActionOptions) -> io::Result<Self> {
+        let (notices, inbox) = mpsc::channel();
+        let (own, runtime) = (notices.clone(), Handle::current());
+        let (running, ended) = mpsc::channel();
+        let thread = thread::Builder::new().name("actions".into());
+        thread.spawn(move || {
+            let _running = running;
+            threads::lower_priority();
+            let Ok(DirectorMessage::Rules(mut rules)) = inbox.recv() else {
+                return;
+            };
+            storage::warn_of_removed(&options.folder, &rules);
+            // Without rules there are neither files nor metrics of them.
+            while rules.is_empty() {
+                let Ok(DirectorMessage::Rules(new)) = inbox.recv() else {
+                    return;
+                };
+                rules = new;
+            }
+            match Director::new(options, runtime, own) {
+                Ok(director) => director.run(&rules, &inbox),
+                Err(error) => tracing::error!("no action is carried out: {error}"),
+            }
+        })?;
+        Ok(Self { notices, ended })
+    }
+
+    /// Follows these rules from now on.
+    fn set_rules(&self, rules: ActionRules) {
+        // The thread ends with this alone.
+        let _ = self.notices.send(DirectorMessage::Rules(rules));
+    }
+}
+
+impl Drop for DirectorThread {
+    fn drop(&mut self) {
+        let _ = self.notices.send(DirectorMessage::End);
+        let _ = self.ended.recv_timeout(END_TIMEOUT);
+    }
+}

@@ -1,0 +1,339 @@
+//! Decides which messages a rule with `trigger: incidents` sends. They become orders, so they are retried, saved and replicated like
+//! those about hosts.
+
+use std::{
+    collections::HashMap,
+    time::{Duration, SystemTime},
+};
+
+use heartprobe_fleet::TargetId;
+use heartprobe_incidents::{Incident, IncidentKind, Severity};
+use heartprobe_live::{
+    events::Subject,
+    incidents::{Incidents, report::IncidentReport},
+};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+
+use super::{ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders};
+use crate::event::IncidentNotice;
+
+/// How long the size of an incident must be steady before it is reported: when it has doubled, and when it has halved. An outage
+/// that recovers within the latter sends only its end.
+const GROWN: Duration = Duration::from_secs(5);
+const SHRUNK: Duration = Duration::from_mins(1);
+
+/// An incident that never stops changing is reported after this time.
+const LONGEST_WAIT: Duration = Duration::from_mins(2);
+
+/// How long an incident that was reported may be unknown here before it is taken for ended: a new leader may adopt it yet.
+const UNKNOWN: Duration = Duration::from_mins(1);
+
+/// Returns the order for a message about an incident.
+pub fn incident_event(
+    rule: &str,
+    action: ActionPhase,
+    report: IncidentReport,
+    update: bool,
+) -> ActionEvent {
+    let state = match report.kind {
+        _ if action == ActionPhase::End => State::Up,
+        IncidentKind::Down | IncidentKind::Job | IncidentKind::Partition => State::Dead,
+        IncidentKind::Zombie | IncidentKind::Service => State::Zombie,
+        IncidentKind::Slow => State::Overloaded,
+        IncidentKind::Loss
+        | IncidentKind::Mtu
+        | IncidentKind::Flapping
+        | IncidentKind::Disputed => State::Critical,
+    };
+    let event = ActionEvent::new(rule, action, &subject(&report.id), SystemTime::now());
+    ActionEvent {
+        labels: report.labels.clone(),
+        to: state.into(),
+        cause: report.summary.clone(),
+        since: report.since.clone(),
+        incident: Some(Box::new(IncidentNotice { report, update })),
+        ..event
+    }
+}
+
+/// Returns the key of an incident's orders. No group has an empty name.
+fn subject(id: &str) -> Subject {
+    Subject::Target(TargetId {
+        group: "".into(),
+        target: id.into(),
+    })
+}
+
+/// What a rule has noticed of the incidents that it may report.
+#[derive(Debug, Default)]
+pub struct Notices {
+    open: HashMap<String, Watch>,
+    /// Since when reported incidents have been unknown.
+    unknown: HashMap<String, Moment>,
+}
+
+#[derive(Debug)]
+struct Watch {
+    first_seen: Moment,
+    affected: u32,
+    changed: Moment,
+    /// Since when it differs much from the last message.
+    differs: Option<Moment>,
+}
+
+fn covers(rule: &ActionRule, severities: &[Severity], incident: &Incident) -> bool {
+    let (scope, headline) = (&rule.scope, &incident.headline);
+    severities.contains(&headline.severity)
+        && (scope.groups.is_empty()
+            || scope
+                .groups
+                .iter()
+                .any(|group| incident.groups.contains(&**group)))
+        && scope
+            .labels
+            .iter()
+            .all(|(name, value)| incident.values.contains(name, value))
+}
+
+impl Notices {
+    /// Notes that the incidents may be out of date at `now`, so that their figures have to be steady again before an update.
+    pub fn interrupt(&mut self, now: Moment) {
+        for watch in self.open.values_mut() {
+            (watch.changed, watch.differs) = (now, None);
+        }
+        self.unknown.clear();
+    }
+
+    /// Returns the messages that are due at `now`, given the `orders` so far.
+    pub fn due(
+        &mut self,
+        rule: &ActionRule,
+        severities: &[Severity],
+        incidents: &Incidents,
+        orders: &Orders,
+        now: Moment,
+    ) -> Vec<ActionEvent> {
+        let has_passed =
+            |since: Moment, time: Duration| u128::from(now.since(since)) >= time.as_nanos();
+        let takes_updates = rule
+            .action
+            .format()
+            .is_none_or(MessageFormat::takes_updates);
+        let mut watches = std::mem::take(&mut self.open);
+        let mut due = Vec::new();
+        for incident in incidents
+            .open
+            .iter()
+            .filter(|incident| covers(rule, severities, incident))
+        {
+            let (id, affected) = (&incident.headline.id, incident.affected);
+            let mut watch = watches.remove(id).unwrap_or(Watch {
+                first_seen: now,
+                affected,
+                changed: now,
+                differs: None,
+            });
+            if std::mem::replace(&mut watch.affected, affected) != affected {
+                watch.changed = now;
+            }
+            let subject = subject(id);
+            let update = match orders.newest(&subject) {
+                None => (affected > 0 && has_passed(watch.first_seen, rule.wait)).then_some(false),
+                Some(_) if orders.is_owed(&subject) => (affected > 0).then_some(false),
+                Some(ActionEvent {
+                    action: ActionPhase::Start,
+                    incident: Some(told),
+                    ..
+                }) => {
+                    let told = told.report.affected;
+                    let steady = if affected > told { GROWN } else { SHRUNK };
+                    let differs = affected >= 2 * told || affected > 0 && 2 * affected <= told;
+                    watch.differs = differs.then(|| watch.differs.unwrap_or(now));
+                    watch
+                        .differs
+                        .filter(|&since| {
+                            has_passed(watch.changed, steady) || has_passed(since, LONGEST_WAIT)
+                        })
+                        // To a receiver that refused the start, the incident is new.
+                        .map(|_| !orders.is_unheard(&subject))
+                        .filter(|&is_update| takes_updates || !is_update)
+                }
+                Some(_) => None,
+            };
+            due.extend(update.map(|update| {
+                incident_event(&rule.name, ActionPhase::Start, (&**incident).into(), update)
+            }));
+            self.open.insert(id.clone(), watch);
+        }
+        let unknown = std::mem::take(&mut self.unknown);
+        for told in orders
+            .started()
+            .filter_map(|event| event.incident.as_deref())
+        {
+            let id = &told.report.id;
+            match incidents.find(id) {
+                Some(incident) if incident.headline.ended.is_none() => {}
+                Some(ended) => due.push(incident_event(
+                    &rule.name,
+                    ActionPhase::End,
+                    (&**ended).into(),
+                    false,
+                )),
+                None => match unknown.get(id).copied().unwrap_or(now) {
+                    since if has_passed(since, UNKNOWN) => due.push(incident_event(
+                        &rule.name,
+                        ActionPhase::End,
+                        told.report.clone(),
+                        false,
+                    )),
+                    since => drop(self.unknown.insert(id.clone(), since)),
+                },
+            }
+        }
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_live::{incidents::IncidentBoard, testing::incident};
+
+    use super::*;
+    use crate::{Action, ActionCommand, ActionLimits, Scope, Trigger};
+
+    struct Trial {
+        rule: ActionRule,
+        board: IncidentBoard,
+        notices: Notices,
+        orders: Orders,
+        second: u64,
+    }
+
+    impl Trial {
+        fn new() -> Self {
+            let rule = ActionRule {
+                name: "tell".into(),
+                trigger: Trigger::Incidents(vec![Severity::Critical]),
+                scope: Scope::default(),
+                states: Vec::new(),
+                wait: Duration::ZERO,
+                limits: ActionLimits::default(),
+                dry_run: false,
+                repeat: None,
+                action: Action::Command(ActionCommand {
+                    start: Vec::new(),
+                    end: Vec::new(),
+                    timeout: Duration::ZERO,
+                }),
+            };
+            Self {
+                rule,
+                board: IncidentBoard::default(),
+                notices: Notices::default(),
+                orders: Orders::new(8, true),
+                second: 0,
+            }
+        }
+
+        /// Shows the incident with so many hosts.
+        fn show(&self, affected: u32) {
+            self.board.publish(
+                vec![
+                    Incident {
+                        affected,
+                        ..incident("a")
+                    }
+                    .into(),
+                ],
+                Vec::new(),
+            );
+        }
+
+        /// Returns the messages of the next seconds.
+        fn run(&mut self, seconds: u64) -> Vec<String> {
+            let mut messages = Vec::new();
+            for _ in 0..seconds {
+                self.second += 1;
+                let now = Moment(self.second * 1_000_000_000);
+                for event in self.notices.due(
+                    &self.rule,
+                    &[Severity::Critical],
+                    &self.board.current(),
+                    &self.orders,
+                    now,
+                ) {
+                    let notice = event.incident.as_ref().unwrap();
+                    messages.push(format!(
+                        "{} {}",
+                        if notice.update {
+                            "update"
+                        } else {
+                            event.action.name()
+                        },
+                        notice.report.affected
+                    ));
+                    self.orders.add(event, now);
+                }
+            }
+            messages
+        }
+    }
+
+    #[test]
+    fn incident_is_reported_when_it_opens_doubles_halves_and_ends() {
+        let mut trial = Trial::new();
+        for (affected, seconds, expected) in [
+            (20, 5, "start 20"),
+            (39, 300, ""),
+            (80, 10, "update 80"),
+            (30, 30, ""),
+            (0, 300, ""),
+            (40, 70, "update 40"),
+        ] {
+            trial.show(affected);
+            assert_eq!(trial.run(seconds).join(", "), expected);
+        }
+        let mut ended = Incident {
+            affected: 0,
+            ..incident("a")
+        };
+        ended.headline.ended = Some(1);
+        trial.board.publish(Vec::new(), vec![ended.into()]);
+        assert_eq!(trial.run(300), ["end 0"]);
+    }
+
+    #[test]
+    fn new_leader_neither_repeats_nor_ends_what_it_adopts_late() {
+        let mut trial = Trial::new();
+        trial.show(20);
+        trial.run(1);
+        (trial.board, trial.notices) = Default::default();
+        assert!(trial.run(30).is_empty());
+        trial.show(20);
+        assert!(trial.run(300).is_empty());
+        trial.board = IncidentBoard::default();
+        assert_eq!(trial.run(70), ["end 20"]);
+    }
+
+    #[test]
+    fn rule_selects_by_group_label_and_duration() {
+        let with = |change: fn(&mut ActionRule)| {
+            let mut trial = Trial::new();
+            change(&mut trial.rule);
+            trial.show(20);
+            trial.run(30).len()
+        };
+        assert_eq!(with(|rule| rule.scope.groups = vec!["web".into()]), 1);
+        assert_eq!(with(|rule| rule.scope.groups = vec!["db".into()]), 0);
+        assert_eq!(
+            with(|rule| rule.scope.labels = [("rack".into(), "r7".into())].into()),
+            1
+        );
+        assert_eq!(
+            with(|rule| rule.scope.labels = [("rack".into(), "r8".into())].into()),
+            0
+        );
+        assert_eq!(with(|rule| rule.wait = Duration::from_mins(1)), 0);
+    }
+}

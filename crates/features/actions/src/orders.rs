@@ -1,0 +1,386 @@
+//! What is to be done for each target: retried until it succeeds or is refused, and in order for each target. Pure.
+
+mod scheduled;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use heartprobe_live::events::Subject;
+use heartprobe_time::Moment;
+
+use self::scheduled::ScheduledOrders;
+pub use self::scheduled::Urgency;
+use super::{ActionEvent, ActionPhase, MessageFormat, delivery::FailureKind};
+use crate::shared_orders::{AdminState, ReceiverId, TargetOrders};
+
+/// Between the first attempt and the second; twice as long after each further one.
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+
+/// The longest time between two attempts.
+const LONGEST_RETRY: Duration = Duration::from_mins(5);
+
+/// After so many attempts, which take some six hours, an order is given up.
+const MOST_ATTEMPTS: u32 = 100;
+
+/// The same while the orders of another rule wait for that.
+const MOST_HURRIED_ATTEMPTS: u32 = 5;
+
+/// A rule keeps orders for so many targets at a time, which bounds memory and disk.
+const MOST_TARGETS: usize = 10_000;
+
+/// For how long an end is repeated, where that is needed. Prometheus does the same.
+const END_REPEATED: Duration = Duration::from_mins(15);
+
+/// When an order is due that is not to be tried again.
+const NEVER: Moment = Moment(u64::MAX);
+
+/// The orders of one rule.
+#[derive(Debug)]
+pub struct Orders {
+    all: BTreeMap<Subject, ScheduledOrders>,
+    /// How many wait for each target; of more, the newest. 0: only the newest counts, and nothing is missed without the others.
+    depth: usize,
+    /// Whether every change is told. Otherwise nothing begins any more once something newer is to be done.
+    tells_all: bool,
+    /// After so many attempts an order is given up.
+    most_attempts: u32,
+    /// The receiver of a webhook.
+    receiver: Option<ReceiverId>,
+    /// Whether ends are repeated, too.
+    repeats_ends: bool,
+}
+
+/// What became of an order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OrderFate {
+    /// It succeeded.
+    Done,
+    /// It failed, and is tried again.
+    Failed,
+    /// It failed too often.
+    GivenUp,
+    /// It failed, and is not tried again because newer ones wait.
+    Dropped,
+    /// It failed, and no retry can help.
+    Refused,
+}
+
+impl OrderFate {
+    /// The value of the `result` label.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Done => "done",
+            Self::Failed => "failed",
+            Self::GivenUp => "given-up",
+            Self::Dropped => "dropped",
+            Self::Refused => "refused",
+        }
+    }
+}
+
+impl Orders {
+    /// Creates a list in which up to `depth` orders wait for each target, also outdated ones if it `tells_all`.
+    pub const fn new(depth: usize, tells_all: bool) -> Self {
+        Self {
+            all: BTreeMap::new(),
+            depth,
+            tells_all,
+            most_attempts: MOST_ATTEMPTS,
+            receiver: None,
+            repeats_ends: false,
+        }
+    }
+
+    /// Continues at `now` with the webhook of a new configuration, which may have corrected a key or token: failed orders are
+    /// tried at once, and refused starts again.
+    pub fn configure(&mut self, receiver: ReceiverId, repeats_ends: bool, now: Moment) {
+        (self.receiver, self.repeats_ends) = (Some(receiver), repeats_ends);
+        for scheduled in self.all.values_mut() {
+            if !scheduled.orders.waiting.is_empty() {
+                scheduled.due = scheduled.due.min(now);
+            }
+            if scheduled.is_unheard(self.receiver) {
+                scheduled.owe(now);
+            }
+        }
+    }
+
+    /// Gives up after some 15 seconds from now on: others wait.
+    pub const fn hurry(&mut self) {
+        self.most_attempts = MOST_HURRIED_ATTEMPTS;
+    }
+
+    /// Returns whether the orders of another rule wait for these.
+    pub const fn is_hurried(&self) -> bool {
+        self.most_attempts == MOST_HURRIED_ATTEMPTS
+    }
+
+    /// Adds an order at `now`. Returns how many were dropped for it.
+    pub fn add(&mut self, event: ActionEvent, now: Moment) -> usize {
+        let subject = event.subject();
+        if self.all.len() >= MOST_TARGETS && !self.all.contains_key(&subject) {
+            return 1;
+        }
+        let scheduled = self.all.entry(subject).or_insert_with(|| {
+            let orders = TargetOrders {
+                newest: event.clone(),
+                waiting: VecDeque::new(),
+                at: 0,
+                seen: 0,
+                by: 0,
+                operator_state: AdminState::Ready,
+                accepted_by: self.receiver.map(|_| ReceiverId::NOBODY),
+            };
+            ScheduledOrders {
+                has_begun: event.action == ActionPhase::End,
+                ..ScheduledOrders::new(orders, now)
+            }
+        });
+        scheduled.is_owed = false;
+        if self.repeats_ends {
+            scheduled.kept_until = now + END_REPEATED.as_nanos() as u64;
+        }
+        let orders = &mut scheduled.orders;
+        // Nothing new waits because something older has failed.
+        (scheduled.due, scheduled.attempts) = (now, 0);
+        scheduled.has_changed = true;
+        orders.newest = event.clone();
+        orders.waiting.push_back(event);
+        let count = orders.waiting.len();
+        let running = orders.waiting.pop_front_if(|_| scheduled.is_running);
+        if !self.tells_all {
+            drop_outdated(orders, scheduled.has_begun);
+        }
+        let excess = orders.waiting.len().saturating_sub(self.depth);
+        orders.waiting.drain(..excess);
+        if let Some(running) = running {
+            orders.waiting.push_front(running);
+        }
+        let dropped = count - orders.waiting.len();
+        if self.depth == 0 { 0 } else { dropped }
+    }
+
+    /// Continues at `now` with what another monitor has done for a target, or this one before its restart. An order that still
+    /// holds is due if it is `repeated`. Returns `false` if they were not adopted, because an order for the target is being
+    /// carried out here.
+    pub fn take_over(&mut self, mut orders: TargetOrders, repeated: bool, now: Moment) -> bool {
+        let subject = orders.newest.subject();
+        if let Some(known) = self.all.get_mut(&subject).filter(|known| known.is_running) {
+            if orders.is_final() && known.next().action == ActionPhase::Start {
+                // The start may still arrive, so an end has to follow it.
+                known.orders.waiting.truncate(1);
+                known.orders.waiting.push_back(orders.newest.clone());
+                (known.orders.newest, known.is_obsolete) = (orders.newest, true);
+            }
+            return false;
+        }
+        if orders.is_done() {
+            self.all.remove(&subject);
+            return true;
+        }
+        if !self.tells_all {
+            drop_outdated(&mut orders, true);
+        }
+        let is_due = repeated || !orders.waiting.is_empty();
+        let mut scheduled = ScheduledOrders {
+            has_begun: true,
+            is_inherited: true,
+            ..ScheduledOrders::new(orders, if is_due { now } else { NEVER })
+        };
+        if scheduled.orders.waiting.is_empty() && scheduled.is_unheard(self.receiver) {
+            scheduled.owe(now);
+        }
+        self.all.insert(subject, scheduled);
+        true
+    }
+
+    /// Returns what has changed since the last time, except by [`Orders::take_over`], and forgets what is done.
+    pub fn take_changes(&mut self) -> Vec<TargetOrders> {
+        let changed = self.all.values_mut().filter_map(|scheduled| {
+            std::mem::take(&mut scheduled.has_changed).then(|| scheduled.orders.clone())
+        });
+        let changed = changed.collect();
+        self.all.retain(|_, scheduled| {
+            !scheduled.orders.is_done() || scheduled.due < scheduled.kept_until
+        });
+        changed
+    }
+
+    /// Returns up to `room` messages to be sent at `now`, with the most urgent of the orders that `may_start`. A message has one
+    /// order, and as many more as its `format` can join. Each order is to be answered with [`Orders::finish`].
+    pub fn start_messages(
+        &mut self,
+        room: usize,
+        may_start: impl Fn(&TargetOrders) -> bool,
+        format: Option<&MessageFormat>,
+        now: Moment,
+    ) -> Vec<Vec<ActionEvent>> {
+        if room == 0 {
+            return Vec::new();
+        }
+        let due = self.all.values_mut();
+        let mut due: Vec<_> = due.filter(|scheduled| scheduled.is_due(now)).collect();
+        due.sort_by_key(|scheduled| scheduled.urgency());
+        let capacity = format.map_or(0, MessageFormat::capacity);
+        let (mut messages, mut used) = (Vec::<Vec<_>>::new(), 0);
+        for scheduled in due.into_iter().filter(|due| may_start(&due.orders)) {
+            let event = scheduled.next().clone();
+            let size = format.map_or(1, |format| format.size(&event));
+            let is_last = messages.len() == room;
+            match messages.last_mut() {
+                Some(message) if used + size <= capacity => {
+                    message.push(event);
+                    used += size;
+                }
+                _ if is_last => break,
+                _ => {
+                    messages.push(vec![event]);
+                    used = size;
+                }
+            }
+            (scheduled.is_running, scheduled.has_begun) = (true, true);
+            let orders = &mut scheduled.orders;
+            if orders.waiting.is_empty() {
+                orders.waiting.push_back(orders.newest.clone());
+            }
+        }
+        messages
+    }
+
+    /// Returns the urgency of the first order that is due at `now`.
+    pub fn urgency(&self, now: Moment) -> Option<Urgency> {
+        let due = self.all.values().filter(|scheduled| scheduled.is_due(now));
+        due.map(ScheduledOrders::urgency).min()
+    }
+
+    /// Notes at `now` how the order for a target ended. An order that still holds is repeated after `repeat`. `jitter`, from 0
+    /// to 1, spreads attempts, so that a receiver that recovers is not flooded.
+    pub fn finish(
+        &mut self,
+        subject: &Subject,
+        result: Result<(), FailureKind>,
+        repeat: Option<Duration>,
+        jitter: f64,
+        now: Moment,
+    ) -> OrderFate {
+        let Some(scheduled) = self.all.get_mut(subject) else {
+            return OrderFate::Done;
+        };
+        let after = |wait: Duration| Moment(now.0.saturating_add(wait.as_nanos() as u64));
+        scheduled.is_running = false;
+        let is_start = scheduled.next().action == ActionPhase::Start;
+        // Repetitions bring a start to the other instances. An end is retried until each has it, or the alert would go on there.
+        let result = match result {
+            Err(FailureKind::Partial) if is_start => Ok(()),
+            result => result,
+        };
+        let waiting = &mut scheduled.orders.waiting;
+        let is_outdated = std::mem::take(&mut scheduled.is_obsolete)
+            || waiting.len() > self.depth
+            || !self.tells_all && waiting.len() > 1 && waiting[0].action == ActionPhase::Start;
+        if result.is_err_and(FailureKind::is_retryable)
+            && !is_outdated
+            && scheduled.attempts + 1 < self.most_attempts
+        {
+            let doubled = FIRST_RETRY * (1 << scheduled.attempts.min(16));
+            let longest = repeat.unwrap_or(LONGEST_RETRY).min(LONGEST_RETRY);
+            scheduled.attempts += 1;
+            scheduled.due = after(doubled.min(longest).mul_f64(0.5 + jitter / 2.0));
+            return OrderFate::Failed;
+        }
+        waiting.pop_front();
+        scheduled.attempts = 0;
+        scheduled.has_changed = true;
+        scheduled.due = match repeat {
+            _ if !waiting.is_empty() => now,
+            Some(repeat) => after(repeat),
+            None => NEVER,
+        };
+        if !is_start {
+            scheduled.orders.accepted_by = self.receiver.map(|_| ReceiverId::NOBODY);
+        } else if result.is_ok() {
+            scheduled.orders.accepted_by = self.receiver;
+        }
+        match result {
+            Ok(()) => OrderFate::Done,
+            Err(kind) if !kind.is_retryable() => OrderFate::Refused,
+            Err(_) if is_outdated => OrderFate::Dropped,
+            Err(_) => OrderFate::GivenUp,
+        }
+    }
+
+    /// Returns the operator's state of a target's server as another monitor or an earlier run recorded it, until an order
+    /// succeeds here.
+    pub fn inherited(&self, subject: &Subject) -> Option<AdminState> {
+        let scheduled = self.all.get(subject)?;
+        scheduled
+            .is_inherited
+            .then_some(scheduled.orders.operator_state)
+    }
+
+    /// Records the operator's state that a successful order has found. Call it before [`Orders::finish`].
+    pub fn set_operator_state(&mut self, subject: &Subject, state: AdminState) {
+        if let Some(scheduled) = self.all.get_mut(subject) {
+            scheduled.is_inherited = false;
+            scheduled.orders.operator_state = state;
+        }
+    }
+
+    /// Returns the newest order for a target.
+    pub fn newest(&self, subject: &Subject) -> Option<&ActionEvent> {
+        Some(&self.all.get(subject)?.orders.newest)
+    }
+
+    /// Returns whether the receiver has not accepted the start for a subject, and no further attempt is planned.
+    pub fn is_unheard(&self, subject: &Subject) -> bool {
+        self.all.get(subject).is_some_and(|scheduled| {
+            scheduled.orders.waiting.is_empty() && scheduled.is_unheard(self.receiver)
+        })
+    }
+
+    /// Returns whether such a start gets another chance, after a reload, a restart or a change of the leader.
+    pub fn is_owed(&self, subject: &Subject) -> bool {
+        self.is_unheard(subject) && self.all[subject].is_owed
+    }
+
+    /// Returns the starts that no end has followed.
+    pub fn started(&self) -> impl Iterator<Item = &ActionEvent> {
+        let newest = self.all.values().map(|scheduled| &scheduled.orders.newest);
+        newest.filter(|event| event.action == ActionPhase::Start)
+    }
+
+    /// Returns the orders with something left to do, or to end.
+    pub fn left(&self) -> Vec<TargetOrders> {
+        let all = self.all.values().map(|scheduled| &scheduled.orders);
+        all.filter(|orders| !orders.is_done()).cloned().collect()
+    }
+
+    /// Returns the targets with orders that have not succeeded yet.
+    pub fn waiting(&self) -> impl Iterator<Item = &Subject> {
+        let all = self.all.iter();
+        let waiting = all.filter(|(_, scheduled)| !scheduled.orders.waiting.is_empty());
+        waiting.map(|(subject, _)| subject)
+    }
+}
+
+/// Returns whether the next of these orders may be carried out. A start waits until it `still_holds`; an end never waits.
+pub fn may_start(orders: &TargetOrders, still_holds: impl Fn(&ActionEvent) -> bool) -> bool {
+    let is_end = |event: &ActionEvent| event.action == ActionPhase::End;
+    is_end(&orders.newest)
+        || orders.waiting.front().is_some_and(is_end)
+        || still_holds(&orders.newest)
+}
+
+/// Drops what was to begin before the newest order, since the target has changed, and every end if nothing `has_begun`.
+fn drop_outdated(orders: &mut TargetOrders, has_begun: bool) {
+    let newest = &orders.newest;
+    orders.waiting.retain(|order| match order.action {
+        ActionPhase::Start => order.id == newest.id,
+        ActionPhase::End => has_begun,
+    });
+}
+
+#[cfg(test)]
+mod tests;

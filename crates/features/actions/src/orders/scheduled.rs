@@ -1,0 +1,103 @@
+//! The orders for one target or incident: when they are due, and how urgent they are.
+
+use std::cmp::Reverse;
+
+use heartprobe_incidents::Severity;
+use heartprobe_time::Moment;
+
+use crate::{
+    ActionEvent, ActionPhase,
+    shared_orders::{ReceiverId, TargetOrders},
+};
+
+/// The place of an order in the queue; the least goes first. Among equals the oldest does, or the repetitions for some targets
+/// could use up all that a slow receiver accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Urgency {
+    /// The first message about an open incident, by its severity and its number of hosts.
+    Opening(Reverse<(Severity, u32)>, Moment),
+    /// An update, an end, or any order about a target.
+    Change(Moment),
+    /// A message about an incident that the receiver has had before.
+    Repetition(Moment),
+}
+
+/// The orders for one target or service, and when they are due.
+#[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+pub struct ScheduledOrders {
+    pub orders: TargetOrders,
+    /// When the first that waits is to be tried. If none waits, the newest is to be repeated then.
+    pub due: Moment,
+    /// How often the first that waits has failed.
+    pub attempts: u32,
+    /// Whether it is being carried out.
+    pub is_running: bool,
+    /// Whether something may have begun, also by another monitor or before a restart.
+    pub has_begun: bool,
+    /// Whether they were taken over, and none has succeeded here since.
+    pub is_inherited: bool,
+    /// Whether they have changed since [`Orders::take_changes`].
+    pub has_changed: bool,
+    /// Whether the running order is about an incident that has ended meanwhile on another monitor.
+    pub is_obsolete: bool,
+    /// Whether the start gets another chance, unless the receiver accepts it first.
+    pub is_owed: bool,
+    /// Until when a delivered end is repeated.
+    pub kept_until: Moment,
+}
+
+impl ScheduledOrders {
+    /// Schedules orders of which none has been tried here.
+    pub const fn new(orders: TargetOrders, due: Moment) -> Self {
+        Self {
+            orders,
+            due,
+            attempts: 0,
+            is_running: false,
+            has_begun: false,
+            is_inherited: false,
+            has_changed: false,
+            is_obsolete: false,
+            is_owed: false,
+            kept_until: Moment(0),
+        }
+    }
+
+    /// Returns the order that is carried out next.
+    pub fn next(&self) -> &ActionEvent {
+        self.orders.waiting.front().unwrap_or(&self.orders.newest)
+    }
+
+    pub fn is_due(&self, now: Moment) -> bool {
+        !self.is_running && self.due <= now
+    }
+
+    pub fn urgency(&self) -> Urgency {
+        let is_open = self.orders.newest.action == ActionPhase::Start;
+        match &self.next().incident {
+            Some(_) if self.orders.waiting.is_empty() => Urgency::Repetition(self.due),
+            Some(notice) if is_open && !notice.update => {
+                let report = &notice.report;
+                Urgency::Opening(Reverse((report.severity, report.affected)), self.due)
+            }
+            _ => Urgency::Change(self.due),
+        }
+    }
+
+    /// Returns whether the receiver of a webhook is known not to have accepted the start.
+    pub fn is_unheard(&self, receiver: Option<ReceiverId>) -> bool {
+        let receivers = self.orders.accepted_by.zip(receiver);
+        self.orders.newest.action == ActionPhase::Start
+            && receivers.is_some_and(|(accepted_by, receiver)| accepted_by != receiver)
+    }
+
+    /// Gives the start another chance at `now`. An incident gets a new message instead, with its present figures.
+    pub fn owe(&mut self, now: Moment) {
+        if self.orders.newest.incident.is_some() {
+            self.is_owed = true;
+        } else {
+            self.due = now;
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! What a monitor may do at a moment. Pure.
+
+use heartprobe_live::leadership::Term;
+
+/// What a monitor may do at a moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Permission {
+    /// Nothing: everything stays as it is. For that, the leader goes on repeating open alerts to Alertmanager.
+    Nothing,
+    /// Decide, and leave it to the leader to act.
+    Decide,
+    /// Decide and act.
+    Act,
+}
+
+impl Permission {
+    /// Returns the right of a monitor while all actions are held or not, while it can judge or not, and in its term as the
+    /// leader.
+    pub const fn new(is_held: bool, is_fit: bool, term: Option<Term>) -> Self {
+        match term {
+            _ if is_held || !is_fit => Self::Nothing,
+            Some(_) => Self::Act,
+            None => Self::Decide,
+        }
+    }
+}

@@ -1,0 +1,402 @@
+//! A running rule: it joins the rule's decisions with its queue of orders.
+
+mod journal;
+mod verdicts;
+mod writer;
+
+use std::{collections::HashMap, mem::discriminant, sync::Arc};
+
+use heartprobe_fleet::Fleet;
+use heartprobe_incidents::Severity;
+use heartprobe_live::{
+    events::Subject, incidents::IncidentBoard, leadership::Term, overview::Overview,
+};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+use tokio::task::{AbortHandle, JoinHandle};
+
+use self::{journal::Journal, verdicts::VerdictWatch, writer::OrderWriter};
+use super::{
+    ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, Trigger,
+    delivery::FailureKind,
+    notices::{Notices, incident_event},
+    observation::Observation,
+    orders::{OrderFate, may_start},
+    rule_targets::{LatestRuleTargets, RuleTargets},
+};
+use crate::shared_orders::{ReceiverId, SharedOrders, TargetOrders};
+
+/// How many messages about one incident can wait.
+const QUEUED_NOTICES: usize = 8;
+
+/// Messages or commands of one rule that are carried out side by side.
+const SIDE_BY_SIDE: usize = 8;
+
+/// The states that targets were in before their last change, as far as they are known.
+pub type Origins = HashMap<Subject, State>;
+
+/// A running rule.
+pub struct RuleRunner {
+    /// Distinguishes it from earlier rules of the same name.
+    pub number: u64,
+    /// Whether the rule was removed, and only ends its actions.
+    pub is_retired: bool,
+    /// The task that serves [`RuleRunner::rule_targets`], for an action that takes no orders.
+    pub server: Option<AbortOnDrop>,
+    /// The rule.
+    pub rule: Arc<ActionRule>,
+    /// Its orders.
+    pub orders: Orders,
+    /// How many messages or commands are under way.
+    running: usize,
+    journal: Journal,
+    /// The targets that it acts on.
+    pub rule_targets: Arc<LatestRuleTargets>,
+    /// Whether this monitor carries out its orders.
+    pub leads: bool,
+    /// The last error, which is logged only once.
+    pub last_error: Option<String>,
+    verdicts: VerdictWatch,
+    notices: Notices,
+    /// The fleet with which its orders agree, see [`OrderWriter::renew`].
+    renewed: Arc<Fleet>,
+}
+
+/// A task that ends when this is dropped.
+pub struct AbortOnDrop(AbortHandle);
+
+impl From<JoinHandle<()>> for AbortOnDrop {
+    fn from(task: JoinHandle<()>) -> Self {
+        Self(task.abort_handle())
+    }
+}
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl RuleRunner {
+    /// Starts a rule, which continues from the `shared` orders.
+    pub fn new(number: u64, rule: Arc<ActionRule>, shared: Arc<SharedOrders>) -> Self {
+        let policy = rule.action.policy();
+        let mut runner = Self {
+            number,
+            is_retired: false,
+            server: None,
+            orders: match rule.trigger {
+                Trigger::Verdicts => Orders::new(policy.queue_depth, policy.delivers_all),
+                Trigger::Incidents(_) => Orders::new(QUEUED_NOTICES, true),
+            },
+            running: 0,
+            rule: rule.clone(),
+            journal: Journal::new(shared),
+            rule_targets: Arc::default(),
+            leads: false,
+            last_error: None,
+            verdicts: VerdictWatch::default(),
+            notices: Notices::default(),
+            renewed: Arc::default(),
+        };
+        runner.follow(rule, Moment(0));
+        runner
+    }
+
+    /// Continues at `now` with the rule of a new configuration, see [`Self::may_follow`].
+    pub fn follow(&mut self, rule: Arc<ActionRule>, now: Moment) {
+        self.rule = rule;
+        if let Some(webhook) = self.rule.action.webhook() {
+            let repeats_ends = self.refreshes_alerts();
+            self.orders.configure(webhook.receiver(), repeats_ends, now);
+        }
+    }
+
+    /// Returns whether its receiver keeps alerts only in memory, and so depends on repetitions.
+    fn refreshes_alerts(&self) -> bool {
+        !self.rule.dry_run && self.rule.action.format() == Some(&MessageFormat::Alertmanager)
+    }
+
+    /// Suspends the rule.
+    pub fn pause(&mut self) {
+        self.verdicts.selection.pause();
+        self.rule_targets.store(None);
+    }
+
+    /// Returns whether it can continue with another rule in place of its own: one that does the same. A server keeps its rule.
+    pub fn may_follow(&self, rule: &ActionRule) -> bool {
+        let own = &self.rule;
+        let does_same = own.name == rule.name
+            && own.action.begins_as(&rule.action)
+            && discriminant(&own.trigger) == discriminant(&rule.trigger)
+            && own.dry_run == rule.dry_run;
+        does_same && (self.server.is_none() || **own == *rule)
+    }
+
+    /// Notifies its server, which outlives the rule, that all actions have ended.
+    pub fn release(&self) {
+        if self.rule_targets.load().is_none() {
+            let released = RuleTargets {
+                is_removed: true,
+                ..RuleTargets::default()
+            };
+            self.rule_targets.store(Some(Arc::new(released)));
+        }
+    }
+
+    /// Returns whether its server still has something to do for a rule that was removed.
+    pub fn is_served(&self) -> bool {
+        let server = self.server.as_ref();
+        server.is_some_and(|AbortOnDrop(task)| !task.is_finished())
+    }
+
+    /// Ends all actions, because the rule was removed.
+    pub fn retire(&mut self, overview: &Overview<'_>, now: Moment) {
+        self.is_retired = true;
+        self.rule_targets.store(None);
+        self.journal.forget(&self.rule, now);
+        let started: Vec<_> = self
+            .orders
+            .started()
+            .filter_map(|event| event.incident.clone())
+            .collect();
+        let mut writer = OrderWriter::new(&self.rule, &mut self.orders, now);
+        for mut notice in started {
+            // Or it would stay open at the receiver. The message must not read like a recovery.
+            notice
+                .report
+                .summary
+                .insert_str(0, "no longer reported by this rule: ");
+            writer.add(incident_event(
+                &self.rule.name,
+                ActionPhase::End,
+                notice.report,
+                false,
+            ));
+        }
+        for subject in std::mem::take(&mut self.verdicts.selection).active() {
+            if !subject.target().group.is_empty() {
+                writer.order(overview, subject, ActionPhase::End, None);
+            }
+        }
+        self.share(now);
+    }
+
+    /// Returns how many targets it acts on, how many of these wait for it, and how many each limit skips.
+    pub fn figures(&self, overview: &Overview<'_>) -> [usize; 4] {
+        if self.rule.trigger != Trigger::Verdicts {
+            return [
+                self.orders.started().count(),
+                self.orders.waiting().count(),
+                0,
+                0,
+            ];
+        }
+        let [share, rate] = self.verdicts.skipped();
+        // Waiting for the end of a maintenance, or for a flapping host to settle, needs no attention.
+        let waiting = self.orders.waiting().filter(|subject| {
+            let newest = self.orders.newest(subject);
+            newest.is_some_and(|order| order.action == ActionPhase::End)
+                || overview
+                    .find(subject)
+                    .is_some_and(|known| self.rule.may_begin(&known))
+        });
+        [
+            self.verdicts.selection.active().len(),
+            waiting.count(),
+            share,
+            rate,
+        ]
+    }
+
+    /// Decides at `now` which targets to act on. Returns how many orders were dropped because too many wait.
+    pub fn look(
+        &mut self,
+        overview: &Overview<'_>,
+        origins: &Origins,
+        observation: &Observation,
+        now: Moment,
+    ) -> usize {
+        self.take_over(now);
+        let (rule, verdicts) = (&*self.rule, &mut self.verdicts);
+        let wait = self.leads.then(|| self.journal.wait(rule));
+        let Some(decision) = verdicts.decide(rule, wait, overview, observation, now) else {
+            return 0;
+        };
+        let mut writer = OrderWriter::new(rule, &mut self.orders, now);
+        for subject in &decision.ended {
+            writer.order(overview, subject, ActionPhase::End, None);
+        }
+        for subject in &decision.started {
+            let from = origins.get(subject).copied();
+            writer.order(overview, subject, ActionPhase::Start, from);
+        }
+        let (active, full) = (verdicts.selection.active(), verdicts.full());
+        if !Arc::ptr_eq(&self.renewed, &overview.fleet) {
+            self.renewed = overview.fleet.clone();
+            for subject in active {
+                writer.renew(overview, subject);
+            }
+        }
+        if rule.action.policy().follows_states {
+            for subject in active {
+                writer.follow(overview, subject);
+            }
+        }
+        let has_changed = !decision.started.is_empty() || !decision.ended.is_empty();
+        let known = self.rule_targets.load();
+        if has_changed || known.as_ref().is_none_or(|known| known.full != *full) {
+            self.rule_targets.store(Some(Arc::new(RuleTargets {
+                active: active.clone(),
+                full: full.clone(),
+                is_removed: false,
+            })));
+        }
+        let dropped = writer.dropped;
+        self.share(now);
+        dropped
+    }
+
+    /// Decides at `now` which incidents to report, unless the monitor `is_catching_up` with its cluster. Returns how many messages
+    /// were dropped because too many wait.
+    pub fn look_at_incidents(
+        &mut self,
+        severities: &[Severity],
+        board: &IncidentBoard,
+        is_catching_up: bool,
+        now: Moment,
+    ) -> usize {
+        self.take_over(now);
+        if is_catching_up {
+            self.notices.interrupt(now);
+            return 0;
+        }
+        let due = self
+            .notices
+            .due(&self.rule, severities, &board.current(), &self.orders, now);
+        let mut writer = OrderWriter::new(&self.rule, &mut self.orders, now);
+        if self.leads {
+            // The tracker may not have taken in yet what the other monitors have announced.
+            let is_stale = |event: &ActionEvent| {
+                event.action == ActionPhase::Start
+                    && (self.journal.is_final(event) || board.has_ended_elsewhere(&event.target))
+            };
+            for event in due.into_iter().filter(|event| !is_stale(event)) {
+                writer.add(event);
+            }
+        }
+        let dropped = writer.dropped;
+        self.share(now);
+        dropped
+    }
+
+    fn take_over(&mut self, now: Moment) {
+        let adopt = |subject, since| self.verdicts.selection.take_over(subject, since, now);
+        self.journal.pull(&self.rule, &mut self.orders, now, adopt);
+    }
+
+    /// Adopts the latest orders about incidents, of which one may have ended on another monitor since the last look.
+    fn take_over_notices(&mut self, now: Moment) {
+        if self.rule.trigger != Trigger::Verdicts && !self.is_retired {
+            self.take_over(now);
+        }
+    }
+
+    fn share(&mut self, now: Moment) {
+        self.journal.push(&mut self.orders, self.is_retired, now);
+    }
+
+    /// Returns the orders as they are kept over a restart, if they have changed since the last call.
+    pub fn save(&mut self) -> Option<Vec<u8>> {
+        self.journal.save(&self.rule, &self.orders, self.is_retired)
+    }
+
+    /// Returns the name of the file for them. That of a removed rule has a dot, which the name of a rule cannot have.
+    pub fn file(&self) -> Arc<str> {
+        let name = &self.rule.name;
+        if self.is_retired {
+            format!("{name}.{}", self.number).into()
+        } else {
+            name.clone()
+        }
+    }
+
+    /// Returns the orders of up to `most` messages or commands at `now`, in this monitor's `term` as the leader. No action starts on a
+    /// subject while a retired rule `is_ending` its own.
+    pub fn start(
+        &mut self,
+        term: Option<Term>,
+        most: usize,
+        overview: &Overview<'_>,
+        observation: &Observation,
+        is_ending: impl Fn(&Subject) -> bool,
+        now: Moment,
+    ) -> Vec<Vec<ActionEvent>> {
+        // It has to look as the leader before.
+        let Some(term) = term.filter(|_| self.leads || self.is_retired) else {
+            return Vec::new();
+        };
+        self.take_over_notices(now);
+        let wait = self.journal.wait(&self.rule);
+        let (rule, verdicts) = (&*self.rule, &self.verdicts);
+        let still_holds = |event: &ActionEvent| {
+            !is_ending(&event.subject())
+                && (event.incident.is_some()
+                    || verdicts.still_holds(rule, wait, event, overview, observation, now))
+        };
+        let room = most.min(SIDE_BY_SIDE - self.running);
+        let may_start = |orders: &TargetOrders| may_start(orders, still_holds);
+        let format = rule.action.format();
+        let messages = self.orders.start_messages(room, may_start, format, now);
+        self.hand_out(messages, term)
+    }
+
+    /// Returns up to `most` messages that only repeat open alerts, for a leader whose actions are suspended. Alertmanager would
+    /// otherwise lose an alert at its restart, and resolve it after a day.
+    pub fn refresh(&mut self, term: Term, most: usize, now: Moment) -> Vec<Vec<ActionEvent>> {
+        if !self.refreshes_alerts() || self.is_retired {
+            return Vec::new();
+        }
+        self.take_over(now);
+        let is_firing = |orders: &TargetOrders| {
+            orders.newest.action == ActionPhase::Start
+                && orders.accepted_by != Some(ReceiverId::NOBODY)
+        };
+        let room = most.min(SIDE_BY_SIDE - self.running);
+        let format = self.rule.action.format();
+        let messages = self.orders.start_messages(room, is_firing, format, now);
+        self.hand_out(messages, term)
+    }
+
+    fn hand_out(
+        &mut self,
+        mut messages: Vec<Vec<ActionEvent>>,
+        term: Term,
+    ) -> Vec<Vec<ActionEvent>> {
+        self.running += messages.len();
+        for event in messages.iter_mut().flatten() {
+            event.token = term.token;
+        }
+        messages
+    }
+
+    /// Notes how the message or command for some subjects ended, see [`Orders::finish`].
+    pub fn finish(
+        &mut self,
+        subjects: &[Subject],
+        result: Result<(), FailureKind>,
+        jitter: f64,
+        now: Moment,
+    ) -> Vec<OrderFate> {
+        self.take_over_notices(now);
+        self.running -= 1;
+        let repeat = self.rule.repeat.filter(|_| !self.rule.dry_run);
+        let finish = |subject| self.orders.finish(subject, result, repeat, jitter, now);
+        let fates = subjects.iter().map(finish).collect();
+        self.share(now);
+        fates
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,311 @@
+//! Rules for incidents in virtual time: what their receivers get.
+
+use std::time::{Duration, SystemTime};
+
+use heartprobe_incidents::Incident;
+use heartprobe_live::{snapshot::Live, testing::incident};
+use heartprobe_rows::table::Table;
+use heartprobe_time::BootTime;
+
+use super::*;
+use crate::{Action, ActionLimits, RoutingKey, Scope, Webhook};
+
+const TERM: Term = Term {
+    token: None,
+    until: BootTime(u64::MAX),
+};
+
+fn rule(format: MessageFormat, urls: &[&str]) -> Arc<ActionRule> {
+    let action = Action::Webhook(Webhook {
+        urls: urls.iter().map(|url| url.parse().unwrap()).collect(),
+        client: heartprobe_http::HttpClient::default(),
+        secrets: Vec::new(),
+        headers: Vec::new(),
+        body: None,
+        format: Some(format),
+        timeout: Duration::ZERO,
+    });
+    Arc::new(ActionRule {
+        name: "tell".into(),
+        trigger: Trigger::Incidents(Severity::ALL.into()),
+        scope: Scope::default(),
+        states: Vec::new(),
+        wait: Duration::ZERO,
+        limits: ActionLimits::default(),
+        dry_run: false,
+        repeat: action.default_repeat(),
+        action,
+    })
+}
+
+fn pagerduty(key: &str) -> MessageFormat {
+    MessageFormat::PagerDuty(RoutingKey(key.into()))
+}
+
+fn sized(id: &str, affected: u32) -> Incident {
+    Incident {
+        affected,
+        ..incident(id)
+    }
+}
+
+/// A monitor that leads, with one rule.
+struct Leader {
+    live: Live,
+    runner: RuleRunner,
+    now: Moment,
+}
+
+impl Leader {
+    fn new(format: MessageFormat) -> Self {
+        let live = Live::new(Table::in_memory(1).unwrap().into(), 1, 1);
+        let mut runner = RuleRunner::new(
+            0,
+            rule(format, &["http://a/"]),
+            live.extensions.board::<SharedOrders>(),
+        );
+        runner.leads = true;
+        Self {
+            live,
+            runner,
+            now: Moment(0),
+        }
+    }
+
+    /// Returns another monitor, or this one after a restart, that knows these orders and incidents.
+    fn successor(&self, format: MessageFormat) -> Self {
+        let next = Self::new(format);
+        next.hear(self);
+        let open = self.live.incidents.current().open.clone();
+        next.live.incidents.publish(open, Vec::new());
+        next
+    }
+
+    fn hear(&self, other: &Self) {
+        for orders in other.live.extensions.board::<SharedOrders>().of("tell") {
+            self.live.extensions.board::<SharedOrders>().merge(orders);
+        }
+    }
+
+    fn show(&self, open: impl IntoIterator<Item = Incident>) {
+        let open = open.into_iter().map(Arc::new).collect();
+        self.live.incidents.publish(open, Vec::new());
+    }
+
+    fn end(&self, id: &str) {
+        let mut ended = sized(id, 0);
+        ended.headline.ended = Some(1);
+        self.live.incidents.publish(Vec::new(), vec![ended.into()]);
+    }
+
+    /// Returns up to `most` messages of the next second.
+    fn start(&mut self, most: usize) -> Vec<Vec<ActionEvent>> {
+        self.now = self.now + 1_000_000_000;
+        let (runner, now) = (&mut self.runner, self.now);
+        runner.look_at_incidents(&Severity::ALL, &self.live.incidents, false, now);
+        let (overview, observation) = (self.live.overview(), Observation::default());
+        runner.start(Some(TERM), most, &overview, &observation, |_| false, now)
+    }
+
+    /// Answers messages, and returns their orders as text.
+    fn finish(
+        &mut self,
+        messages: &[Vec<ActionEvent>],
+        result: Result<(), FailureKind>,
+    ) -> Vec<String> {
+        for message in messages {
+            let subjects: Vec<_> = message.iter().map(ActionEvent::subject).collect();
+            self.runner.finish(&subjects, result, 1.0, self.now);
+        }
+        let text = |event: &ActionEvent| {
+            let notice = event.incident.as_ref().unwrap();
+            let word = if notice.update {
+                "update"
+            } else {
+                event.action.name()
+            };
+            format!("{word} {}", notice.report.affected)
+        };
+        messages.iter().flatten().map(text).collect()
+    }
+
+    /// Returns what is sent in the next seconds to a receiver that always gives this answer.
+    fn run(&mut self, seconds: u64, result: Result<(), FailureKind>) -> Vec<String> {
+        let second = |_| {
+            let messages = self.start(usize::MAX);
+            self.finish(&messages, result)
+        };
+        (0..seconds).flat_map(second).collect()
+    }
+
+    fn reload(&mut self) {
+        self.runner.follow(self.runner.rule.clone(), self.now);
+    }
+}
+
+#[test]
+fn waiting_incidents_are_joined_and_the_worst_goes_first() {
+    for (format, messages, most_bytes) in [
+        (MessageFormat::Slack, 3, 4_300),
+        (MessageFormat::Teams, 2, 13_000),
+        (MessageFormat::Discord, 5, 2_100),
+        (MessageFormat::Ntfy, 2, 4_096),
+        (pagerduty("k"), 89, 1_000),
+    ] {
+        let mut leader = Leader::new(format.clone());
+        let mut warning = sized("warning", 500);
+        warning.headline.severity = Severity::Warning;
+        let singles = (0..87).map(|host| sized(&host.to_string(), 1));
+        let waiting: Vec<_> = singles.chain([warning]).collect();
+        leader.show(waiting.clone());
+        leader.start(0);
+        leader.show(waiting.into_iter().chain([sized("rack", 81)]));
+        let mut sent = Vec::new();
+        while let [message] = &*leader.start(1) {
+            let body = format.body(message, SystemTime::now()).unwrap();
+            assert!(body.len() <= most_bytes, "{format:?}: {}", body.len());
+            assert_eq!(body.matches("hosts down").count(), message.len());
+            sent.push(leader.finish(std::slice::from_ref(message), Ok(())));
+        }
+        assert_eq!(sent.len(), messages, "{format:?}");
+        let expected = [&["start 81"][..], &["start 1"; 87], &["start 500"]];
+        assert_eq!(sent.concat(), expected.concat(), "{format:?}");
+    }
+}
+
+#[test]
+fn pagerduty_is_triggered_once() {
+    let mut leader = Leader::new(pagerduty("k"));
+    let mut sent = Vec::new();
+    for affected in [20, 60, 5] {
+        leader.show([sized("a", affected)]);
+        sent.extend(leader.run(200, Ok(())));
+    }
+    leader.end("a");
+    sent.extend(leader.run(200, Ok(())));
+    assert_eq!(sent, ["start 20", "end 0"]);
+}
+
+#[test]
+fn refused_start_is_sent_again_after_a_reload_or_restart() {
+    let mut leader = Leader::new(MessageFormat::Ntfy);
+    leader.show([sized("a", 20)]);
+    assert_eq!(leader.run(200, Err(FailureKind::Refused)), ["start 20"]);
+    leader.show([sized("a", 25)]);
+    let mut restarted = leader.successor(MessageFormat::Ntfy);
+    assert_eq!(restarted.run(200, Ok(())), ["start 25"]);
+    leader.reload();
+    assert_eq!(leader.run(200, Err(FailureKind::Refused)), ["start 25"]);
+
+    leader.show([sized("a", 50)]);
+    assert_eq!(leader.run(200, Ok(())), ["start 50"], "it is no update");
+    leader.reload();
+    assert!(leader.run(200, Ok(())).is_empty());
+    let mut restarted = leader.successor(MessageFormat::Ntfy);
+    assert!(restarted.run(200, Ok(())).is_empty());
+}
+
+#[test]
+fn failed_start_is_tried_at_once_after_a_reload() {
+    let mut leader = Leader::new(MessageFormat::Ntfy);
+    leader.show([sized("a", 20)]);
+    leader.run(600, Err(FailureKind::Transient));
+    leader.reload();
+    assert_eq!(leader.run(1, Ok(())), ["start 20"]);
+    assert!(leader.run(600, Ok(())).is_empty());
+}
+
+#[test]
+fn another_routing_key_is_another_receiver_but_another_instance_is_not() {
+    let mut leader = Leader::new(pagerduty("old"));
+    leader.show([sized("a", 20)]);
+    leader.run(1, Ok(()));
+    let new = rule(pagerduty("new"), &["http://a/"]);
+    assert!(!leader.runner.may_follow(&new));
+    let mut restarted = leader.successor(pagerduty("new"));
+    assert_eq!(restarted.run(200, Ok(())), ["start 20"]);
+
+    let runner = Leader::new(MessageFormat::Alertmanager).runner;
+    let follows = |urls| runner.may_follow(&rule(MessageFormat::Alertmanager, urls));
+    assert!(follows(&["http://b/", "http://a/"]) && !follows(&["http://b/"]));
+}
+
+#[test]
+fn end_reaches_every_alertmanager_and_is_repeated_for_a_while() {
+    let mut leader = Leader::new(MessageFormat::Alertmanager);
+    leader.show([sized("a", 20)]);
+    assert_eq!(leader.run(150, Err(FailureKind::Partial)), ["start 20"; 3]);
+    leader.end("a");
+    assert_eq!(leader.run(4, Err(FailureKind::Partial)), ["end 0"; 3]);
+    assert_eq!(leader.run(3_600, Ok(())), ["end 0"; 15]);
+    assert!(leader.runner.orders.newest(&incident_subject()).is_none());
+}
+
+fn incident_subject() -> Subject {
+    incident_event("tell", ActionPhase::End, (&incident("a")).into(), false).subject()
+}
+
+#[test]
+fn suspended_rule_only_repeats_what_alertmanager_has() {
+    for (format, expected) in [
+        (MessageFormat::Alertmanager, &["start 20"][..]),
+        (MessageFormat::Slack, &[]),
+    ] {
+        let mut leader = Leader::new(format.clone());
+        leader.show([sized("a", 20)]);
+        leader.run(1, Ok(()));
+        leader.show([sized("a", 20), sized("unsent", 30)]);
+        leader.start(0);
+        for mut leader in [leader.successor(format), leader] {
+            let messages = leader.runner.refresh(TERM, 9, Moment(100_000_000_000));
+            assert_eq!(leader.finish(&messages, Ok(())), expected);
+        }
+    }
+}
+
+#[test]
+fn returned_leader_sends_nothing_about_an_incident_that_has_ended() {
+    // Its last message was delivered, waits for a retry, or is still under way.
+    for (answer, expected) in [
+        (Some(Ok(())), &[][..]),
+        (Some(Err(FailureKind::Transient)), &[]),
+        (None, &["end 0"]),
+    ] {
+        let mut first = Leader::new(MessageFormat::Slack);
+        first.show([sized("a", 20)]);
+        first.run(1, Ok(()));
+        let mut second = first.successor(MessageFormat::Slack);
+        second.end("a");
+        assert_eq!(second.run(9, Ok(())), ["end 0"]);
+
+        first.show([sized("a", 80)]);
+        let update = (0..9).map(|_| first.start(1)).find(|sent| !sent.is_empty());
+        let update = update.unwrap();
+        if let Some(answer) = answer {
+            first.finish(&update, answer);
+        }
+        second.hear(&first);
+        first.hear(&second);
+        if answer.is_none() {
+            first.finish(&update, Err(FailureKind::Transient));
+        }
+        assert_eq!(first.run(200, Ok(())), expected, "{answer:?}");
+        assert!(second.run(200, Ok(())).is_empty(), "{answer:?}");
+    }
+}
+
+#[test]
+fn figures_from_before_a_gap_are_no_update() {
+    let mut first = Leader::new(MessageFormat::Slack);
+    first.show([sized("a", 20)]);
+    first.run(200, Ok(()));
+    let mut second = first.successor(MessageFormat::Slack);
+    second.show([sized("a", 60)]);
+    assert_eq!(second.run(9, Ok(())), ["update 60"]);
+    first.hear(&second);
+    let board = &first.live.incidents;
+    first
+        .runner
+        .look_at_incidents(&Severity::ALL, board, true, first.now);
+    assert!(first.run(9, Ok(())).is_empty());
+}

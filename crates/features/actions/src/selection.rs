@@ -1,0 +1,225 @@
+//! Whom a rule acts on: everyone in the wrong state for long enough, as far as the limits allow. Pure.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
+    sync::Arc,
+};
+
+use heartprobe_live::events::Subject;
+use heartprobe_time::Moment;
+
+use super::coverage::GroupCoverage;
+
+const MINUTE: u64 = 60_000_000_000;
+
+/// What keeps a rule from acting on too many.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ActionLimits {
+    /// The share of a group that it acts on at a time, in percent; 100: no limit.
+    pub at_most: u8,
+    /// How many targets it begins to act on within any minute.
+    pub per_minute: u32,
+}
+
+impl Default for ActionLimits {
+    fn default() -> Self {
+        Self {
+            at_most: 30,
+            per_minute: 60,
+        }
+    }
+}
+
+impl ActionLimits {
+    /// Returns how many of a group's `members` a rule may act on at a time: at least one, but never the last.
+    pub fn limit(self, members: usize) -> usize {
+        if self.at_most >= 100 {
+            return members;
+        }
+        let share = members * usize::from(self.at_most) / 100;
+        share.max(1).min(members.saturating_sub(1))
+    }
+}
+
+/// A target or service that is not up, as a rule sees it.
+#[derive(Clone, Debug)]
+pub struct Candidate {
+    /// Which it is.
+    pub subject: Subject,
+    /// Since when it has been in a state that the rule acts on; `None`: its state is another one, such as `unknown`, or the rule
+    /// waits for the end of its maintenance.
+    pub since: Option<Moment>,
+    /// Whether it has been up for a while, and is only a candidate because it flaps.
+    pub is_up: bool,
+}
+
+/// What has changed.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Decision {
+    /// The rule acts on these from now on.
+    pub started: Vec<Subject>,
+    /// The rule no longer acts on these.
+    pub ended: Vec<Subject>,
+    /// How many more it would act on if `at_most` allowed it, by group.
+    pub beyond_share: BTreeMap<Arc<str>, usize>,
+    /// How many more wait because of `per_minute`.
+    pub beyond_rate: usize,
+}
+
+/// The targets and services that a rule acts on.
+#[derive(Debug, Default)]
+pub struct Selection {
+    active: BTreeSet<Subject>,
+    /// Whom it no longer acts on, and since when. They keep their places until all others that live have been seen, too: when an
+    /// outage ends, these still look dead.
+    leaving: HashMap<Subject, Moment>,
+    /// The candidates of the last time, and since when each has been in a state that the rule acts on.
+    matching: HashMap<Subject, Option<Moment>>,
+    /// When the rule began to act, within the last minute.
+    starts: VecDeque<Moment>,
+}
+
+impl Selection {
+    /// Returns whom the rule acts on.
+    pub const fn active(&self) -> &BTreeSet<Subject> {
+        &self.active
+    }
+
+    /// Returns whether a target was in a state that the rule acts on when it was looked at last, and has been for `wait` (ns).
+    pub fn has_matched(&self, subject: &Subject, wait: u64, now: Moment) -> bool {
+        let since = self.matching.get(subject).copied().flatten();
+        since.is_some_and(|since| now.since(since) >= wait)
+    }
+
+    /// Forgets since when states have lasted: nobody looks for a while.
+    pub fn pause(&mut self) {
+        self.matching.clear();
+    }
+
+    /// Notes that the rule acts on a target since `since`, or no longer, because of another monitor or before a restart.
+    pub fn take_over(&mut self, subject: Subject, since: Option<Moment>, now: Moment) {
+        let Some(since) = since else {
+            if self.active.remove(&subject) {
+                self.leaving.insert(subject, now);
+            }
+            return;
+        };
+        self.leaving.remove(&subject);
+        if self.active.insert(subject) && now.since(since) < MINUTE {
+            self.starts.push_back(since);
+        }
+    }
+
+    /// Notes at `now` since when the candidates have been in a state that the rule acts on, and returns them with that.
+    pub fn watch(
+        &mut self,
+        groups: &HashMap<Arc<str>, GroupCoverage>,
+        candidates: Vec<Candidate>,
+        now: Moment,
+    ) -> Vec<(Subject, Option<Moment>)> {
+        let is_old = |&start: &Moment| now.since(start) >= MINUTE;
+        while self.starts.pop_front_if(|start| is_old(start)).is_some() {}
+        self.leaving.retain(|subject, since| {
+            let group = groups.get(&subject.target().group);
+            group.is_some_and(|group| now.since(*since) < group.recovery)
+        });
+        let before = std::mem::take(&mut self.matching);
+        let watched = candidates
+            .into_iter()
+            .map(|Candidate { subject, since, .. }| {
+                // `critical` and then `dead` is one time for a rule that acts on both. After maintenance the time starts again.
+                let since = since.map(|since| match before.get(&subject) {
+                    Some(before) => before.unwrap_or(now),
+                    None => since,
+                });
+                self.matching.insert(subject.clone(), since);
+                (subject, since)
+            });
+        watched.collect()
+    }
+
+    /// Decides at `now` whom to act on. A candidate must have matched for `wait` (ns). `groups` tells what the rule covers.
+    ///
+    /// Whom the rule acts on already stays until it is up or no longer covered: nobody is put back into service because the
+    /// monitor cannot tell how it is. One that flaps stays longer, unless the limits need its place for another one that is down.
+    pub fn decide(
+        &mut self,
+        limits: ActionLimits,
+        wait: u64,
+        groups: &HashMap<Arc<str>, GroupCoverage>,
+        candidates: Vec<Candidate>,
+        now: Moment,
+    ) -> Decision {
+        let mut decision = Decision::default();
+        let mut active = BTreeSet::new();
+        let mut taken: HashMap<Arc<str>, usize> = HashMap::new();
+        let up = candidates.iter().filter(|candidate| candidate.is_up);
+        let up: HashSet<Subject> = up.map(|candidate| candidate.subject.clone()).collect();
+        let mut matching = self.matching_for(wait, groups, candidates, now);
+        matching.sort_by_key(|(.., subject)| up.contains(subject));
+        let gone = self.active.iter();
+        let gone = gone.filter(|subject| !self.matching.contains_key(*subject));
+        self.leaving
+            .extend(gone.map(|subject| (subject.clone(), now)));
+        let mut kept: HashMap<Arc<str>, usize> = HashMap::new();
+        for subject in self.leaving.keys() {
+            *kept.entry(subject.target().group.clone()).or_default() += 1;
+        }
+        for (is_new, _, subject) in matching {
+            let group = &subject.target().group;
+            let taken = taken.entry(group.clone()).or_default();
+            let kept = kept.entry(group.clone()).or_default();
+            // A subject that fails again has its own place.
+            let own = usize::from(self.leaving.contains_key(&subject));
+            let others = if is_new { *kept - own } else { 0 };
+            let covered = groups.get(group).copied().unwrap_or_default();
+            // A limit from too few members must put nobody back into service.
+            let stays = !is_new && covered.is_incomplete;
+            if !stays && *taken + others >= limits.limit(covered.members) {
+                if !up.contains(&subject) {
+                    *decision.beyond_share.entry(group.clone()).or_default() += 1;
+                }
+                continue;
+            }
+            if is_new {
+                if self.starts.len() >= limits.per_minute as usize {
+                    decision.beyond_rate += 1;
+                    continue;
+                }
+                self.starts.push_back(now);
+                self.leaving.remove(&subject);
+                *kept -= own;
+                decision.started.push(subject.clone());
+            }
+            *taken += 1;
+            active.insert(subject);
+        }
+        let ended = self.active.difference(&active);
+        decision.ended = ended.cloned().collect();
+        self.active = active;
+        decision
+    }
+
+    /// Returns the candidates that have matched for `wait` (ns), each with whether it is new and since when it has matched. Those
+    /// that the rule acts on come first, then those that have waited for longest.
+    fn matching_for(
+        &mut self,
+        wait: u64,
+        groups: &HashMap<Arc<str>, GroupCoverage>,
+        candidates: Vec<Candidate>,
+        now: Moment,
+    ) -> Vec<(bool, Option<Moment>, Subject)> {
+        let mut matching = Vec::new();
+        for (subject, since) in self.watch(groups, candidates, now) {
+            let is_new = !self.active.contains(&subject);
+            if !is_new || since.is_some_and(|since| now.since(since) >= wait) {
+                matching.push((is_new, since, subject));
+            }
+        }
+        matching.sort_unstable();
+        matching
+    }
+}
+
+#[cfg(test)]
+mod tests;

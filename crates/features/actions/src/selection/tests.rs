@@ -1,0 +1,268 @@
+use heartprobe_fleet::TargetId;
+use proptest::prelude::*;
+
+use super::*;
+
+const SECOND: u64 = 1_000_000_000;
+
+fn host(group: &str, number: usize) -> Subject {
+    Subject::Target(TargetId {
+        group: group.into(),
+        target: format!("{number:03}").into(),
+    })
+}
+
+fn dead_since(since: u64, numbers: impl IntoIterator<Item = usize>) -> Vec<Candidate> {
+    let dead = |number| Candidate {
+        subject: host("web", number),
+        since: Some(Moment(since)),
+        is_up: false,
+    };
+    numbers.into_iter().map(dead).collect()
+}
+
+/// Returns a group with so many members, all of which are seen at once after an outage.
+fn members(count: usize) -> HashMap<Arc<str>, GroupCoverage> {
+    members_seen_within(0, count)
+}
+
+fn members_seen_within(recovery: u64, members: usize) -> HashMap<Arc<str>, GroupCoverage> {
+    HashMap::from([(
+        "web".into(),
+        GroupCoverage {
+            members,
+            recovery,
+            is_incomplete: false,
+        },
+    )])
+}
+
+#[test]
+fn limit_allows_one_target_but_never_the_last() {
+    let limit = |at_most, members| {
+        let limits = ActionLimits {
+            at_most,
+            per_minute: 60,
+        };
+        limits.limit(members)
+    };
+    assert_eq!(
+        [0, 1, 2, 3, 10, 11].map(|n| limit(30, n)),
+        [0, 0, 1, 1, 3, 3]
+    );
+    assert_eq!([1, 2, 100].map(|n| limit(99, n)), [0, 1, 99]);
+    assert_eq!([0, 1, 10].map(|n| limit(100, n)), [0, 1, 10], "no limit");
+}
+
+#[test]
+fn limit_holds_when_most_of_a_rack_dies() {
+    let mut selection = Selection::default();
+    let mut decide =
+        |dead, now| selection.decide(ActionLimits::default(), 0, &members(100), dead, Moment(now));
+    let decision = decide(dead_since(1, 0..60), SECOND);
+    assert_eq!(decision.started.len(), 30);
+    assert_eq!(decision.beyond_share, BTreeMap::from([("web".into(), 30)]));
+    let later = decide(dead_since(1, 0..60), 300 * SECOND);
+    assert!(
+        later.started.is_empty() && later.ended.is_empty(),
+        "{later:?}"
+    );
+    // When one has recovered, there is room for another.
+    let mut next = |now| {
+        let next = decide(dead_since(1, 1..60), now * SECOND);
+        (next.started.len(), next.ended.len())
+    };
+    assert_eq!([next(301), next(302)], [(0, 1), (1, 0)]);
+}
+
+#[test]
+fn end_of_an_outage_starts_nothing() {
+    let mut selection = Selection::default();
+    let group = members_seen_within(16 * SECOND, 10);
+    let mut decide = |dead, now| {
+        let now = Moment(now * SECOND);
+        let decision = selection.decide(ActionLimits::default(), 0, &group, dead, now);
+        (decision.started, decision.ended.len())
+    };
+    let hosts = |numbers: [usize; 3]| numbers.map(|number| host("web", number)).to_vec();
+    assert_eq!(decide(dead_since(1, 0..10), 1), (hosts([0, 1, 2]), 0));
+    // They answer again one after the other.
+    for number in 0..3 {
+        let dead = dead_since(1, number + 1..10);
+        assert_eq!(decide(dead, 30 + number as u64), (Vec::new(), 1));
+    }
+    // One of them fails again: it has its own place. So has another one when all that live have been seen.
+    let again = [dead_since(33, [2]), dead_since(1, 5..10)].concat();
+    assert_eq!(decide(again.clone(), 33), (vec![host("web", 2)], 0));
+    assert_eq!(decide(again.clone(), 45), (Vec::new(), 0));
+    assert_eq!(decide(again.clone(), 46), (vec![host("web", 5)], 0));
+    assert_eq!(decide(again, 47), (vec![host("web", 6)], 0));
+}
+
+#[test]
+fn state_must_last_and_only_up_ends_it() {
+    let mut selection = Selection::default();
+    let wait = 10 * SECOND;
+    let mut decide = |candidates, now| {
+        let decision = selection.decide(
+            ActionLimits::default(),
+            wait,
+            &members(10),
+            candidates,
+            Moment(now),
+        );
+        (decision.started.len(), decision.ended.len())
+    };
+    assert_eq!(decide(dead_since(SECOND, [1]), 10 * SECOND), (0, 0));
+    // Its state is another one now, but also one that the rule acts on.
+    assert_eq!(decide(dead_since(10 * SECOND, [1]), 11 * SECOND), (1, 0));
+    let unknown = Candidate {
+        subject: host("web", 1),
+        since: None,
+        is_up: false,
+    };
+    assert_eq!(decide(vec![unknown], 12 * SECOND), (0, 0));
+    assert_eq!(decide(Vec::new(), 13 * SECOND), (0, 1));
+}
+
+#[test]
+fn flapping_host_makes_room_for_a_dead_one() {
+    let mut selection = Selection::default();
+    let mut decide = |candidates, now| {
+        let now = Moment(now * SECOND);
+        selection.decide(ActionLimits::default(), 0, &members(4), candidates, now)
+    };
+    assert_eq!(decide(dead_since(1, [1]), 1).started, [host("web", 1)]);
+    let flapping = Candidate {
+        subject: host("web", 1),
+        since: None,
+        is_up: true,
+    };
+    assert_eq!(decide(vec![flapping.clone()], 2), Decision::default());
+    let dead = dead_since(SECOND, [2]);
+    let decision = decide([vec![flapping], dead].concat(), 3);
+    assert_eq!(decision.started, [host("web", 2)]);
+    assert_eq!(decision.ended, [host("web", 1)]);
+    assert_eq!(decision.beyond_share, BTreeMap::new());
+}
+
+#[test]
+fn delay_starts_again_after_maintenance() {
+    let mut selection = Selection::default();
+    let mut decide = |since: Option<u64>, now| {
+        let subject = host("web", 1);
+        let since = since.map(Moment);
+        let is_up = false;
+        let dead = vec![Candidate {
+            subject,
+            since,
+            is_up,
+        }];
+        let decision = selection.decide(
+            ActionLimits::default(),
+            10 * SECOND,
+            &members(10),
+            dead,
+            Moment(now),
+        );
+        decision.started.len()
+    };
+    assert_eq!(decide(None, 20 * SECOND), 0, "it is in maintenance");
+    assert_eq!(decide(Some(SECOND), 21 * SECOND), 0);
+    assert_eq!(decide(Some(SECOND), 30 * SECOND), 0);
+    assert_eq!(decide(Some(SECOND), 31 * SECOND), 1);
+}
+
+#[test]
+fn rate_limit_defers_targets_to_the_next_minute() {
+    let mut selection = Selection::default();
+    let limits = ActionLimits {
+        at_most: 100,
+        per_minute: 5,
+    };
+    let mut decide = |now| {
+        let dead = dead_since(0, 0..12);
+        let decision = selection.decide(limits, 0, &members(12), dead, Moment(now * SECOND));
+        (decision.started.len(), decision.beyond_rate)
+    };
+    assert_eq!(decide(1), (5, 7));
+    assert_eq!(decide(60), (0, 7));
+    assert_eq!(decide(61), (5, 2));
+    assert_eq!(decide(121), (2, 0));
+}
+
+#[test]
+fn limits_count_what_other_monitors_do() {
+    let mut selection = Selection::default();
+    let now = Moment(100 * SECOND);
+    for (number, since) in [(1, 10), (2, 70), (3, 80), (4, 90)] {
+        selection.take_over(host("web", number), Some(Moment(since * SECOND)), now);
+    }
+    selection.take_over(host("web", 4), None, now);
+    let limits = ActionLimits {
+        at_most: 50,
+        per_minute: 4,
+    };
+    let mut decide = |now| {
+        let dead = dead_since(1, 1..9);
+        let decision = selection.decide(limits, 0, &members(10), dead, Moment(now * SECOND));
+        let beyond_share = decision.beyond_share.values().sum::<usize>();
+        (decision.started, beyond_share, decision.beyond_rate)
+    };
+    assert_eq!(decide(100), (vec![host("web", 4)], 0, 4));
+    assert_eq!(decide(130), (vec![host("web", 5)], 3, 0));
+}
+
+proptest! {
+    /// Whatever hosts do, however the fleet shrinks and grows, and whenever another monitor leads that knows what this one did,
+    /// the limits hold.
+    #[test]
+    fn no_history_exceeds_the_limits(
+        at_most in 1..100_u8,
+        per_minute in 1..20_u32,
+        wait in 0..5_u64,
+        recovery in 0..60_u64,
+        history in proptest::collection::vec((0..30_u64, 1..40_usize, any::<bool>(), proptest::collection::vec(0..4_u8, 40)), 1..60),
+    ) {
+        let own = ActionLimits { at_most, per_minute };
+        let [mut selection, mut follower] = [Selection::default(), Selection::default()];
+        let mut starts: Vec<Moment> = Vec::new();
+        let mut now = Moment(0);
+        for (seconds, size, is_followed, states) in history {
+            now = now + seconds * SECOND;
+            if is_followed {
+                std::mem::swap(&mut selection, &mut follower);
+            }
+            let hosts = states.iter().take(size).enumerate();
+            let candidates = hosts.filter(|(_, state)| **state > 0).map(|(number, state)| Candidate {
+                subject: host("web", number),
+                since: (*state > 1).then_some(now.saturating_sub(u64::from(*state) * SECOND)),
+                is_up: false,
+            });
+            let candidates: Vec<_> = candidates.collect();
+            let not_up: BTreeSet<_> = candidates.iter().map(|candidate| candidate.subject.clone()).collect();
+            let before = selection.active().clone();
+            let decision = selection.decide(own, wait * SECOND, &members_seen_within(recovery * SECOND, size), candidates, now);
+            let active = selection.active();
+            prop_assert!(active.is_subset(&not_up), "a host that is up is left alone");
+            starts.extend(decision.started.iter().map(|_| now));
+            for subject in &decision.started {
+                follower.take_over(subject.clone(), Some(now), now);
+            }
+            for subject in &decision.ended {
+                follower.take_over(subject.clone(), None, now);
+            }
+            prop_assert!(active.len() < size, "never the last");
+            prop_assert!(active.len() <= (size * usize::from(at_most) / 100).max(1));
+            let recent = starts.iter().filter(|start| now - **start < MINUTE).count();
+            prop_assert!(recent <= per_minute as usize);
+            let mut expected: BTreeSet<_> = before.difference(&decision.ended.iter().cloned().collect()).cloned().collect();
+            expected.extend(decision.started);
+            prop_assert_eq!(active, &expected, "every change is told");
+            // A host is left out only if a limit is reached, and is counted then.
+            let beyond_share = decision.beyond_share.values().sum::<usize>();
+            prop_assert!(beyond_share == 0 || active.len() + selection.leaving.len() >= own.limit(size));
+            prop_assert!(decision.beyond_rate == 0 || recent == per_minute as usize);
+        }
+    }
+}

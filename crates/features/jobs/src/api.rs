@@ -1,0 +1,174 @@
+//! The jobs, with their last runs.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{
+    Router,
+    extract::{Query, State as Shared},
+    response::Response,
+    routing::get,
+};
+use heartprobe_agent::beats::job::Outcome;
+use heartprobe_fleet::label_texts;
+use heartprobe_live::incidents::report::rfc3339;
+use heartprobe_os::clock;
+use heartprobe_time::calendar::zone_name;
+use heartprobe_web::{
+    WebState,
+    api::{
+        answer,
+        parameters::{PageSize, Position},
+        searching,
+    },
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    JobState, Run,
+    board::{JobBoard, JobReading},
+};
+
+/// Some of the jobs: those with a fault first, then in the order of the configuration.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct JobPage {
+    /// The jobs.
+    pub jobs: Vec<JobReport>,
+    /// Where the next page begins, for `after`; `null`: this is the last one.
+    pub next: Option<String>,
+}
+
+/// A job.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct JobReport {
+    /// `NAME` or `HOST/NAME`.
+    pub id: String,
+    /// Its name.
+    pub name: String,
+    /// Its host, if it has one.
+    pub host: Option<String>,
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+    /// Its state.
+    pub state: JobState,
+    /// What is wrong; `null`: nothing.
+    pub fault: Option<String>,
+    /// Its period, or its cron expression with the zone.
+    pub schedule: String,
+    /// The zone of times in `fault`.
+    pub time_zone: String,
+    /// When the first run is or was due that has not reported.
+    pub due: String,
+    /// When it last succeeded.
+    pub last_success: Option<String>,
+    /// The median duration of its last successful runs, s.
+    pub usual_seconds: Option<f64>,
+    /// Its last 20 runs, the newest first.
+    pub runs: Vec<JobRun>,
+}
+
+/// One run of a job.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct JobRun {
+    /// When it started; `null`: that was not reported.
+    pub started: Option<String>,
+    /// When it ended; `null`: that was not reported, or not yet.
+    pub ended: Option<String>,
+    /// How long it took, s.
+    pub duration_seconds: Option<f64>,
+    /// Whether it succeeded; `null` without an end.
+    pub succeeded: Option<bool>,
+    /// Its exit status, if that was reported.
+    pub exit_status: Option<u8>,
+}
+
+/// Which jobs are asked for.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct JobQuery {
+    /// Only those with this name or id.
+    name: Option<String>,
+    /// At most this many.
+    #[serde(default)]
+    limit: PageSize,
+    /// The next page: `next` of the answer before.
+    #[serde(default)]
+    after: Position,
+}
+
+fn seconds(millis: u64) -> f64 {
+    millis as f64 / 1_000.0
+}
+
+impl From<&Run> for JobRun {
+    fn from(run: &Run) -> Self {
+        let (ended, outcome) = run.ended.unzip();
+        Self {
+            started: run.started.map(rfc3339),
+            ended: ended.map(rfc3339),
+            duration_seconds: run.duration().map(seconds),
+            succeeded: outcome.map(|outcome| outcome == Outcome::SUCCESS),
+            exit_status: match outcome {
+                Some(Outcome::Exit(status)) => Some(status),
+                _ => None,
+            },
+        }
+    }
+}
+
+impl From<JobReading> for JobReport {
+    fn from(
+        JobReading {
+            job,
+            record,
+            status,
+        }: JobReading,
+    ) -> Self {
+        Self {
+            id: job.id(),
+            name: job.name.clone(),
+            host: job.host.clone(),
+            labels: label_texts(job.labels.iter()),
+            state: status.state,
+            fault: status.fault.map(|fault| fault.text),
+            schedule: job.schedule.rhythm.to_string(),
+            time_zone: zone_name(&job.schedule.zone),
+            due: rfc3339(status.due),
+            last_success: record.last_success.map(rfc3339),
+            usual_seconds: record.usual_duration().map(seconds),
+            runs: record.runs().iter().rev().map(Into::into).collect(),
+        }
+    }
+}
+
+pub(super) fn router(board: Arc<JobBoard>) -> Router<Arc<WebState>> {
+    searching(
+        Router::new()
+            .route("/api/v1/jobs", get(list_jobs))
+            .with_state(board),
+    )
+}
+
+/// Lists jobs with their last runs.
+async fn list_jobs(
+    Shared(board): Shared<Arc<JobBoard>>,
+    Query(query): Query<JobQuery>,
+) -> Response {
+    let mut jobs = board.readings(clock::unix_millis());
+    jobs.retain(|JobReading { job, .. }| {
+        query
+            .name
+            .as_ref()
+            .is_none_or(|name| *name == job.name || *name == job.id())
+    });
+    jobs.sort_by_key(|reading| reading.status.fault.is_none());
+    let (first, PageSize(limit)) = (query.after.0 as usize, query.limit);
+    answer(&JobPage {
+        next: (jobs.len() > first + limit).then(|| (first + limit).to_string()),
+        jobs: jobs
+            .into_iter()
+            .skip(first)
+            .take(limit)
+            .map(Into::into)
+            .collect(),
+    })
+}

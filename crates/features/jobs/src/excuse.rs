@@ -1,0 +1,90 @@
+//! Decides whether an outage of the monitor can have swallowed a report.
+//!
+//! Only a lost success needs an excuse, so the outage must lie where the job usually reports, and outlast the sender's retries.
+
+use std::ops::Range;
+
+use heartprobe_time::time_set::overlap;
+
+use crate::{Coverage, JobRecord, JobSchedule, Run};
+
+/// For how long `heartprobe beat` repeats a report, ms.
+pub(crate) const RETRIES: u64 = 9_000;
+
+/// So many earlier runs show when a job usually reports.
+const LEAST_RUNS: usize = 3;
+
+/// A report can differ from all earlier ones by at least this, ms.
+const JITTER: i64 = 2_000;
+
+/// A job, and the outages that may excuse its reports.
+pub(crate) struct Excuses<'a> {
+    pub schedule: &'a JobSchedule,
+    pub record: &'a JobRecord,
+    pub coverage: &'a Coverage,
+}
+
+impl Excuses<'_> {
+    /// Returns whether the end of a run may have been lost, which was `allowed` to last from its start to its deadline.
+    pub fn hides_end(&self, allowed: &Range<u64>) -> bool {
+        let durations = self.record.successful_durations().map(u64::cast_signed);
+        self.outage(allowed, allowed.start, durations, 0).is_some()
+    }
+
+    /// Returns the end of an outage that may have swallowed all that a run reported in its first `length` ms.
+    pub fn hides_run(&self, due: u64, length: u64) -> Option<u64> {
+        let schedule = self.schedule;
+        let allowed = due.saturating_sub(schedule.tolerance(due))
+            ..due.saturating_add(schedule.grace.as_millis() as u64);
+        let runs = self.record.runs();
+        let delay = |(before, run): (&Run, &Run)| {
+            let delay = run
+                .first()
+                .checked_signed_diff(schedule.after_run(before.first(), before.last()))?;
+            // The others were started by hand, or follow a missing run.
+            allowed
+                .contains(&due.saturating_add_signed(delay))
+                .then_some(delay)
+        };
+        let pairs = runs.iter().zip(runs.iter().skip(1));
+        let delays = pairs
+            .filter(|(before, _)| before.last() >= self.record.since)
+            .filter_map(delay);
+        self.outage(&allowed, due, delays, length)
+    }
+
+    /// Returns the end of an outage that may have swallowed a report. Earlier ones came so many ms after their `origin`.
+    fn outage(
+        &self,
+        allowed: &Range<u64>,
+        origin: u64,
+        earlier: impl Iterator<Item = i64>,
+        length: u64,
+    ) -> Option<u64> {
+        // The delays cost a search of the calendar each.
+        self.coverage.outage_in(allowed, length)?;
+        let Some(usual) = usual(origin, &earlier.collect::<Vec<_>>()) else {
+            return self.coverage.outage_in(allowed, length + RETRIES);
+        };
+        // A plain curl gives up at once.
+        let is_sent_once = self.record.runs().last().is_some_and(|run| run.is_by_http);
+        let retries = if is_sent_once { 0 } else { RETRIES };
+        self.coverage
+            .outage_in(&overlap(&usual, allowed), length + retries)
+    }
+}
+
+/// Returns when a report is likely, if enough earlier ones show that.
+fn usual(origin: u64, earlier: &[i64]) -> Option<Range<u64>> {
+    if earlier.len() < LEAST_RUNS {
+        return None;
+    }
+    let (least, most) = (*earlier.iter().min()?, *earlier.iter().max()?);
+    let margin = most
+        .saturating_sub(least)
+        .saturating_add(most.max(0) / 2 + JITTER);
+    Some(
+        origin.saturating_add_signed(least.saturating_sub(margin))
+            ..origin.saturating_add_signed(most.saturating_add(margin)),
+    )
+}

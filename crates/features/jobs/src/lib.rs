@@ -1,0 +1,36 @@
+//! Jobs that run on a schedule, and the URLs at which jobs and services report by HTTP. `docs/jobs.md` describes them.
+//!
+//! A [`JobStatus`] follows from the [`JobSchedule`], the [`JobRecord`] of the last runs and the monitor's [`Coverage`]. These types
+//! do no I/O and have no clock. Times are in ms since the Unix epoch.
+
+#![forbid(unsafe_code)]
+
+pub mod api;
+mod board;
+mod config;
+mod coverage;
+mod excuse;
+mod feature;
+mod findings;
+mod listener;
+mod record;
+mod schedule;
+mod series;
+mod status;
+mod storage;
+mod tokens;
+mod topic;
+mod wall_clock;
+
+pub use self::{
+    config::JobSettings,
+    coverage::Coverage,
+    feature::Jobs,
+    record::{JobRecord, Run},
+    schedule::{JobSchedule, Rhythm},
+    status::{JobFault, JobState, JobStatus},
+    wall_clock::WallClock,
+};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,174 @@
+//! Receives heartbeats by HTTP, at the paths that healthchecks has. A path is a secret, so none is logged or repeated in an answer.
+
+mod rate_limit;
+mod relay;
+mod request;
+
+use std::{
+    future::poll_fn,
+    pin::Pin,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use axum::{
+    Router,
+    body::{Body, HttpBody as _},
+    extract::State,
+    http::{StatusCode, Uri, header},
+    routing::get,
+};
+use heartprobe_agent::beats::job::Outcome;
+use heartprobe_cluster::members::Members;
+use heartprobe_feature::FeatureConfig;
+use heartprobe_http::{access::CurrentAccess, server};
+use heartprobe_live::snapshot::Live;
+use heartprobe_os::{clock, random};
+use probe_common::beat::BeatFate;
+use tokio::{net::TcpListener, sync::watch, time::timeout};
+
+use self::{
+    rate_limit::RateLimit,
+    request::{Request, Signal},
+};
+use crate::{board::JobBoard, config::JobSettings};
+
+/// A body is read and dropped, for at most this long: to close a connection with unread data can destroy the answer.
+const BODY_TIMEOUT: Duration = Duration::from_mins(1);
+const REFUSED_BODY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long the answer waits for the disk. The usual `curl -m 10` waits longer.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+const OK: (StatusCode, &str) = (StatusCode::OK, "OK");
+
+const UNKNOWN: (StatusCode, &str) = (
+    StatusCode::NOT_FOUND,
+    "not found: no job or service has this URL; see heartprobe beat-urls",
+);
+
+/// The server for heartbeats by HTTP.
+pub struct BeatListener {
+    live: Arc<Live>,
+    config: watch::Receiver<FeatureConfig>,
+    members: Option<watch::Receiver<Members>>,
+    limit: Mutex<RateLimit>,
+}
+
+impl BeatListener {
+    pub(crate) fn new(
+        live: Arc<Live>,
+        config: watch::Receiver<FeatureConfig>,
+        members: Option<watch::Receiver<Members>>,
+    ) -> Self {
+        Self {
+            live,
+            config,
+            members,
+            limit: Mutex::default(),
+        }
+    }
+
+    /// Serves until it is dropped.
+    pub async fn serve(self, listener: TcpListener, access: CurrentAccess) {
+        if self
+            .config
+            .borrow()
+            .settings
+            .get::<JobSettings>()
+            .tokens
+            .is_empty()
+        {
+            tracing::warn!(
+                "no job or service has a URL for heartbeats by HTTP; set url_secret_file in the configuration"
+            );
+        }
+        let answer = async |State(listener): State<Arc<Self>>, uri: Uri, body: Body| {
+            let (status, text) = listener.answer(&uri).await;
+            let patience = if status.is_client_error() {
+                REFUSED_BODY_TIMEOUT
+            } else {
+                BODY_TIMEOUT
+            };
+            let _ = timeout(patience, discard(body)).await;
+            (status, [(header::CACHE_CONTROL, "no-store")], text)
+        };
+        let router = Router::new()
+            .fallback(get(answer).post(answer).put(answer))
+            .with_state(self.into());
+        server::serve(listener, access, router, std::future::pending()).await;
+    }
+
+    async fn answer(&self, uri: &Uri) -> (StatusCode, &'static str) {
+        let config = self.config.borrow().clone();
+        let Request { token, signal, run } =
+            Request::parse(uri.path(), uri.query().unwrap_or_default());
+        let subject = config.settings.get::<JobSettings>().tokens.subject(token);
+        // A log line costs no more than its refusal would.
+        if subject.is_some() && signal == Ok(Signal::Log) {
+            return OK;
+        }
+        let outcome = match signal {
+            Ok(Signal::End(outcome)) => Some(outcome),
+            _ => None,
+        };
+        let is_failure = outcome.is_some_and(|outcome| outcome != Outcome::SUCCESS);
+        if !self
+            .limit
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .admits(
+                subject.map(|subject| (subject, is_failure)),
+                clock::monotonic(),
+            )
+        {
+            return (
+                StatusCode::TOO_MANY_REQUESTS,
+                "rate limited: a URL takes 2 requests a second, and 30 at once",
+            );
+        }
+        let Some(subject) = subject else {
+            return UNKNOWN;
+        };
+        if let Err(mistake) = signal {
+            return (StatusCode::BAD_REQUEST, mistake);
+        }
+        let Ok(random) = random::epoch() else {
+            return (
+                StatusCode::SERVICE_UNAVAILABLE,
+                "no random number; try again",
+            );
+        };
+        let jobs = self.live.extensions.board::<JobBoard>();
+        if let Some(version) = jobs.receive_request(subject, run, random, outcome) {
+            return match timeout(SAVE_TIMEOUT, jobs.saves.save(version)).await {
+                Ok(true) => OK,
+                _ => (
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    "not saved: the monitor has the report, but would forget it in a restart; check its disk",
+                ),
+            };
+        }
+        // A service has no runs.
+        if outcome.is_none() {
+            return OK;
+        }
+        match relay::send(self, config.keys, subject, random, !is_failure).await {
+            Some(fate) if fate.is_recorded() => OK,
+            Some(BeatFate::Stranger) => UNKNOWN,
+            Some(_) => (
+                StatusCode::CONFLICT,
+                "refused: another sender beats for this service",
+            ),
+            None => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                "no monitor has recorded the heartbeat; try again",
+            ),
+        }
+    }
+}
+
+/// Reads a body of any size without keeping it.
+async fn discard(mut body: Body) {
+    while let Some(Ok(_)) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {}
+}

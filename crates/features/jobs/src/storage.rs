@@ -1,0 +1,249 @@
+//! Saves the last runs of jobs, and until when the monitor listened for them.
+//!
+//! Senders wait for this. So with many jobs, only the records that have changed since the last complete save are written, to a second
+//! file. That file is padded, and can be overwritten in place when the disk is full.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use anyhow::Context as _;
+use flate2::{Compression, write::GzEncoder};
+use heartprobe_os::threads;
+use heartprobe_storage::{file, file::SavedFile};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use crate::{
+    Coverage, JobRecord,
+    board::{JobBoard, REFRESH_INTERVAL, SavedJobs},
+};
+
+const ALL: SavedFile = SavedFile {
+    name: "jobs.json.gz",
+    content: "jobs",
+    loss: "all jobs are pending until their next run is due",
+    most_bytes: 256 << 20,
+};
+
+const RECENT: SavedFile = SavedFile {
+    name: "jobs-recent.json.gz",
+    content: "latest reports of jobs",
+    loss: "jobs may show the result of an earlier run",
+    ..ALL
+};
+
+/// Increases when older files cannot be understood any more.
+const FORMAT: u32 = 1;
+
+/// The least size of [`RECENT`], bytes.
+const RESERVE: usize = 128 << 10;
+
+/// So many records are written within milliseconds.
+const FEW: usize = 200;
+
+/// How often the board is checked for reports that a prober has recorded, and while there is no job.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Serialize, Deserialize)]
+struct Content<R> {
+    format: u32,
+    /// The kernel's id of the boot, or empty. Version 0.2.0 has none.
+    #[serde(default)]
+    boot_id: Option<String>,
+    /// Whether the monitor wrote it when it stopped.
+    #[serde(default)]
+    is_final: bool,
+    coverage: Coverage,
+    records: BTreeMap<String, R>,
+}
+
+fn boot_id() -> String {
+    fs::read_to_string("/proc/sys/kernel/random/boot_id")
+        .unwrap_or_default()
+        .trim()
+        .to_owned()
+}
+
+fn parse(content: &[u8]) -> anyhow::Result<Content<JobRecord>> {
+    let content: Content<_> = serde_json::from_slice(content).context("invalid content")?;
+    anyhow::ensure!(
+        content.format == FORMAT,
+        "format {}, expected {FORMAT}",
+        content.format
+    );
+    Ok(content)
+}
+
+pub(super) async fn read(folder: &Path) -> Option<SavedJobs> {
+    let (all, recent) = tokio::join!(
+        ALL.read(folder, |content| parse(&content)),
+        RECENT.read(folder, |content| (!content.is_empty())
+            .then(|| parse(&content))
+            .transpose())
+    );
+    let mut all = all?;
+    // After a downgrade, 0.2.0 has saved later runs without clearing the second file.
+    if let Some(mut recent) = recent.flatten().filter(|_| all.boot_id.is_some()) {
+        all.records.append(&mut recent.records);
+        all = Content {
+            records: all.records,
+            ..recent
+        };
+    }
+    Some(SavedJobs {
+        coverage: all.coverage,
+        records: all
+            .records
+            .into_iter()
+            .map(|(id, record)| (id, record.into()))
+            .collect(),
+        is_same_boot: all
+            .boot_id
+            .is_some_and(|id| !id.is_empty() && id == boot_id()),
+        was_killed: !all.is_final,
+    })
+}
+
+/// The two files.
+struct JobFiles {
+    folder: PathBuf,
+    boot_id: String,
+    /// The records that this run last wrote to [`ALL`].
+    complete: BTreeMap<String, Arc<JobRecord>>,
+    /// Whether [`RECENT`] is known to exist without content.
+    is_recent_empty: bool,
+}
+
+impl JobFiles {
+    fn new(folder: &Path) -> Self {
+        Self {
+            folder: folder.to_owned(),
+            boot_id: boot_id(),
+            complete: BTreeMap::new(),
+            is_recent_empty: false,
+        }
+    }
+
+    fn save(&mut self, board: &JobBoard, is_final: bool) -> io::Result<()> {
+        let exists = self.folder.join(ALL.name).exists();
+        if board.is_empty() && !exists {
+            return Ok(());
+        }
+        let jobs = board.save();
+        let changed = jobs.records.iter().filter(|(id, record)| {
+            self.complete
+                .get(*id)
+                .is_none_or(|saved| !Arc::ptr_eq(saved, record))
+        });
+        let changed: Vec<_> = changed.collect();
+        let encode = |records: &[(&String, &Arc<JobRecord>)]| {
+            serde_json::to_vec(&Content {
+                format: FORMAT,
+                boot_id: Some(self.boot_id.clone()),
+                is_final,
+                coverage: jobs.coverage.clone(),
+                records: records
+                    .iter()
+                    .map(|&(id, record)| (id.clone(), &**record))
+                    .collect(),
+            })
+        };
+        let mut result = Ok(());
+        if is_final || !exists || jobs.records.len() <= FEW || changed.len() > FEW {
+            let all = encode(&jobs.records.iter().collect::<Vec<_>>())?;
+            result = ALL.replace(&self.folder, |file| file.write_all(&all));
+            if result.is_ok() {
+                self.complete = jobs.records;
+                if !self.is_recent_empty {
+                    self.write_recent(&[])?;
+                    self.is_recent_empty = true;
+                }
+                // Without this, a power failure could undo the renaming.
+                return File::open(&self.folder)?.sync_all();
+            }
+            if !exists {
+                return result;
+            }
+        }
+        let recent = self.write_recent(&encode(&changed)?);
+        self.is_recent_empty = false;
+        recent.map_err(|error| result.err().unwrap_or(error))?;
+        File::open(&self.folder)?.sync_all()
+    }
+
+    fn write_recent(&self, content: &[u8]) -> io::Result<()> {
+        let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
+        packed.write_all(content)?;
+        let mut packed = packed.finish()?;
+        packed.resize(packed.len().max(RESERVE), 0);
+        let path = self.folder.join(RECENT.name);
+        file::replace(&path, |file| file.write_all(&packed)).or_else(|error| {
+            let file = File::options().write(true).open(&path).ok();
+            let fits = |file: &File| {
+                file.metadata()
+                    .is_ok_and(|about| about.len() >= packed.len() as u64)
+            };
+            let mut file = file.filter(fits).ok_or(error)?;
+            file.write_all(&packed)?;
+            file.sync_all()
+        })
+    }
+}
+
+/// Saves every change at once, until it is dropped. Reports that arrive during a save share the next one.
+pub(super) async fn keep(board: Arc<JobBoard>, folder: PathBuf) {
+    let files = Arc::new(Mutex::new(JobFiles::new(&folder)));
+    let (mut tried, mut is_logged) = (Instant::now(), false);
+    loop {
+        let pause = if board.is_empty() {
+            IDLE_INTERVAL
+        } else {
+            POLL_INTERVAL
+        };
+        let _ = timeout(pause, board.saves.until_wanted()).await;
+        let version = board.version();
+        if board.saves.result(version).is_some()
+            && (board.is_empty() || tried.elapsed() < REFRESH_INTERVAL)
+        {
+            continue;
+        }
+        tried = Instant::now();
+        let (own, files) = (board.clone(), files.clone());
+        let written = threads::run(move || {
+            threads::lower_priority();
+            files
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .save(&own, false)
+        });
+        let written = written.await.flatten();
+        board.saves.finish(version, written.is_ok());
+        match &written {
+            Err(error) if !is_logged => tracing::warn!(
+                "cannot save the runs of jobs in {}: {error}; their senders get an error, and a restart would forget their results. \
+                 Free some space, or choose another folder with --storage.path",
+                folder.display()
+            ),
+            Ok(()) if is_logged => tracing::info!("the runs of jobs are saved again"),
+            _ => {}
+        }
+        is_logged = written.is_err();
+    }
+}
+
+/// Saves everything when the monitor stops.
+pub(super) async fn save_last(board: Arc<JobBoard>, folder: PathBuf) {
+    let saved = threads::run(move || JobFiles::new(&folder).save(&board, true));
+    // A failure was logged before.
+    let _ = timeout(file::DISK_TIMEOUT, saved).await;
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,118 @@
+use heartprobe_agent::beats::job::Outcome;
+use heartprobe_incidents::Severity;
+use heartprobe_os::clock;
+use heartprobe_time::calendar::TimeZone;
+
+use super::*;
+use crate::{JobSchedule, JobState, Rhythm, board::Job};
+
+fn job(number: usize) -> Arc<Job> {
+    let hour = Duration::from_hours(1);
+    Arc::new(Job {
+        name: format!("job-{number}"),
+        host: None,
+        schedule: JobSchedule {
+            rhythm: Rhythm::Every(hour),
+            zone: TimeZone::UTC,
+            grace: hour,
+            max_duration: hour,
+        },
+        severity: Severity::Critical,
+        labels: [].into(),
+    })
+}
+
+async fn start(folder: &Path, jobs: usize) -> (JobBoard, JobFiles) {
+    let board = JobBoard::default();
+    board.configure(
+        &(0..jobs).map(job).collect::<Vec<_>>(),
+        clock::unix_millis(),
+    );
+    if let Some(saved) = read(folder).await {
+        board.restore(saved, clock::unix_millis());
+    }
+    (board, JobFiles::new(folder))
+}
+
+fn report(board: &JobBoard, outcome: Outcome) {
+    board
+        .receive_request(job(0).identity(), None, 1, Some(outcome))
+        .unwrap();
+}
+
+async fn state_after_restart(folder: &Path) -> JobState {
+    start(folder, 1).await.0.readings(clock::unix_millis())[0]
+        .status
+        .state
+}
+
+/// Keeps this thread from creating the new versions of both files, as a full disk does. Returns the obstacles.
+fn fill_disk(folder: &Path) -> [PathBuf; 2] {
+    let thread = fs::read_link("/proc/thread-self").unwrap();
+    let thread = thread.file_name().unwrap().display();
+    let paths = [ALL.name, RECENT.name].map(|name| folder.join(format!("{name}.{thread}.new")));
+    for path in &paths {
+        fs::create_dir(path).unwrap();
+    }
+    paths
+}
+
+#[tokio::test]
+async fn results_are_saved_on_a_full_disk_also_after_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let (board, mut files) = start(folder.path(), 1).await;
+    report(&board, Outcome::SUCCESS);
+    files.save(&board, false).unwrap();
+    let obstacles = fill_disk(folder.path());
+    report(&board, Outcome::Failed);
+    files.save(&board, false).unwrap();
+    let (board, mut files) = start(folder.path(), 1).await;
+    files.save(&board, false).unwrap();
+    assert_eq!(state_after_restart(folder.path()).await, JobState::Failed);
+
+    for obstacle in obstacles {
+        fs::remove_dir(obstacle).unwrap();
+    }
+    report(&board, Outcome::SUCCESS);
+    files.save(&board, false).unwrap();
+    assert_eq!(state_after_restart(folder.path()).await, JobState::Ok);
+}
+
+#[tokio::test]
+async fn one_report_among_many_jobs_rewrites_only_the_small_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let (board, mut files) = start(folder.path(), FEW + 1).await;
+    files.save(&board, false).unwrap();
+    let all = || fs::read(folder.path().join(ALL.name)).unwrap();
+    let before = all();
+    report(&board, Outcome::Failed);
+    files.save(&board, false).unwrap();
+    assert_eq!(all(), before);
+    let saved = read(folder.path()).await.unwrap();
+    assert_eq!(
+        (saved.records.len(), saved.is_same_boot, saved.was_killed),
+        (FEW + 1, true, true)
+    );
+    assert_eq!(state_after_restart(folder.path()).await, JobState::Failed);
+}
+
+#[tokio::test]
+async fn file_of_0_2_0_from_the_future_is_read_and_outranks_the_small_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let (board, mut files) = start(folder.path(), FEW + 1).await;
+    for _ in 0..2 {
+        report(&board, Outcome::SUCCESS);
+        files.save(&board, false).unwrap();
+    }
+    let time = clock::unix_millis() + 7_200_000;
+    let run =
+        serde_json::json!({"id": 5, "sent": time, "started": null, "ended": [time, {"exit": 3}]});
+    let record = serde_json::json!({"rhythm": "every 1h", "since": time - 1, "last_success": null, "runs": [run], "dropped": time});
+    let old = serde_json::json!({"format": 1, "coverage": {"time": {"start": 1, "end": time}, "gaps": []}, "records": {"job-0": record}});
+    ALL.replace(folder.path(), |file| write!(file, "{old}"))
+        .unwrap();
+    let (board, _) = start(folder.path(), 1).await;
+    let status = board.readings(clock::unix_millis()).remove(0).status;
+    assert_eq!(status.state, JobState::Failed);
+    assert!(status.due < time, "it is due an hour from now");
+}

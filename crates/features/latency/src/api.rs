@@ -1,0 +1,330 @@
+//! The history of delay and loss of a host, a group or a zone, as JSON or CSV.
+
+mod subject;
+
+use std::{fmt::Write as _, io, ops::Range, path::Path, sync::Arc, time::SystemTime};
+
+use axum::{
+    Router,
+    extract::{Query, State as Shared},
+    http::StatusCode,
+    response::Response,
+    routing::get,
+};
+use futures_util::stream;
+use heartprobe_http::problem::Problem;
+use heartprobe_live::incidents::report::{IncidentReport, rfc3339};
+use heartprobe_os::threads;
+use heartprobe_web::{
+    WebState,
+    api::{
+        answer, incidents,
+        parameters::{Selector, TimeParameter},
+        read_history,
+    },
+};
+use serde::{Deserialize, Serialize};
+
+use self::subject::Subject;
+use crate::{
+    DamagedFiles, PERCENTILES, Point, Summary, TIERS, Tier,
+    board::{LatencyBoard, note_damage},
+    read,
+};
+
+/// An answer has at most so many steps, unless it asks for their length.
+const POINTS: u64 = 1_500;
+
+/// The most incidents in an answer.
+const INCIDENTS: usize = 200;
+
+const DAY: u64 = 86_400;
+
+/// What is asked for.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LatencyQuery {
+    /// This group, or the group of `target`.
+    group: Option<String>,
+    /// This host.
+    target: Option<String>,
+    /// The zone of `topology` with these labels, such as `rack=r7`.
+    label: Option<Selector>,
+    /// From this time on, usually a day before `until`.
+    since: Option<TimeParameter>,
+    /// Until this time, usually now.
+    until: Option<TimeParameter>,
+    /// The length of a step, usually the shortest that gives at most 1,500.
+    step: Option<StepLength>,
+    /// `csv` returns only the steps.
+    format: Option<LatencyFormat>,
+}
+
+/// In the order of [`TIERS`].
+#[derive(Clone, Copy, Debug, Deserialize)]
+enum StepLength {
+    #[serde(rename = "1m")]
+    Minute,
+    #[serde(rename = "15m")]
+    Quarter,
+    #[serde(rename = "1h")]
+    Hour,
+    #[serde(rename = "12h")]
+    HalfDay,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum LatencyFormat {
+    Json,
+    Csv,
+}
+
+/// Delay and loss over a time.
+#[derive(Debug, Serialize)]
+struct LatencyReport {
+    /// The host, group or zone, such as `site=fra,rack=r7`; `null` if the labels select no single zone.
+    scope: Option<String>,
+    /// Why nothing is recorded for it; `null`: something is.
+    missing: Option<String>,
+    /// Which damaged files affect the steps or the availability; `null`: none.
+    damage: Option<String>,
+    /// When the time began.
+    since: String,
+    /// When it ended.
+    until: String,
+    /// The length of a step, s.
+    step_seconds: u64,
+    /// The steps that were recorded, the oldest first.
+    steps: Vec<LatencyStep>,
+    /// Its incidents in that time: at most 200, the open and the latest ones.
+    incidents: Vec<IncidentReport>,
+    /// Its availability in the last day, 30 days and 365 days, whatever time was asked for.
+    availability: Vec<PeriodAvailability>,
+}
+
+/// One step.
+#[derive(Debug, Serialize)]
+struct LatencyStep {
+    /// When it began.
+    time: String,
+    /// The 5th, 25th, 50th, 75th and 95th percentile of the round-trip times, s; `null`: there was no reply.
+    rtt_seconds: Option<Vec<f64>>,
+    /// The fraction of pings that live hosts lost; `null`: there was no reply.
+    loss: Option<f64>,
+    /// The fraction of the observed time in which its hosts were down.
+    down: f64,
+    /// The fraction of the step in which its hosts were judged, and not in maintenance.
+    observed: f64,
+    /// Whether most of its hosts were in maintenance at some time.
+    maintenance: bool,
+}
+
+/// The availability of the last days.
+#[derive(Debug, Serialize)]
+struct PeriodAvailability {
+    /// How many.
+    days: u64,
+    /// The fraction of the observed time in which its hosts were not down; `null` if none was observed.
+    availability: Option<f64>,
+    /// The observed time, s.
+    observed_seconds: u64,
+}
+
+fn rounded(ratio: f64) -> f64 {
+    (ratio * 1e6).round() / 1e6
+}
+
+impl From<Point> for LatencyStep {
+    fn from(Point { time, summary }: Point) -> Self {
+        Self {
+            time: rfc3339(time * 1_000),
+            rtt_seconds: summary
+                .rtts
+                .map(|rtts| rtts.map(|rtt| rounded(f64::from(rtt) / 1e9)).into()),
+            loss: summary.loss.map(rounded),
+            down: rounded(summary.down),
+            observed: (summary.observed * 1e3).round() / 1e3,
+            maintenance: summary.is_maintenance,
+        }
+    }
+}
+
+pub(super) fn router() -> Router<Arc<WebState>> {
+    heartprobe_web::api::reading(Router::new().route("/api/v1/latency", get(get_latency)))
+}
+
+impl LatencyQuery {
+    /// Returns the time that is asked for, s since the Unix epoch, without the future.
+    fn times(&self, now: u64) -> Result<Range<u64>, Problem> {
+        let until = self
+            .until
+            .map_or(now, |until| until.0.div_ceil(1_000).min(now));
+        let since = self
+            .since
+            .map_or(until.saturating_sub(DAY), |since| since.0 / 1_000);
+        if since >= until {
+            return Err(Problem::bad_request(
+                "since: expected a time before until and before now",
+            ));
+        }
+        Ok(since..until)
+    }
+}
+
+/// Returns the median, spread and loss of a host, a group or a zone over time.
+async fn get_latency(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(query): Query<LatencyQuery>,
+) -> Result<Response, Problem> {
+    let now = TimeParameter::from(SystemTime::now()).0.div_ceil(1_000);
+    let times = query.times(now)?;
+    let fitting = Tier::fitting([times.start, times.end], now, POINTS);
+    let tier = query.step.map_or(fitting, |step| TIERS[step as usize]);
+    let is_csv = query.format == Some(LatencyFormat::Csv);
+    let live = shared.web.exporter.live.clone();
+    let folder = live
+        .extensions
+        .board::<LatencyBoard>()
+        .folder
+        .get()
+        .cloned();
+    let found =
+        threads::run_in_turn(&threads::SEARCHES, move || Subject::find(&live, &query)).await;
+    let subject =
+        found.map_err(|error| Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))??;
+    let mut report = LatencyReport {
+        scope: subject
+            .series
+            .as_ref()
+            .map(|series| series.name().to_owned()),
+        missing: subject.missing.clone(),
+        damage: None,
+        since: rfc3339(times.start * 1_000),
+        until: rfc3339(times.end * 1_000),
+        step_seconds: tier.step,
+        steps: Vec::new(),
+        incidents: Vec::new(),
+        availability: Vec::new(),
+    };
+    if let Some((folder, series)) = folder.zip(subject.series.clone()) {
+        let wanted = times.clone();
+        let read = move |_: &Path| {
+            let mut damaged = DamagedFiles::new();
+            Ok((
+                read(&folder, series.key(), tier, wanted, &mut damaged)?,
+                availability(&folder, series.key(), now, &mut damaged)?,
+                note_damage(damaged),
+            ))
+        };
+        let (points, availability, damage) = read_history(&shared, read).await?;
+        report.damage = damage;
+        (report.steps, report.availability) =
+            (points.into_iter().map(Into::into).collect(), availability);
+    }
+    if is_csv {
+        if let Some(why) = report.missing.filter(|_| report.steps.is_empty()) {
+            return Err(Problem(StatusCode::NOT_FOUND, why));
+        }
+        let rows = stream::iter([Ok(csv(&report.steps))]);
+        return Ok(heartprobe_web::api::csv::stream(
+            rows,
+            report.damage.as_deref(),
+        ));
+    }
+    if subject.series.is_some() {
+        let [since, until] = [times.start, times.end].map(|time| time * 1_000);
+        let found = incidents::find(&shared, Some(since), INCIDENTS, move |incident| {
+            incident.headline.since < until
+                && incident
+                    .recovered
+                    .is_none_or(|recovered| recovered >= since)
+                && subject.has(incident)
+        });
+        report.incidents = found
+            .await?
+            .iter()
+            .take(INCIDENTS)
+            .map(|incident| (&**incident).into())
+            .collect();
+    }
+    Ok(answer(&report))
+}
+
+fn availability(
+    folder: &Path,
+    key: u64,
+    now: u64,
+    damaged: &mut DamagedFiles,
+) -> io::Result<Vec<PeriodAvailability>> {
+    let period = |days| {
+        let since = now.saturating_sub(days * DAY);
+        let tier = Tier::fitting([since, now], now, POINTS / 2);
+        let points = read(
+            folder,
+            key,
+            tier,
+            since.next_multiple_of(tier.step)..now,
+            damaged,
+        )?;
+        let parts: Vec<_> = points
+            .iter()
+            .map(|point| {
+                (
+                    Summary {
+                        rtts: None,
+                        ..point.summary
+                    },
+                    tier.step as f64,
+                )
+            })
+            .collect();
+        let all = Summary::merge(&parts);
+        Ok(PeriodAvailability {
+            days,
+            availability: (all.observed > 0.0).then(|| rounded(1.0 - all.down)),
+            observed_seconds: all.observed.round() as u64,
+        })
+    };
+    [1, 30, 365].into_iter().map(period).collect()
+}
+
+fn csv(steps: &[LatencyStep]) -> String {
+    let percentiles = PERCENTILES.map(|percentile| format!("rtt_p{percentile}_seconds"));
+    let mut text = format!(
+        "time,{},loss,down,observed,maintenance\r\n",
+        percentiles.join(",")
+    );
+    for step in steps {
+        let rtts = (0..PERCENTILES.len()).map(|at| Some(step.rtt_seconds.as_ref()?[at]));
+        let numbers = rtts.chain([step.loss, Some(step.down), Some(step.observed)]);
+        let cells: Vec<_> = numbers
+            .map(|number| number.map_or_else(String::new, |number| number.to_string()))
+            .collect();
+        let _ = write!(
+            text,
+            "{},{},{}\r\n",
+            step.time,
+            cells.join(","),
+            step.maintenance
+        );
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_web::testing::{Server, labelled, select};
+
+    #[test]
+    fn costly_selector_is_refused() {
+        let serial = |n: u128| n.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+        let fleet = labelled((0..2_000).map(|n| ("serial", format!("{:032x}", serial(n)))));
+        let mut server = Server::with_routes(fleet, super::router().into());
+        let costly = "serial=~.*[0-7].{16}x|(?:.?){50}y".to_owned() + &",group=~.*".repeat(31);
+        let answer = select(&server, "latency?", &costly);
+        assert_eq!(answer.status, 400, "{}", answer.text());
+        assert!(answer.text().contains("too much work"), "{}", answer.text());
+        server.stop();
+    }
+}

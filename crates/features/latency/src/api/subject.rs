@@ -1,0 +1,167 @@
+//! Finds the series that a question is about, and the incidents that belong to it.
+
+use std::collections::BTreeMap;
+
+use heartprobe_fleet::{TargetId, label_texts, matchers::LabelMatchers};
+use heartprobe_http::problem::Problem;
+use heartprobe_incidents::Incident;
+use heartprobe_live::{overview::Overview, snapshot::Live};
+use heartprobe_os::threads;
+use heartprobe_web::api::selection::{TargetMatcher, check_work, find_group};
+
+use super::LatencyQuery;
+use crate::board::{LatencyBoard, Series};
+
+/// A host, a group or a zone.
+#[derive(Debug, Default)]
+pub(super) struct Subject {
+    pub series: Option<Series>,
+    /// Why it is not recorded.
+    pub missing: Option<String>,
+    host: Option<TargetId>,
+    /// The labels that all its hosts have. `group` counts as one.
+    labels: BTreeMap<String, String>,
+}
+
+impl Subject {
+    pub fn find(live: &Live, query: &LatencyQuery) -> Result<Self, Problem> {
+        let overview = live.overview();
+        let mut subject = match (&query.group, &query.target, &query.label) {
+            (Some(group), Some(target), None) => Self::host(
+                live,
+                &overview,
+                TargetId {
+                    group: (&**group).into(),
+                    target: (&**target).into(),
+                },
+            ),
+            (Some(group), None, None) => {
+                find_group(&overview.fleet, group)?;
+                Self {
+                    series: Some(Series::group(group)),
+                    labels: [("group".to_owned(), group.clone())].into(),
+                    ..Self::default()
+                }
+            }
+            (None, None, Some(label)) => {
+                let labels = &label.read(&overview.fleet)?;
+                let zone = Self::zone(&overview, &live.incidents.settings.load().topology, labels);
+                check_work(labels)?;
+                zone
+            }
+            _ => {
+                return Err(Problem::bad_request(
+                    "expected group, group and target, or label",
+                ));
+            }
+        };
+        if live
+            .extensions
+            .board::<LatencyBoard>()
+            .folder
+            .get()
+            .is_none()
+        {
+            subject.missing = Some("this monitor records no history of delay and loss".to_owned());
+        }
+        Ok(subject)
+    }
+
+    /// A host that was removed keeps its past.
+    fn host(live: &Live, overview: &Overview<'_>, id: TargetId) -> Self {
+        let fleet = &overview.fleet;
+        let found = fleet
+            .find(&id)
+            .and_then(|index| Some((index, fleet.target(index)?)));
+        let missing = match found {
+            None => Some("there is no such target now"),
+            Some((index, _)) if overview.reading(index).is_none() => {
+                Some("only other monitors observe this host; their pages have its history")
+            }
+            Some((_, target))
+                if !live
+                    .extensions
+                    .board::<LatencyBoard>()
+                    .records_hosts(fleet.class_of(target)) =>
+            {
+                Some(
+                    "this host has no history of its own; set history: on for it, or look at its group or zone",
+                )
+            }
+            Some(_) => None,
+        };
+        let mut labels: BTreeMap<_, _> = found
+            .map(|(_, target)| label_texts(fleet.all_labels_of(target)))
+            .unwrap_or_default();
+        labels.insert("group".to_owned(), id.group.to_string());
+        Self {
+            series: Some(Series::host(&id)),
+            missing: missing.map(str::to_owned),
+            host: Some(id),
+            labels,
+        }
+    }
+
+    /// Finds the coarsest zone that consists of exactly the hosts with these labels.
+    fn zone(overview: &Overview<'_>, topology: &[String], labels: &LabelMatchers) -> Self {
+        let fleet = &overview.fleet;
+        let matcher = TargetMatcher {
+            labels: Some(labels),
+            ..TargetMatcher::default()
+        };
+        let first = matcher.filter(overview, fleet.iter()).next();
+        let first = first.and_then(|index| fleet.target(index));
+        let zones = first
+            .map(|target| Series::zones(fleet, target, topology))
+            .unwrap_or_default();
+        let path = first
+            .map(|target| fleet.zone_of(target, topology))
+            .unwrap_or_default();
+        let mut fits = vec![true; path.len()];
+        for (index, target) in fleet
+            .iter()
+            .take_while(|_| !path.is_empty() && !threads::is_abandoned())
+        {
+            let shared = path
+                .iter()
+                .take_while(|(name, value)| fleet.label_of(target, name) == Some(value))
+                .count();
+            let wrong = if matcher.matches(overview, index, target) {
+                shared..path.len()
+            } else {
+                0..shared
+            };
+            fits[wrong].fill(false);
+        }
+        let Some(depth) = fits.iter().position(|&fits| fits) else {
+            return Self {
+                missing: Some("these labels select no single zone of topology, and only zones and groups have a history".to_owned()),
+                ..Self::default()
+            };
+        };
+        Self {
+            series: Some(zones[depth].clone()),
+            labels: path[..=depth]
+                .iter()
+                .map(|&(name, value)| (name.to_owned(), value.to_owned()))
+                .collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether an incident has members in it. Of a large one, which names only its first members, the scope decides.
+    pub fn has(&self, incident: &Incident) -> bool {
+        let Some(id) = &self.host else {
+            return self.labels.iter().all(|(name, value)| match &**name {
+                "group" => incident.groups.contains(value),
+                name => incident.values.contains(name, value),
+            });
+        };
+        let shared = &incident.headline.labels;
+        let is_in_scope = shared
+            .iter()
+            .all(|(name, value)| name == "service" || self.labels.get(name) == Some(value));
+        incident.members.contains(id)
+            || incident.members.len() < incident.peak as usize && is_in_scope
+    }
+}

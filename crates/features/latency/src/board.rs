@@ -1,0 +1,77 @@
+//! What readers need of the history of delay and loss. The monitor's recorder writes it.
+
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
+
+use arc_swap::ArcSwap;
+use heartprobe_fleet::{Class, Fleet, Target, TargetId};
+use heartprobe_storage::damage::Damage;
+use probe_common::siphash::identity;
+
+use crate::{DamagedFiles, Summary};
+
+/// Logs each of these files once, and says what an answer may lack; `None` if there are none.
+pub fn note_damage(files: DamagedFiles) -> Option<String> {
+    let found = |file| Damage::found(file, "steps of delay and loss");
+    Damage::describe(&files.into_iter().map(found).collect::<Vec<_>>())
+}
+
+/// The history, if it is recorded.
+#[derive(Debug, Default)]
+pub struct LatencyBoard {
+    /// Its folder.
+    pub folder: OnceLock<PathBuf>,
+    /// The last minute of groups and zones, for the metrics.
+    pub last_minute: ArcSwap<Vec<(Series, Summary)>>,
+    /// Whether the fleet is small enough for a series for each host.
+    pub has_room: AtomicBool,
+}
+
+impl LatencyBoard {
+    /// Returns whether each target of a class has a series.
+    pub fn records_hosts(&self, class: &Class) -> bool {
+        class.history.unwrap_or_else(|| self.has_room.load(Relaxed))
+    }
+}
+
+/// The name of a series, written like the scope of an incident. Its hash is stored on disk.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Series(Arc<str>);
+
+impl Series {
+    /// Returns that of a host.
+    pub fn host(id: &TargetId) -> Self {
+        Self(format!("target={}/{}", id.group, id.target).into())
+    }
+
+    /// Returns that of a group.
+    pub fn group(name: &str) -> Self {
+        Self(format!("group={name}").into())
+    }
+
+    /// Returns those of a target's zones, from coarse to fine: `site=fra`, `site=fra,rack=r7`. Levels that it lacks are left out.
+    pub fn zones(fleet: &Fleet, target: &Target, topology: &[String]) -> Vec<Self> {
+        let labels = fleet.zone_of(target, topology).into_iter();
+        let labels: Vec<_> = labels
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        (1..=labels.len())
+            .map(|depth| Self(labels[..depth].join(",").into()))
+            .collect()
+    }
+
+    /// Returns its name.
+    pub fn name(&self) -> &str {
+        &self.0
+    }
+
+    /// Returns its key in the files.
+    pub fn key(&self) -> u64 {
+        identity(&self.0).max(1)
+    }
+}

@@ -1,0 +1,185 @@
+//! Samples every host into the series that it belongs to: its own, its group's and its zones'.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use heartprobe_fleet::Fleet;
+use heartprobe_live::{snapshot::Live, verdicts::Verdict};
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+
+use crate::{
+    HostState, Samples, Summary,
+    board::{LatencyBoard, Series},
+};
+
+/// Groups and zones have metrics up to this number, the coarsest first.
+const MOST_EXPOSED: usize = 2_000;
+
+const NONE: u32 = u32::MAX;
+
+/// What is known of one host.
+#[derive(Clone, Copy, Debug, Default)]
+struct Cursor {
+    /// Its newest reply and its tally at the last sample.
+    seq: u32,
+    tally: [u16; 2],
+    /// Its own series, or [`NONE`].
+    own: u32,
+    /// An index into [`Sampler::scopes`].
+    scopes: u32,
+}
+
+#[derive(Debug)]
+struct Collected {
+    key: u64,
+    samples: Samples,
+}
+
+/// The samples of the current minute.
+#[derive(Debug, Default)]
+pub(super) struct Sampler {
+    /// Larger fleets have series only for chosen hosts.
+    most_hosts: usize,
+    fleet: Arc<Fleet>,
+    topology: Vec<String>,
+    cursors: Vec<Cursor>,
+    series: Vec<Collected>,
+    /// The series of the group and zones that some hosts share.
+    scopes: Vec<Box<[u32]>>,
+    exposed: Vec<(Series, u32)>,
+}
+
+fn host_state(verdict: Verdict) -> HostState {
+    match verdict.state() {
+        State::Up | State::Overloaded | State::Critical => HostState::Up,
+        State::Dead | State::Zombie => HostState::Down,
+        State::Unknown
+            if matches!(
+                verdict.bare_cause(),
+                Cause::Behind(_) | Cause::MassFailure(_)
+            ) =>
+        {
+            HostState::Down
+        }
+        State::Pending | State::Unknown => HostState::Unknown,
+    }
+}
+
+impl Sampler {
+    pub fn new(most_hosts: usize) -> Self {
+        Self {
+            most_hosts,
+            ..Self::default()
+        }
+    }
+
+    /// Takes one sample of each host.
+    pub fn sample(&mut self, live: &Live) {
+        let (snapshot, settings) = (live.snapshot(), live.incidents.settings.load_full());
+        if !Arc::ptr_eq(&self.fleet, &snapshot.fleet) || self.topology != settings.topology {
+            (self.fleet, self.topology) = (snapshot.fleet.clone(), settings.topology.clone());
+            self.assign_series(live);
+        }
+        let rows = live.observed.table.rows();
+        for (host, _) in snapshot.fleet.iter() {
+            let cursor = &mut self.cursors[host.get()];
+            let tally = live.observed.target_states.tally(host);
+            let (seq, rtt) = rows[host].pong();
+            let pings = [0, 1].map(|at| tally[at].wrapping_sub(cursor.tally[at]));
+            // Counts go back when a target is removed and its number is used again.
+            let is_same_host = seq >= cursor.seq && pings.iter().all(|&count| count < 1 << 15);
+            let pings = if is_same_host { pings } else { [0; 2] };
+            let rtt = (seq != 0 && seq != cursor.seq).then_some(rtt);
+            (cursor.seq, cursor.tally) = (seq, tally);
+            let state = if snapshot.maintenance.contains_key(&host) {
+                HostState::Maintenance
+            } else {
+                host_state(snapshot.verdict(host))
+            };
+            let own = Some(&cursor.own).filter(|&&own| own != NONE);
+            for &series in self.scopes[cursor.scopes as usize].iter().chain(own) {
+                self.series[series as usize].samples.add(state, rtt, pings);
+            }
+        }
+    }
+
+    /// Finds the series of each host in a new fleet. Those that stay keep their samples.
+    fn assign_series(&mut self, live: &Live) {
+        let fleet = &*self.fleet;
+        live.extensions
+            .board::<LatencyBoard>()
+            .has_room
+            .store(fleet.len() <= self.most_hosts, Relaxed);
+        let mut before: HashMap<_, _> = self
+            .series
+            .drain(..)
+            .map(|series| (series.key, series.samples))
+            .collect();
+        let mut numbers = HashMap::new();
+        let mut number = |series: &Series| {
+            *numbers.entry(series.key()).or_insert_with_key(|&key| {
+                let samples = before.remove(&key).unwrap_or_default();
+                self.series.push(Collected { key, samples });
+                self.series.len() as u32 - 1
+            })
+        };
+        let (mut shared, mut scopes, mut exposed) =
+            (HashMap::new(), HashMap::new(), HashMap::new());
+        self.scopes.clear();
+        self.cursors.resize(fleet.targets.len(), Cursor::default());
+        for (host, target) in fleet.iter() {
+            let (cursor, class) = (&mut self.cursors[host.get()], fleet.class_of(target));
+            cursor.own = if live.extensions.board::<LatencyBoard>().records_hosts(class) {
+                number(&Series::host(&fleet.id_of(target)))
+            } else {
+                NONE
+            };
+            cursor.scopes = *shared
+                .entry((class.group, target.labels))
+                .or_insert_with(|| {
+                    let mut all = Series::zones(fleet, target, &self.topology);
+                    let group = Series::group(&fleet.group_of(target).name);
+                    if !all.contains(&group) {
+                        all.insert(0, group);
+                    }
+                    let series = all.into_iter().enumerate().map(|(depth, series)| {
+                        let number = number(&series);
+                        exposed.entry(number).or_insert((depth, series));
+                        number
+                    });
+                    *scopes
+                        .entry(series.collect::<Box<_>>())
+                        .or_insert_with_key(|series| {
+                            self.scopes.push(series.clone());
+                            self.scopes.len() as u32 - 1
+                        })
+                });
+        }
+        let mut exposed: Vec<_> = exposed.into_iter().collect();
+        exposed.sort_by_key(|&(number, (depth, _))| (depth, number));
+        let exposed = exposed.into_iter().take(MOST_EXPOSED);
+        self.exposed = exposed
+            .map(|(number, (_, series))| (series, number))
+            .collect();
+    }
+
+    /// Ends the minute, of which the fraction `sampled` has samples. Publishes groups and zones, and returns all series.
+    pub fn take(&mut self, live: &Live, sampled: f64) -> Vec<(u64, Summary)> {
+        let summaries: Vec<_> = self
+            .series
+            .iter_mut()
+            .map(|series| Some((series.key, series.samples.take(sampled)?)))
+            .collect();
+        let exposed = self
+            .exposed
+            .iter()
+            .filter_map(|(series, number)| Some((series.clone(), summaries[*number as usize]?.1)));
+        live.extensions
+            .board::<LatencyBoard>()
+            .last_minute
+            .store(Arc::new(exposed.collect()));
+        summaries.into_iter().flatten().collect()
+    }
+}

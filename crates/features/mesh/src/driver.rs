@@ -1,0 +1,284 @@
+//! Runs the mesh on a thread of its own, with sockets of its own: however many agents report, no ping waits for them.
+
+use std::{
+    io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    sync::{Arc, atomic::Ordering::Relaxed, mpsc},
+    thread,
+    time::Duration,
+};
+
+use anyhow::Context as _;
+use heartprobe_incidents::IncidentSettings;
+use heartprobe_live::{overview::Overview, snapshot::Live};
+use heartprobe_mesh_agent::{PERIOD, wire::LONGEST};
+use heartprobe_net::udp::{Inbox, Outbox, Socket, SocketOptions, Waker, wait};
+use heartprobe_os::{clock, memory, random, threads, threads::OwnedThread};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+use probe_common::{index::TargetIndex, siphash::Key};
+
+use crate::{
+    Liveness, Mesh, MeshSettings, Tick, WatchedPath,
+    board::{MeshBoard, MeshSummary},
+    matrix::Matrix,
+};
+
+/// Datagrams of one system call, and such calls for each socket in one pass. A full pass must take much longer than the pause after
+/// it, or a backlog would never be cleared.
+const BATCH: usize = 64;
+const MOST_READS: usize = 256;
+
+/// The pause after a pass that had work, in which reports gather into batches.
+const GATHER: Duration = Duration::from_millis(3);
+
+/// Room for a second's reports of a million agents, bytes, which wait while the mesh is judged. The kernel allocates only what is used.
+const BUFFER: usize = 64 << 20;
+
+/// With more sites there are no series for their pairs.
+const MOST_SITES: usize = 64;
+
+/// A changed fleet is arranged at most once in so many times as long as that takes.
+const ARRANGE_PAUSE: u64 = 50;
+
+/// The thread, which ends when this is dropped.
+pub struct MeshThread {
+    pub settings: MeshSettings,
+    keys: Option<mpsc::Sender<[Key; 2]>>,
+    waker: Waker,
+    thread: OwnedThread,
+}
+
+impl MeshThread {
+    pub fn start(live: Arc<Live>, settings: MeshSettings, keys: [Key; 2]) -> anyhow::Result<Self> {
+        let port = settings.port;
+        let sockets = open(port).with_context(|| {
+            format!(
+                "receiving the mesh's reports on UDP port {port} (choose another with mesh.port)"
+            )
+        })?;
+        let mesh = Mesh::new(settings.clone(), keys, random::epoch()?, clock::monotonic());
+        let board = live.extensions.board::<MeshBoard>();
+        *board.lock() = Some(mesh);
+        board.summary.store(Some(Arc::default()));
+        live.observed.sightings.store(Some(Arc::default()));
+        let (waker, (keys, news)) = (Waker::new()?, mpsc::channel());
+        let driver = MeshDriver {
+            live,
+            board,
+            sockets,
+            inbox: Inbox::with_room(BATCH),
+            outbox: Outbox::default(),
+            arranged_with: None,
+            next_arrangement: Moment(0),
+            sites: None,
+        };
+        let own_waker = waker.clone();
+        let thread = thread::Builder::new()
+            .name("mesh".into())
+            .spawn(move || driver.run(&news, &own_waker));
+        Ok(Self {
+            settings,
+            keys: Some(keys),
+            waker,
+            thread: thread.context("starting the thread of the mesh")?.into(),
+        })
+    }
+
+    pub fn set_keys(&self, keys: [Key; 2]) {
+        // If the thread has ended, `has_ended` reports it.
+        let _ = self.keys.as_ref().map(|sender| sender.send(keys));
+        self.waker.wake();
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.thread.has_ended()
+    }
+}
+
+impl Drop for MeshThread {
+    fn drop(&mut self) {
+        self.keys = None;
+        self.waker.wake();
+    }
+}
+
+/// Opens a socket for IPv4, and one for IPv6 if the machine has it.
+fn open(port: u16) -> io::Result<Vec<Socket>> {
+    let options = SocketOptions {
+        receive_buffer: BUFFER,
+        send_buffer: BUFFER,
+        ..SocketOptions::default()
+    };
+    let bind = |any: IpAddr| Socket::bind((any, port).into(), &options);
+    let v4 = bind(Ipv4Addr::UNSPECIFIED.into())?;
+    match bind(Ipv6Addr::UNSPECIFIED.into()) {
+        Ok(v6) => Ok(vec![v4, v6]),
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(error),
+        Err(_) => Ok(vec![v4]),
+    }
+}
+
+struct MeshDriver {
+    live: Arc<Live>,
+    board: Arc<MeshBoard>,
+    sockets: Vec<Socket>,
+    inbox: Inbox<LONGEST>,
+    outbox: Outbox<LONGEST>,
+    /// The settings with the topology of the mesh's fleet.
+    arranged_with: Option<Arc<IncidentSettings>>,
+    next_arrangement: Moment,
+    sites: Option<Arc<Matrix>>,
+}
+
+impl MeshDriver {
+    fn run(mut self, news: &mpsc::Receiver<[Key; 2]>, waker: &Waker) {
+        threads::lower_priority();
+        let board = self.board.clone();
+        loop {
+            let mut guard = board.lock();
+            let Some(mesh) = guard.as_mut() else {
+                return;
+            };
+            match news.try_recv() {
+                Ok(keys) => mesh.keys = keys,
+                Err(mpsc::TryRecvError::Disconnected) => return,
+                Err(mpsc::TryRecvError::Empty) => {}
+            }
+            if clock::monotonic() >= mesh.next_tick() {
+                self.tick(mesh);
+            }
+            let has_received = self.receive(mesh);
+            self.invite(mesh);
+            let (is_busy, next_tick) = (has_received || mesh.is_inviting(), mesh.next_tick());
+            drop(guard);
+            if is_busy || wait(&self.sockets, waker, next_tick).is_err() {
+                thread::sleep(GATHER);
+            }
+        }
+    }
+
+    /// Follows the fleet, judges, and publishes.
+    fn tick(&mut self, mesh: &mut Mesh) {
+        let live = self.live.clone();
+        let (overview, board) = (live.overview(), &live.incidents);
+        let (settings, began) = (board.settings.load_full(), clock::monotonic());
+        let is_arranged = Arc::ptr_eq(mesh.fleet(), &overview.fleet)
+            && self
+                .arranged_with
+                .as_ref()
+                .is_some_and(|known| Arc::ptr_eq(known, &settings));
+        if !is_arranged && began >= self.next_arrangement {
+            mesh.set_fleet(overview.fleet.clone(), &settings);
+            if let Some(selector) = &mesh.settings().selector
+                && let Err(error) = selector.check()
+            {
+                tracing::warn!("mesh.hosts leaves out hosts: {error}");
+            }
+            memory::trim();
+            let period = mesh.settings().interval * PERIOD;
+            let pause =
+                (ARRANGE_PAUSE * clock::monotonic().since(began)).min(6 * period.as_nanos() as u64);
+            (self.arranged_with, self.next_arrangement) = (Some(settings), began + pause);
+        }
+        let (now, time) = (clock::monotonic(), clock::unix_millis());
+        let incidents = board.current();
+        let own = incidents
+            .open
+            .iter()
+            .filter_map(|open| WatchedPath::of(&open.headline, open.measurement, time));
+        let mut watched: Vec<_> = own.collect();
+        // The scope that another monitor has named takes precedence, so that all name the same.
+        let unknown = board
+            .peers(now)
+            .into_iter()
+            .filter(|peer| incidents.find(&peer.id).is_none());
+        watched.extend(unknown.filter_map(|peer| WatchedPath::of(&peer, None, time)));
+        let tick = Tick {
+            now,
+            time,
+            unwell: &unwell(&overview),
+            watched: &watched,
+        };
+        if mesh.tick(&tick) {
+            self.sites = mesh.sites(MOST_SITES).map(Arc::new);
+        }
+        let fleet = mesh.fleet();
+        let reaches = mesh.reaches().filter_map(|reach| {
+            let [host, by] = [fleet.target(reach.host)?, fleet.target(reach.by)?];
+            Some((
+                fleet.key_of(host),
+                (reach.at, by.label().to_string().into()),
+            ))
+        });
+        live.observed
+            .sightings
+            .store(Some(Arc::new(reaches.collect())));
+        self.board.summary.store(Some(Arc::new(MeshSummary {
+            findings: mesh.findings().into(),
+            agents: mesh.agents(),
+            sites: self.sites.clone(),
+        })));
+    }
+
+    /// Takes in the reports that wait, and returns whether there were any.
+    fn receive(&mut self, mesh: &mut Mesh) -> bool {
+        let mut has_received = false;
+        for socket in &self.sockets {
+            for _ in 0..MOST_READS {
+                let Ok(count) = socket.receive(&mut self.inbox) else {
+                    // Without a pause, an error that lasts would take a core.
+                    has_received = true;
+                    break;
+                };
+                mesh.prefetch(self.inbox.datagrams().map(|datagram| datagram.bytes));
+                for datagram in self.inbox.datagrams() {
+                    let (fate, answer) =
+                        mesh.receive(datagram.bytes, datagram.source, datagram.received);
+                    self.board.reports[fate as usize].fetch_add(1, Relaxed);
+                    if let Some(answer) = answer {
+                        self.outbox.push(datagram.source, None, answer);
+                    }
+                }
+                socket.flush(&mut self.outbox);
+                has_received |= count > 0;
+                if count < BATCH {
+                    break;
+                }
+            }
+        }
+        has_received
+    }
+
+    /// Sends one batch of invitations. With the pause after each pass that is at most 22,000 a second.
+    fn invite(&mut self, mesh: &mut Mesh) {
+        let invitations = mesh.invite(BATCH);
+        for (socket, is_ipv6) in self.sockets.iter().zip([false, true]) {
+            for (to, bytes) in invitations.iter().filter(|(to, _)| to.is_ipv6() == is_ipv6) {
+                self.outbox.push(*to, None, bytes);
+            }
+            socket.flush(&mut self.outbox);
+        }
+    }
+}
+
+/// Returns the hosts that are not simply `up`.
+fn unwell(overview: &Overview<'_>) -> Vec<(TargetIndex, Liveness)> {
+    let not_up =
+        overview
+            .not_up()
+            .into_iter()
+            .filter_map(|host| match overview.verdict(host).state() {
+                State::Critical | State::Zombie => Some((host, Liveness::Doubtful)),
+                State::Dead | State::Unknown => Some((host, Liveness::Down)),
+                State::Up | State::Overloaded | State::Pending => None,
+            });
+    not_up
+        .chain(
+            overview
+                .maintenance
+                .keys()
+                .map(|&host| (host, Liveness::Maintenance)),
+        )
+        .collect()
+}

@@ -1,0 +1,37 @@
+//! The mesh: hosts ping each other, and the monitor names the broken path. `docs/mesh.md` describes it.
+//!
+//! [`Mesh`] is the monitor's side. It does no I/O and has no clock; the module `driver` gives it sockets and a thread.
+
+#![forbid(unsafe_code)]
+
+mod api;
+mod board;
+mod cells;
+mod config;
+mod direction;
+mod driver;
+mod evidence;
+mod feature;
+mod hosts;
+mod judge;
+mod links;
+pub mod matrix;
+mod monitor;
+mod peers;
+mod search;
+mod series;
+mod settings;
+mod suspect;
+mod zones;
+
+pub use self::{
+    config::MeshSection,
+    feature::MeshFeature,
+    hosts::{AgentCounts, Liveness},
+    judge::WatchedPath,
+    monitor::{Mesh, Reach, Received, Tick},
+    settings::MeshSettings,
+};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,120 @@
+//! Reports of how available the fleet was, from the history of events. `docs/api.md` describes them.
+
+#![forbid(unsafe_code)]
+
+mod costs;
+mod query;
+mod rows;
+mod sums;
+mod types;
+
+use std::{path::Path, sync::Arc};
+
+use axum::{
+    Router,
+    extract::{Query, State as Shared},
+    http::StatusCode,
+    response::Response,
+    routing::get,
+};
+use futures_util::{StreamExt as _, stream};
+use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle};
+use heartprobe_http::problem::Problem;
+use heartprobe_os::clock;
+use heartprobe_web::{
+    Routes, WebState,
+    api::{answer, csv, csv::AnswerFormat, incidents, read_history, reading},
+    page::View,
+};
+
+use self::query::ReportQuery;
+pub use self::types::{
+    AvailabilityReport, FleetReport, GroupAvailability, IncidentCost, TargetAvailability,
+    ZoneAvailability,
+};
+
+/// How many rows of CSV are sent at once.
+const CSV_PART: usize = 1_000;
+
+const VIEW: View = View {
+    name: "report",
+    title: "Report",
+    is_optional: false,
+    files: &[("report.js", include_str!("page/report.js"))],
+};
+
+/// The feature.
+#[derive(Default)]
+pub struct Reports;
+
+impl Feature for Reports {
+    fn start(
+        &mut self,
+        _monitor: &MonitorHandle,
+        _config: &FeatureConfig,
+    ) -> anyhow::Result<Routes> {
+        let router = reading(Router::new().route("/api/v1/report", get(get_report)));
+        Ok(Routes {
+            router,
+            views: vec![VIEW],
+        })
+    }
+}
+
+/// Tells how available groups and targets were.
+///
+/// The targets that were down for longest come first.
+async fn get_report(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(query): Query<ReportQuery>,
+) -> Result<Response, Problem> {
+    let now = clock::unix_millis();
+    let period = query.period(now).map_err(Problem::bad_request)?;
+    let (time, format, limit, group) = (
+        period.time.clone(),
+        query.format,
+        query.limit,
+        query.group.clone(),
+    );
+    let (label, by) = (query.label.clone(), query.by.clone());
+    let (window, live) = (time.clone(), shared.web.exporter.live.clone());
+    let outages = incidents::find(&shared, Some(time.start), usize::MAX, move |incident| {
+        costs::is_outage_in(incident, &window)
+    })
+    .await?;
+    let make = move |folder: &Path| sums::make(folder, &live, &query, &period, &outages, now);
+    let (mut report, targets) = read_history(&shared, make).await?;
+    label
+        .iter()
+        .try_for_each(heartprobe_web::api::selection::check_work)?;
+    if let Some(label) = label.filter(|_| report.target_count == 0 && group.is_none()) {
+        return Err(Problem::bad_request(format!(
+            "label: no target had {label} in this period"
+        )));
+    }
+    if let Some(by) = by.filter(|_| matches!(&*report.zones, [only] if only.zone.is_empty())) {
+        return Err(Problem::bad_request(format!(
+            "by: none of these targets has a label {by}"
+        )));
+    }
+    match (group, format) {
+        (Some(group), _) if report.groups.is_empty() => Err(Problem(
+            StatusCode::NOT_FOUND,
+            format!("there is no such group as {group:?}"),
+        )),
+        (_, AnswerFormat::Json) => {
+            report.targets = targets.take(limit.unwrap_or_default().0).collect();
+            Ok(answer(&report))
+        }
+        (_, AnswerFormat::Csv) => {
+            let missing = report.missing.take();
+            let targets = targets.take(limit.map_or(usize::MAX, |limit| limit.0));
+            let rows = report.csv_rows().chain(targets.map(rows::target_row));
+            let parts = stream::iter(rows).chunks(CSV_PART);
+            Ok(csv::stream(
+                parts.map(|rows| Ok(csv::csv(&rows))),
+                missing.as_deref(),
+            ))
+        }
+    }
+}

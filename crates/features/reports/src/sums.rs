@@ -1,0 +1,353 @@
+//! Sums the periods of targets into the rows of a report.
+
+use std::{
+    borrow::Cow,
+    cell::LazyCell,
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet, HashSet},
+    io,
+    ops::Range,
+    path::Path,
+    sync::Arc,
+};
+
+use heartprobe_history::{Cohort, FleetHistory, Labels, TargetNumbers, TargetPeriod};
+use heartprobe_incidents::Incident;
+use heartprobe_live::{incidents::archive, snapshot::Live};
+use heartprobe_storage::damage::Damage;
+use heartprobe_time::calendar;
+use heartprobe_values::duration::rounded;
+use heartprobe_verdicts::availability::Availability;
+use probe_common::index::TargetIndex;
+
+use super::{
+    costs::costliest,
+    query::{Period, ReportQuery},
+    types::{
+        AvailabilityReport, FleetReport, GroupAvailability, TargetAvailability, ZoneAvailability,
+    },
+};
+
+/// How many gaps are named.
+const NAMED_GAPS: usize = 3;
+
+/// The periods of some targets.
+#[derive(Clone, Copy, Debug, Default)]
+struct Sum {
+    availability: Availability,
+    targets: usize,
+    /// How many of them are still configured.
+    current: u64,
+}
+
+impl Sum {
+    /// Adds so many targets, each with these periods.
+    fn add<'a, 'b: 'a>(
+        &mut self,
+        periods: impl Iterator<Item = &'a &'a TargetPeriod<'b>>,
+        targets: usize,
+    ) {
+        self.targets += targets;
+        for period in periods {
+            self.availability += period.availability.times(targets as u64);
+            if matches!(period.labels, Labels::Current(..)) {
+                self.current += targets as u64;
+            }
+        }
+    }
+}
+
+/// All rows.
+#[derive(Debug, Default)]
+struct Sums<'a> {
+    total: Sum,
+    groups: BTreeMap<&'a str, Sum>,
+    zones: BTreeMap<Cow<'a, str>, Sum>,
+    /// The sum for one target, and the numbers of all targets that have this sum.
+    targets: Vec<(Sum, Vec<u32>)>,
+}
+
+impl<'a> Sums<'a> {
+    /// Adds the periods of a cohort that are asked for.
+    fn select(&mut self, cohort: Cohort<'a>, query: &ReportQuery, numbers: &TargetNumbers) {
+        let Cohort { targets, periods } = cohort;
+        let in_group = |period: &&TargetPeriod<'_>| {
+            query
+                .group
+                .as_deref()
+                .is_none_or(|group| period.labels.group() == group)
+        };
+        let periods: Vec<_> = periods.iter().filter(in_group).collect();
+        let Some(selector) = query.label.as_ref().filter(|_| !periods.is_empty()) else {
+            return self.add(&periods, targets, query, numbers);
+        };
+        // A selector can tell the targets apart by name or address. The key says which periods it selects.
+        let mut parts: BTreeMap<Vec<bool>, Vec<u32>> = BTreeMap::new();
+        for number in targets {
+            let name = LazyCell::new(|| numbers.id(number).target);
+            // The history has no addresses.
+            let address = match numbers.fleet().target(TargetIndex(number)) {
+                Some(target) => target.address.map(|address| address.ip()),
+                None => name.parse().ok(),
+            };
+            let selected = periods.iter().map(|period| {
+                selector.matches(address, |label| match label {
+                    "target" => Some(Cow::from(&**name)),
+                    label => period.labels.get(label).map(Cow::from),
+                })
+            });
+            parts.entry(selected.collect()).or_default().push(number);
+        }
+        for (selected, targets) in parts {
+            let periods = periods
+                .iter()
+                .zip(selected)
+                .filter(|&(_, is_selected)| is_selected);
+            let periods: Vec<_> = periods.map(|(&period, _)| period).collect();
+            self.add(&periods, targets, query, numbers);
+        }
+    }
+
+    fn add(
+        &mut self,
+        periods: &[&TargetPeriod<'a>],
+        targets: Vec<u32>,
+        query: &ReportQuery,
+        numbers: &TargetNumbers,
+    ) {
+        let Some(first) = periods.first() else { return };
+        let mut one = Sum::default();
+        one.add(periods.iter(), 1);
+        self.total.add(periods.iter(), targets.len());
+        let group = self.groups.entry(first.labels.group()).or_default();
+        group.add(periods.iter(), targets.len());
+        match query.by.as_deref() {
+            None => {}
+            Some("target") => {
+                for &number in &targets {
+                    let name = numbers.id(number).target.to_string();
+                    self.zones
+                        .entry(name.into())
+                        .or_default()
+                        .add(periods.iter(), 1);
+                }
+            }
+            Some(by) => {
+                let zone_of = |period: &TargetPeriod<'a>| period.labels.get(by).unwrap_or_default();
+                let zones: BTreeSet<_> = periods.iter().map(|period| zone_of(period)).collect();
+                for zone in zones {
+                    let periods = periods.iter().filter(|period| zone_of(period) == zone);
+                    self.zones
+                        .entry(zone.into())
+                        .or_default()
+                        .add(periods, targets.len());
+                }
+            }
+        }
+        self.targets.push((one, targets));
+    }
+}
+
+/// Returns the rows of targets: those that were down for longest first, then the others in the order of the fleet. Each row is made
+/// only when it is taken.
+fn target_rows(
+    cohorts: Vec<(AvailabilityReport, Vec<u32>)>,
+    numbers: TargetNumbers,
+) -> impl Iterator<Item = TargetAvailability> + Send + 'static {
+    let (mut down, mut others) = (Vec::new(), vec![None; numbers.len()]);
+    let mut rows = Vec::new();
+    for (place, (row, targets)) in (0_u32..).zip(cohorts) {
+        if row.down_seconds > 0.0 {
+            down.extend(targets.into_iter().map(|number| (number, place)));
+        } else {
+            for number in targets {
+                others[number as usize] = Some(place);
+            }
+        }
+        rows.push(row);
+    }
+    let seconds = |place: u32| rows[place as usize].down_seconds;
+    down.sort_unstable_by(|one, other| {
+        seconds(other.1)
+            .total_cmp(&seconds(one.1))
+            .then(one.cmp(other))
+    });
+    let others = (0..)
+        .zip(others)
+        .filter_map(|(number, place)| Some((number, place?)));
+    down.into_iter()
+        .chain(others)
+        .map(move |(number, place)| TargetAvailability {
+            id: numbers.id(number),
+            availability: rows[place as usize].clone(),
+        })
+}
+
+/// Returns the report with the costliest of these `outages`, and apart from it the rows of all targets.
+pub(super) fn make(
+    folder: &Path,
+    live: &Live,
+    query: &ReportQuery,
+    period: &Period,
+    outages: &[Arc<Incident>],
+    now: u64,
+) -> io::Result<(
+    FleetReport,
+    impl Iterator<Item = TargetAvailability> + Send + use<>,
+)> {
+    let snapshot = live.snapshot();
+    let history = FleetHistory::read(folder, &snapshot, &period.time, now)?;
+    let mut sums = Sums::default();
+    for cohort in history.cohorts(&snapshot) {
+        sums.select(cohort, query, history.numbers());
+    }
+    let Sums {
+        total,
+        mut groups,
+        zones,
+        targets,
+    } = sums;
+    let row = |sum: Sum| {
+        let ahead = sum.current.saturating_mul(period.remaining);
+        row(sum.availability, ahead, query.objective, &history)
+    };
+    let configured = snapshot.fleet.groups.iter().filter(|group| {
+        !group.gone
+            && query
+                .group
+                .as_deref()
+                .is_none_or(|name| *group.name == *name)
+    });
+    let mut in_order: Vec<_> = configured
+        .map(|group| {
+            (
+                &*group.name,
+                groups.remove(&*group.name).unwrap_or_default(),
+            )
+        })
+        .collect();
+    in_order.retain(|(_, sum)| query.label.is_none() || query.group.is_some() || sum.targets > 0);
+    let mut zones: Vec<_> = zones.into_iter().collect();
+    zones.sort_by(|(_, one), (_, other)| {
+        one.availability
+            .share()
+            .unwrap_or(1.0)
+            .total_cmp(&other.availability.share().unwrap_or(1.0))
+    });
+    let down = targets.iter().filter(|(one, _)| one.availability.down > 0);
+    let down: HashSet<_> = down.flat_map(|(_, targets)| targets).copied().collect();
+    let time = |time| calendar::format(time, &calendar::TimeZone::UTC, "%Y-%m-%dT%H:%M:%SZ");
+    let archive = live.incidents.folder.get();
+    let archive = archive.map(|folder| archive::damage_since(folder, period.time.start));
+    let archive = archive.transpose()?.unwrap_or_default();
+    let damage = Damage::describe(history.damage().iter().chain(&archive));
+    let missing: Vec<_> = [
+        live.describe_share(),
+        describe_gaps(&history, period),
+        describe_repeats(&history, period),
+        damage,
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
+    let report = FleetReport {
+        since: time(period.time.start),
+        until: time(period.time.end),
+        missing: (!missing.is_empty()).then(|| missing.join("; ")),
+        time_zone: calendar::zone_name(&period.zone),
+        objective: query.objective,
+        target_count: total.targets,
+        total: row(total),
+        groups: (in_order.into_iter().chain(groups))
+            .map(|(group, sum)| GroupAvailability {
+                group: group.to_owned(),
+                targets: sum.targets,
+                availability: row(sum),
+            })
+            .collect(),
+        zones: (zones.into_iter())
+            .map(|(zone, sum)| ZoneAvailability {
+                zone: zone.into_owned(),
+                targets: sum.targets,
+                availability: row(sum),
+            })
+            .collect(),
+        incidents: costliest(outages, &down, &history),
+        targets: Vec::new(),
+    };
+    let targets = targets
+        .into_iter()
+        .map(|(one, targets)| (row(one), targets));
+    let targets = targets.collect();
+    Ok((report, target_rows(targets, history.into_numbers())))
+}
+
+/// The budget also covers the time that is `ahead` in the period, ms.
+fn row(
+    of: Availability,
+    ahead: u64,
+    objective: Option<f64>,
+    history: &FleetHistory,
+) -> AvailabilityReport {
+    let seconds = |ms: u64| ms as f64 / 1_000.0;
+    let budget = objective.map(|percent| {
+        (100.0 - percent) / 100.0 * seconds((of.up + of.down).saturating_add(ahead))
+    });
+    let budget = budget.filter(|&budget| budget > 0.0);
+    AvailabilityReport {
+        availability: of.share(),
+        outages: of.outages,
+        up_seconds: seconds(of.up),
+        down_seconds: seconds(of.down),
+        unknown_seconds: seconds(of.unknown),
+        mean_outage_seconds: of.mean_outage().map(seconds),
+        longest_outage_seconds: seconds(of.longest),
+        cause: of.cause.map(|cause| history.cause(cause).to_owned()),
+        maintenance_seconds: seconds(of.maintenance),
+        unobserved_seconds: seconds(of.unobserved),
+        observed: of.observed(),
+        budget_left: budget.map(|budget| 1.0 - seconds(of.down) / budget),
+        budget_left_seconds: budget.map(|budget| ((budget - seconds(of.down)) * 1e3).round() / 1e3),
+    }
+}
+
+/// Says how much time counts in addition because the clock was set back, if any does.
+fn describe_repeats(history: &FleetHistory, period: &Period) -> Option<String> {
+    let shown = history.observed().length_within(&period.time);
+    let more = history.counted().saturating_sub(shown);
+    (more >= 1_000).then(|| {
+        format!(
+            "the monitor's clock was set back, so the report counts {} more than the clock shows",
+            rounded(more)
+        )
+    })
+}
+
+/// Says for how much of a period the monitor has a record, unless it has one for all.
+fn describe_gaps(history: &FleetHistory, Period { time, zone, .. }: &Period) -> Option<String> {
+    let mut gaps: Vec<_> = history.observed().gaps_within(time.clone()).collect();
+    gaps.sort_by_key(|gap| Reverse(gap.end - gap.start));
+    let more = match gaps.len().checked_sub(1)?.saturating_sub(NAMED_GAPS - 1) {
+        0 => String::new(),
+        count => format!(", and in {count} shorter gaps"),
+    };
+    gaps.truncate(NAMED_GAPS);
+    gaps.sort_by_key(|gap| gap.start);
+    let name = |gap: &Range<u64>| {
+        format!(
+            "from {} to {}",
+            calendar::format(gap.start, zone, "%F %T"),
+            calendar::format(gap.end, zone, "%F %T %Z")
+        )
+    };
+    let (observed, length) = (
+        history.observed().length_within(time),
+        time.end - time.start,
+    );
+    Some(format!(
+        "this monitor observed {} of {}; it has no record {}{more}",
+        rounded(observed),
+        rounded(length),
+        gaps.iter().map(name).collect::<Vec<_>>().join(", ")
+    ))
+}

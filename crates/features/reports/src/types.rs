@@ -1,0 +1,120 @@
+//! The parts of a report.
+
+use heartprobe_fleet::TargetId;
+use heartprobe_live::incidents::report::IncidentReport;
+use serde::{Deserialize, Serialize};
+
+/// What became of a window of time.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FleetReport {
+    /// When it began.
+    pub since: String,
+    /// When it ended.
+    pub until: String,
+    /// Each group, in the order of the configuration, then those that were removed.
+    pub groups: Vec<GroupAvailability>,
+    /// The targets that were down for longest, and then the others.
+    pub targets: Vec<TargetAvailability>,
+    /// Which targets and times it lacks, and which damaged files affect it; `null`: none.
+    #[serde(default)]
+    pub missing: Option<String>,
+    /// The zone of the month, and of times in `missing`.
+    #[serde(default)]
+    pub time_zone: String,
+    /// The availability that is aimed at, in percent.
+    #[serde(default)]
+    pub objective: Option<f64>,
+    /// How many targets there were.
+    #[serde(default)]
+    pub target_count: usize,
+    /// The sum of them.
+    #[serde(default)]
+    pub total: AvailabilityReport,
+    /// The sums for each value of the label `by`, the least available first.
+    #[serde(default)]
+    pub zones: Vec<ZoneAvailability>,
+    /// The ten outages that took the most time of hosts.
+    #[serde(default)]
+    pub incidents: Vec<IncidentCost>,
+}
+
+/// What became of the targets with one value of a label.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ZoneAvailability {
+    /// The value; empty for targets without the label.
+    pub zone: String,
+    /// How many targets had it.
+    pub targets: usize,
+    /// The sum of them.
+    #[serde(flatten)]
+    pub availability: AvailabilityReport,
+}
+
+/// What an incident has cost.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct IncidentCost {
+    /// The downtime of the report's hosts in it, s. Beyond 200 hosts it is extrapolated.
+    pub host_seconds: f64,
+    /// The incident.
+    pub incident: IncidentReport,
+}
+
+/// What became of a group.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupAvailability {
+    /// Its name.
+    pub group: String,
+    /// How many targets it had.
+    pub targets: usize,
+    /// The sum of them.
+    #[serde(flatten)]
+    pub availability: AvailabilityReport,
+}
+
+/// What became of a target.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TargetAvailability {
+    /// Its group and its name.
+    #[serde(flatten)]
+    pub id: TargetId,
+    /// Its times.
+    #[serde(flatten)]
+    pub availability: AvailabilityReport,
+}
+
+/// The times of a target, or of all targets of a group together.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct AvailabilityReport {
+    /// Which part of the known time it was up, of 1; `null` if nothing is known.
+    pub availability: Option<f64>,
+    /// How often it was down.
+    pub outages: u64,
+    /// For how long it was up, s.
+    pub up_seconds: f64,
+    /// For how long it was down, s.
+    pub down_seconds: f64,
+    /// For how long the monitor could not tell, or it was booting, s.
+    pub unknown_seconds: f64,
+    /// The mean length of an outage (MTTR), s.
+    pub mean_outage_seconds: Option<f64>,
+    /// The longest outage, s.
+    pub longest_outage_seconds: f64,
+    /// The cause of the longest outage.
+    #[serde(default)]
+    pub cause: Option<String>,
+    /// For how long it was in maintenance, s.
+    #[serde(default)]
+    pub maintenance_seconds: f64,
+    /// For how long this monitor has no record of it, s.
+    #[serde(default)]
+    pub unobserved_seconds: f64,
+    /// Which part of its time has a record, of 1.
+    #[serde(default)]
+    pub observed: Option<f64>,
+    /// Which part of the downtime that the objective allows is left, of 1; negative if it is exceeded.
+    #[serde(default)]
+    pub budget_left: Option<f64>,
+    /// The same as time, s.
+    #[serde(default)]
+    pub budget_left_seconds: Option<f64>,
+}

@@ -1,0 +1,439 @@
+//! `heartprobe agent`: sends beats for the services of this host while they work, answers pings, and logs problems with both.
+//!
+//! One loop sends everything. Each check has its own task, so that it delays neither the others nor the beats.
+
+mod acks;
+mod metrics;
+mod monitor;
+mod reflect;
+pub mod restart;
+mod service;
+pub mod trial;
+mod votes;
+
+use std::{net::SocketAddr, path::PathBuf, time::Duration};
+
+use anyhow::Context;
+use heartprobe_http::{access::CurrentAccess, server};
+use heartprobe_os::{clock, random, systemd, systemd::notify};
+use heartprobe_values::duration::show as show_duration;
+use heartprobe_verdicts::beat_sequence::{BeatAnswer, BeatSequence, HostHealth, repeat_after};
+use probe_common::wire::Message;
+use sd_notify::NotifyState;
+use tokio::{
+    net::TcpListener,
+    signal::unix::Signal,
+    sync::mpsc,
+    task::JoinSet,
+    time::{Instant, Interval, MissedTickBehavior, interval, sleep, sleep_until, timeout_at},
+};
+
+use self::{
+    metrics::Metrics,
+    monitor::MonitorLink,
+    service::{REPORTS, ServiceWatch},
+};
+use crate::{
+    beats::socket::{BeatSocket, beats_every},
+    checks::Failure,
+    config::{self, OWN},
+    liveness::{LivenessSocket, next_question},
+    reflector::{HostReflector, ReflectorConfig},
+    status::{self, Health},
+};
+
+/// How often the agent reads the host's health, and notifies systemd's watchdog unless that is due earlier.
+const TURN: Duration = Duration::from_secs(1);
+
+/// The time between two beats that announce the end of the agent.
+const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long the first beats wait until the names of the monitors are resolved.
+const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Buffer for results of checks.
+const RESULTS: usize = 64;
+
+/// A running agent.
+pub struct Agent {
+    file: PathBuf,
+    /// Interfaces at which the kernel answers pings, whatever the configuration says.
+    xdp: Vec<String>,
+    places: Option<ReflectorConfig>,
+    reflector: Option<HostReflector>,
+    socket: BeatSocket,
+    /// Where local programs ask whether a service lives.
+    questions: Option<LivenessSocket>,
+    health: Health,
+    host_health: HostHealth,
+    beat: Interval,
+    /// The time between two beats, unless a monitor expects a shorter one.
+    beat_interval: Duration,
+    /// When beats without an ack are sent again.
+    repeat: Instant,
+    /// How long a restart of the agent or its host may take; zero: it is not announced.
+    restart_time: Duration,
+    /// When to send the first beats, unless all monitors are resolved earlier; `None`: they were sent.
+    begins: Option<Instant>,
+    monitors: Vec<MonitorLink>,
+    /// The agent's own beats come first.
+    services: Vec<ServiceWatch>,
+    checks: JoinSet<()>,
+    /// Services that are being restarted.
+    restarts: JoinSet<()>,
+    reports: mpsc::Receiver<AgentReport>,
+    metrics: Metrics,
+}
+
+/// The result of a check: the index of the service, and why it does not work.
+type AgentReport = (usize, Result<(), Failure>);
+
+impl Agent {
+    /// Opens the sockets, and starts the checks. `file` is the configuration for reloads. At the interfaces `xdp` the kernel
+    /// answers pings, whatever the configuration says.
+    pub async fn start(
+        config: config::AgentConfig,
+        file: PathBuf,
+        xdp: Vec<String>,
+    ) -> anyhow::Result<Self> {
+        let mut health = Health::default();
+        let host_health = HostHealth {
+            health: health.read(),
+            boot: status::boot(),
+        };
+        let (_, reports) = mpsc::channel(1);
+        let mut agent = Self {
+            file,
+            xdp,
+            places: None,
+            reflector: None,
+            socket: BeatSocket::open(config.keys).await,
+            questions: None,
+            health,
+            host_health,
+            beat: beats_every(config.beat_interval),
+            beat_interval: config.beat_interval,
+            repeat: Instant::now(),
+            restart_time: config.restart_time,
+            begins: Some(Instant::now() + FIRST_LOOKUP_TIMEOUT),
+            monitors: Vec::new(),
+            services: Vec::new(),
+            checks: JoinSet::new(),
+            restarts: JoinSet::new(),
+            reports,
+            metrics: Metrics::new(),
+        };
+        agent.adopt(config)?;
+        Ok(agent)
+    }
+
+    /// Runs until `stop`; `hangup` reloads the configuration.
+    pub async fn run(
+        mut self,
+        mut stop: mpsc::Receiver<()>,
+        mut hangup: Signal,
+        web: Option<(TcpListener, CurrentAccess)>,
+    ) -> anyhow::Result<()> {
+        if let Some((listener, access)) = web {
+            tracing::info!("serving metrics on {}", listener.local_addr()?);
+            let router = self.metrics.router();
+            tokio::spawn(server::serve(
+                listener,
+                access,
+                router,
+                std::future::pending(),
+            ));
+        }
+        let watchdog = systemd::watchdog();
+        let mut turn = interval(watchdog.map_or(TURN, |feed| TURN.min(feed)));
+        turn.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        notify(&[NotifyState::Ready]);
+        loop {
+            tokio::select! {
+                _ = stop.recv() => break,
+                _ = hangup.recv() => self.reload(),
+                _ = turn.tick() => {
+                    self.turn()?;
+                    if watchdog.is_some() {
+                        notify(&[NotifyState::Watchdog]);
+                    }
+                }
+                () = first_lookups(self.begins, &mut self.monitors), if self.begins.is_some() => {
+                    self.begins = None;
+                    self.beat.reset_immediately();
+                }
+                _ = self.beat.tick(), if self.begins.is_none() => self.beat_all(),
+                () = sleep_until(self.repeat), if self.monitors.iter().any(MonitorLink::has_unanswered) => self.repeat_beats(),
+                Some((service, outcome)) = self.reports.recv() => self.record_check(service, outcome),
+                (message, from) = self.socket.receive() => self.receive_answer(&message, from),
+                question = next_question(self.questions.as_mut()) => {
+                    let answer = self.liveness(&question.service);
+                    question.answer(answer);
+                }
+            }
+        }
+        notify(&[NotifyState::Stopping]);
+        self.announce_restart().await;
+        self.reflector.map_or(Ok(()), HostReflector::stop)
+    }
+
+    /// Does everything that is due each second.
+    fn turn(&mut self) -> anyhow::Result<()> {
+        self.host_health.health = self.health.read();
+        if let Some(reflector) = self.reflector.take_if(|reflector| reflector.has_ended()) {
+            reflector.stop()?;
+            anyhow::bail!("the reflector ended");
+        }
+        if let Some(reflector) = &mut self.reflector {
+            reflector.refresh(self.host_health.health)?;
+            self.metrics.witnessed(reflector.witnessed());
+        }
+        let now = Instant::now();
+        for service in &mut self.services {
+            service.log_if_overdue(now, &self.metrics);
+        }
+        // A monitor with a new address gets a beat at once. The others get it, too: a number that they do not see would
+        // count as lost.
+        if self.monitors.iter().any(MonitorLink::has_new_address) {
+            self.beat(|_| true);
+        }
+        Ok(())
+    }
+
+    fn beat_all(&mut self) {
+        let now = Instant::now();
+        for monitor in &mut self.monitors {
+            monitor.log_if_silent(now, self.beat.period());
+        }
+        self.beat(|_| true);
+    }
+
+    /// Repeats beats that may have been lost on the way, so that loss ends no session.
+    fn repeat_beats(&mut self) {
+        let now = Instant::now();
+        self.repeat = now + repeat_after(self.beat.period());
+        let still_holds = |name: &str, beat: &Message| {
+            let is_alive = self
+                .services
+                .iter()
+                .any(|service| service.name == name && service.is_alive(now));
+            is_alive || beat.reports_failure() || beat.announces_restart()
+        };
+        for monitor in &mut self.monitors {
+            monitor.repeat(&self.socket, still_holds);
+        }
+    }
+
+    /// Tells monitors that silence is planned: somebody stops the agent to restart it, or with the whole host.
+    async fn announce_restart(&mut self) {
+        let (silence, host_health) = (self.restart_time, self.host_health);
+        if silence.is_zero() {
+            return;
+        }
+        for _ in 0..REPORTS {
+            self.send(|_, service, now| service.restart_beat(silence, now, host_health));
+            sleep(ANNOUNCE_INTERVAL).await;
+        }
+    }
+
+    /// Sends each monitor the next beat of these services.
+    fn beat(&mut self, which: impl Fn(usize) -> bool) {
+        let host_health = self.host_health;
+        self.send(|index, service, now| {
+            which(index).then(|| service.next_beat(now, host_health))?
+        });
+    }
+
+    /// Sends each monitor the beats that `next` makes of the services.
+    fn send(&mut self, next: impl Fn(usize, &mut ServiceWatch, Instant) -> Option<Message>) {
+        if self.begins.is_some() {
+            // Their numbers would be used, and count as lost if the name is resolved a moment later.
+            return;
+        }
+        let now = Instant::now();
+        for (index, service) in self.services.iter_mut().enumerate() {
+            let Some(beat) = next(index, service, now) else {
+                continue;
+            };
+            self.repeat = now + repeat_after(self.beat.period());
+            for monitor in &mut self.monitors {
+                if monitor.send(&self.socket, &beat, now) {
+                    monitor.expect_answer(&service.name, beat);
+                    self.metrics.beats(&service.name, monitor.name()).inc();
+                }
+            }
+        }
+    }
+
+    /// Takes the result of a check. A service that works again, or that reports its failure, sends a beat at once.
+    fn record_check(&mut self, index: usize, outcome: Result<(), Failure>) {
+        let Some(service) = self.services.get_mut(index) else {
+            return;
+        };
+        let now = Instant::now();
+        let memory = status::available_memory(self.host_health.health);
+        let restart = service.due_restart(&outcome, memory, now);
+        let name = restart.is_some().then(|| service.name.clone());
+        if service.record_check(outcome, memory, now, &self.metrics) {
+            self.beat(|i| i == index);
+        }
+        if let Some((name, restart)) = name.zip(restart) {
+            while self.restarts.try_join_next().is_some() {}
+            let counters = self.metrics.restarts(&name);
+            self.restarts.spawn(restart::run(name, restart, counters));
+        }
+    }
+
+    fn receive_answer(&mut self, message: &Message, from: SocketAddr) {
+        let mut monitors = self
+            .monitors
+            .iter_mut()
+            .filter(|m| m.is_at(from))
+            .peekable();
+        if monitors.peek().is_none() {
+            return;
+        }
+        let found = self.services.iter_mut().find_map(|service| {
+            let now = clock::monotonic();
+            let age = service.sequence.age(message, now);
+            let answer = service.sequence.answer(message, now)?;
+            Some((&service.name, answer, age))
+        });
+        let Some((service, answer, age)) = found else {
+            return;
+        };
+        let sent = clock::boot_time() - age;
+        let now = Instant::now();
+        for monitor in monitors {
+            monitor.record_answer(service, answer, sent, now);
+            if let BeatAnswer::Acked(_) = answer {
+                self.metrics.acked(service, monitor.name());
+            }
+        }
+        self.adjust_interval();
+    }
+
+    /// Sends beats as often as the strictest monitor expects, and at least as often as configured.
+    fn adjust_interval(&mut self) {
+        let expected = self.monitors.iter().filter_map(|monitor| {
+            let interval = monitor.expected_interval()?;
+            Some((interval, monitor.name()))
+        });
+        let strictest = expected
+            .min()
+            .filter(|&(interval, _)| interval < self.beat_interval);
+        let pace = strictest.map_or(self.beat_interval, |(interval, _)| interval);
+        if pace == self.beat.period() {
+            return;
+        }
+        let shown = show_duration(pace);
+        if let Some((_, name)) = strictest {
+            tracing::info!("sending beats every {shown}, as {name} expects");
+        } else {
+            tracing::info!("sending beats every {shown} again");
+        }
+        self.beat = beats_every(pace);
+    }
+
+    fn reload(&mut self) {
+        systemd::reloading();
+        let loaded = config::load(&self.file).map_err(anyhow::Error::from);
+        match loaded.and_then(|config| self.adopt(config)) {
+            Ok(()) => {
+                heartprobe_http::reload_system_authorities();
+                tracing::info!("configuration reloaded");
+            }
+            Err(error) => tracing::error!("reload failed, configuration unchanged: {error:#}"),
+        }
+        notify(&[NotifyState::Ready]);
+    }
+
+    /// Applies a configuration. Services and monitors that stay continue as they are.
+    ///
+    /// # Errors
+    /// If pings cannot be answered as configured. Then nothing has changed.
+    fn adopt(&mut self, mut config: config::AgentConfig) -> anyhow::Result<()> {
+        for interface in &self.xdp {
+            let known = &mut config.reflect.get_or_insert_default().xdp;
+            if !known.contains(interface) {
+                known.push(interface.clone());
+            }
+        }
+        let own = self.service(OWN, &config)?;
+        let mut services = vec![own];
+        for wanted in &config.services {
+            services.push(self.service(&wanted.name, &config)?);
+        }
+        self.reflect(config.reflect, config.keys)?;
+        self.socket.keys = config.keys;
+        self.listen(config.socket);
+
+        // The old tasks end with their set.
+        let mut checks = JoinSet::new();
+        let (results, reports) = mpsc::channel(RESULTS);
+        for (index, (service, wanted)) in
+            { services.iter_mut().skip(1).zip(config.services) }.enumerate()
+        {
+            if wanted.on_failure.is_some() {
+                // Created at the start, so that the first restart is an increase.
+                self.metrics.restarts(&service.name);
+            }
+            service.watch(wanted, index + 1, results.clone(), &mut checks);
+        }
+        (self.checks, self.reports) = (checks, reports);
+
+        let mut before = std::mem::take(&mut self.monitors);
+        let monitors = config.monitors.into_iter().map(|name| {
+            let known = before
+                .iter()
+                .position(|monitor| monitor.name() == &*name.text);
+            known.map_or_else(
+                || MonitorLink::new(name, config.ack),
+                |at| before.swap_remove(at).with_acks(config.ack),
+            )
+        });
+        self.monitors = monitors.collect();
+        self.services = services;
+        for monitor in &mut self.monitors {
+            monitor.keep(|service| self.services.iter().any(|known| known.name == service));
+        }
+        self.beat_interval = config.beat_interval;
+        self.restart_time = config.restart_time;
+        self.adjust_interval();
+        self.metrics.keep(
+            |service| self.services.iter().any(|known| known.name == service),
+            |monitor| self.monitors.iter().any(|known| known.name() == monitor),
+        );
+        tracing::info!(
+            "sending beats of {} services to {} monitors as host {}",
+            self.services.len(),
+            self.monitors.len(),
+            config.host
+        );
+        Ok(())
+    }
+
+    /// Returns a service with this name. If there is one already, it keeps its numbers and state.
+    fn service(&self, name: &str, config: &config::AgentConfig) -> anyhow::Result<ServiceWatch> {
+        let epoch = random::epoch().context("drawing an epoch")?;
+        let sequence = BeatSequence::new(&config.host, name, config.session, config.ack, epoch);
+        let known = self.services.iter().find(|known| known.name == name);
+        Ok(match known {
+            Some(known) => known.with_sequence(sequence.after(&known.sequence)),
+            None => ServiceWatch::new(name, sequence),
+        })
+    }
+}
+
+/// Waits until the name of each monitor was looked up once, at most until this moment.
+async fn first_lookups(until: Option<Instant>, monitors: &mut [MonitorLink]) {
+    let lookups = async {
+        for monitor in monitors {
+            monitor.first_lookup().await;
+        }
+    };
+    if let Some(until) = until {
+        // Monitors with slower names get later beats.
+        let _ = timeout_at(until, lookups).await;
+    }
+}

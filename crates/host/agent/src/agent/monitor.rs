@@ -1,0 +1,299 @@
+//! A monitor that gets beats, and its answers.
+
+use std::{collections::HashMap, net::SocketAddr, time::Duration};
+
+use heartprobe_time::BootTime;
+use heartprobe_verdicts::{
+    beat_sequence::{BeatAnswer, REPEATS},
+    session::USUAL_TIMEOUT,
+};
+use probe_common::{beat::BeatFate, wire::Message};
+use tokio::time::Instant;
+
+use super::votes::SessionVote;
+use crate::beats::{
+    endpoint::{EndpointName, MonitorEndpoint},
+    socket::BeatSocket,
+};
+
+/// After this many beat intervals without an ack, the log says that a monitor is silent.
+const SILENT_AFTER: u32 = 3;
+
+/// After this many refusals in a row, the log says so. A monitor that has just started may not know all services yet.
+const REFUSALS: u32 = 3;
+
+/// A monitor.
+#[derive(Debug)]
+pub struct MonitorLink {
+    endpoint: MonitorEndpoint,
+    acks: bool,
+    /// When it last sent an ack, or was sent its first beat.
+    last_answer: Option<Instant>,
+    /// Where its last beat was sent.
+    sent_to: Option<SocketAddr>,
+    silent: bool,
+    unreachable: bool,
+    /// By name of the service.
+    services: HashMap<String, ServiceAnswers>,
+    /// The last beat of each service that has no answer yet, and how often it is still repeated.
+    unanswered: HashMap<String, (Message, u8)>,
+}
+
+/// What a monitor has answered about a service.
+#[derive(Clone, Copy, Debug, Default)]
+struct ServiceAnswers {
+    /// The time between two beats that it expects.
+    interval: Option<Duration>,
+    /// How many beats it has refused since its last ack.
+    refusals: u32,
+    /// What its acks say about the session.
+    vote: SessionVote,
+}
+
+impl MonitorLink {
+    /// Creates a monitor, which is asked for `acks` or not.
+    pub fn new(name: EndpointName, acks: bool) -> Self {
+        Self {
+            endpoint: MonitorEndpoint::follow(name),
+            acks,
+            last_answer: None,
+            sent_to: None,
+            silent: false,
+            unreachable: false,
+            services: HashMap::new(),
+            unanswered: HashMap::new(),
+        }
+    }
+
+    /// Returns the same monitor, which is asked for `acks` or not from now on.
+    pub fn with_acks(mut self, acks: bool) -> Self {
+        if self.acks != acks {
+            self.services.clear();
+            (self.acks, self.silent) = (acks, false);
+            (self.last_answer, self.sent_to) = (None, None);
+        }
+        self
+    }
+
+    /// Returns its configured name.
+    pub fn name(&self) -> &str {
+        &self.endpoint.name
+    }
+
+    /// Returns whether it is asked for acks.
+    pub fn is_asked(&self) -> bool {
+        self.acks
+    }
+
+    /// Returns its address, if that is known.
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.endpoint.address()
+    }
+
+    /// Waits until its name was looked up once.
+    pub async fn first_lookup(&mut self) {
+        // The lookup has logged the reason.
+        let _ = self.endpoint.first_lookup().await;
+    }
+
+    /// Returns whether a message from this address is from this monitor.
+    pub fn is_at(&self, from: SocketAddr) -> bool {
+        self.endpoint.is_at(from)
+    }
+
+    /// Returns whether it has an address to which no beat has been sent yet.
+    pub fn has_new_address(&self) -> bool {
+        self.address() != self.sent_to
+    }
+
+    /// Sends it a beat, and returns whether it left.
+    pub fn send(&mut self, socket: &BeatSocket, beat: &Message, now: Instant) -> bool {
+        let Some(address) = self.address() else {
+            return false;
+        };
+        let name = self.endpoint.name.clone();
+        self.last_answer.get_or_insert(now);
+        self.sent_to = Some(address);
+        match socket.send(beat, address) {
+            Ok(()) => {
+                if std::mem::take(&mut self.unreachable) {
+                    tracing::info!("sending beats to {name} again");
+                }
+                true
+            }
+            Err(error) => {
+                if !std::mem::replace(&mut self.unreachable, true) {
+                    tracing::warn!("cannot send beats to {name} at {address}: {error}");
+                }
+                self.endpoint.fails();
+                false
+            }
+        }
+    }
+
+    /// Notes a beat that is to be repeated until it is answered. A monitor that has stopped answering gets each beat once.
+    pub fn expect_answer(&mut self, service: &str, beat: Message) {
+        if self.acks && !self.silent {
+            self.unanswered.insert(service.to_owned(), (beat, REPEATS));
+        }
+    }
+
+    /// Returns whether a beat waits for its answer.
+    pub fn has_unanswered(&self) -> bool {
+        !self.unanswered.is_empty()
+    }
+
+    /// Sends the unanswered beats again that `still_holds`. They keep their numbers, so no monitor counts one as lost or twice.
+    pub fn repeat(&mut self, socket: &BeatSocket, still_holds: impl Fn(&str, &Message) -> bool) {
+        let address = self.address();
+        self.unanswered.retain(|service, (beat, left)| {
+            if *left == REPEATS {
+                self.endpoint.may_have_moved();
+            }
+            *left -= 1;
+            let address = address.filter(|_| still_holds(service, beat));
+            address.is_some_and(|address| socket.send(beat, address).is_ok()) && *left > 0
+        });
+    }
+
+    /// Forgets its answers about all other services.
+    pub fn keep(&mut self, service: impl Fn(&str) -> bool) {
+        self.services.retain(|name, _| service(name));
+    }
+
+    /// Returns the shortest time between two beats that it expects of any service, if it has sent one.
+    pub fn expected_interval(&self) -> Option<Duration> {
+        self.services
+            .values()
+            .filter_map(|known| known.interval)
+            .min()
+    }
+
+    /// Returns what its acks say about the session of this service.
+    pub fn vote(&self, service: &str) -> SessionVote {
+        let known = self.services.get(service);
+        known.map(|known| known.vote).unwrap_or_default()
+    }
+
+    /// Takes its answer to a beat of this service, which was sent at `sent`.
+    pub fn record_answer(
+        &mut self,
+        service: &str,
+        answer: BeatAnswer,
+        sent: BootTime,
+        now: Instant,
+    ) {
+        self.last_answer = Some(now);
+        self.unanswered.remove(service);
+        let known = self.services.entry(service.to_owned()).or_default();
+        let why = match answer {
+            BeatAnswer::Acked(ack) => {
+                let usual = Duration::from_nanos(USUAL_TIMEOUT);
+                let until = sent + ack.session.unwrap_or(usual);
+                *known = ServiceAnswers {
+                    interval: ack.interval,
+                    refusals: 0,
+                    vote: SessionVote {
+                        // Acks can overtake each other.
+                        until: until.max(known.vote.until),
+                        abstains: ack.elsewhere,
+                    },
+                };
+                if std::mem::take(&mut self.silent) {
+                    tracing::info!("{} acks beats again", self.name());
+                }
+                return;
+            }
+            BeatAnswer::Refused(why) => why,
+        };
+        known.refusals = known.refusals.saturating_add(1);
+        if known.refusals != REFUSALS {
+            return;
+        }
+        let name = self.name();
+        match why {
+            BeatFate::Stranger => tracing::warn!(
+                "{name} does not know the service {service} of this host: add it to the monitor's configuration, or correct host: \
+                 in the configuration of this agent"
+            ),
+            BeatFate::Rival => tracing::warn!(
+                "{name} receives beats of {service} from another sender with this host's name: if one is a clone, give each its \
+                 own name with host:"
+            ),
+            why => tracing::warn!("{name} refuses the beats of {service}: {}", why.name()),
+        }
+    }
+
+    /// Logs if it has sent no ack for too long, and has its name looked up again.
+    pub fn log_if_silent(&mut self, now: Instant, beat_interval: Duration) {
+        let last_answer = self.last_answer.filter(|_| self.acks);
+        let limit = beat_interval * SILENT_AFTER;
+        if last_answer.is_none_or(|last_answer| now.duration_since(last_answer) < limit) {
+            return;
+        }
+        self.endpoint.fails();
+        if !std::mem::replace(&mut self.silent, true) {
+            tracing::warn!(
+                "no ack from {} for {} s: it is down, does not know this host or service, or has another key",
+                self.name(),
+                limit.as_secs_f64()
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_verdicts::beat_sequence::AckDetails;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn monitor_is_silent_after_three_intervals_without_acks() {
+        let name = EndpointName::parse("127.0.0.1:9").unwrap();
+        let mut monitor = MonitorLink::new(name, true);
+        let beat_interval = Duration::from_secs(5);
+        let now = Instant::now();
+        let later = |seconds| now + Duration::from_secs(seconds);
+        monitor.log_if_silent(later(100), beat_interval);
+        assert!(!monitor.silent, "nothing was sent yet");
+        monitor.last_answer = Some(now);
+        monitor.log_if_silent(later(14), beat_interval);
+        assert!(!monitor.silent);
+        monitor.log_if_silent(later(15), beat_interval);
+        assert!(monitor.silent);
+        let acked = BeatAnswer::Acked(AckDetails::default());
+        monitor.record_answer("a", acked, BootTime(0), later(16));
+        assert!(!monitor.silent);
+        monitor.log_if_silent(later(20), beat_interval);
+        assert!(!monitor.silent);
+
+        let refused = BeatAnswer::Refused(BeatFate::Stranger);
+        monitor.record_answer("a", refused, BootTime(0), later(30));
+        monitor.log_if_silent(later(40), beat_interval);
+        assert!(!monitor.silent, "it answers");
+
+        let mut quiet = monitor.with_acks(false);
+        quiet.last_answer = Some(now);
+        quiet.log_if_silent(later(1000), beat_interval);
+        assert!(!quiet.silent, "it was not asked");
+    }
+
+    #[tokio::test]
+    async fn strictest_service_decides_the_interval() {
+        let mut monitor = MonitorLink::new(EndpointName::parse("127.0.0.1:9").unwrap(), true);
+        assert_eq!(monitor.expected_interval(), None);
+        let mut acked = |service, seconds| {
+            let ack = AckDetails {
+                interval: Some(Duration::from_secs(seconds)),
+                ..AckDetails::default()
+            };
+            monitor.record_answer(service, BeatAnswer::Acked(ack), BootTime(0), Instant::now());
+            monitor.expected_interval().unwrap().as_secs()
+        };
+        assert_eq!(acked("a", 5), 5);
+        assert_eq!(acked("b", 2), 2);
+        assert_eq!(acked("c", 7), 2);
+        assert_eq!(acked("b", 9), 5, "it was configured again");
+    }
+}

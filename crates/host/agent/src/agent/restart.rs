@@ -1,0 +1,246 @@
+//! Restarts services that fail. What decides when has no clock.
+
+use std::{collections::VecDeque, time::Duration};
+
+use heartprobe_values::duration::show as show_duration;
+use prometheus::IntCounter;
+use tokio::time::{Instant, timeout};
+
+use crate::checks::CommandCheck;
+
+/// The time in which restarts are counted.
+const HOUR: Duration = Duration::from_hours(1);
+
+/// How often the time between two restarts doubles at most.
+const DOUBLINGS: u32 = 6;
+
+/// What the log adds when `systemctl` fails. Its exit status does not tell whether it was not allowed.
+const SYSTEMD_ADVICE: &str =
+    "; if systemd does not allow it, add a rule for polkit: /usr/share/heartprobe/polkit.rules";
+
+/// How a service is restarted.
+#[derive(Clone, Debug)]
+pub struct RestartConfig {
+    /// What restarts it.
+    pub command: CommandCheck,
+    /// When.
+    pub limits: RestartLimits,
+}
+
+/// The limits of restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RestartLimits {
+    /// How many checks in a row have to fail.
+    pub failures: u32,
+    /// How long a restarted service has to work again. Doubles with each restart in a row that does not help.
+    pub wait: Duration,
+    /// How many restarts there are in an hour at most.
+    pub per_hour: u32,
+    /// How much of the host's memory has to be available, in percent; 0: it does not matter.
+    pub min_available_memory: u8,
+}
+
+/// What to do after a check has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestartStep {
+    /// Nothing yet.
+    Wait,
+    /// Restart the service.
+    Restart,
+    /// Nothing, because of this. Returned once.
+    Refuse(RestartObstacle),
+}
+
+/// What keeps a service from being restarted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestartObstacle {
+    /// There were too many restarts. The next one is possible at this time.
+    Exhausted(Instant),
+    /// The host is short of memory, or it is not known whether it is.
+    ShortOfMemory,
+}
+
+/// The restarts of a service.
+#[derive(Clone, Debug, Default)]
+pub struct RestartHistory {
+    /// How many checks in a row have failed.
+    failed: u32,
+    /// How many restarts in a row have not helped.
+    in_vain: u32,
+    /// When it was restarted within the last hour.
+    restarts: VecDeque<Instant>,
+    /// The obstacle that was logged last, until there is another restart.
+    logged: Option<RestartObstacle>,
+}
+
+impl RestartHistory {
+    /// Notes that a check has passed.
+    pub fn pass(&mut self) {
+        (self.failed, self.in_vain) = (0, 0);
+    }
+
+    /// Notes that a check has failed at `now`, and returns what to do. `memory` is what is available of the host's, in percent.
+    pub fn fail(&mut self, limits: RestartLimits, memory: Option<u8>, now: Instant) -> RestartStep {
+        self.failed = self.failed.saturating_add(1);
+        if self.failed < limits.failures {
+            return RestartStep::Wait;
+        }
+        if self.in_vain > 0
+            && let Some(&last) = self.restarts.back()
+            && now < last + limits.wait * (1 << (self.in_vain - 1).min(DOUBLINGS))
+        {
+            return RestartStep::Wait;
+        }
+        if let Some(obstacle) = self.obstacle(limits, memory, now) {
+            return if self.logged.replace(obstacle) == Some(obstacle) {
+                RestartStep::Wait
+            } else {
+                RestartStep::Refuse(obstacle)
+            };
+        }
+        self.logged = None;
+        self.in_vain += 1;
+        self.restarts.push_back(now);
+        RestartStep::Restart
+    }
+
+    /// Returns what keeps it from being restarted at `now`, with so much memory available (percent).
+    pub fn obstacle(
+        &mut self,
+        limits: RestartLimits,
+        memory: Option<u8>,
+        now: Instant,
+    ) -> Option<RestartObstacle> {
+        let exhausted = self.exhausted_until(limits, now);
+        let needed = limits.min_available_memory;
+        let is_short = needed > 0 && memory.is_none_or(|available| available < needed);
+        exhausted
+            .map(RestartObstacle::Exhausted)
+            .or(is_short.then_some(RestartObstacle::ShortOfMemory))
+    }
+
+    /// Returns when it may be restarted again, if it was restarted too often within the last hour.
+    fn exhausted_until(&mut self, limits: RestartLimits, now: Instant) -> Option<Instant> {
+        while self
+            .restarts
+            .front()
+            .is_some_and(|&first| now >= first + HOUR)
+        {
+            self.restarts.pop_front();
+        }
+        // The limit may have been lowered.
+        let over = self.restarts.len().checked_sub(limits.per_hour as usize)?;
+        Some(*self.restarts.get(over)? + HOUR)
+    }
+}
+
+/// Restarts a service, and counts whether that worked: failures first. The first lines that the command writes to its standard
+/// error are in the log of the agent.
+pub(super) async fn run(name: String, config: RestartConfig, counters: [IntCounter; 2]) {
+    let RestartConfig { command, limits } = config;
+    let argv = command.argv.join(" ");
+    let failures = limits.failures;
+    tracing::warn!("restarting {name} by {argv}: at least {failures} checks in a row have failed");
+    let errors = format!("restart of {name}");
+    let restarted = timeout(limits.wait, command.run_and_log(Some(errors))).await;
+    let restarted = restarted
+        .unwrap_or_else(|_| Err(format!("not done within {}", show_duration(limits.wait))));
+    match &restarted {
+        Ok(()) => tracing::info!("{name} was restarted"),
+        Err(why) => {
+            let is_systemd = argv.starts_with("systemctl ");
+            let advice = if is_systemd { SYSTEMD_ADVICE } else { "" };
+            tracing::error!("cannot restart {name}: {argv}: {why}{advice}");
+        }
+    }
+    counters[usize::from(restarted.is_ok())].inc();
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const LIMITS: RestartLimits = RestartLimits {
+        failures: 3,
+        wait: Duration::from_secs(30),
+        per_hour: 3,
+        min_available_memory: 10,
+    };
+
+    #[test]
+    fn failing_restarts_slow_down_and_stop() {
+        let begin = Instant::now();
+        let at = |seconds| begin + Duration::from_secs(seconds);
+        let mut history = RestartHistory::default();
+        let mut obstacles = Vec::new();
+        let mut restarts = |history: &mut RestartHistory, seconds: Range<u64>| {
+            let mut times = Vec::new();
+            for second in seconds.step_by(5) {
+                match history.fail(LIMITS, Some(10), at(second)) {
+                    RestartStep::Wait => {}
+                    RestartStep::Restart => times.push(second),
+                    RestartStep::Refuse(obstacle) => obstacles.push(obstacle),
+                }
+            }
+            times
+        };
+        assert_eq!(restarts(&mut history, 0..1000), [10, 40, 100]);
+        assert_eq!(restarts(&mut history, 3600..3620), [3610]);
+
+        history.pass();
+        assert_eq!(history.fail(LIMITS, Some(10), at(9000)), RestartStep::Wait);
+        history.pass();
+        let again = restarts(&mut history, 9005..9040);
+        assert_eq!(again, [9015], "as at first");
+        assert_eq!(obstacles, [RestartObstacle::Exhausted(at(10) + HOUR)]);
+    }
+
+    #[test]
+    fn host_short_of_memory_restarts_nothing() {
+        let now = Instant::now();
+        let mut history = RestartHistory::default();
+        let mut fail = |limits, memory| history.fail(limits, memory, now);
+        let refused = RestartStep::Refuse(RestartObstacle::ShortOfMemory);
+        let steps = [Some(9), Some(9), Some(9), Some(0), None].map(|memory| fail(LIMITS, memory));
+        let wait = RestartStep::Wait;
+        assert_eq!(steps, [wait, wait, refused, wait, wait], "told once");
+        assert_eq!(fail(LIMITS, Some(10)), RestartStep::Restart);
+
+        let careless = RestartLimits {
+            min_available_memory: 0,
+            ..LIMITS
+        };
+        let obstacle = RestartHistory::default().obstacle(careless, None, now);
+        assert_eq!(obstacle, None, "it does not matter");
+    }
+
+    proptest! {
+        /// Whatever the checks find, there are never more restarts within an hour than allowed, and none without failures in a
+        /// row.
+        #[test]
+        fn restarts_never_exceed_the_limit(outcomes in prop::collection::vec((any::<bool>(), 1_u64..600), 1..500)) {
+            let mut history = RestartHistory::default();
+            let mut now = Instant::now();
+            let (mut failed, mut restarts) = (0, Vec::new());
+            for (passes, seconds) in outcomes {
+                now += Duration::from_secs(seconds);
+                if passes {
+                    history.pass();
+                    failed = 0;
+                    continue;
+                }
+                failed += 1;
+                if history.fail(LIMITS, Some(10), now) == RestartStep::Restart {
+                    prop_assert!(failed >= LIMITS.failures);
+                    restarts.push(now);
+                    let recent = restarts.iter().filter(|&&at| now - at < HOUR).count();
+                    prop_assert!(recent <= LIMITS.per_hour as usize);
+                }
+            }
+        }
+    }
+}

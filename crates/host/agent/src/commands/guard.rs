@@ -1,0 +1,133 @@
+//! `heartprobe guard`.
+
+use std::{
+    ffi::OsString, os::unix::process::CommandExt as _, path::PathBuf, process::ExitCode,
+    time::Duration,
+};
+
+use heartprobe_os::{clock, log, program::runtime};
+use heartprobe_values::duration::parse as parse_duration;
+use tokio::{process::Command, time::sleep};
+
+use super::wrapper::{Wrapped, not_started};
+use crate::liveness::{Liveness, SOCKET, ask};
+
+/// `EX_TEMPFAIL` of sysexits.h(3): not now, perhaps later.
+const NOT_NOW: u8 = 75;
+
+/// How often to ask while a job runs, at least and at most.
+const ASK_AGAIN: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(1)];
+
+/// Run a job only while a local service is healthy
+///
+/// Asks the agent of this host: the service lives if its check passes, and most monitors have acknowledged its heartbeats within
+/// the session timeout. If not, or if there is no agent, nothing is run: the exit code is 75, and standard error has the reason.
+/// It is also 75 if `--kill` ended the job. Otherwise the exit code is that of the job.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  heartprobe guard --service postgres -- /usr/local/bin/nightly-report
+  heartprobe guard --service postgres --kill -- /usr/local/bin/nightly-report
+  heartprobe guard && echo all services of this host live")]
+pub struct GuardArgs {
+    /// Name of the service in the agent's configuration [default: all of its services]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
+    service: String,
+
+    /// End the job when the service no longer lives: SIGTERM to its process group, then SIGKILL
+    #[arg(long, requires = "command")]
+    kill: bool,
+
+    /// Time between SIGTERM and SIGKILL
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration, requires = "kill")]
+    grace: Duration,
+
+    /// The agent's socket
+    #[arg(long, value_name = "PATH", default_value = SOCKET)]
+    socket: PathBuf,
+
+    /// The job, with its arguments; without one, only the exit code says whether the service lives
+    #[arg(last = true, value_name = "COMMAND")]
+    command: Vec<OsString>,
+}
+
+impl GuardArgs {
+    /// Runs the command.
+    pub fn run(self) -> anyhow::Result<ExitCode> {
+        let runtime = runtime()?;
+        let lives_for = match runtime.block_on(ask(&self.socket, &self.service)) {
+            Liveness::Lives(time) => time,
+            Liveness::Fails(why) | Liveness::Unconfirmed(why) => {
+                log::fatal(&format!("heartprobe: not run: {why}"));
+                return Ok(ExitCode::from(NOT_NOW));
+            }
+        };
+        let Some((program, arguments)) = self.command.split_first() else {
+            return Ok(ExitCode::SUCCESS);
+        };
+        if self.kill {
+            let mut job = Command::new(program);
+            return runtime.block_on(self.watch(job.args(arguments), lives_for));
+        }
+        drop(runtime);
+        let mut job = std::process::Command::new(program);
+        let error = job.args(arguments).exec();
+        Ok(not_started(&job, &error).into())
+    }
+
+    /// Runs the job until it or the service ends, which lives for at least this time.
+    async fn watch(&self, job: &mut Command, lives_for: Duration) -> anyhow::Result<ExitCode> {
+        let mut job = match Wrapped::spawn_group(job)? {
+            Ok(job) => job,
+            Err(code) => return Ok(code.into()),
+        };
+        let why = tokio::select! {
+            code = job.end() => return Ok(code?.into()),
+            why = self.until_dead(lives_for) => why,
+        };
+        log::fatal(&format!("heartprobe: ending the job: {why}"));
+        job.stop(self.grace).await;
+        Ok(ExitCode::from(NOT_NOW))
+    }
+
+    /// Returns why the service no longer lives, as soon as that is so. While the agent restarts, its last answer counts for as
+    /// long as it said.
+    async fn until_dead(&self, mut lives_for: Duration) -> String {
+        let mut asked = clock::boot_time();
+        loop {
+            let left = lives_for.saturating_sub(clock::boot_time().since(asked));
+            sleep(ask_after(left)).await;
+            let now = clock::boot_time();
+            match ask(&self.socket, &self.service).await {
+                Liveness::Lives(time) => (asked, lives_for) = (now, time),
+                Liveness::Unconfirmed(_) if clock::boot_time().since(asked) < lives_for => {}
+                Liveness::Fails(why) | Liveness::Unconfirmed(why) => return why,
+            }
+        }
+    }
+}
+
+/// Returns when to ask again if the last answer counts for this time. One question without an answer must not end the job.
+fn ask_after(left: Duration) -> Duration {
+    (left / 2).clamp(ASK_AGAIN[0], ASK_AGAIN[1])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn agent_is_asked_several_times_while_an_answer_counts() {
+        for lives_for in [100, 900, 5000] {
+            let mut left = Duration::from_millis(lives_for);
+            for _ in 0..3 {
+                left = left.saturating_sub(ask_after(left));
+            }
+            assert!(!left.is_zero(), "{lives_for} ms");
+        }
+    }
+}

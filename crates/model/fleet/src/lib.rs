@@ -1,0 +1,420 @@
+//! The fleet: which targets are probed, in which groups, and by which policies. It never changes; a reload creates a new one.
+
+#![forbid(unsafe_code)]
+
+mod address;
+mod capacity;
+mod detail;
+mod difference;
+mod hash;
+mod http;
+mod id;
+mod identity;
+mod index;
+mod labels;
+pub mod literal;
+pub mod matchers;
+mod parents;
+mod part;
+pub mod pattern;
+mod plan;
+mod probe;
+pub mod relabel;
+mod renumber;
+pub mod retry;
+mod search;
+pub mod selector;
+mod services;
+mod set;
+pub mod shares;
+mod target;
+mod unknown_services;
+mod unnumbered;
+mod unread;
+
+use std::{sync::Arc, time::Duration};
+
+use heartprobe_values::egress::{AddressFamily, Egress, HostAddresses};
+use heartprobe_verdicts::{
+    confirm::ConfirmPolicy,
+    loss::LossPolicy,
+    mass_failure::{MassFailureMode, MassFailurePolicy},
+    verdict::Policy,
+    witness::WITNESSES,
+};
+use probe_common::{
+    index::{ServiceIndex, TargetIndex},
+    maps,
+};
+
+pub use self::{
+    address::TargetAddress,
+    capacity::{Capacity, MOST_CLASSES, MOST_GROUPS},
+    detail::Detail,
+    difference::{FleetChange, difference},
+    hash::mix,
+    http::{HttpQuery, TlsHandle},
+    id::{ServiceId, TargetId},
+    identity::Identity,
+    index::Index,
+    labels::{LabelSet, LabelSets},
+    parents::is_own_parent,
+    part::{GroupDigest, Part},
+    plan::{Stage, plan},
+    probe::Probe,
+    search::TargetSearch,
+    services::{AUTO_GROUP, Adopted, ExpectedService, Service},
+    set::TargetSet,
+    target::{Alias, Label, Name, Origin, Target},
+    unknown_services::UnknownServices,
+    unread::UnreadList,
+};
+
+/// All targets by their numbers, with their groups and classes.
+#[derive(Clone, Debug, Default)]
+pub struct Fleet {
+    /// Increases with each fleet; 0: it has no numbers yet.
+    pub version: u64,
+    /// In the order of the configuration.
+    pub groups: Vec<Group>,
+    /// Each group with each of its policies.
+    pub classes: Vec<Class>,
+    /// Which targets have their own series.
+    pub detail: Detail,
+    /// Labels of single targets.
+    pub labels: Vec<LabelSet>,
+    /// By target number; `None` if the number is free.
+    pub targets: Vec<Option<Target>>,
+    /// By service number, likewise.
+    pub services: Vec<Option<Service>>,
+    /// Finds targets by their ids.
+    pub index: Index,
+    /// Which part of the targets it has, where several monitors share them.
+    pub part: Option<Arc<Part>>,
+    /// The lists whose targets are missing in it.
+    pub unread: Arc<[UnreadList]>,
+}
+
+/// Targets that share labels and a histogram.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Group {
+    /// The value of the `group` label.
+    pub name: Arc<str>,
+    /// Further labels of all its targets, in the order of the configuration.
+    pub labels: LabelSet,
+    /// Whether it was removed. It is hidden, but keeps its number until another group needs that one, in case it returns.
+    pub gone: bool,
+}
+
+/// A group with one policy: the settings of a target.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a setting of its own"
+)]
+pub struct Class {
+    /// Index into [`Fleet::groups`].
+    pub group: u32,
+    /// How its targets are probed.
+    pub probe: Probe,
+    /// The request, for [`Probe::Http`].
+    pub http: Option<HttpQuery>,
+    /// Which address of a name is probed.
+    pub family: AddressFamily,
+    /// How its probes leave.
+    pub egress: Egress,
+    /// Time between two pings of a target.
+    pub interval: Duration,
+    /// Later pongs do not count.
+    pub timeout: Duration,
+    /// Later pongs are late.
+    pub late_after: Duration,
+    /// How many pings in a row change a verdict.
+    pub policy: Policy,
+    /// Whether its targets are pinged. If not, only beats decide.
+    pub pinged: bool,
+    /// The services of each of its targets.
+    pub services: Arc<[ExpectedService]>,
+    /// Time between confirming pings; `None`: there are none.
+    pub confirm_interval: Option<Duration>,
+    /// How many other hosts are asked to ping one that is missed; 0: none.
+    pub witnesses: u8,
+    /// Whether each of its targets has a histogram of its own, beside that of the group.
+    pub own_histogram: bool,
+    /// The targets through which its targets are reached: each of them alone is enough.
+    pub parents: Arc<[TargetId]>,
+    /// What is done when most of its targets fall silent together.
+    pub mass_failure: MassFailureMode,
+    /// How many are most of them, in percent.
+    pub mass_failure_threshold: u8,
+    /// Enables flap detection.
+    pub flapping: bool,
+    /// Whether silent targets get [retries](crate::retry).
+    pub retries: bool,
+    /// When its targets are lossy.
+    pub loss: LossPolicy,
+    /// The size of IP packets that must reach its targets unfragmented; `None`: that is not checked.
+    pub mtu: Option<u16>,
+    /// After how many intervals the size is checked again.
+    pub mtu_every: u32,
+    /// Whether each of its targets has a history of delay and loss; `None`: if the fleet is small enough.
+    pub history: Option<bool>,
+    /// How long a single target or service must be down before its incident opens.
+    pub incident_after: Duration,
+}
+
+impl Default for Class {
+    /// Returns the class of a target without any settings in the configuration.
+    fn default() -> Self {
+        Self {
+            group: 0,
+            probe: Probe::default(),
+            http: None,
+            family: AddressFamily::default(),
+            egress: Egress::default(),
+            interval: Duration::from_secs(5),
+            timeout: Duration::from_secs(1),
+            late_after: Duration::from_millis(250),
+            policy: Policy::default(),
+            pinged: true,
+            services: Arc::default(),
+            confirm_interval: None,
+            witnesses: WITNESSES,
+            own_histogram: false,
+            parents: Arc::default(),
+            mass_failure: MassFailureMode::default(),
+            mass_failure_threshold: 60,
+            flapping: true,
+            retries: true,
+            loss: LossPolicy::default(),
+            mtu: None,
+            mtu_every: 12,
+            history: None,
+            incident_after: Duration::ZERO,
+        }
+    }
+}
+
+impl Class {
+    /// Returns the scheduled pings a second to each of its targets.
+    pub fn ping_rate(&self) -> f64 {
+        if self.pinged {
+            self.interval.as_secs_f64().recip()
+        } else {
+            0.0
+        }
+    }
+
+    /// Returns what engines and receivers need to know. Times are at most 4 s, which the configuration checks.
+    pub fn probe_policy(&self) -> maps::ProbePolicy {
+        let nanos = |time: Duration| u32::try_from(time.as_nanos()).unwrap_or(u32::MAX);
+        maps::ProbePolicy {
+            timeout_ns: nanos(self.timeout),
+            late_after_ns: nanos(self.late_after),
+            group: self.group,
+            probe: self.probe.datagram().unwrap_or_default(),
+        }
+    }
+
+    /// Returns how its silent targets are confirmed, if they are.
+    pub fn confirmation(&self) -> Option<ConfirmPolicy> {
+        let nanos = |time: Duration| time.as_nanos() as u64;
+        let interval = self.confirm_interval?;
+        Some(ConfirmPolicy::new(
+            nanos(self.late_after),
+            nanos(interval),
+            self.policy,
+        ))
+    }
+
+    /// Returns how many confirming pings a second each target gets if all become silent at once.
+    pub fn most_confirming(&self) -> f64 {
+        self.confirm_interval.map_or(0.0, |confirm| {
+            let most = f64::from(self.policy.dead_after - 1);
+            (most / self.interval.as_secs_f64()).min(1.0 / confirm.as_secs_f64())
+        })
+    }
+
+    /// Returns what counts as a mass failure, if they are looked for. Its time is that from `critical` to `dead`, and another
+    /// interval in which all hosts are noticed.
+    pub fn mass_failure_policy(&self) -> Option<MassFailurePolicy> {
+        let Policy {
+            critical_after,
+            dead_after,
+            ..
+        } = self.policy;
+        let intervals = dead_after.saturating_sub(critical_after.into()) + 1;
+        let window = self.interval * intervals + self.timeout;
+        (self.mass_failure != MassFailureMode::Off).then_some(MassFailurePolicy {
+            threshold: self.mass_failure_threshold,
+            window: window.as_nanos() as u64,
+        })
+    }
+
+    /// Returns the longest time after its death until a healthy target has missed this many pings (at least 2) in a row.
+    pub fn time_to_miss(&self, pings: u32) -> Duration {
+        let plain = self.interval * pings + self.timeout;
+        self.confirm_interval.map_or(plain, |confirm| {
+            let confirmed = self.late_after + confirm * (pings - 2) + self.timeout;
+            plain.min(self.interval + confirmed)
+        })
+    }
+}
+
+impl Fleet {
+    /// Returns all targets with their numbers.
+    pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &Target)> {
+        let targets = (0..).map(TargetIndex).zip(&self.targets);
+        targets.filter_map(|(index, target)| Some((index, target.as_ref()?)))
+    }
+
+    /// Returns a target, if there is one with this number.
+    pub fn target(&self, index: TargetIndex) -> Option<&Target> {
+        self.targets.get(index.get())?.as_ref()
+    }
+
+    /// Returns a service, if there is one with this number.
+    pub fn service(&self, index: ServiceIndex) -> Option<&Service> {
+        self.services.get(index.get())?.as_ref()
+    }
+
+    /// Returns the DNS names of its targets. Names of targets that are not pinged are not resolved.
+    pub fn host_names(&self) -> impl Iterator<Item = &str> {
+        let targets = self.targets.iter().flatten();
+        targets
+            .filter(|target| self.class_of(target).pinged)
+            .filter_map(Target::host_name)
+    }
+
+    /// Returns the next fleet, in which each named target has the current address of its name.
+    #[must_use]
+    pub fn at_addresses(mut self, resolve: impl Fn(&str) -> Option<HostAddresses>) -> Self {
+        self.version += 1;
+        for target in self.targets.iter_mut().flatten() {
+            let found = target.host_name().and_then(&resolve);
+            if let Some(ip) =
+                found.and_then(|found| found.of(self.classes[target.class.get()].family))
+            {
+                target.move_to(ip);
+            }
+        }
+        self
+    }
+
+    /// Returns the number of targets.
+    pub fn len(&self) -> usize {
+        self.iter().count()
+    }
+
+    /// Returns the value of a target's label. `group` counts as one.
+    pub fn label_of<'a>(&'a self, target: &'a Target, name: &str) -> Option<&'a str> {
+        match name {
+            "group" => Some(&self.group_of(target).name),
+            name => Some(
+                &self
+                    .all_labels_of(target)
+                    .find(|label| *label.0 == *name)?
+                    .1,
+            ),
+        }
+    }
+
+    /// Returns the labels of a target among the levels of a topology, from coarse to fine.
+    pub fn zone_of<'a>(
+        &'a self,
+        target: &'a Target,
+        topology: &'a [String],
+    ) -> Vec<(&'a str, &'a str)> {
+        topology
+            .iter()
+            .filter_map(|level| Some((&**level, self.label_of(target, level)?)))
+            .collect()
+    }
+
+    /// Returns the group of a target.
+    pub fn group_of(&self, target: &Target) -> &Group {
+        &self.groups[self.class_of(target).group as usize]
+    }
+
+    /// Returns the labels that a target has in addition to those of its group.
+    pub fn labels_of(&self, target: &Target) -> &[(Arc<str>, Arc<str>)] {
+        self.label_set(target).map_or(&[], |set| set)
+    }
+
+    /// Returns the labels of a target's group, and then its own: no name is among both.
+    pub fn all_labels_of(&self, target: &Target) -> impl Iterator<Item = &(Arc<str>, Arc<str>)> {
+        let group = self.group_of(target).labels.iter();
+        group.chain(self.labels_of(target))
+    }
+
+    /// Returns a target's own labels as a set to keep; `None` if there are none.
+    pub fn label_set(&self, target: &Target) -> Option<&LabelSet> {
+        let index = (target.labels as usize).checked_sub(1)?;
+        self.labels.get(index)
+    }
+
+    /// Returns the class of a target.
+    pub fn class_of(&self, target: &Target) -> &Class {
+        &self.classes[target.class.get()]
+    }
+}
+
+/// Copies labels for those who keep or write them as texts.
+pub fn label_texts<'a, T: FromIterator<(String, String)>>(
+    labels: impl Iterator<Item = &'a (Arc<str>, Arc<str>)>,
+) -> T {
+    labels
+        .map(|(name, value)| (name.to_string(), value.to_string()))
+        .collect()
+}
+
+#[cfg(any(test, feature = "testing"))]
+impl Fleet {
+    /// Returns a fleet of these targets, which are in one group and treated alike.
+    pub fn of_group(name: &str, targets: Vec<Option<Target>>) -> Self {
+        Self {
+            groups: vec![Group {
+                name: name.into(),
+                labels: Arc::default(),
+                gone: false,
+            }],
+            classes: vec![Class::default()],
+            targets,
+            ..Self::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_names_get_new_addresses_and_others_keep_theirs() {
+        let at = |name, address: &str| Target {
+            name,
+            address: address.parse().ok(),
+            ..Target::default()
+        };
+        let targets = [
+            at(Name::Dns("web-1.example.org:4863".into()), ""),
+            at(Name::Dns("db.example.org".into()), "192.0.2.7:4862"),
+            at(Name::Given("web-2".into()), "192.0.2.9:4862"),
+        ];
+        let fleet = Fleet::of_group("a", targets.map(Some).into());
+        let moved =
+            fleet.at_addresses(|name| name.starts_with("web").then(|| [192, 0, 2, 1].into()));
+        let at = |number: usize| {
+            moved.targets[number]
+                .as_ref()
+                .unwrap()
+                .address
+                .unwrap()
+                .to_string()
+        };
+        assert_eq!(
+            [at(0), at(1), at(2)],
+            ["192.0.2.1:4863", "192.0.2.7:4862", "192.0.2.9:4862"]
+        );
+    }
+}

@@ -1,0 +1,161 @@
+//! Finds the parents of targets: once for each fleet, because in an outage the prober looks at them after every missed ping.
+
+use std::{
+    collections::{BTreeMap, HashSet},
+    hash::Hash,
+    sync::OnceLock,
+};
+
+use probe_common::index::{ClassIndex, TargetIndex};
+
+use super::{Class, Fleet, TargetId};
+
+/// The numbers of the parents of a class; `None` for those that are not in the fleet.
+type Parents = Box<[Option<TargetIndex>]>;
+
+/// The same of each class.
+pub(super) type ParentsOfClasses = OnceLock<Vec<Parents>>;
+
+impl Fleet {
+    /// Returns the targets that those of a class are reached through; `None` for one that is not in the fleet.
+    pub fn parents(&self, class: ClassIndex) -> &[Option<TargetIndex>] {
+        let parents = self.index.parents.get_or_init(|| {
+            let find = |class: &Class| {
+                class
+                    .parents
+                    .iter()
+                    .map(|id| self.find_parent(id))
+                    .collect()
+            };
+            let found: Vec<Parents> = self.classes.iter().map(find).collect();
+            let classes = (0..found.len()).map(|class| ClassIndex(class as u16));
+            let parents = classes.map(|class| {
+                if is_own_parent(class, |class| self.classes_above(&found[class.get()])) {
+                    Parents::default()
+                } else {
+                    found[class.get()].clone()
+                }
+            });
+            parents.collect()
+        });
+        let parents = parents.get(class.get());
+        parents.map(|parents| &**parents).unwrap_or_default()
+    }
+
+    /// Finds a parent. One without a group is the only target of that name.
+    fn find_parent(&self, id: &TargetId) -> Option<TargetIndex> {
+        if !id.group.is_empty() {
+            return self.find(id);
+        }
+        match *self.named(&id.target) {
+            [only] => Some(only),
+            _ => None,
+        }
+    }
+
+    /// Returns what is wrong with parents, by parent: no file may list it, or one may list it behind itself. Nothing if this is a
+    /// part of a fleet, because other monitors may have the parent.
+    pub fn parent_problems(&self) -> BTreeMap<TargetId, String> {
+        let mut problems = BTreeMap::new();
+        let targets = self.targets.iter().flatten();
+        for target in targets.filter(|_| self.part.is_none()) {
+            let found = self.parents(target.class);
+            for (at, parent) in self.class_of(target).parents.iter().enumerate() {
+                let what = match found.get(at) {
+                    Some(Some(_)) => continue,
+                    Some(None) if parent.group.is_empty() => {
+                        "is not the name of exactly one target, and counts as alive"
+                    }
+                    Some(None) => "is not a target, and counts as alive",
+                    None => "is ignored: no target can be its own parent, be it through others",
+                };
+                problems.entry(parent.clone()).or_insert_with(|| {
+                    let (of, TargetId { group, target }) = (self.id_of(target), parent);
+                    format!(
+                        "{}/{}: its parent {group}{}{target} {what}",
+                        of.group,
+                        of.target,
+                        if group.is_empty() { "" } else { "/" }
+                    )
+                });
+            }
+        }
+        problems
+    }
+
+    /// Returns the classes of these parents.
+    fn classes_above(&self, parents: &[Option<TargetIndex>]) -> impl Iterator<Item = ClassIndex> {
+        let targets = parents.iter().flatten();
+        targets.filter_map(|&parent| Some(self.target(parent)?.class))
+    }
+}
+
+/// Returns whether something is its own parent, directly or through others. The configuration refuses that, but it cannot know
+/// what files of targets list.
+pub fn is_own_parent<T, P>(child: T, parents: impl Fn(T) -> P) -> bool
+where
+    T: Copy + Eq + Hash,
+    P: IntoIterator<Item = T>,
+{
+    let (mut next, mut seen) = (vec![child], HashSet::new());
+    while let Some(below) = next.pop() {
+        for parent in parents(below) {
+            if parent == child {
+                return true;
+            }
+            if seen.insert(parent) {
+                next.push(parent);
+            }
+        }
+    }
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Group, Name, Target, TargetId};
+
+    #[test]
+    fn target_is_never_its_own_parent() {
+        let id = |target: &str| TargetId {
+            group: "g".into(),
+            target: target.into(),
+        };
+        // The parent of each class, which has one target each: two in a ring, one behind it, one without.
+        let parents = [Some("1"), Some("0"), Some("1"), None, Some("gone")];
+        let class = |parent: Option<&str>| Class {
+            parents: parent.map(id).into_iter().collect(),
+            ..Class::default()
+        };
+        let target = |class: usize| Target {
+            name: Name::Given(class.to_string().into()),
+            class: ClassIndex(class as u16),
+            ..Target::default()
+        };
+        let fleet = Fleet {
+            groups: vec![Group {
+                name: "g".into(),
+                labels: std::sync::Arc::default(),
+                gone: false,
+            }],
+            classes: parents.map(class).to_vec(),
+            targets: (0..parents.len())
+                .map(|class| Some(target(class)))
+                .collect(),
+            ..Fleet::default()
+        };
+        let found = [0, 1, 2, 3, 4].map(|class| fleet.parents(ClassIndex(class)));
+        let second = [Some(TargetIndex(1))];
+        assert_eq!(found, [&[][..], &[], &second, &[], &[None]]);
+        let problems: Vec<_> = fleet.parent_problems().into_values().collect();
+        assert_eq!(
+            problems,
+            [
+                "g/1: its parent g/0 is ignored: no target can be its own parent, be it through others",
+                "g/0: its parent g/1 is ignored: no target can be its own parent, be it through others",
+                "g/4: its parent g/gone is not a target, and counts as alive",
+            ]
+        );
+    }
+}

@@ -1,0 +1,284 @@
+//! The services of a fleet: configured ones, and adopted ones.
+
+use std::{
+    collections::{HashMap, HashSet},
+    net::IpAddr,
+    sync::Arc,
+};
+
+use heartprobe_verdicts::session::SessionPolicy;
+use probe_common::{
+    index::{ClassIndex, ServiceIndex, TargetIndex},
+    siphash::identity,
+};
+
+use super::{Class, Fleet, Group, Name, Origin, Target, renumber::renumber};
+
+/// The group of adopted hosts.
+pub const AUTO_GROUP: &str = "auto";
+
+/// The terms of adopted services: their senders decide.
+const AS_ASKED: SessionPolicy = SessionPolicy {
+    timeout: 0,
+    interval: 0,
+    critical_after: 2,
+};
+
+/// A service that each target of a class has.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ExpectedService {
+    /// Its name.
+    pub name: Arc<str>,
+    /// How often it has to beat.
+    pub policy: SessionPolicy,
+}
+
+/// A service on a target.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Service {
+    /// Its target.
+    pub target: TargetIndex,
+    /// The value of the `service` label.
+    pub name: Arc<str>,
+    /// The identities of its host and of the service, as in its beats.
+    pub identity: [u64; 2],
+    /// How often it has to beat.
+    pub policy: SessionPolicy,
+}
+
+/// A service that is not configured, and whose beats have a valid tag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Adopted {
+    /// The identities of its host and of the service.
+    pub identity: [u64; 2],
+    /// The source address of its beats.
+    pub source: IpAddr,
+}
+
+impl Fleet {
+    /// Numbers this new fleet like the one before, with these services adopted.
+    #[must_use]
+    pub fn succeed(mut self, old: &Self, adopted: &[Adopted]) -> Self {
+        self.add_hosts(adopted);
+        let mut fleet = renumber(self, old);
+        fleet.place_services(old, adopted);
+        fleet
+    }
+
+    /// Returns all services with their numbers.
+    pub fn services(&self) -> impl Iterator<Item = (ServiceIndex, &Service)> {
+        let services = (0..).map(ServiceIndex).zip(&self.services);
+        services.filter_map(|(index, service)| Some((index, service.as_ref()?)))
+    }
+
+    /// Returns how many services the classes of its targets list.
+    pub fn expected_services(&self) -> usize {
+        let targets = self.targets.iter().flatten();
+        targets
+            .map(|target| self.class_of(target).services.len())
+            .sum()
+    }
+
+    /// Returns the target of a service.
+    pub fn host_of(&self, service: &Service) -> Option<&Target> {
+        self.target(service.target)
+    }
+
+    /// Adds the hosts of adopted services that are not yet targets to their group. They are named by their identities in hex,
+    /// because beats contain no names. Must be called before the fleet gets its numbers.
+    pub(super) fn add_hosts(&mut self, adopted: &[Adopted]) {
+        let mut missing = adopted.to_vec();
+        if !missing.is_empty() {
+            let hosts = HostLookup::of(self);
+            missing.retain(|one| hosts.find(one).is_none());
+        }
+        if missing.is_empty() {
+            return;
+        }
+        let configured = self
+            .groups
+            .iter()
+            .position(|group| &*group.name == AUTO_GROUP);
+        let group = configured.unwrap_or_else(|| {
+            self.groups.push(Group {
+                name: AUTO_GROUP.into(),
+                labels: [].into(),
+                gone: false,
+            });
+            self.groups.len() - 1
+        }) as u32;
+        let class = ClassIndex(self.classes.len() as u16);
+        self.classes.push(Class {
+            group,
+            witnesses: 0,
+            pinged: false,
+            ..Class::default()
+        });
+        let mut known = HashSet::new();
+        missing.retain(|one| known.insert(one.identity[0]));
+        let host = |one: &Adopted| Target {
+            name: Name::Given(format!("{:016x}", one.identity[0]).into()),
+            class,
+            origin: Origin::Adopted,
+            ..Target::default()
+        };
+        self.targets
+            .extend(missing.iter().map(|one| Some(host(one))));
+    }
+
+    /// Collects configured and adopted services, each name once for each target, and gives them the numbers that they have in
+    /// `old`. Numbers that only `old` uses stay free until the next time.
+    fn place_services(&mut self, old: &Self, adopted: &[Adopted]) {
+        let mut services = Vec::new();
+        for (target, at) in self.iter() {
+            let class = self.class_of(at);
+            if class.services.is_empty() {
+                continue;
+            }
+            let host = identity(&at.host());
+            services.extend(class.services.iter().map(|expected| Service {
+                target,
+                name: expected.name.clone(),
+                identity: [host, identity(&expected.name)],
+                policy: expected.policy,
+            }));
+        }
+        self.drop_duplicates(&mut services);
+        self.add_adopted(&mut services, adopted);
+
+        let key = |service: &Service| (service.target, service.identity[1]);
+        let numbers: HashMap<_, _> = old.services().map(|(n, known)| (key(known), n)).collect();
+        self.services.clear();
+        self.services.resize_with(old.services.len(), || None);
+        let mut fresh = Vec::new();
+        for service in services {
+            match numbers.get(&key(&service)) {
+                Some(&index) => self.services[index.get()] = Some(service),
+                None => fresh.push(service),
+            }
+        }
+        let is_free = |number: &usize| old.services.get(*number).is_none_or(Option::is_none);
+        for (number, service) in (0..).filter(is_free).zip(fresh) {
+            if self.services.len() <= number {
+                self.services.resize_with(number + 1, || None);
+            }
+            self.services[number] = Some(service);
+        }
+    }
+
+    /// Leaves each service of a host to one target, because a beat does not tell targets of the same host apart. A file can list
+    /// a host that another group already has.
+    fn drop_duplicates(&self, services: &mut Vec<Service>) {
+        if self
+            .iter()
+            .all(|(_, target)| target.origin != Origin::Listed)
+        {
+            return;
+        }
+        // The choice does not depend on their numbers.
+        let rank = |index: TargetIndex| {
+            let target = self.target(index)?;
+            let is_listed = target.origin == Origin::Listed;
+            Some((
+                is_listed,
+                &self.group_of(target).name,
+                target.label().to_string(),
+            ))
+        };
+        let mut owners = HashMap::new();
+        for service in services.iter() {
+            let owner = owners.entry(service.identity).or_insert(service.target);
+            if service.target != *owner && rank(service.target) < rank(*owner) {
+                *owner = service.target;
+            }
+        }
+        services.retain(|service| owners[&service.identity] == service.target);
+    }
+
+    fn add_adopted(&self, services: &mut Vec<Service>, adopted: &[Adopted]) {
+        if adopted.is_empty() {
+            return;
+        }
+        let hosts = HostLookup::of(self);
+        let key = |target: TargetIndex, identity: [u64; 2]| (target, identity[1]);
+        let mut known: HashSet<_> = services
+            .iter()
+            .map(|service| key(service.target, service.identity))
+            .collect();
+        // It may be configured by now, for another target of its host.
+        let mut identities: HashSet<_> = services.iter().map(|service| service.identity).collect();
+        // A name that is configured somewhere is likely meant here, too.
+        let classes: HashSet<ClassIndex> = self.iter().map(|(_, target)| target.class).collect();
+        let classes = classes.iter().map(|&class| &self.classes[class.get()]);
+        let expected_services = classes.flat_map(|class| class.services.iter());
+        let names: HashMap<u64, &Arc<str>> = expected_services
+            .map(|expected| (identity(&expected.name), &expected.name))
+            .collect();
+        for one in adopted {
+            let Some(target) = hosts.find(one) else {
+                continue;
+            };
+            if !identities.insert(one.identity) || !known.insert(key(target, one.identity)) {
+                continue;
+            }
+            let name = names.get(&one.identity[1]).map_or_else(
+                || format!("{:016x}", one.identity[1]).into(),
+                |&name| name.clone(),
+            );
+            services.push(Service {
+                target,
+                name,
+                identity: one.identity,
+                policy: AS_ASKED,
+            });
+        }
+    }
+}
+
+/// Finds targets by the identities in beats.
+pub(super) struct HostLookup {
+    names: HashMap<u64, TargetIndex>,
+    addresses: HashMap<IpAddr, TargetIndex>,
+}
+
+impl HostLookup {
+    pub(super) fn of(fleet: &Fleet) -> Self {
+        let (mut names, mut addresses) = (HashMap::new(), HashMap::new());
+        // If a host has several targets, the choice does not depend on their numbers.
+        let rank = |index: TargetIndex| {
+            let target = fleet.target(index)?;
+            Some((&fleet.group_of(target).name, target.label().to_string()))
+        };
+        let choose = |known: &mut TargetIndex, index: TargetIndex| {
+            if rank(index) < rank(*known) {
+                *known = index;
+            }
+        };
+        for (index, target) in fleet.iter() {
+            let name = target.host();
+            let is_auto = &*fleet.group_of(target).name == AUTO_GROUP;
+            let id = u64::from_str_radix(&name, 16)
+                .ok()
+                .filter(|_| is_auto && name.len() == 16);
+            names
+                .entry(id.unwrap_or_else(|| identity(&name)))
+                .and_modify(|known| choose(known, index))
+                .or_insert(index);
+            if let Some(at) = target.address {
+                addresses
+                    .entry(at.ip())
+                    .and_modify(|known| choose(known, index))
+                    .or_insert(index);
+            }
+        }
+        Self { names, addresses }
+    }
+
+    pub(super) fn find(&self, one: &Adopted) -> Option<TargetIndex> {
+        let by_name = self.names.get(&one.identity[0]);
+        by_name.or_else(|| self.addresses.get(&one.source)).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests;

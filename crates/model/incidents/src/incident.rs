@@ -1,0 +1,345 @@
+//! An incident as readers see it. These types are saved on disk: add fields with a default, and rename none. Times are in ms since
+//! the Unix epoch.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use heartprobe_fleet::TargetId;
+use serde::{Deserialize, Serialize};
+
+use crate::{IncidentKind, IncidentScope, Measurement, Severity};
+
+/// How many members an incident names.
+const NAMED: usize = 200;
+
+/// How many milestones an incident keeps.
+const MILESTONES: usize = 100;
+
+/// Changes within this time are one milestone, ms.
+const MILESTONE_STEP: u64 = 10_000;
+
+/// What the members of an incident have in common, besides their symptom and scope.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Pattern {
+    /// They failed together.
+    #[default]
+    Outage,
+    /// They are stale inventory.
+    NeverAnswered,
+    /// They restart one after another.
+    Restarts,
+    /// They are in two zones that different monitors miss.
+    Monitors,
+}
+
+impl Pattern {
+    /// Returns the cause of a ticket for routine work; `None` for an outage.
+    pub const fn ticket(self) -> Option<&'static str> {
+        match self {
+            Self::NeverAnswered => Some("never answered"),
+            Self::Restarts => Some("rolling restart"),
+            Self::Outage | Self::Monitors => None,
+        }
+    }
+}
+
+/// The part of an incident that is fixed when it opens. The monitors of a cluster share it, so that their series are equal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Headline {
+    /// Unique, and safe in a URL.
+    pub id: String,
+    /// The symptom.
+    pub kind: IncidentKind,
+    /// The dead service, for the kind `service`.
+    pub service: Option<String>,
+    /// What its hosts have in common.
+    pub scope: IncidentScope,
+    /// That of its most important host.
+    pub severity: Severity,
+    /// When its first symptom began.
+    pub since: u64,
+    /// The same as a time of day, with the zone.
+    pub since_text: String,
+    /// When it was opened.
+    pub opened: u64,
+    /// The number of hosts in its scope; 0 for `other`.
+    pub total: u32,
+    /// The dead parent, the first measurement, the names of a few hosts, or the cause of a single host's verdict; may be empty.
+    pub cause: String,
+    /// The labels that all hosts of its scope share.
+    pub labels: BTreeMap<String, String>,
+    /// The address of its page.
+    pub url: String,
+    /// When it was closed.
+    pub ended: Option<u64>,
+    /// What else its members have in common.
+    #[serde(default)]
+    pub pattern: Pattern,
+    /// The number of affected members when it opened; 0 if that is not known.
+    #[serde(default)]
+    pub count: u32,
+    /// Distinguishes incidents of one kind and scope that are open together. The first has 0.
+    #[serde(default)]
+    pub wave: u32,
+    /// The ids of the earlier incidents whose members it includes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub absorbs: Vec<String>,
+}
+
+impl Headline {
+    /// Returns one that [`Locale::complete`](crate::text::Locale::complete) has yet to give an id.
+    pub(crate) const fn draft(
+        kind: IncidentKind,
+        scope: IncidentScope,
+        severity: Severity,
+        since: u64,
+        opened: u64,
+    ) -> Self {
+        Self {
+            id: String::new(),
+            kind,
+            service: None,
+            scope,
+            severity,
+            since,
+            since_text: String::new(),
+            opened,
+            total: 0,
+            cause: String::new(),
+            labels: BTreeMap::new(),
+            url: String::new(),
+            ended: None,
+            pattern: Pattern::Outage,
+            count: 0,
+            wave: 0,
+            absorbs: Vec::new(),
+        }
+    }
+
+    /// Returns the value of the `scope` label.
+    pub fn scope_text(&self) -> String {
+        match (&self.scope, &self.service) {
+            (IncidentScope::Target(id), Some(service)) => {
+                format!("service={}/{}/{service}", id.group, id.target)
+            }
+            (scope, _) => scope.to_string(),
+        }
+    }
+
+    /// Returns whether both describe the same outage.
+    pub(crate) fn is_alike(&self, other: &Self) -> bool {
+        (self.kind, self.severity, self.pattern, self.wave)
+            == (other.kind, other.severity, other.pattern, other.wave)
+            && (&self.service, &self.scope) == (&other.service, &other.scope)
+    }
+
+    /// Returns whether its members are hosts, and not findings or a path.
+    pub fn is_of_hosts(&self) -> bool {
+        self.scope.finding().is_none() && self.scope.path().is_none()
+    }
+
+    /// Returns whether it is about one host.
+    pub(crate) const fn is_single(&self) -> bool {
+        matches!(self.scope, IncidentScope::Target(_))
+    }
+
+    pub(crate) fn reference(&self) -> Reference {
+        Reference {
+            id: self.id.clone(),
+            scope: self.scope_text(),
+            kind: Some(self.kind),
+        }
+    }
+}
+
+/// An open or ended incident.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Incident {
+    /// What does not change.
+    pub headline: Headline,
+    /// The incident in one sentence.
+    pub summary: String,
+    /// How many hosts are affected now.
+    pub affected: u32,
+    /// The most that were affected at once.
+    pub peak: u32,
+    /// When its last host recovered. Hosts that continue in another incident do not count.
+    pub recovered: Option<u64>,
+    /// How many affected hosts went into maintenance or were removed.
+    pub withdrawn: u32,
+    /// The groups of all its members.
+    pub groups: BTreeSet<String>,
+    /// Their labels.
+    pub values: LabelValues,
+    /// Its first members.
+    pub members: Vec<TargetId>,
+    /// How `affected` changed, the oldest first.
+    pub timeline: Vec<Milestone>,
+    /// How bad it is or last was, for kinds that have a measure.
+    #[serde(default)]
+    pub measurement: Option<Measurement>,
+    /// Why this is its scope.
+    pub evidence: Evidence,
+    /// The smaller incidents that were open in its scope when it began.
+    pub follows: Vec<Reference>,
+    /// The incidents of members that did not recover with the others.
+    pub successors: Vec<Reference>,
+    /// How many further hosts behind its dead parent were down before it opened.
+    #[serde(default)]
+    pub down_before: u32,
+    /// How often its members went down again together. For a rolling restart, how many hosts restarted.
+    #[serde(default)]
+    pub repeats: u32,
+    /// When that last happened.
+    #[serde(default)]
+    pub repeated: u64,
+    /// When a member last recovered, once most of them have.
+    #[serde(default)]
+    pub eased: Option<u64>,
+    /// What has happened since it opened, such as `down 8 times in 5 min`; may be empty. Labels cannot carry that.
+    #[serde(default)]
+    pub note: String,
+    /// The [keys](heartprobe_fleet::Fleet::key_of) of all affected members, while it is open.
+    #[serde(skip)]
+    pub keys: Arc<[u64]>,
+}
+
+impl Incident {
+    /// Creates one that affects nobody yet.
+    pub(crate) fn new(headline: Headline) -> Self {
+        Self {
+            headline,
+            summary: String::new(),
+            affected: 0,
+            peak: 0,
+            recovered: None,
+            withdrawn: 0,
+            groups: BTreeSet::new(),
+            values: LabelValues::default(),
+            members: Vec::new(),
+            timeline: Vec::new(),
+            measurement: None,
+            evidence: Evidence::default(),
+            follows: Vec::new(),
+            successors: Vec::new(),
+            down_before: 0,
+            repeats: 0,
+            repeated: 0,
+            eased: None,
+            note: String::new(),
+            keys: Arc::default(),
+        }
+    }
+
+    /// Returns what was last known to be wrong with a finding or a path.
+    pub(crate) fn detail(&self) -> &str {
+        match self.headline.scope.finding() {
+            Some(_) => &self.summary,
+            None => &self.headline.cause,
+        }
+    }
+
+    /// Records the group and the labels of a member.
+    pub(crate) fn note_labels<'a>(
+        &mut self,
+        group: Option<&str>,
+        labels: impl Iterator<Item = (&'a str, &'a str)>,
+    ) {
+        if let Some(group) = group.filter(|&group| !self.groups.contains(group)) {
+            self.groups.insert(group.to_owned());
+        }
+        labels.for_each(|(name, value)| self.values.insert(name, value));
+    }
+
+    /// Lists a member, unless enough are listed.
+    pub(crate) fn name_member(&mut self, id: impl FnOnce() -> TargetId) {
+        let id = (self.members.len() < NAMED).then(id);
+        let new = id.filter(|id| !self.members.contains(id));
+        self.members.extend(new);
+    }
+
+    /// Adds a milestone. Quick changes in one direction replace each other, and the first one always stays.
+    pub(crate) fn add_milestone(&mut self, next: Milestone) {
+        match &mut self.timeline[..] {
+            [.., before, last]
+                if next.time < last.time + MILESTONE_STEP
+                    && (before.affected < last.affected) == (last.affected < next.affected) =>
+            {
+                last.affected = next.affected;
+            }
+            _ => self.timeline.push(next),
+        }
+        if self.timeline.len() > MILESTONES {
+            self.timeline.remove(1);
+        }
+    }
+
+    /// Returns when the number of affected members last rose.
+    pub(crate) fn last_growth(&self) -> u64 {
+        let mut steps = self.timeline.windows(2).rev();
+        let rise = steps.find(|step| step[1].affected > step[0].affected);
+        rise.map_or(self.headline.opened, |step| step[1].time)
+    }
+}
+
+/// The number of affected hosts from a time on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Milestone {
+    /// The time.
+    pub time: u64,
+    /// The number.
+    pub affected: u32,
+}
+
+/// What points to the cause of an incident.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evidence {
+    /// How many hosts outside the scope had the same symptom and no incident when it opened, and of how many.
+    pub elsewhere: Option<[u32; 2]>,
+    /// The dead switch or router.
+    pub parent: Option<TargetId>,
+    /// How many members are behind it.
+    pub behind: u32,
+    /// Where the path to a member ends.
+    pub path: Option<String>,
+}
+
+/// Another incident.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reference {
+    /// Its id.
+    pub id: String,
+    /// Its scope.
+    pub scope: String,
+    /// Its kind.
+    #[serde(default)]
+    pub kind: Option<IncidentKind>,
+}
+
+/// The values that each label has among some hosts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LabelValues(BTreeMap<String, BTreeSet<String>>);
+
+impl LabelValues {
+    /// A label with more values counts as having all: a needless message is better than a missing one.
+    const MOST: usize = 64;
+
+    /// Adds a label of a host.
+    pub fn insert(&mut self, name: &str, value: &str) {
+        match self.0.get_mut(name) {
+            Some(values) if values.len() > Self::MOST || values.contains(value) => {}
+            Some(values) => drop(values.insert(value.to_owned())),
+            None => drop(self.0.insert(name.to_owned(), [value.to_owned()].into())),
+        }
+    }
+
+    /// Returns whether some host may have this label.
+    pub fn contains(&self, name: &str, value: &str) -> bool {
+        self.0
+            .get(name)
+            .is_some_and(|values| values.len() > Self::MOST || values.contains(value))
+    }
+}

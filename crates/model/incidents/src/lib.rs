@@ -1,0 +1,35 @@
+//! Incidents: one for each cause, where verdicts are one for each host. `docs/incidents.md` describes them.
+//!
+//! [`search`] finds the scope that explains a set of hosts, among the failure [`Domains`] of a fleet. The [`Tracker`] opens and ends
+//! incidents. [`loss`] finds scopes that lose pings, and [`replay`] runs the tracker in virtual time. The crate does no I/O and has no clock.
+
+#![forbid(unsafe_code)]
+
+mod domains;
+mod incident;
+mod kind;
+pub mod loss;
+mod measurement;
+mod path;
+pub mod replay;
+mod scope;
+pub mod search;
+mod settings;
+pub mod text;
+mod tracker;
+mod view;
+
+pub use self::{
+    domains::Domains,
+    incident::{Evidence, Headline, Incident, LabelValues, Milestone, Pattern, Reference},
+    kind::{IncidentKind, Severity},
+    measurement::Measurement,
+    path::{BrokenPath, MeshFindings, MeshScope, ZoneLabels},
+    scope::IncidentScope,
+    settings::{IncidentSettings, SeverityRule},
+    tracker::{Changes, Role, SavedIncidents, Step, Tracker},
+    view::{Finding, FleetView, HostCondition, Symptom},
+};
+
+#[cfg(test)]
+mod tests;

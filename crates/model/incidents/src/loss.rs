@@ -1,0 +1,328 @@
+//! Finds scopes that lose pings. 5 % cannot be seen in a minute of one host's pings, but it can in a minute of a rack's.
+//!
+//! The pings of a scope are counted by their age in intervals. All its hosts then have the symptom, and the tracker names the scope.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use heartprobe_verdicts::loss::{LossHistory, WINDOW};
+use probe_common::index::TargetIndex;
+
+use crate::{
+    Domains, HostCondition, IncidentKind, IncidentScope, Symptom, domains::Domain,
+    search::likelihood,
+};
+
+/// The last so many pings of each host are evidence. The shorter spans find heavy loss sooner.
+pub const RECENT: u32 = 24;
+const SPANS: [usize; 3] = [9, 14, RECENT as usize];
+
+/// A lossy host has the symptom while it lost two of so many pings, which ends before its scope recovers. One is background loss.
+const ONGOING: u32 = 16;
+
+/// Loss has ended if the answered pings since then are less likely than this at its rate.
+const CHANCE: f64 = 1e-3;
+
+/// So many hosts have enough recent pings for their rate, and need no older ones.
+const MANY_HOSTS: usize = 10;
+
+/// An interruption that is too short for a death touches so many intervals. The worst such stretch is ignored.
+const BLIP: usize = 4;
+
+/// Fewer hosts with loss are a coincidence.
+const LEAST_HOSTS: u32 = 3;
+
+/// The log-likelihood that a finding needs against a third of the threshold, beyond the logarithm of the number of domains. A month has
+/// e^13 intervals.
+const PENALTY: f64 = 16.0;
+
+/// The most scopes that one search finds.
+const MOST_SCOPES: usize = 1_000;
+
+/// A host with the [pings](heartprobe_verdicts::loss::LossHistory::pings) that it lost.
+pub type LostPings = (TargetIndex, u64);
+
+/// Returns whether some of the recent pings were lost.
+pub const fn has_recent_loss(pings: u64) -> bool {
+    pings & ((1 << RECENT) - 1) != 0
+}
+
+/// Returns what loss means for a host at `time`; `None` if neither it nor a scope of it is lossy.
+pub fn condition(history: LossHistory, is_in_scope: bool, time: u64) -> Option<HostCondition> {
+    let pings = history.pings();
+    if is_in_scope || history.is_lossy() && (pings & ((1 << ONGOING) - 1)).count_ones() >= 2 {
+        return Some(HostCondition::Symptom(Symptom {
+            kind: IncidentKind::Loss,
+            service: None,
+            since: time,
+        }));
+    }
+    // The hosts of a scope recover one by one, and the last ones must not get incidents of their own.
+    (history.is_lossy() && !has_ended(pings)).then_some(HostCondition::Unknown)
+}
+
+fn has_ended(pings: u64) -> bool {
+    let answered = pings.trailing_zeros().min(WINDOW - 1);
+    let rate = f64::from(pings.count_ones()) / f64::from(WINDOW - answered);
+    answered >= RECENT && (1.0 - rate).powi(answered as i32) < CHANCE
+}
+
+/// The recent pings of one domain.
+#[derive(Clone, Copy, Debug, Default)]
+struct Tally {
+    /// Lost pings by age.
+    lost: [u32; RECENT as usize],
+    /// Hosts with loss in each span.
+    losing: [u32; SPANS.len()],
+    hosts: u32,
+}
+
+/// The loss of a domain within one span.
+#[derive(Clone, Copy, Debug)]
+struct Candidate {
+    domain: Domain,
+    rate: f64,
+    /// The rate is at least this, with three standard errors.
+    at_least: f64,
+    gain: f64,
+}
+
+impl Tally {
+    /// Adds the pings of a host, or removes them with -1.
+    fn count(&mut self, pings: u64, sign: i32) {
+        for (age, lost) in self.lost.iter_mut().enumerate() {
+            *lost = lost.saturating_add_signed(sign * (pings >> age & 1) as i32);
+        }
+        for (span, losing) in SPANS.iter().zip(&mut self.losing) {
+            *losing =
+                losing.saturating_add_signed(sign * i32::from(pings & ((1 << span) - 1) != 0));
+        }
+    }
+
+    /// Returns its most significant loss above `threshold`, if that is spread over its hosts.
+    fn candidate(&self, domain: Domain, threshold: f64, baseline: f64) -> Option<Candidate> {
+        let in_span = |(&span, &losing): (&usize, &u32)| {
+            let recent = &self.lost[..span];
+            let blip: u32 = recent.windows(BLIP).map(|ages| ages.iter().sum()).max()?;
+            let lost = recent.iter().sum::<u32>() - blip;
+            let pings = (self.hosts * (span - BLIP) as u32).max(lost).max(1);
+            let rate = f64::from(lost) / f64::from(pings);
+            // A few bad hosts have incidents of their own.
+            let expected = f64::from(self.hosts) * (1.0 - (1.0 - rate).powi(span as i32));
+            let is_spread = losing >= LEAST_HOSTS && f64::from(losing) >= 0.75 * expected;
+            let at_baseline =
+                f64::from(lost) * baseline.ln() + f64::from(pings - lost) * (1.0 - baseline).ln();
+            (rate > threshold && is_spread).then(|| Candidate {
+                domain,
+                rate,
+                at_least: rate - 3.0 * (rate * (1.0 - rate) / f64::from(pings)).sqrt(),
+                gain: likelihood(lost, pings) - at_baseline,
+            })
+        };
+        let spans = SPANS.iter().zip(&self.losing).filter_map(in_span);
+        spans.max_by(|one, other| one.gain.total_cmp(&other.gain))
+    }
+}
+
+/// Finds the scopes that lose pings, and remembers them: they recover only at half the threshold.
+#[derive(Debug, Default)]
+pub struct LossFinder {
+    known: HashSet<IncidentScope>,
+}
+
+impl LossFinder {
+    /// Returns whether a search is worth indexing the fleet for, with so many hosts that lost pings.
+    pub fn is_needed(&mut self, losing: usize) -> bool {
+        let is_needed = losing >= LEAST_HOSTS as usize;
+        if !is_needed {
+            self.known.clear();
+        }
+        is_needed
+    }
+
+    /// Returns the hosts of each scope that loses more than `threshold` percent. `losing` are the hosts with recent loss, and
+    /// `excluded` those whose pings say nothing, such as dead ones.
+    pub fn find(
+        &mut self,
+        domains: &Domains,
+        losing: &[LostPings],
+        excluded: &[TargetIndex],
+        threshold: u8,
+    ) -> Vec<Vec<TargetIndex>> {
+        let threshold = f64::from(threshold) / 100.0;
+        let mut tallies: BTreeMap<Domain, Tally> = BTreeMap::new();
+        for &(host, pings) in losing {
+            for domain in domains.of(host) {
+                let new = || Tally {
+                    hosts: domains.all[domain].size,
+                    ..Tally::default()
+                };
+                tallies.entry(domain).or_insert_with(new).count(pings, 1);
+            }
+        }
+        tallies.retain(|_, tally| tally.losing[SPANS.len() - 1] >= LEAST_HOSTS);
+        let remove = |tallies: &mut BTreeMap<Domain, Tally>, host, pings| {
+            for domain in domains.of(host) {
+                if let Some(tally) = tallies.get_mut(&domain) {
+                    tally.count(pings, -1);
+                    tally.hosts = tally.hosts.saturating_sub(1);
+                }
+            }
+        };
+        for &host in excluded {
+            remove(&mut tallies, host, 0);
+        }
+
+        let known = std::mem::take(&mut self.known);
+        let penalty = (domains.all.len() as f64).ln() + PENALTY;
+        let candidate = |(&domain, tally): (&Domain, &Tally)| {
+            if known.contains(&domains.all[domain].scope) {
+                return tally.candidate(domain, threshold / 2.0, threshold / 2.0);
+            }
+            tally
+                .candidate(domain, threshold, threshold / 3.0)
+                .filter(|found| found.gain > penalty)
+        };
+        let mut choice = ScopeChoice {
+            domains,
+            known: &known,
+            members: BTreeMap::new(),
+        };
+        let mut found = Vec::new();
+        let losing: BTreeMap<_, _> = losing.iter().copied().collect();
+        let mut done: BTreeSet<_> = excluded.iter().copied().collect();
+        for _ in 0..MOST_SCOPES {
+            let candidates: Vec<_> = tallies.iter().filter_map(candidate).collect();
+            let is_losing = |host| losing.contains_key(&host) && !done.contains(&host);
+            let Some((best, mut hosts)) = choice.take(&candidates, is_losing) else {
+                break;
+            };
+            hosts.retain(|&host| done.insert(host));
+            for &host in &hosts {
+                remove(&mut tallies, host, losing.get(&host).copied().unwrap_or(0));
+            }
+            found.push(hosts);
+            self.known.insert(domains.all[best].scope.clone());
+        }
+        found
+    }
+}
+
+/// Returns the most significant of the domains that may have the highest rate. A site loses pings only because of its three lossy
+/// racks if these certainly lose more.
+fn best(candidates: &[Candidate]) -> Option<Domain> {
+    let highest = candidates
+        .iter()
+        .map(|one| one.at_least)
+        .fold(0.0, f64::max);
+    let plausible = candidates.iter().filter(|one| one.rate >= highest);
+    Some(
+        plausible
+            .max_by(|one, other| one.gain.total_cmp(&other.gain))?
+            .domain,
+    )
+}
+
+/// Chooses the scopes of one search from its candidates.
+struct ScopeChoice<'a> {
+    domains: &'a Domains,
+    /// The scopes of the last search.
+    known: &'a HashSet<IncidentScope>,
+    members: BTreeMap<Domain, Vec<TargetIndex>>,
+}
+
+impl ScopeChoice<'_> {
+    /// Returns the candidate that explains the loss best, and its hosts.
+    fn take(
+        &mut self,
+        candidates: &[Candidate],
+        is_losing: impl Fn(TargetIndex) -> bool,
+    ) -> Option<(Domain, Vec<TargetIndex>)> {
+        let best = best(candidates)?;
+        self.scan_for(best, candidates);
+        let chosen = self.narrower(best, candidates, is_losing).unwrap_or(best);
+        self.scan_for(chosen, candidates);
+        Some((chosen, self.members.remove(&chosen)?))
+    }
+
+    /// One scan of the fleet serves all candidates, and only a later one needs another.
+    fn scan_for(&mut self, domain: Domain, candidates: &[Candidate]) {
+        if !self.members.contains_key(&domain) {
+            self.members = members_of(self.domains, candidates);
+        }
+    }
+
+    /// Returns a known scope that is no larger than `wider` and has nearly all its losing hosts. Known scopes are scored against a
+    /// higher baseline, so a site of one lossy rack and a healthy router would otherwise outscore the rack.
+    fn narrower(
+        &self,
+        wider: Domain,
+        candidates: &[Candidate],
+        is_losing: impl Fn(TargetIndex) -> bool,
+    ) -> Option<Domain> {
+        let domains = self.domains;
+        candidates.iter().map(|one| one.domain).find(|&domain| {
+            let is_outside = |host| domains.of(host).all(|own| own != domain);
+            let members = self.members[&wider].iter();
+            let mut outside = members.filter(|&&host| is_losing(host) && is_outside(host));
+            self.known.contains(&domains.all[domain].scope)
+                && domains.all[domain].size <= domains.all[wider].size
+                && outside.nth(LEAST_HOSTS as usize - 1).is_none()
+        })
+    }
+}
+
+fn members_of(domains: &Domains, candidates: &[Candidate]) -> BTreeMap<Domain, Vec<TargetIndex>> {
+    let mut members: BTreeMap<_, _> = candidates
+        .iter()
+        .map(|one| (one.domain, Vec::new()))
+        .collect();
+    for (host, _) in domains.fleet().iter() {
+        for domain in domains.of(host) {
+            members
+                .entry(domain)
+                .and_modify(|hosts: &mut Vec<_>| hosts.push(host));
+        }
+    }
+    members
+}
+
+/// Returns the fraction of pings that hosts lost during their loss, which may be shorter than their history; `None` if it was only
+/// a short interruption.
+pub fn episode_rate(histories: &[u64]) -> Option<f64> {
+    const BACKGROUND: f64 = 0.005;
+    let ages = if histories.len() >= MANY_HOSTS {
+        RECENT
+    } else {
+        WINDOW
+    };
+    let at_age = |age| {
+        histories
+            .iter()
+            .map(|pings| (pings >> age & 1) as u32)
+            .sum()
+    };
+    let mut lost: Vec<u32> = (0..ages).map(at_age).collect();
+    let mut sorted = lost.clone();
+    sorted.sort_unstable_by(|one, other| other.cmp(one));
+    let cap = Some(2 * sorted[BLIP]).filter(|&cap| cap > 0)?;
+    for count in &mut lost {
+        *count = cap.min(*count);
+    }
+    let hosts = histories.len() as u32;
+    let counts = |ages: &[u32]| (ages.iter().sum::<u32>(), hosts * ages.len() as u32);
+    let gain = |ages: &&[u32]| {
+        let (lost, pings) = counts(ages);
+        let rate = f64::from(lost) / f64::from(pings);
+        let gain = likelihood(lost, pings)
+            - f64::from(lost) * BACKGROUND.ln()
+            - f64::from(pings - lost) * (1.0 - BACKGROUND).ln();
+        if rate > BACKGROUND { gain } else { 0.0 }
+    };
+    let stretches = (BLIP + 1..=lost.len()).flat_map(|length| lost.windows(length));
+    let (_, episode) = stretches
+        .map(|ages| (gain(&ages), ages))
+        .max_by(|one, other| one.0.total_cmp(&other.0))?;
+    // Its ends are chosen for their loss, and may be only partly within it.
+    let (lost, pings) = counts(&episode[1..episode.len() - 1]);
+    Some(f64::from(lost) / f64::from(pings))
+}

@@ -1,0 +1,88 @@
+//! The set of hosts that explains an incident.
+
+use std::{fmt, net::IpAddr};
+
+use heartprobe_fleet::TargetId;
+use serde::{Deserialize, Serialize};
+
+use crate::{IncidentKind, MeshScope};
+
+/// What the hosts of an incident have in common. It is saved on disk, and sent to other monitors.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum IncidentScope {
+    /// One host.
+    Target(TargetId),
+    /// The hosts with one label, or two, sorted by name. `group` counts as a label.
+    Labels(Vec<(String, String)>),
+    /// A switch or router, and the hosts behind it.
+    Parent(TargetId),
+    /// The hosts in a prefix.
+    Network(String),
+    /// The hosts that the monitor reaches through a gateway.
+    Gateway(IpAddr),
+    /// All hosts.
+    Fleet,
+    /// Hosts that exceed the limit of open incidents.
+    Other,
+    /// A job: `NAME` or `HOST/NAME`, or `*/NAME` for all hosts that have it.
+    Job(String),
+    /// Paths between hosts.
+    Mesh(MeshScope),
+}
+
+impl IncidentScope {
+    /// Returns its paths, if the mesh has found it.
+    pub const fn path(&self) -> Option<&MeshScope> {
+        match self {
+            Self::Mesh(scope) => Some(scope),
+            _ => None,
+        }
+    }
+
+    /// Returns the scope of a [`Finding`](crate::Finding) with this kind and id.
+    pub(crate) const fn of_finding(_kind: IncidentKind, id: String) -> Self {
+        Self::Job(id)
+    }
+
+    /// Returns the id of its finding, if a feature has reported it.
+    pub fn finding(&self) -> Option<&str> {
+        match self {
+            Self::Job(id) => Some(id),
+            _ => None,
+        }
+    }
+
+    /// Returns whether any host can be in it.
+    pub(crate) const fn is_unbounded(&self) -> bool {
+        matches!(self, Self::Fleet | Self::Other)
+    }
+
+    /// Returns whether it can have several incidents of one kind at a time, each with other members.
+    pub(crate) fn has_waves(&self) -> bool {
+        match self {
+            Self::Target(_) | Self::Mesh(_) => false,
+            _ => self.finding().is_none_or(|id| id.starts_with("*/")),
+        }
+    }
+
+    pub(crate) fn label(name: &str, value: &str) -> Self {
+        Self::Labels(vec![(name.to_owned(), value.to_owned())])
+    }
+}
+
+impl fmt::Display for IncidentScope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Target(id) => write!(f, "target={}/{}", id.group, id.target),
+            Self::Labels(labels) => f.write_str(&MeshScope::zone_text(labels)),
+            Self::Mesh(scope) => scope.fmt(f),
+            Self::Parent(id) => write!(f, "parent={}/{}", id.group, id.target),
+            Self::Network(prefix) => write!(f, "network={prefix}"),
+            Self::Gateway(address) => write!(f, "gateway={address}"),
+            Self::Job(job) => write!(f, "job={job}"),
+            Self::Fleet => f.write_str("fleet"),
+            Self::Other => f.write_str("other"),
+        }
+    }
+}

@@ -1,0 +1,271 @@
+//! The incidents of jobs, on one monitor and on two.
+
+use std::sync::Arc;
+
+use heartprobe_fleet::Fleet;
+use heartprobe_time::{Moment, calendar::TimeZone};
+use heartprobe_verdicts::cause::Cause;
+use probe_common::index::TargetIndex;
+
+use crate::{text::Locale, *};
+
+/// No hosts, and some jobs with a fault.
+struct Jobs {
+    fleet: Arc<Fleet>,
+    failing: Vec<Finding>,
+}
+
+impl FleetView for Jobs {
+    fn fleet(&self) -> &Arc<Fleet> {
+        &self.fleet
+    }
+
+    fn domains(&self) -> Arc<Domains> {
+        Domains::new(&self.fleet, |_| None).into()
+    }
+
+    fn unwell(&self) -> Vec<TargetIndex> {
+        Vec::new()
+    }
+
+    fn condition(&self, _: TargetIndex) -> HostCondition {
+        HostCondition::Well
+    }
+
+    fn cause(&self, _: TargetIndex) -> Option<Cause> {
+        None
+    }
+
+    fn measure(&self, _: IncidentKind, _: &[TargetIndex]) -> Option<Measurement> {
+        None
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        self.failing.clone()
+    }
+}
+
+fn tracker() -> Tracker {
+    Tracker::new(
+        Locale {
+            zone: TimeZone::UTC,
+            url: String::new(),
+        },
+        None,
+        [].into(),
+    )
+}
+
+/// Makes a step at a second, and returns the open incidents.
+fn step(
+    tracker: &mut Tracker,
+    second: u64,
+    role: Role,
+    fault: Option<(&str, bool)>,
+    peers: &[Arc<Incident>],
+) -> Vec<Arc<Incident>> {
+    let failing = fault.map(|(summary, is_explained)| Finding {
+        kind: IncidentKind::Job,
+        id: "backup".into(),
+        name: "backup".into(),
+        hosts: 1,
+        fault: "failed",
+        summary: summary.into(),
+        since: 0,
+        severity: Severity::Critical,
+        labels: [].into(),
+        is_explained,
+    });
+    step_with(tracker, second, role, failing.into_iter().collect(), peers)
+}
+
+fn step_with(
+    tracker: &mut Tracker,
+    second: u64,
+    role: Role,
+    failing: Vec<Finding>,
+    peers: &[Arc<Incident>],
+) -> Vec<Arc<Incident>> {
+    tracker.step(&Step {
+        view: &Jobs {
+            fleet: Arc::default(),
+            failing,
+        },
+        settings: &IncidentSettings::default(),
+        now: Moment(second * 1_000_000_000),
+        time: second * 1_000,
+        role,
+        peers: &peers
+            .iter()
+            .map(|peer| peer.headline.clone())
+            .collect::<Vec<_>>(),
+    });
+    tracker.open()
+}
+
+#[test]
+fn job_has_one_incident_until_it_is_well() {
+    let mut tracker = tracker();
+    let mut step = |second, fault| step(&mut tracker, second, Role::Alone, fault, &[]);
+    assert!(
+        step(1, Some(("hangs", true))).is_empty(),
+        "its host is down"
+    );
+    let first = step(2, Some(("hangs", false))).remove(0);
+    let later = step(3, Some(("failed", true))).remove(0);
+    assert_eq!(
+        (&later.headline, &*later.summary),
+        (&first.headline, "failed")
+    );
+    assert!(step(4, None).is_empty());
+    assert_ne!(
+        step(5, Some(("hangs", false)))[0].headline.id,
+        first.headline.id
+    );
+}
+
+#[test]
+fn monitors_that_both_opened_an_incident_keep_the_first() {
+    let (mut one, mut other, fault) = (tracker(), tracker(), Some(("failed", false)));
+    for second in 1..10 {
+        step(&mut one, second, Role::Leader, fault, &[]);
+        step(
+            &mut other,
+            second,
+            Role::Follower,
+            fault.filter(|_| second > 4),
+            &[],
+        );
+    }
+    let (first, second) = (one.open(), other.open());
+    assert_ne!(first, second);
+    assert_eq!(step(&mut one, 10, Role::Leader, fault, &second), first);
+    assert_eq!(step(&mut other, 10, Role::Follower, fault, &first), first);
+}
+
+#[test]
+fn resumed_follower_adopts_the_incident_that_opened_during_its_pause() {
+    let (mut leader, mut follower, fault) = (tracker(), tracker(), Some(("failed", false)));
+    for second in 1..=10 {
+        let fault = fault.filter(|_| second == 10);
+        step(&mut leader, second, Role::Leader, fault, &[]);
+        step(&mut follower, second, Role::Follower, fault, &[]);
+    }
+    let opened = leader.open();
+    assert_eq!(opened.len(), 1);
+    // It steps before its streams from the other monitors are open again.
+    for second in [20, 21] {
+        assert_eq!(step(&mut follower, second, Role::Follower, fault, &[]), []);
+    }
+    assert_eq!(
+        step(&mut follower, 22, Role::Follower, fault, &opened),
+        opened
+    );
+}
+
+#[test]
+fn leader_whose_steps_are_all_slow_still_opens_an_incident() {
+    let mut leader = tracker();
+    for second in [0, 4, 8, 12] {
+        step(&mut leader, second, Role::Leader, None, &[]);
+    }
+    for second in [16, 20] {
+        step(
+            &mut leader,
+            second,
+            Role::Leader,
+            Some(("failed", false)),
+            &[],
+        );
+    }
+    assert_eq!(leader.open().len(), 1);
+}
+
+/// Returns the job `dump` as failed on the first `count` of 20 hosts.
+fn dumps(count: u64) -> Vec<Finding> {
+    let job = |host| Finding {
+        kind: IncidentKind::Job,
+        id: format!("db-{host}/dump"),
+        name: "dump".into(),
+        hosts: 20,
+        fault: "failed",
+        summary: format!("dump on db-{host} failed"),
+        since: 0,
+        severity: Severity::Critical,
+        labels: [
+            ("target".into(), format!("db-{host}")),
+            ("group".into(), "db".into()),
+        ]
+        .into(),
+        is_explained: false,
+    };
+    (0..count).map(job).collect()
+}
+
+#[test]
+fn job_that_fails_on_many_hosts_is_one_incident_on_all_monitors() {
+    let (mut leader, mut follower) = (tracker(), tracker());
+    for second in 1..600_u64 {
+        let failing = dumps((second * 4).saturating_sub(40).min(20));
+        let open = step_with(
+            &mut leader,
+            second,
+            Role::Leader,
+            failing.clone(),
+            &follower.open(),
+        );
+        step_with(&mut follower, second, Role::Follower, failing, &open);
+    }
+    let [open] = &leader.open()[..] else {
+        panic!("{:?}", leader.open())
+    };
+    assert_eq!(open.headline.cause, "dump failed on 20 of 20 hosts");
+    assert_eq!(open.headline.labels.keys().collect::<Vec<_>>(), ["group"]);
+    assert_eq!(open.members.len(), 20);
+    assert_eq!(follower.open(), leader.open());
+    assert_eq!(
+        step_with(&mut leader, 600, Role::Leader, dumps(1), &[])[0].affected,
+        1
+    );
+    assert_eq!(step_with(&mut leader, 601, Role::Leader, dumps(0), &[]), []);
+}
+
+#[test]
+fn job_that_fails_on_one_host_after_another_pages_a_few_times() {
+    let mut tracker = tracker();
+    for second in 1..900 {
+        step_with(
+            &mut tracker,
+            second,
+            Role::Alone,
+            dumps((second / 20).min(20)),
+            &[],
+        );
+    }
+    let open = tracker.open();
+    assert_eq!(
+        open.iter()
+            .map(|open| &open.headline.cause)
+            .collect::<Vec<_>>(),
+        [
+            "dump on db-0 failed",
+            "dump on db-1 failed",
+            "dump failed on 3 of 20 hosts",
+            "dump failed on 13 of 20 hosts, was 3"
+        ]
+    );
+    assert_eq!(open[3].summary, "dump failed on 20 of 20 hosts");
+}
+
+#[test]
+fn job_incident_of_release_0_2_continues() {
+    let fault = Some(("failed", false));
+    let open = step(&mut tracker(), 1, Role::Alone, fault, &[]);
+    let saved = serde_json::json!({"open": [], "jobs": [&*open[0]]});
+    let locale = Locale {
+        zone: TimeZone::UTC,
+        url: String::new(),
+    };
+    let mut next = Tracker::new(locale, serde_json::from_value(saved).ok(), [].into());
+    assert_eq!(step(&mut next, 100, Role::Alone, fault, &[]), open);
+}

@@ -1,0 +1,179 @@
+//! Incidents in words.
+
+use jiff::{Timestamp, tz::TimeZone};
+use probe_common::siphash::identity;
+
+use crate::{Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern};
+
+/// What texts and links depend on.
+#[derive(Clone, Debug)]
+pub struct Locale {
+    /// The zone of times of day.
+    pub zone: TimeZone,
+    /// The address of the monitor's page, without a trailing slash.
+    pub url: String,
+}
+
+impl Locale {
+    /// Returns the time of day with the zone, for a time in ms since the Unix epoch.
+    pub(crate) fn time_of_day(&self, time: u64) -> String {
+        let time = Timestamp::from_millisecond(time as i64).unwrap_or_default();
+        time.to_zoned_datetime(self.zone.clone())
+            .strftime("%H:%M %Z")
+            .to_string()
+    }
+
+    /// Gives a new headline its id, its link and its time of day.
+    pub(crate) fn complete(&self, draft: Headline) -> Headline {
+        // Two monitors must not give one id to different labels.
+        let id = format!("{:012x}", identity(&format!("{draft:?}")) >> 16);
+        Headline {
+            url: format!("{}/incidents/{id}", self.url),
+            id,
+            since_text: self.time_of_day(draft.since),
+            ..draft
+        }
+    }
+
+    /// Writes the summary and the note of an incident. `detail` is what is wrong now with a job or a path.
+    pub(crate) fn describe(&self, incident: &mut Incident, detail: &str) {
+        let headline = &incident.headline;
+        let (scope, since) = (headline.scope_text(), &headline.since_text);
+        let repeats = repeats(incident);
+        let mut summary = match (&headline.scope, incident.recovered, &repeats) {
+            (scope, None, _) if scope.finding().is_some() => detail.to_owned(),
+            (scope, Some(end), _) if scope.finding().is_some() => {
+                format!("{detail}; ended at {}", self.time_of_day(end))
+            }
+            (IncidentScope::Mesh(_), None, _) => format!("{scope}: {detail}, since {since}"),
+            (IncidentScope::Mesh(_), Some(end), _) => {
+                let end = self.time_of_day(end);
+                format!("{scope}: {}, from {since} to {end}", headline.cause)
+            }
+            (_, _, Some(restarts)) if headline.pattern == Pattern::Restarts => {
+                format!("{scope}: {restarts}, since {since}")
+            }
+            (_, _, Some(flaps)) => format!("{}; {flaps}", self.hosts_summary(incident)),
+            (_, _, None) => self.hosts_summary(incident),
+        };
+        if incident.down_before > 0 && incident.recovered.is_none() {
+            summary = format!(
+                "{summary}; {} more down before",
+                number(incident.down_before)
+            );
+        }
+        summary += &afterword(incident);
+        let recovery = incident.eased.map(|eased| {
+            let part = if incident.affected > 0 { "mostly " } else { "" };
+            format!("{part}recovered at {}", self.time_of_day(eased))
+        });
+        let notes: Vec<_> = repeats.into_iter().chain(recovery).collect();
+        (incident.summary, incident.note) = (summary, notes.join("; "));
+    }
+
+    /// Returns a sentence such as `rack=r7: 81 of 81 hosts down since 22:05 UTC, behind tor-r7`.
+    fn hosts_summary(&self, incident: &Incident) -> String {
+        let headline = &incident.headline;
+        let is_single = headline.is_single();
+        let symptom = match (headline.kind, &headline.service) {
+            (IncidentKind::Service, Some(service)) if !is_single => format!("without {service}"),
+            (IncidentKind::Down | IncidentKind::Service, _) => "down".to_owned(),
+            (IncidentKind::Zombie, _) => "alive but not serving".to_owned(),
+            (IncidentKind::Loss, _) => "losing pings".to_owned(),
+            (IncidentKind::Mtu, _) => "dropping large packets".to_owned(),
+            (IncidentKind::Job | IncidentKind::Partition, _) => "failing".to_owned(),
+            (IncidentKind::Flapping, _) => "flapping".to_owned(),
+            (IncidentKind::Slow, _) => "overloaded".to_owned(),
+            (IncidentKind::Disputed, _) => "only partly reachable".to_owned(),
+        };
+        let since = &headline.since_text;
+        let (count, time) = match incident.recovered {
+            Some(until) => (
+                incident.peak,
+                format!("from {since} to {}", self.time_of_day(until)),
+            ),
+            None => (incident.affected, format!("since {since}")),
+        };
+        let hosts = match headline.scope {
+            // Several targets with one address are one host.
+            _ if is_single && incident.evidence.behind == 0 => String::new(),
+            IncidentScope::Target(_) | IncidentScope::Other => format!("{} ", hosts(count)),
+            _ => format!("{} of {} ", number(count), hosts(headline.total.max(count))),
+        };
+        let scope = headline.scope_text();
+        let among = format!(" ({})", hosts.trim_end());
+        let among = if hosts.is_empty() { "" } else { &among };
+        match incident
+            .measurement
+            .filter(|_| headline.scope != IncidentScope::Other)
+        {
+            Some(loss @ Measurement::Loss { .. }) => format!("{scope} {loss}, {time}{among}"),
+            Some(measured) => format!("{scope}: {measured}, {time}{among}"),
+            None if headline.cause.is_empty() => format!("{scope}: {hosts}{symptom} {time}"),
+            None => format!("{scope}: {hosts}{symptom} {time}, {}", headline.cause),
+        }
+    }
+}
+
+/// Returns `down 8 times in 5 min` or `45 hosts restarted in 12 min`, if that applies.
+fn repeats(incident: &Incident) -> Option<String> {
+    let headline = &incident.headline;
+    let minutes = (incident.repeated.saturating_sub(headline.since)).div_ceil(60_000);
+    let time = match minutes {
+        ..120 => format!("{} min", minutes.max(1)),
+        _ => format!("{} h", (minutes + 30) / 60),
+    };
+    (incident.repeats > 0).then(|| match (headline.pattern, &headline.service) {
+        (Pattern::Restarts, Some(service)) => {
+            format!("{} restarted {service} in {time}", hosts(incident.repeats))
+        }
+        (Pattern::Restarts, None) => format!("{} restarted in {time}", hosts(incident.repeats)),
+        _ => format!("down {} times in {time}", incident.repeats + 1),
+    })
+}
+
+/// Returns what became of the members that did not recover.
+fn afterword(incident: &Incident) -> String {
+    let withdrawn = (incident.withdrawn > 0).then(|| {
+        let count = number(incident.withdrawn);
+        format!("; {count} not recovered, but in maintenance or removed")
+    });
+    let successors = incident.successors.iter().map(|next| {
+        match next.kind.filter(|&kind| kind != incident.headline.kind) {
+            Some(kind) => format!("{} ({})", next.scope, kind.name()),
+            None => next.scope.clone(),
+        }
+    });
+    let successors: Vec<_> = successors.collect();
+    let successors =
+        (!successors.is_empty()).then(|| format!("; continued as {}", successors.join(" and ")));
+    withdrawn.into_iter().chain(successors).collect()
+}
+
+/// Returns the first `most` names of a list: `web-1, web-2 and 16 more`.
+pub(crate) fn names(mut names: impl ExactSizeIterator<Item = String>, most: usize) -> String {
+    let mut shown: Vec<_> = names.by_ref().take(most).collect();
+    let last = match names.len() {
+        0 if shown.len() < 2 => return shown.concat(),
+        0 => shown.pop().unwrap_or_default(),
+        more => format!("{} more", number(more as u32)),
+    };
+    format!("{} and {last}", shown.join(", "))
+}
+
+/// Returns a number with commas: `1,054`.
+pub fn number(count: u32) -> String {
+    match count {
+        ..1_000 => count.to_string(),
+        _ => format!("{},{:03}", number(count / 1_000), count % 1_000),
+    }
+}
+
+/// Returns a number of hosts: `1 host`, `1,054 hosts`.
+pub fn hosts(count: u32) -> String {
+    format!(
+        "{} host{}",
+        number(count),
+        if count == 1 { "" } else { "s" }
+    )
+}

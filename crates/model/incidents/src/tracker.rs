@@ -1,0 +1,193 @@
+//! The state machine that opens and ends incidents.
+//!
+//! All incidents have one life cycle, in [`ledger`] and [`open`]. At each step [`hosts`], [`findings`] and [`paths`] report the status
+//! of their members, and draft incidents for failures that none explains. Incidents without members end last, so a host that stays
+//! down has its next incident before its previous one ends.
+
+mod findings;
+mod hosts;
+mod ledger;
+mod monitors;
+mod open;
+mod paths;
+mod saved;
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use heartprobe_time::Moment;
+
+pub use self::saved::SavedIncidents;
+use self::{findings::Findings, hosts::Hosts, ledger::Ledger, paths::Paths};
+use crate::{FleetView, Headline, Incident, IncidentSettings, text::Locale};
+
+/// A longer time between two steps is a pause of the monitor, and counts only this much.
+const LONGEST_STEP: Duration = Duration::from_secs(5);
+
+/// How much longer than the leader a follower waits before it opens an incident.
+const FOLLOWER_DELAY: Duration = Duration::from_secs(2);
+
+/// How long a monitor that was paused or could not judge listens to the others before it opens an incident.
+const CATCH_UP: Duration = Duration::from_secs(3);
+
+/// A reading of the tracker's clock, which runs only while the monitor can judge.
+type Clock = Duration;
+
+/// The clock starts here, so that it can express times before the start.
+const START: Clock = Duration::from_hours(48);
+
+/// What a monitor may do at a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It cannot judge, so it opens and ends nothing, and its timers stand still.
+    Unable,
+    /// It belongs to no cluster.
+    Alone,
+    /// It names new incidents for its cluster.
+    Leader,
+    /// It adopts the incidents of others, and opens one only if they do not.
+    Follower,
+}
+
+/// The input of one step.
+pub struct Step<'a> {
+    /// The hosts.
+    pub view: &'a dyn FleetView,
+    /// The configuration.
+    pub settings: &'a IncidentSettings,
+    /// The time for timers.
+    pub now: Moment,
+    /// The time for people, ms since the Unix epoch.
+    pub time: u64,
+    /// What this monitor may do.
+    pub role: Role,
+    /// The incidents that other monitors have announced.
+    pub peers: &'a [Headline],
+}
+
+impl Step<'_> {
+    /// Returns the age of a time in ms since the Unix epoch, at most a day. A time in the future has none.
+    fn age_of(&self, time: u64) -> Duration {
+        Duration::from_millis(self.time.saturating_sub(time)).min(START / 2)
+    }
+}
+
+/// The result of one step.
+#[derive(Debug, Default)]
+pub struct Changes {
+    /// The incidents that opened.
+    pub opened: Vec<Arc<Incident>>,
+    /// The incidents that ended.
+    pub ended: Vec<Arc<Incident>>,
+}
+
+/// Turns the failures of hosts and paths, and the findings of features, into incidents.
+#[derive(Debug)]
+pub struct Tracker {
+    ledger: Ledger,
+    hosts: Hosts,
+    findings: Findings,
+    paths: Paths,
+    /// The last step, if the monitor could judge then.
+    last: Option<Moment>,
+}
+
+impl Tracker {
+    /// Continues with what the last run saved, if anything, and with the ids of its ended incidents.
+    pub fn new(locale: Locale, saved: Option<SavedIncidents>, ended: VecDeque<String>) -> Self {
+        let (open, unanswered) = saved.map(SavedIncidents::restore).unzip();
+        Self {
+            ledger: Ledger::new(locale, open.unwrap_or_default(), ended),
+            hosts: Hosts::new(unanswered),
+            findings: Findings::default(),
+            paths: Paths::default(),
+            last: None,
+        }
+    }
+
+    /// Returns the open incidents, the oldest first. One that has not changed is the same allocation as before.
+    pub fn open(&self) -> Vec<Arc<Incident>> {
+        let open = self.ledger.open.iter();
+        open.map(|open| open.incident.clone()).collect()
+    }
+
+    /// Returns what the next run needs.
+    pub fn save(&self) -> SavedIncidents {
+        SavedIncidents::new(&self.ledger.open, self.hosts.unanswered())
+    }
+
+    /// Returns each open incident with all its hosts.
+    #[cfg(test)]
+    pub(crate) fn members(
+        &self,
+    ) -> impl Iterator<Item = (&Incident, Vec<probe_common::index::TargetIndex>)> {
+        let open = self.ledger.open.iter();
+        open.map(|open| {
+            (
+                &*open.incident,
+                open.hosts().map(|(host, _)| host).collect(),
+            )
+        })
+    }
+
+    /// Returns whether a failure waits for its incident, so that the next step should come soon.
+    pub fn is_waiting(&self) -> bool {
+        self.hosts.next_due(self.ledger.clock) == Some(self.ledger.clock)
+            || self.findings.is_waiting()
+    }
+
+    /// Returns the time until a timer expires; `None` if nothing happens until a host changes. Zero: a host waits for its incident.
+    pub(crate) fn time_to_next_timer(&self) -> Option<Duration> {
+        let clock = self.ledger.clock;
+        let reviews = self.ledger.open.iter().filter_map(|open| open.next_review);
+        let next = reviews.chain(self.hosts.next_due(clock)).min()?;
+        Some(next.saturating_sub(clock))
+    }
+
+    /// Lets virtual time pass until `now` without a step. Otherwise the next step would take the gap for a pause of the monitor.
+    pub(crate) fn idle_until(&mut self, now: Moment) {
+        if let Some(last) = self.last.replace(now) {
+            self.ledger.clock += Duration::from_nanos(now.since(last));
+        }
+    }
+
+    /// Advances to the next moment.
+    pub fn step(&mut self, step: &Step<'_>) -> Changes {
+        let ledger = &mut self.ledger;
+        if step.role == Role::Unable {
+            (self.last, ledger.interrupted) = (None, ledger.clock);
+            return Changes::default();
+        }
+        if let Some(last) = self.last.replace(step.now) {
+            advance(ledger, Duration::from_nanos(step.now.since(last)));
+        }
+        ledger.delay = match step.role {
+            Role::Alone => Some(Duration::ZERO),
+            _ if is_catching_up(ledger) => None,
+            Role::Leader => Some(Duration::ZERO),
+            Role::Follower | Role::Unable => Some(FOLLOWER_DELAY),
+        };
+
+        self.hosts.follow_fleet(step, ledger);
+        let orphans = ledger.hear_peers(step);
+        self.hosts.review(step, ledger, &orphans);
+        let covered = self.paths.explain(step, ledger, &self.hosts);
+        self.hosts.assign(step, ledger, &covered);
+        self.findings.step(step, ledger);
+        self.paths.step(step, ledger, &self.hosts);
+        ledger.publish(step.time)
+    }
+}
+
+fn advance(ledger: &mut Ledger, elapsed: Duration) {
+    // A pause uses up a follower's wait before it has heard the leader. Slow steps must not extend the catch-up for ever.
+    let was_paused = elapsed > FOLLOWER_DELAY && !is_catching_up(ledger);
+    ledger.clock += elapsed.min(LONGEST_STEP);
+    if was_paused {
+        ledger.interrupted = ledger.clock;
+    }
+}
+
+/// Returns whether other monitors may have incidents that this one has not heard of yet.
+fn is_catching_up(ledger: &Ledger) -> bool {
+    ledger.clock < ledger.interrupted + CATCH_UP
+}

@@ -1,0 +1,384 @@
+//! An open incident with its members, which are hosts, jobs or a path.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use heartprobe_fleet::Fleet;
+use probe_common::index::TargetIndex;
+
+use super::{Clock, START};
+use crate::{Headline, Incident, Milestone, Pattern, text::Locale};
+
+/// How many references it keeps.
+pub(super) const REFERENCES: usize = 10;
+
+/// Growth is news at this factor, and by at least so many members.
+const GROWTH_FACTOR: u32 = 4;
+const LEAST_GROWTH: u32 = 10;
+
+/// What can be a member of an incident.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Host(TargetIndex),
+    /// By its key: a job, a path, or a host that the fleet lacks while a list of targets is unread.
+    Key(u64),
+}
+
+/// How a member is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Status {
+    /// It has the incident's symptom.
+    Failing,
+    /// It has the symptom again after the incident recovered, so the cause may be another.
+    Relapsed,
+    /// It has a milder symptom, which the incident explains for as long as it would wait for a relapse.
+    Milder {
+        is_affected: bool,
+    },
+    /// Its recovery cannot be observed.
+    Unclear,
+    Well,
+    /// It went into maintenance.
+    Withdrawn,
+}
+
+/// Whether an incident accounts for the symptom of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Claim {
+    None,
+    Explains,
+    /// The member stays until it has another incident.
+    Leaving,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Member {
+    /// Identifies it in the next run.
+    pub key: u64,
+    pub joined: Clock,
+    pub is_affected: bool,
+    pub claim: Claim,
+    well_since: Option<Clock>,
+}
+
+impl Member {
+    pub const fn new(key: u64, joined: Clock, is_affected: bool) -> Self {
+        Self {
+            key,
+            joined,
+            is_affected,
+            claim: Claim::Explains,
+            well_since: None,
+        }
+    }
+}
+
+/// How the failures of an incident arrive.
+#[derive(Clone, Copy, Debug, Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is an observation of its own"
+)]
+pub(super) struct Wave {
+    /// When a member last joined; `None` for a restored incident until the first step.
+    pub last_arrival: Option<Clock>,
+    /// Whether failures arrived in steps, so that more are to be expected.
+    pub is_spreading: bool,
+    /// Whether a later incident includes its members, and takes new ones in its place.
+    pub is_absorbed: bool,
+    /// Whether the steps were whole scopes, such as one rack after another.
+    pub has_parts: bool,
+    /// Whether members have joined since its size was last compared with its page.
+    pub has_grown: bool,
+    /// Whether nearly all members have been well since the last time that most were down.
+    pub has_ebbed: bool,
+    /// Whether most members are down, including those that are down again.
+    pub is_relapsing: bool,
+    /// Whether zombies are part of its outage.
+    pub is_mixed: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct OpenIncident {
+    pub incident: Arc<Incident>,
+    pub members: BTreeMap<Subject, Member>,
+    pub wave: Wave,
+    /// When this monitor opened, adopted or restored it.
+    pub began: Clock,
+    /// When a timer of it expires.
+    pub next_review: Option<Clock>,
+    /// Since when at most half as many members are affected as at its peak.
+    pub recovered: Option<Clock>,
+    /// The number of affected members in its page; 0 until it is published.
+    pub paged: u32,
+    /// How many hosts a member stands for. Only a path stands for several.
+    pub weight: u32,
+    /// What is wrong now, for jobs and paths.
+    pub detail: String,
+    pub is_new: bool,
+    /// Whether readers have yet to see a change.
+    pub is_changed: bool,
+}
+
+impl OpenIncident {
+    pub fn new(headline: Headline, clock: Clock) -> Self {
+        Self {
+            is_new: true,
+            began: clock,
+            ..Self::restore(Incident::new(headline), BTreeMap::new())
+        }
+    }
+
+    pub fn restore(incident: Incident, members: BTreeMap<Subject, Member>) -> Self {
+        let headline = &incident.headline;
+        Self {
+            members,
+            wave: Wave::default(),
+            began: START,
+            next_review: None,
+            recovered: None,
+            // Release 0.2.0 did not record it, and its past growth must not page now.
+            paged: Some(headline.count)
+                .filter(|&count| count > 0)
+                .unwrap_or(incident.peak),
+            weight: headline
+                .scope
+                .path()
+                .map_or(1, |_| incident.affected.max(1)),
+            detail: incident.detail().to_owned(),
+            is_new: false,
+            is_changed: true,
+            incident: incident.into(),
+        }
+    }
+
+    pub fn headline(&self) -> &Headline {
+        &self.incident.headline
+    }
+
+    pub fn edit(&mut self) -> &mut Incident {
+        self.is_changed = true;
+        Arc::make_mut(&mut self.incident)
+    }
+
+    pub fn hosts(&self) -> impl Iterator<Item = (TargetIndex, &Member)> {
+        self.members
+            .iter()
+            .map_while(|(subject, member)| match subject {
+                Subject::Host(host) => Some((*host, member)),
+                Subject::Key(_) => None,
+            })
+    }
+
+    /// Returns the hosts that are affected, and are not about to leave.
+    pub fn affected(&self) -> impl Iterator<Item = TargetIndex> {
+        self.hosts()
+            .filter(|(_, member)| member.is_affected && member.claim != Claim::Leaving)
+            .map(|(host, _)| host)
+    }
+
+    pub fn member(&self, host: TargetIndex) -> Option<&Member> {
+        self.members.get(&Subject::Host(host))
+    }
+
+    /// Returns whether any of these sorted hosts is a member.
+    pub fn has_any(&self, hosts: &[TargetIndex]) -> bool {
+        if hosts.len() < self.members.len() {
+            return hosts.iter().any(|&host| self.member(host).is_some());
+        }
+        self.hosts()
+            .any(|(host, _)| hosts.binary_search(&host).is_ok())
+    }
+
+    /// Returns its members among `hosts`, which are sorted. The work follows the smaller of the two.
+    pub fn among(&self, hosts: &[TargetIndex]) -> Vec<(TargetIndex, Claim)> {
+        if hosts.len() <= self.members.len() {
+            let claim = |&host| Some((host, self.member(host)?.claim));
+            return hosts.iter().filter_map(claim).collect();
+        }
+        self.hosts()
+            .filter(|(host, _)| hosts.binary_search(host).is_ok())
+            .map(|(host, member)| (host, member.claim))
+            .collect()
+    }
+
+    pub fn count(&self) -> u32 {
+        let affected = self.members.values().filter(|member| member.is_affected);
+        affected.count() as u32 * self.weight
+    }
+
+    pub fn is_over(&self) -> bool {
+        self.members.is_empty()
+    }
+
+    /// Returns whether new failures can join it: it has not recovered, and the last one arrived within `window`.
+    pub fn is_live(&self, clock: Clock, window: Duration) -> bool {
+        let is_recent = |last: Clock| clock.saturating_sub(last) <= window;
+        self.recovered.is_none()
+            && !self.wave.is_absorbed
+            && self.wave.last_arrival.is_some_and(is_recent)
+    }
+
+    /// Returns whether it has become so much larger than its page said that a successor must page again.
+    pub fn has_outgrown_its_page(&self) -> bool {
+        let least = (GROWTH_FACTOR * self.paged).max(self.paged + LEAST_GROWTH);
+        self.members.len() as u32 >= least
+            && self.paged > 0
+            && !self.wave.is_absorbed
+            && self.count() >= least
+    }
+
+    /// Asks for a review at `due`, unless one is earlier.
+    pub fn review_at(&mut self, due: Clock) {
+        self.next_review = Some(self.next_review.map_or(due, |next| next.min(due)));
+    }
+
+    /// Adds a failing member. Returns whether it is new.
+    pub fn add(&mut self, subject: Subject, key: u64, clock: Clock) -> bool {
+        (self.is_changed, self.wave.has_grown) = (true, true);
+        self.review_at(clock);
+        let before = self.members.insert(subject, Member::new(key, clock, true));
+        before.is_none()
+    }
+
+    pub fn add_host(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
+        let Some(target) = fleet.target(host) else {
+            return;
+        };
+        if !self.add(Subject::Host(host), fleet.key_of(target), clock) {
+            return;
+        }
+        let incident = self.edit();
+        let labels = fleet.all_labels_of(target);
+        incident.note_labels(
+            Some(&fleet.group_of(target).name),
+            labels.map(|(name, value)| (&**name, &**value)),
+        );
+        incident.name_member(|| fleet.id_of(target));
+    }
+
+    /// Removes a member that now belongs to `successor`.
+    pub fn hand_over(&mut self, subject: Subject, successor: &Headline) {
+        let member = self.members.remove(&subject);
+        self.is_changed = true;
+        // A host that came back from routine work and fails later has nothing to do with it.
+        if self.headline().pattern.ticket().is_some() && member.is_some_and(|own| !own.is_affected)
+        {
+            return;
+        }
+        let successors = &mut self.edit().successors;
+        if successors.len() < REFERENCES && successors.iter().all(|next| next.id != successor.id) {
+            successors.push(successor.reference());
+        }
+    }
+
+    /// Counts affected members that leave without having recovered.
+    pub fn withdraw(&mut self, members: u32) {
+        if members > 0 {
+            let incident = self.edit();
+            incident.withdrawn = (incident.withdrawn + members).min(incident.peak);
+        }
+    }
+
+    /// Applies the status of each member at `time`. Members leave when they have been well for `linger`. Returns the hosts whose
+    /// claim has changed.
+    pub fn refresh(
+        &mut self,
+        (clock, time): (Clock, u64),
+        linger: Duration,
+        mut status: impl FnMut(Subject, &Member) -> Status,
+    ) -> Vec<TargetIndex> {
+        let (mut touched, mut withdrawn, mut has_recovery) = (Vec::new(), 0, false);
+        let (mut next_expiry, mut is_changed) = (None::<Clock>, false);
+        self.members.retain(|&subject, member| {
+            let (status, before) = (status(subject, member), *member);
+            member.well_since = match status {
+                Status::Failing | Status::Relapsed | Status::Unclear => None,
+                _ => member.well_since.or(Some(clock)),
+            };
+            let expiry = member.well_since.map(|since| since + linger);
+            let is_expired = expiry.is_some_and(|expiry| expiry <= clock);
+            (member.is_affected, member.claim) = match status {
+                Status::Failing => (true, Claim::Explains),
+                Status::Relapsed => (false, Claim::Leaving),
+                Status::Milder { is_affected } if is_expired => (is_affected, Claim::Leaving),
+                Status::Milder { is_affected } => (is_affected, Claim::Explains),
+                Status::Unclear => (member.is_affected, Claim::None),
+                Status::Well | Status::Withdrawn => (false, Claim::None),
+            };
+            if before.is_affected && !member.is_affected {
+                withdrawn += u32::from(status == Status::Withdrawn);
+                has_recovery |= status != Status::Withdrawn;
+            }
+            if let Subject::Host(host) = subject
+                && member.claim != before.claim
+            {
+                touched.push(host);
+            }
+            next_expiry = next_expiry
+                .into_iter()
+                .chain(expiry.filter(|_| !is_expired))
+                .min();
+            let stays = !is_expired || member.claim == Claim::Leaving;
+            is_changed |= !stays || member.is_affected != before.is_affected;
+            stays
+        });
+        self.next_review = next_expiry;
+        self.is_changed |= is_changed;
+        self.withdraw(withdrawn);
+        self.note_recovery(clock);
+        if has_recovery && self.recovered.is_some() {
+            self.edit().eased = Some(time);
+        }
+        touched
+    }
+
+    fn note_recovery(&mut self, clock: Clock) {
+        let is_few = 2 * self.count() <= self.incident.peak;
+        self.recovered = is_few.then(|| self.recovered.unwrap_or(clock));
+    }
+
+    /// Updates what readers see.
+    pub fn publish(&mut self, clock: Clock, time: u64, locale: &Locale) {
+        self.note_recovery(clock);
+        // If the wall clock was set back, it must not recover before it began.
+        let (affected, time) = (self.count(), time.max(self.headline().opened));
+        if self.paged == 0 {
+            self.paged = affected;
+        }
+        let incident = Arc::make_mut(&mut self.incident);
+        if affected != incident.affected {
+            incident.affected = affected;
+            incident.peak = incident.peak.max(affected);
+            // They are back from maintenance.
+            incident.withdrawn = incident.withdrawn.min(incident.peak - affected);
+            // Members that stay down continue elsewhere, and must not prolong this outage.
+            let end = incident.eased.filter(|_| !incident.successors.is_empty());
+            incident.recovered = (affected == 0).then_some(end.unwrap_or(time));
+            // An adopted incident has its first figure since it opened elsewhere.
+            let time = if self.is_new {
+                incident.headline.opened
+            } else {
+                time
+            };
+            incident.add_milestone(Milestone { time, affected });
+        }
+        if self.recovered.is_none() || incident.headline.pattern == Pattern::Restarts {
+            incident.eased = None;
+        }
+        let keys = self.members.values().filter(|member| member.is_affected);
+        incident.keys = keys.map(|member| member.key).collect();
+        locale.describe(incident, &self.detail);
+        self.is_changed = false;
+    }
+
+    pub fn end(mut self, time: u64, locale: &Locale) -> Arc<Incident> {
+        let incident = Arc::make_mut(&mut self.incident);
+        incident.headline.ended = Some(time);
+        let time = time.max(incident.headline.opened);
+        incident.affected = 0;
+        incident.keys = Arc::default();
+        incident.recovered.get_or_insert(time);
+        locale.describe(incident, &self.detail);
+        self.incident
+    }
+}

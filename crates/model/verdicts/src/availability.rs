@@ -1,0 +1,314 @@
+//! How long a target was available, from the changes of its state. Times are in ms.
+
+use std::ops::{AddAssign, Range};
+
+use heartprobe_time::time_set::{TimeSet, overlap};
+
+use super::verdict::State;
+
+/// How long a target that discovery adds may take to come up, ms.
+pub const BOOT_TIME: u64 = 300_000;
+
+/// What became of the time of a target, or of several together. Each moment counts once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Availability {
+    /// It was up, or critical without being down before or after.
+    pub up: u64,
+    /// It was dead, a zombie or cut off, or critical before or after that.
+    pub down: u64,
+    /// It was in maintenance, whatever its state.
+    pub maintenance: u64,
+    /// The monitor could not tell, or it was booting.
+    pub unknown: u64,
+    /// The monitor has no record.
+    pub unobserved: u64,
+    /// How often it was down.
+    pub outages: u64,
+    /// The longest outage.
+    pub longest: u64,
+    /// The [`StateChange::cause`] of most of that outage.
+    pub cause: Option<u32>,
+}
+
+impl Availability {
+    /// Returns which part of the known time it was up, of 1; `None` if nothing is known.
+    pub fn share(&self) -> Option<f64> {
+        let known = self.up + self.down;
+        (known > 0).then(|| self.up as f64 / known as f64)
+    }
+
+    /// Returns which part of its time has a record, of 1; `None` if it was not configured.
+    pub fn observed(&self) -> Option<f64> {
+        let observed = self.up + self.down + self.maintenance + self.unknown;
+        (observed + self.unobserved > 0)
+            .then(|| observed as f64 / (observed + self.unobserved) as f64)
+    }
+
+    /// Returns the sum of so many targets like this one.
+    pub const fn times(self, count: u64) -> Self {
+        Self {
+            up: self.up * count,
+            down: self.down * count,
+            maintenance: self.maintenance * count,
+            unknown: self.unknown * count,
+            unobserved: self.unobserved * count,
+            outages: self.outages * count,
+            ..self
+        }
+    }
+
+    /// Returns the mean length of an outage; `None` if there was none.
+    pub const fn mean_outage(&self) -> Option<u64> {
+        self.down.checked_div(self.outages)
+    }
+}
+
+impl AddAssign for Availability {
+    fn add_assign(&mut self, other: Self) {
+        self.up += other.up;
+        self.down += other.down;
+        self.maintenance += other.maintenance;
+        self.unknown += other.unknown;
+        self.unobserved += other.unobserved;
+        self.outages += other.outages;
+        if other.longest > self.longest {
+            (self.longest, self.cause) = (other.longest, other.cause);
+        }
+    }
+}
+
+/// The time that a report is about.
+#[derive(Clone, Debug, Default)]
+pub struct Coverage {
+    /// The parts of which the monitor has a record.
+    pub observed: TimeSet,
+    /// The other parts.
+    pub unobserved: TimeSet,
+}
+
+/// A recorded change of a target.
+#[derive(Clone, Copy, Debug)]
+pub struct StateChange {
+    /// When.
+    pub at: u64,
+    /// The state before; `None`: it was not configured.
+    pub from: Option<State>,
+    /// The new state, likewise. A target that is cut off counts as dead.
+    pub to: Option<State>,
+    /// Stands for the reason.
+    pub cause: u32,
+}
+
+/// What a target was while it was not up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Condition {
+    Down {
+        outage: u32,
+        cause: u32,
+    },
+    Unknown,
+    /// Not configured.
+    Absent,
+}
+
+/// The course of one target. Its methods take the gaps of the history so far, in order, the first of which begins at 0.
+#[derive(Clone, Debug)]
+pub struct StateTimeline {
+    /// When it was not up.
+    stretches: Vec<(Range<u64>, Condition)>,
+    /// Its state since `at`, and why.
+    state: Option<State>,
+    cause: u32,
+    at: u64,
+    /// How many gaps it has passed.
+    gaps: usize,
+    /// When it has been critical without an outage before. The next state decides whether that was one.
+    critical: Vec<Range<u64>>,
+    /// The number of its last outage, and the cause while that lasts.
+    outage: (u32, Option<u32>),
+    /// While it may be booting: its deadline, and its first stretch since it was discovered.
+    boot: Option<(u64, usize)>,
+}
+
+impl Default for StateTimeline {
+    fn default() -> Self {
+        Self {
+            stretches: Vec::new(),
+            state: Some(State::Pending),
+            cause: 0,
+            at: 0,
+            gaps: 0,
+            critical: Vec::new(),
+            outage: (0, None),
+            boot: None,
+        }
+    }
+}
+
+impl StateTimeline {
+    /// Takes in a change. One from before the last gap tells in which state the target was after it.
+    pub fn change(&mut self, change: StateChange, gaps: &[Range<u64>]) {
+        if change.from.is_none() && self.at == 0 {
+            self.state = None;
+        }
+        self.pass_gaps(gaps);
+        self.pass(change.from, change.at);
+        (self.state, self.cause) = (change.to, change.cause);
+    }
+
+    /// Notes that its last change was its addition by discovery. It is not down unless [`BOOT_TIME`] passes without an answer.
+    pub const fn begin_boot(&mut self) {
+        self.boot = Some((self.at + BOOT_TIME, self.stretches.len()));
+    }
+
+    /// Ends it at a time, after which its state is `now`.
+    pub fn end(&mut self, now: State, at: u64, gaps: &[Range<u64>]) {
+        self.pass_gaps(gaps);
+        self.pass(Some(now), at);
+        self.end_boot(at);
+    }
+
+    /// Returns the time of its last change.
+    pub const fn last_change(&self) -> u64 {
+        self.at
+    }
+
+    /// Returns when it was removed, if that is its last change.
+    pub fn removed(&self) -> Option<u64> {
+        self.state.is_none().then_some(self.at)
+    }
+
+    /// If the target is not well after a gap, the next change says so.
+    fn pass_gaps(&mut self, gaps: &[Range<u64>]) {
+        let new = &gaps[std::mem::replace(&mut self.gaps, gaps.len())..];
+        if let (Some(first), Some(last), Some(_)) = (new.first(), new.last(), self.state) {
+            self.pass(Some(State::Up), first.start);
+            if new.len() > 1 {
+                // It was well in between.
+                self.recover();
+            }
+            (self.state, self.at) = (Some(State::Pending), self.at.max(last.end));
+        }
+    }
+
+    /// Notes the time until `until`, when it left a state. The first answer of a new target is not recorded, so the next state
+    /// shows it.
+    fn pass(&mut self, left: Option<State>, until: u64) {
+        let state = match self.state {
+            Some(State::Pending) if left != Some(State::Pending) => left.map(|_| State::Up),
+            state => state,
+        };
+        let time = self.at..self.at.max(until);
+        self.at = time.end;
+        if matches!(state, Some(State::Up | State::Overloaded) | None) {
+            self.end_boot(time.start);
+        }
+        let condition = match (state, self.outage) {
+            (Some(State::Up | State::Overloaded), _) => return self.recover(),
+            (Some(State::Critical), (_, None)) => return self.critical.push(time),
+            // A target that was dead is down until it is up.
+            (Some(State::Critical), (outage, Some(cause))) => Condition::Down { outage, cause },
+            (Some(State::Dead | State::Zombie), (last, lasting)) => {
+                self.outage = (last + u32::from(lasting.is_none()), Some(self.cause));
+                let down = Condition::Down {
+                    outage: self.outage.0,
+                    cause: self.cause,
+                };
+                self.stretches
+                    .extend(self.critical.drain(..).map(|time| (time, down)));
+                down
+            }
+            (Some(State::Pending | State::Unknown), _) => Condition::Unknown,
+            (None, _) => {
+                self.recover();
+                Condition::Absent
+            }
+        };
+        if !time.is_empty() {
+            self.stretches.push((time, condition));
+        }
+    }
+
+    /// Excuses the time since the target was discovered, unless its deadline has passed `at` this time.
+    fn end_boot(&mut self, at: u64) {
+        if let Some((_, first)) = self.boot.take().filter(|&(deadline, _)| at <= deadline) {
+            for (_, condition) in &mut self.stretches[first..] {
+                *condition = Condition::Unknown;
+            }
+        }
+    }
+
+    fn recover(&mut self) {
+        self.critical.clear();
+        self.outage.1 = None;
+    }
+
+    /// Returns when it was down, and why.
+    pub fn outages(&self) -> impl Iterator<Item = (Range<u64>, u32)> {
+        self.stretches
+            .iter()
+            .filter_map(|(time, condition)| match *condition {
+                Condition::Down { cause, .. } => Some((time.clone(), cause)),
+                _ => None,
+            })
+    }
+
+    /// Counts a period. From `configured` on, the target is known to exist whatever its changes say: those of a large reload can be lost.
+    pub fn count(
+        &self,
+        period: &Range<u64>,
+        Coverage {
+            observed,
+            unobserved,
+        }: &Coverage,
+        maintenance: &TimeSet,
+        configured: u64,
+    ) -> Availability {
+        let in_maintenance = |time: &Range<u64>| {
+            maintenance
+                .within(time.clone())
+                .map(|part| observed.length_within(&part))
+                .sum::<u64>()
+        };
+        let in_service = |time: &Range<u64>| observed.length_within(time) - in_maintenance(time);
+        let mut counted = Availability {
+            up: in_service(period),
+            maintenance: in_maintenance(period),
+            unobserved: unobserved.length_within(period),
+            ..Availability::default()
+        };
+        // The current outage: its number, its length, and its longest stretch.
+        let (mut current, mut length, mut longest) = (0, 0, (0, 0));
+        for (time, condition) in &self.stretches {
+            let mut time = overlap(time, period);
+            if *condition == Condition::Absent {
+                time = overlap(&time, &(0..configured));
+                counted.unobserved -= unobserved.length_within(&time);
+            }
+            let served = if time.is_empty() {
+                0
+            } else {
+                in_service(&time)
+            };
+            counted.up -= served;
+            match *condition {
+                Condition::Unknown => counted.unknown += served,
+                Condition::Down { outage, cause } if served > 0 => {
+                    if std::mem::replace(&mut current, outage) != outage {
+                        (counted.outages, length, longest) = (counted.outages + 1, 0, (0, cause));
+                    }
+                    (length, longest) = (length + served, longest.max((served, cause)));
+                    counted.down += served;
+                    if length > counted.longest {
+                        (counted.longest, counted.cause) = (length, Some(longest.1));
+                    }
+                }
+                Condition::Down { .. } | Condition::Absent => {}
+            }
+        }
+        counted
+    }
+}
+
+#[cfg(test)]
+mod tests;

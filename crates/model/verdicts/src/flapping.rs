@@ -1,0 +1,163 @@
+//! Flapping: a target or service that goes down repeatedly, as routers judge their neighbours (RFC 2439).
+//!
+//! Each outage adds a penalty of 1, and half of the penalty decays in 10 minutes. Three outages within a quarter of an hour are
+//! flapping, and so is one every nine minutes. It ends 10 to 20 minutes after the last one.
+
+use std::{collections::HashMap, hash::Hash};
+
+use heartprobe_time::Moment;
+
+use super::{cause::Cause, verdict::State};
+
+/// The time in which half of a penalty decays, ns.
+const HALF_LIFE: u64 = 600_000_000_000;
+
+/// Above this penalty, somebody begins to flap.
+const BEGIN: f32 = 2.0;
+
+/// At this one, it has settled.
+const SETTLED: f32 = 1.0;
+
+/// The highest penalty, so that everybody settles within 20 minutes.
+const MOST: f32 = 4.0;
+
+/// Below this one, it is forgotten.
+const FORGOTTEN: f32 = 0.1;
+
+/// The penalty of one of them.
+#[derive(Clone, Copy, Debug)]
+struct Penalty {
+    value: f32,
+    /// When it was that high.
+    at: Moment,
+    is_flapping: bool,
+}
+
+impl Penalty {
+    fn value(&self, now: Moment) -> f32 {
+        let half_lives = now.since(self.at) as f32 / HALF_LIFE as f32;
+        self.value * (-half_lives).exp2()
+    }
+}
+
+/// Finds who flaps. Only those are remembered that have been down lately.
+#[derive(Debug)]
+pub struct FlapDamping<K>(HashMap<K, Penalty>);
+
+impl<K> Default for FlapDamping<K> {
+    fn default() -> Self {
+        Self(HashMap::new())
+    }
+}
+
+/// Returns whether a change is an outage that counts: not one that the monitor has itself, nor one that was announced.
+pub fn is_outage([from, to]: [State; 2], cause: &Cause) -> bool {
+    let is_down = matches!(to, State::Critical | State::Dead | State::Zombie);
+    from.is_up() && is_down && *cause != Cause::RestartAnnounced
+}
+
+impl<K: Copy + Eq + Hash> FlapDamping<K> {
+    /// Notes an outage at `now`. Returns whether it begins to flap with this one.
+    pub fn note_outage(&mut self, who: K, now: Moment) -> bool {
+        let penalty = self.0.entry(who).or_insert(Penalty {
+            value: 0.0,
+            at: now,
+            is_flapping: false,
+        });
+        let value = (penalty.value(now) + 1.0).min(MOST);
+        let begins = !penalty.is_flapping && value > BEGIN;
+        *penalty = Penalty {
+            value,
+            at: now,
+            is_flapping: penalty.is_flapping || begins,
+        };
+        begins
+    }
+
+    /// Returns whether somebody flaps.
+    pub fn is_flapping(&self, who: K) -> bool {
+        self.0.get(&who).is_some_and(|penalty| penalty.is_flapping)
+    }
+
+    /// Forgets the outages of somebody. Returns whether there were any.
+    pub fn remove(&mut self, who: K) -> bool {
+        self.0.remove(&who).is_some()
+    }
+
+    /// Returns who has settled by `now`. Those that no longer count have, too.
+    pub fn settle(&mut self, now: Moment, counts: impl Fn(K) -> bool) -> Vec<K> {
+        let mut settled = Vec::new();
+        self.0.retain(|&who, penalty| {
+            let value = if counts(who) { penalty.value(now) } else { 0.0 };
+            if penalty.is_flapping && value <= SETTLED {
+                penalty.is_flapping = false;
+                settled.push(who);
+            }
+            value > FORGOTTEN
+        });
+        settled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MINUTE: u64 = 60_000_000_000;
+
+    /// Has somebody go down every so many minutes for two hours. Returns after how many outages it flaps, and how many minutes
+    /// after the last one it settles.
+    fn outages_every(minutes: u64) -> Option<(u64, u64)> {
+        let mut damping = FlapDamping::default();
+        let outages = 120 / minutes;
+        let begins: Vec<_> = (1..=outages)
+            .filter(|outage| damping.note_outage((), Moment(outage * minutes * MINUTE)))
+            .collect();
+        assert!(begins.len() <= 1, "it begins once");
+        let end = outages * minutes;
+        let settled = (0..=60).find(|after| {
+            !damping
+                .settle(Moment((end + after) * MINUTE), |()| true)
+                .is_empty()
+        });
+        assert_eq!(settled.is_some(), !begins.is_empty());
+        begins.first().copied().zip(settled)
+    }
+
+    #[test]
+    fn frequent_outages_are_flapping_until_quiet() {
+        assert_eq!(outages_every(1), Some((3, 20)));
+        assert_eq!(outages_every(6), Some((3, 16)));
+        assert_eq!(outages_every(9).map(|(_, settled)| settled), Some(12));
+        assert_eq!(outages_every(11), None);
+        assert_eq!(outages_every(60), None);
+    }
+
+    #[test]
+    fn old_outages_are_forgotten() {
+        let mut damping = FlapDamping::default();
+        damping.note_outage(7, Moment(0));
+        damping.note_outage(8, Moment(20 * MINUTE));
+        assert!(damping.settle(Moment(40 * MINUTE), |_| true).is_empty());
+        assert_eq!([7, 8].map(|who| damping.remove(who)), [false, true]);
+    }
+
+    #[test]
+    fn only_real_outages_count() {
+        let missed = Cause::Missed(2);
+        for (change, cause, counts) in [
+            ([State::Up, State::Critical], &missed, true),
+            ([State::Overloaded, State::Zombie], &Cause::PortClosed, true),
+            ([State::Critical, State::Dead], &missed, false),
+            ([State::Up, State::Overloaded], &Cause::Late(300), false),
+            ([State::Up, State::Unknown], &Cause::PingsUnsent, false),
+            (
+                [State::Up, State::Critical],
+                &Cause::RestartAnnounced,
+                false,
+            ),
+        ] {
+            assert_eq!(is_outage(change, cause), counts, "{change:?}: {cause}");
+        }
+    }
+}

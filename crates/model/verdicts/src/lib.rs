@@ -1,0 +1,23 @@
+//! What replies and beats mean for one target: its state machines and the causes of its verdicts. It does no I/O and has no clock.
+
+#![forbid(unsafe_code)]
+
+pub mod audit;
+pub mod availability;
+pub mod baseline;
+pub mod beat_sequence;
+pub mod cause;
+pub mod confirm;
+pub mod connection;
+pub mod flapping;
+pub mod heard_beat;
+pub mod host;
+pub mod loss;
+pub mod mass_failure;
+pub mod mtu;
+pub mod path;
+pub mod rejection;
+pub mod session;
+pub mod trace;
+pub mod verdict;
+pub mod witness;

@@ -1,0 +1,342 @@
+//! The session of a service continues as long as its beats arrive in time.
+//!
+//! ```text
+//!             beat                   critical_after beats overdue
+//!   pending ────────▶ up ─────────────────────────────▶ critical
+//!      │               ▲ ◀──────────── beat ──────────────┤
+//!      │               │ beat                             │
+//!      │             dead ◀── no beat for the timeout ────┤
+//!      └── no beat for the timeout ──▶ dead               │
+//!                                     unknown ◀───────────┘ while the monitor cannot receive
+//! ```
+//!
+//! Beats that this machine could not receive are not missed: silence counts from the end of a receive outage. A short one
+//! long before the next beat of a job is due hides nothing, and changes nothing.
+//!
+//! A restart of the monitor excuses one beat; further ones only pause the count, see [`CarriedSilence`].
+//!
+//! A beat can announce a restart. Then its service is `critical` until its next beat, and `dead` only after the time that it
+//! announced.
+
+use std::ops::RangeInclusive;
+
+use heartprobe_time::Moment;
+use probe_common::row::session::is_later;
+use serde::{Deserialize, Serialize};
+
+use super::verdict::State;
+
+/// The session timeout if neither the configuration nor the sender sets one, ns.
+pub const USUAL_TIMEOUT: u64 = 15_000_000_000;
+
+/// The range of timeouts that a sender can ask for, ns: the same as in the configuration.
+const ASKED: RangeInclusive<u64> = 100_000_000..=7 * 86_400 * 1_000_000_000;
+
+/// How often a service is checked whose next beat would change its state, ns: the kernel receives the beats of open sessions
+/// silently.
+const RECHECK: u64 = 200_000_000;
+
+/// The shortest session of a job, ns: much longer than a short outage.
+const JOB: u64 = 3_600 * 1_000_000_000;
+
+/// The longest silence that a beat can announce, ns.
+const LONGEST_RESTART: u64 = 86_400 * 1_000_000_000;
+
+/// A missing beat is lost if it has not arrived this long after a later one, ns.
+pub const SETTLED: u64 = 2_000_000_000;
+
+/// The configured policy for the beats of a service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct SessionPolicy {
+    /// A session ends after this time without a beat, ns; 0: as the sender asks, or [`USUAL_TIMEOUT`].
+    pub timeout: u64,
+    /// Expected time between two beats, ns; 0: a third of the timeout.
+    pub interval: u64,
+    /// How many overdue beats make it `critical`.
+    pub critical_after: u8,
+}
+
+/// The meaning of a service's silence, ns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SilenceLimits {
+    /// Expected time between two beats.
+    pub interval: u64,
+    /// Silence that makes it `critical`.
+    pub overdue: u64,
+    /// Silence that ends its session.
+    pub timeout: u64,
+    /// Silence that was announced, since its last beat; 0: none.
+    pub announced: u64,
+}
+
+impl SessionPolicy {
+    /// Returns the limits for a sender that asks for a session timeout of `asked` ms (0: for none).
+    pub fn limits(self, asked: u32) -> SilenceLimits {
+        let timeout = match (self.timeout, asked) {
+            (0, 0) => USUAL_TIMEOUT,
+            (0, asked) => (u64::from(asked) * 1_000_000).clamp(*ASKED.start(), *ASKED.end()),
+            (timeout, _) => timeout,
+        };
+        let interval = match self.interval {
+            0 => timeout / 3,
+            interval => interval,
+        };
+        SilenceLimits {
+            interval,
+            overdue: (interval * u64::from(self.critical_after)).min(timeout),
+            timeout,
+            announced: 0,
+        }
+    }
+}
+
+impl SilenceLimits {
+    /// Returns whether these are the limits of a job, which beats about once in a long session.
+    pub const fn is_job(self) -> bool {
+        self.timeout >= JOB && self.timeout > self.interval
+    }
+
+    /// Returns until when beats may have been lost that followed the one at `last`. The last receive outage ended at `outage`, the
+    /// last one that was not short at `long`.
+    ///
+    /// A job beats about once in a long session, as much too early as it may be too late: before that, short outages hide nothing.
+    pub fn hidden_until(self, last: Moment, outage: Moment, long: Moment) -> Moment {
+        let tolerance = self.timeout.saturating_sub(self.interval);
+        if self.is_job() && outage.since(last) + tolerance < self.interval {
+            outage.min(long)
+        } else {
+            outage
+        }
+    }
+
+    /// Returns after which time (ns) to look again at a service whose newest beat is `age` (ns) old: once for each beat, when it
+    /// is known which earlier ones are lost, and when the next ones are overdue.
+    fn next_check(self, age: u64) -> u64 {
+        let mut settled = [SETTLED, self.interval + SETTLED].into_iter();
+        let next = settled.find(|&settled| settled > age);
+        next.map_or(self.overdue, |next| next.min(self.overdue)) - age
+    }
+}
+
+/// How long a service has been silent, ns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Silence {
+    /// Since its last beat; `None` without any.
+    pub beat: Option<u64>,
+    /// The same without receive outages: since the last beat, the configuration of the service, or the end of the last outage
+    /// that may have hidden a beat, whichever came last.
+    pub counted: u64,
+    /// Whether the monitor cannot receive now.
+    pub outage: bool,
+    /// Whether the last beat announced a restart.
+    pub restarts: bool,
+}
+
+/// The silence of a service that earlier runs of the monitor have observed. Without it, a monitor that restarts once in each session
+/// would never find a stopped service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CarriedSilence(pub u64);
+
+impl CarriedSilence {
+    /// Adds itself to the silence that this run has counted, and returns what the next run has to carry. `age` is the time since the
+    /// last beat, or `None` if that is not known.
+    pub fn add_to(
+        self,
+        counted: u64,
+        age: Option<u64>,
+        limits: SilenceLimits,
+    ) -> (u64, Option<Self>) {
+        let total = counted + self.0;
+        match age {
+            // Nobody knows which restart has hidden a beat, so one whole session is excused.
+            None => (
+                counted + self.0.saturating_sub(limits.timeout),
+                Some(Self(total)),
+            ),
+            Some(age) => {
+                let is_excused = self.0 > 0 || age.saturating_sub(counted) >= limits.interval;
+                (total.min(age), is_excused.then_some(Self(total.min(age))))
+            }
+        }
+    }
+}
+
+/// Restarts that were announced for a service. 0: none was.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlannedRestart {
+    /// Until when it may be silent, as its own sender announced, and by which beat. Its next beat ends the restart.
+    own: (Moment, u32),
+    /// The same, as somebody else announced. Its sender may go on for a while.
+    others: Moment,
+}
+
+impl PlannedRestart {
+    /// Notes that its sender announced a restart at `now`, which takes at most `silence` ms, by the beat with this number.
+    pub fn announce(&mut self, silence: u32, seq: u32, now: Moment) {
+        self.own = (now + restart_time(silence), seq);
+    }
+
+    /// Notes the same of somebody else.
+    pub fn announce_for_other(&mut self, silence: u32, now: Moment) {
+        self.others = self.others.max(now + restart_time(silence));
+    }
+
+    /// Returns until when the service may be silent, whose newest beat has this number; 0: no restart is announced.
+    pub fn until(self, newest: u32) -> Moment {
+        let (until, _) = self.own;
+        if self.is_announced_by(newest) {
+            until.max(self.others)
+        } else {
+            self.others
+        }
+    }
+
+    /// Returns whether the newest beat of the service, with this number, announced a restart.
+    pub const fn is_announced_by(self, newest: u32) -> bool {
+        let (until, seq) = self.own;
+        until.0 != 0 && seq == newest
+    }
+
+    /// Forgets what others have announced, if that time is over at `now` or the service `is_back` after a silence.
+    pub fn forget(&mut self, is_back: bool, now: Moment) {
+        if is_back || self.others <= now {
+            self.others = Moment(0);
+        }
+    }
+
+    /// Returns the same by another clock: `convert` returns its time for each moment, and 0 for 0.
+    #[must_use]
+    pub fn by_clock(self, convert: impl Fn(Moment) -> Moment) -> Self {
+        let (until, seq) = self.own;
+        Self {
+            own: (convert(until), seq),
+            others: convert(self.others),
+        }
+    }
+}
+
+/// Returns how long a restart may take that was announced to take so many ms, ns.
+fn restart_time(silence: u32) -> u64 {
+    (u64::from(silence) * 1_000_000).min(LONGEST_RESTART)
+}
+
+/// Returns the new state of a service that was in state `before`, and after which time (ns) to look again: `None` if only a beat
+/// can change it.
+pub fn judge(before: State, silence: Silence, limits: SilenceLimits) -> (State, Option<u64>) {
+    let Silence {
+        beat,
+        counted,
+        outage,
+        restarts,
+    } = silence;
+    let allowed = limits.timeout.max(limits.announced);
+    if let Some(age) = beat
+        && restarts
+        && age < allowed
+    {
+        return (State::Critical, Some((allowed - age).min(RECHECK)));
+    }
+    if let Some(age) = beat
+        && age < limits.overdue
+    {
+        return (State::Up, Some(limits.next_check(age)));
+    }
+    // From here on, the last beat is too old to count.
+    if before == State::Dead {
+        return (before, None);
+    }
+    if outage {
+        return (State::Unknown, Some(RECHECK));
+    }
+    // Announced silence passes also while the monitor cannot receive.
+    let announced = limits.announced.saturating_sub(beat.unwrap_or(counted));
+    let to_end = limits.timeout.saturating_sub(counted).max(announced);
+    if to_end == 0 {
+        return (State::Dead, None);
+    }
+    if beat.is_some_and(|age| age >= allowed) && before != State::Pending {
+        // For a part of that time, it could not have been received.
+        return (State::Unknown, Some(to_end.min(RECHECK)));
+    }
+    match before {
+        State::Up if counted < limits.overdue => (State::Up, Some(limits.overdue - counted)),
+        State::Up | State::Critical => (State::Critical, Some(to_end.min(RECHECK))),
+        State::Unknown => (before, Some(to_end.min(RECHECK))),
+        _ => (before, Some(to_end)),
+    }
+}
+
+/// How many boots of its host are remembered for a service. Each takes 16 bytes.
+const BOOTS: usize = 32;
+
+/// How many earlier senders are remembered for a service.
+const RETIRED: usize = 4;
+
+/// The senders of a service, so that replayed beats are refused, and two senders at the same time are distinguished from a
+/// restarted one.
+///
+/// A restarted sender reports a later time than all senders before it in the same boot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Senders {
+    /// Boots with the latest time from each, the newest first. Boot 0 means unknown: such senders are trusted.
+    boots: Vec<(u32, u64)>,
+    /// Epochs of senders that were followed by another one, the newest first; 0: none.
+    retired: [u32; RETIRED],
+}
+
+impl Senders {
+    /// Notes the boot and time of a beat, see [`probe_common::row::session::sender_time`].
+    pub fn remember(&mut self, boot: u32, time: u64) {
+        if boot == 0 {
+            return;
+        }
+        let known = self.boots.iter().position(|&(known, _)| known == boot);
+        let latest = match known.map(|at| self.boots.remove(at)) {
+            Some((_, latest)) if !is_later(time, latest) => latest,
+            _ => time,
+        };
+        self.boots.truncate(BOOTS - 1);
+        self.boots.insert(0, (boot, latest));
+    }
+
+    /// Returns the latest time from this boot; 0 if there was none.
+    pub fn latest(&self, boot: u32) -> u64 {
+        let known = self.boots.iter().find(|&&(known, _)| known == boot);
+        known.map_or(0, |&(_, time)| time)
+    }
+
+    /// Notes that another sender followed the one with this epoch.
+    pub fn retire(&mut self, epoch: u32) {
+        self.retired.rotate_right(1);
+        self.retired[0] = epoch;
+    }
+
+    /// Returns whether another sender has followed the one with this epoch. If it still beats, there are two.
+    pub fn is_retired(&self, epoch: u32) -> bool {
+        epoch != 0 && self.retired.contains(&epoch)
+    }
+
+    /// Returns whether a sender with this boot and time is new, and not a replay of an earlier one.
+    pub fn admit(&self, boot: u32, time: u64) -> bool {
+        let mut boots = self.boots.iter().filter(|_| boot != 0);
+        boots
+            .find(|&&(known, _)| known == boot)
+            .is_none_or(|&(_, last)| is_later(time, last))
+    }
+}
+
+/// What is known of a service by its beats, beside its row. It outlives the monitor.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SessionMemory {
+    /// The epoch of its sender; 0: it has sent nothing yet.
+    pub epoch: u32,
+    /// The number of its last beat that reported a failure; 0: none.
+    pub failed: u32,
+    /// The restart that was announced for it.
+    pub restart: PlannedRestart,
+    /// This sender and those before it.
+    pub senders: Senders,
+}
+
+#[cfg(test)]
+mod tests;

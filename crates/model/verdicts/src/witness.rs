@@ -1,0 +1,225 @@
+//! What witnesses tell about a target: other hosts, which are asked to ping it when this monitor misses it.
+//!
+//! They are asked in rounds, the first at the first missed ping. A target that one of them reached was alive when it was asked.
+//! So it is dead only when `dead_after` pings were missed that were sent later: a target that dies is found as soon as without
+//! witnesses.
+
+use std::sync::Arc;
+
+use heartprobe_time::Moment;
+use probe_common::witness::WitnessResult;
+
+/// The default of `witnesses`.
+pub const WITNESSES: u8 = 3;
+
+/// For how many missed pings the time is kept that [`WitnessReports::hear_mesh`] needs.
+const REMEMBERED: usize = 8;
+
+/// What is known of one target that is missed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WitnessReports {
+    /// The round that began last: its number, the reports that are still to come, and when it ends.
+    asked: MissedSince,
+    round: u32,
+    open: u8,
+    end: Moment,
+    /// The last round in which a witness reached it.
+    reached: Option<(u32, MissedSince)>,
+    names: Vec<Arc<str>>,
+    /// With a mesh: when the last missed pings were sent, the oldest first.
+    sent: Vec<(Moment, MissedSince)>,
+}
+
+/// Pings that were missed of those after a certain one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct MissedSince {
+    /// The sequence number of that one.
+    seq: u32,
+    missed: u32,
+}
+
+impl MissedSince {
+    fn miss(&mut self, seq: u32) {
+        self.missed += u32::from(seq > self.seq);
+    }
+}
+
+impl WitnessReports {
+    /// Notes that a ping was missed.
+    pub fn miss(&mut self, seq: u32) {
+        self.asked.miss(seq);
+        if let Some((_, since)) = &mut self.reached {
+            since.miss(seq);
+        }
+        for (_, since) in &mut self.sent {
+            since.miss(seq);
+        }
+    }
+
+    /// Notes when the missed ping `seq` was `sent`, and when the mesh last reached the target and from where. The target then lived
+    /// after every ping that was sent before, as if a witness had been asked.
+    pub fn hear_mesh(&mut self, seq: u32, sent: Moment, reach: Option<&(Moment, Arc<str>)>) {
+        if self.sent.len() == REMEMBERED {
+            self.sent.remove(0);
+        }
+        self.sent.push((sent, MissedSince { seq, missed: 0 }));
+        if let Some((at, name)) = reach
+            && let Some(&(_, since)) = self.sent.iter().rfind(|(sent, _)| sent <= at)
+            && self.reached.is_none_or(|(_, known)| known.seq < since.seq)
+        {
+            // It is no report on the current round.
+            self.reached = Some((self.round.wrapping_sub(1), since));
+            self.names = vec![name.clone()];
+        }
+    }
+
+    /// Returns whether a new round may begin at `now`: not while witnesses still try to reach the target.
+    pub fn may_ask(&self, now: Moment) -> bool {
+        let is_reached = self.reached.is_some_and(|(round, _)| round == self.round);
+        self.open == 0 || is_reached || now >= self.end
+    }
+
+    /// Begins a round with a number that no other has, after ping `seq` was sent. So many witnesses are asked, and have time
+    /// until `end`.
+    pub const fn ask(&mut self, round: u32, seq: u32, witnesses: u8, end: Moment) {
+        self.asked = MissedSince { seq, missed: 0 };
+        (self.round, self.open, self.end) = (round, witnesses, end);
+    }
+
+    /// Takes in the report of one who was asked in this round. `name` returns what it is called.
+    pub fn report(&mut self, round: u32, result: WitnessResult, name: impl FnOnce() -> Arc<str>) {
+        if round != self.round || self.open == 0 {
+            return;
+        }
+        self.open -= 1;
+        if result != WitnessResult::Reached {
+            return;
+        }
+        if self.reached.is_none_or(|(before, _)| before != round) {
+            self.reached = Some((round, self.asked));
+            self.names.clear();
+        }
+        self.names.push(name());
+    }
+
+    /// Notes at `now` that the target answered ping `seq`. Returns whether there is nothing left to know of it.
+    pub fn answer(&mut self, seq: u32, now: Moment) -> bool {
+        if self.reached.is_some_and(|(_, since)| since.seq < seq) {
+            self.reached = None;
+            self.names.clear();
+        }
+        self.reached.is_none() && self.may_ask(now)
+    }
+
+    /// Returns whether the target was alive so lately that it is not dead by this policy.
+    pub fn proves_life(&self, dead_after: u32) -> bool {
+        self.reached
+            .is_some_and(|(_, since)| since.missed < dead_after)
+    }
+
+    /// Returns the witnesses that reached it last.
+    pub fn names(&self) -> &[Arc<str>] {
+        &self.names
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const DEAD_AFTER: u32 = 3;
+
+    fn report(testimony: &mut WitnessReports, round: u32, result: WitnessResult) {
+        testimony.report(round, result, || format!("host-{round}").into());
+    }
+
+    #[test]
+    fn target_reached_in_each_round_is_alive() {
+        let mut testimony = WitnessReports::default();
+        for seq in 1..100 {
+            testimony.miss(seq);
+            assert!(seq == 1 || testimony.proves_life(DEAD_AFTER));
+            let round = seq;
+            testimony.ask(round, seq, 3, Moment(10));
+            assert!(!testimony.may_ask(Moment(9)) && testimony.may_ask(Moment(10)));
+            report(&mut testimony, round, WitnessResult::Silent);
+            report(&mut testimony, round, WitnessResult::Reached);
+            report(&mut testimony, round, WitnessResult::Refused);
+            assert!(testimony.may_ask(Moment(9)) && testimony.proves_life(DEAD_AFTER));
+            assert_eq!(testimony.names(), [format!("host-{round}").into()]);
+        }
+    }
+
+    #[test]
+    fn mesh_proves_life_until_enough_later_pings_are_missed() {
+        let mut testimony = WitnessReports::default();
+        // Pings leave every 5 s, and the target dies after 22 s.
+        let proofs = (1..=8).map(|seq| {
+            let sent = 5 * u64::from(seq);
+            testimony.miss(seq);
+            testimony.hear_mesh(
+                seq,
+                Moment(sent),
+                Some(&(Moment((sent - 2).min(22)), "db-1".into())),
+            );
+            testimony.proves_life(DEAD_AFTER)
+        });
+        assert_eq!(
+            proofs.collect::<Vec<_>>(),
+            [false, true, true, true, true, true, false, false]
+        );
+        assert_eq!(testimony.names(), ["db-1".into()]);
+    }
+
+    #[test]
+    fn pings_in_flight_before_the_request_do_not_count() {
+        let mut testimony = WitnessReports::default();
+        testimony.miss(1);
+        testimony.ask(7, 3, 1, Moment(10));
+        testimony.miss(2);
+        report(&mut testimony, 6, WitnessResult::Reached);
+        assert!(
+            !testimony.proves_life(DEAD_AFTER),
+            "a report of another round"
+        );
+        report(&mut testimony, 7, WitnessResult::Reached);
+        for seq in [3, 4, 5] {
+            testimony.miss(seq);
+            assert!(testimony.proves_life(DEAD_AFTER));
+        }
+        testimony.miss(6);
+        assert!(!testimony.proves_life(DEAD_AFTER));
+    }
+
+    proptest! {
+        /// Whatever witnesses say, and whenever: after its death a target misses no more pings than without them.
+        #[test]
+        fn death_is_found_in_time(
+            rounds in proptest::collection::vec((0..3_u32, 0..4_u8, any::<bool>()), 1..50), dead_after in 2..10_u32,
+        ) {
+            let mut testimony = WitnessReports::default();
+            let mut seq = 0;
+            // The ping after which the target was certainly alive.
+            let mut alive = None;
+            for (round, (misses, reached, is_late)) in (0..).zip(rounds) {
+                let asked = seq;
+                testimony.ask(round, asked, 3, Moment(0));
+                let before = if is_late { misses } else { 0 };
+                for missed in 0..=misses {
+                    if missed == before {
+                        (0..reached).for_each(|_| report(&mut testimony, round, WitnessResult::Reached));
+                    }
+                    if missed < misses {
+                        seq += 1;
+                        testimony.miss(seq);
+                    }
+                }
+                alive = if reached > 0 { Some(asked) } else { alive };
+                let expected = alive.is_some_and(|alive| seq - alive < dead_after);
+                prop_assert_eq!(testimony.proves_life(dead_after), expected);
+            }
+        }
+    }
+}

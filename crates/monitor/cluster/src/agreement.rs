@@ -1,0 +1,363 @@
+//! What this monitor and the others hold of its targets and their services, and what follows from it.
+//!
+//! Each has a number here, as in the fleet, and a key, which all monitors know it by.
+
+use std::{collections::HashSet, sync::Arc};
+
+use heartprobe_fleet::shares::TargetShare;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+
+use super::{
+    ballot::{AnnouncedShare, Ballot, Vote},
+    broadcast::Announcement,
+    by_number::ByNumber,
+    handover::Handover,
+    members::MemberSet,
+    quorum::{HeldState, VoteCount, VotingRules},
+    votes::{Changed, Votes},
+};
+
+/// The key of numbers that nobody has.
+pub const NOBODY: u64 = 0;
+
+/// The opinions of this monitor, and the votes of the others.
+#[derive(Debug)]
+pub struct Agreement {
+    rules: VotingRules,
+    /// This monitor's number.
+    own: usize,
+    votes: Votes,
+    /// Where monitors share the fleet: which targets are to be observed.
+    handover: Option<Handover>,
+    /// Where only the leader observes anything: the leader.
+    leader: Option<usize>,
+    /// Which targets are observed; `None`: all.
+    share: Option<Arc<TargetShare>>,
+    /// Until when targets may stay pending that are new in the share.
+    patience: Moment,
+    /// Whether all targets of the share have been judged.
+    is_judged: bool,
+    /// What the others know of the share.
+    told: AnnouncedShare,
+    /// By number.
+    keys: ByNumber<u64>,
+    /// The numbers by these keys, in the order of the keys.
+    numbers: Vec<(u64, u32)>,
+    /// This monitor's own opinions, by number.
+    opinions: ByNumber<HeldState>,
+    /// Those that were dead when this monitor began to observe them, or down when it was stopped, and have not answered since.
+    inherited: HashSet<u32>,
+    /// What is to be told.
+    news: Vec<Vote>,
+    /// What may have changed on targets that only other monitors observe, where monitors share the fleet.
+    elsewhere: Changed,
+}
+
+impl Agreement {
+    /// Begins without targets, among monitors with these identities, of which this one has the number `own`.
+    pub fn new(monitors: &[u64], own: usize, rules: VotingRules) -> Self {
+        let is_shared = rules.observers < rules.monitors;
+        let handover = is_shared.then(|| Handover::new(monitors.into(), own, rules.observers));
+        Self {
+            rules,
+            own,
+            votes: Votes::new(monitors),
+            handover,
+            leader: None,
+            share: None,
+            patience: Moment(0),
+            is_judged: false,
+            told: AnnouncedShare::default(),
+            keys: ByNumber::default(),
+            numbers: Vec::new(),
+            opinions: ByNumber::default(),
+            inherited: HashSet::new(),
+            news: Vec::new(),
+            elsewhere: Changed::Some(Vec::new()),
+        }
+    }
+
+    /// Begins likewise where only the leader observes anything.
+    pub fn standby(monitors: &[u64], own: usize, rules: VotingRules) -> Self {
+        Self {
+            handover: Some(Handover::standby(monitors.into(), own)),
+            leader: Some(own),
+            ..Self::new(monitors, own, rules)
+        }
+    }
+
+    /// Sets the leader, where only that observes anything.
+    pub fn set_leader(&mut self, leader: usize) {
+        self.leader = self.leader.map(|_| leader);
+    }
+
+    /// Returns which targets this monitor is to observe; `None`: all.
+    pub fn wanted_share(&self) -> Option<&Arc<TargetShare>> {
+        self.handover.as_ref().map(Handover::share)
+    }
+
+    /// Follows a new fleet: `keys` by number. It has the targets of this share; new ones may stay pending until `patience` and
+    /// count as judged then. Returns the numbers that are new in it.
+    pub fn set_fleet(
+        &mut self,
+        keys: impl Into<ByNumber<u64>>,
+        share: Option<Arc<TargetShare>>,
+        patience: Moment,
+    ) -> Vec<u32> {
+        (self.share, self.patience) = (share, patience);
+        let before = std::mem::replace(&mut self.keys, keys.into());
+        let numbers = self
+            .keys
+            .numbers()
+            .map(|number| (self.keys[number], number));
+        self.numbers = numbers.filter(|&(key, _)| key != NOBODY).collect();
+        self.numbers.sort_unstable();
+        self.opinions.resize_like(&self.keys);
+
+        let mut changed = Vec::new();
+        let mut gone = Vec::new();
+        let cut_off = before.numbers().filter(|&number| !self.keys.has(number));
+        for number in self.keys.numbers().chain(cut_off) {
+            let (old, new) = (before.get(number), self.keys.get(number));
+            if old == new {
+                continue;
+            }
+            self.inherited.remove(&number);
+            if old == NOBODY {
+                self.opinions[number] = HeldState::default();
+            } else {
+                gone.push(old);
+            }
+            if new != NOBODY {
+                changed.push(number);
+            }
+        }
+        let keys = changed.iter().map(|&number| self.keys[number]);
+        for key in keys.chain(gone).collect::<Vec<_>>() {
+            self.vote(key);
+        }
+        changed
+    }
+
+    /// Returns what all monitors know the one with this number by; `None` if nobody has it.
+    pub fn key(&self, number: u32) -> Option<u64> {
+        Some(self.keys.get(number)).filter(|&key| key != NOBODY)
+    }
+
+    /// Notes this monitor's new opinion.
+    pub fn hold(&mut self, number: u32, held: HeldState) {
+        // One that was removed may be probed for a moment yet.
+        let Some(key) = self.key(number) else {
+            return;
+        };
+        if is_undecided(held) && self.inherited.contains(&number) {
+            // It is on the way to where it was.
+            return;
+        }
+        self.inherited.remove(&number);
+        self.opinions[number] = held;
+        self.vote(key);
+    }
+
+    /// Has this monitor begin with an opinion of its last run, which stays until there is evidence.
+    pub fn restore(&mut self, number: u32, held: HeldState) {
+        if let Some(key) = self.key(number) {
+            self.inherited.insert(number);
+            self.opinions[number] = held;
+            self.vote(key);
+        }
+    }
+
+    /// Returns this monitor's own opinion.
+    pub fn own_opinion(&self, number: u32) -> State {
+        self.opinions.get(number).state
+    }
+
+    /// Takes in what another monitor says at `now`. Returns the numbers that verdicts may have changed on.
+    pub fn receive(&mut self, from: usize, ballot: Ballot, now: Moment) -> Vec<u32> {
+        let changed = self.votes.receive(from, ballot, now);
+        self.review(changed)
+    }
+
+    /// Notes at `now` that a monitor is no longer heard, or has restarted, likewise.
+    pub fn forget(&mut self, monitor: usize, now: Moment) -> Vec<u32> {
+        let changed = self.votes.forget(monitor, now);
+        self.review(changed)
+    }
+
+    /// Sets which monitors can judge, likewise.
+    pub fn set_fit(&mut self, fit: MemberSet) -> Vec<u32> {
+        if self.votes.set_fit(fit) {
+            self.review(Changed::All(Vec::new()))
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn review(&mut self, changed: Changed) -> Vec<u32> {
+        let (is_all, keys) = match changed {
+            Changed::All(keys) => (true, keys),
+            Changed::Some(keys) => (false, keys),
+        };
+        let mut numbers = Vec::new();
+        for key in keys {
+            if let Some(number) = self.find(key) {
+                numbers.push(number);
+                continue;
+            }
+            if self.observes(key) {
+                self.vote(key);
+            }
+            if self.share.is_some()
+                && let Changed::Some(elsewhere) = &mut self.elsewhere
+            {
+                elsewhere.push(key);
+            }
+        }
+        if is_all {
+            self.elsewhere = Changed::All(Vec::new());
+            numbers = self.numbers.iter().map(|&(_, number)| number).collect();
+        }
+        numbers
+    }
+
+    /// Returns what opinions have changed on since the last time, of what only other monitors observe.
+    pub fn take_elsewhere(&mut self) -> Changed {
+        std::mem::replace(&mut self.elsewhere, Changed::Some(Vec::new()))
+    }
+
+    /// Returns what the other monitors hold at `now` of something that this one does not observe.
+    pub fn opinions_elsewhere(&self, key: u64, now: Moment) -> VoteCount {
+        let needed = self.rules.quorum.size(self.rules.observers);
+        self.votes.opinions(key, None, needed, now)
+    }
+
+    /// Shares the fleet among those of these monitors that are heard at `now`, and this one. Returns whether the
+    /// [wanted share](Self::wanted_share) has changed.
+    ///
+    /// A monitor that hears too few others keeps its share, because it could not judge the targets of those. It still adds what
+    /// the others expect of it.
+    pub fn share_among(&mut self, monitors: MemberSet, now: Moment) -> bool {
+        let Some(handover) = &mut self.handover else {
+            return false;
+        };
+        let is_probed = self.share.as_ref() == Some(handover.share());
+        let is_pending = |&(_, number): &(u64, u32)| self.opinions[number].state == State::Pending;
+        // To look for one takes a moment, so it is done only while targets move.
+        self.is_judged = is_probed
+            && (self.is_judged || now >= self.patience || !self.numbers.iter().any(is_pending));
+        let heard = self.votes.heard(now);
+        let members = monitors.iter().filter(|&member| heard.contains(member));
+        let members: MemberSet = members.chain([self.own]).collect();
+        let leader = self.leader.map(|leader| [leader].into_iter().collect());
+        let members = if members.len() <= usize::from(self.rules.monitors / 2) {
+            handover.members()
+        } else {
+            leader.unwrap_or(members)
+        };
+        handover.share_among(members, &self.votes, self.is_judged, now)
+    }
+
+    /// Returns what all monitors hold at `now`; `None` if nobody has this number.
+    pub fn opinions(&mut self, number: u32, now: Moment) -> Option<VoteCount> {
+        let key = self.key(number)?;
+        let needed = self.rules.quorum.size(self.rules.observers);
+        let own = self.opinions[number];
+        if self.share.is_some() && is_undecided(own) {
+            let others = self.opinions_elsewhere(key, now);
+            if others.verdict(self.rules) == State::Dead {
+                self.inherited.insert(number);
+                self.opinions[number] = HeldState {
+                    state: State::Dead,
+                    is_alive: others.has_failed(),
+                };
+                self.vote(key);
+            }
+        }
+        let own = self.opinions[number];
+        Some(self.votes.opinions(key, Some(own), needed, now))
+    }
+
+    /// Returns what each monitor that observes it holds at `now`, by the numbers of the monitors.
+    pub fn votes(&self, number: u32, now: Moment) -> Vec<(usize, State)> {
+        let Some(key) = self.key(number) else {
+            return Vec::new();
+        };
+        let mut votes = self.votes_elsewhere(key, now);
+        votes.push((self.own, self.own_opinion(number)));
+        votes.sort_unstable_by_key(|(monitor, _)| *monitor);
+        votes
+    }
+
+    /// Returns the same of something that this monitor does not observe, by its key.
+    pub fn votes_elsewhere(&self, key: u64, now: Moment) -> Vec<(usize, State)> {
+        let votes = self.votes.on(key, now);
+        let votes = votes.filter_map(|(monitor, vote)| Some((monitor, vote?.state)));
+        votes.collect()
+    }
+
+    /// Returns whether this monitor and another one have heard different things last of a service: that it has failed, and a good
+    /// beat.
+    pub fn disagrees(&self, number: u32, with: usize) -> bool {
+        let other = self.key(number).and_then(|key| self.votes.by(with, key));
+        let own = self.opinions.get(number);
+        other.is_some_and(|other| other.has_failed() != own.has_failed())
+    }
+
+    /// Returns whether one was down when this monitor began to observe it, and has not answered since.
+    pub fn is_inherited(&self, number: u32) -> bool {
+        self.inherited.contains(&number)
+    }
+
+    /// Returns how the monitors decide.
+    pub fn rules(&self) -> VotingRules {
+        self.rules
+    }
+
+    /// Returns what the others are to be told since the last time; `None`: nothing.
+    pub fn take_news(&mut self) -> Option<Announcement> {
+        let by = self.share.iter().flat_map(|share| share.by.clone());
+        let share = AnnouncedShare {
+            by: by.collect(),
+            is_judged: self.is_judged,
+        };
+        let share = (share != self.told).then_some(share);
+        if let Some(share) = &share {
+            self.told = share.clone();
+        }
+        let votes = std::mem::take(&mut self.news);
+        (share.is_some() || !votes.is_empty()).then_some(Announcement {
+            share,
+            votes,
+            beats: Vec::new(),
+        })
+    }
+
+    /// Has the others told what this monitor holds of a target.
+    fn vote(&mut self, subject: u64) {
+        let state = match self.find(subject) {
+            Some(number) => Some(self.opinions[number]),
+            // It is not among this monitor's targets; silence would mean that it is up.
+            None if self.observes(subject) && self.votes.asks_about(subject) => None,
+            None => Some(State::Up.into()),
+        };
+        self.news.push(Vote { subject, state });
+    }
+
+    fn observes(&self, subject: u64) -> bool {
+        let share = self.share.as_ref();
+        share.is_none_or(|share| share.has(subject))
+    }
+
+    /// Returns the number of what this monitor observes by this key.
+    pub fn find(&self, key: u64) -> Option<u32> {
+        let at = self.numbers.binary_search_by_key(&key, |&(key, _)| key);
+        Some(self.numbers[at.ok()?].1)
+    }
+}
+
+/// Whether a monitor that has begun to observe a target may still find it dead.
+fn is_undecided(held: HeldState) -> bool {
+    matches!(held.state, State::Pending | State::Critical) && !held.is_alive
+}

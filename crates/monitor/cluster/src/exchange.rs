@@ -1,0 +1,492 @@
+//! Carries votes between the monitors of a cluster. Each has a stream of its own to every other, by which it tells its votes. All
+//! of that happens on one thread, which gives way to those that probe.
+
+use std::{
+    collections::VecDeque,
+    convert::Infallible,
+    io, mem,
+    net::TcpListener,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::{Duration, Instant, SystemTime},
+};
+
+use anyhow::Context;
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use heartprobe_live::maintenance::Maintenance;
+use heartprobe_os::{clock, threads, threads::OwnedThread};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::heard_beat::HeardBeat;
+use tokio::{
+    net::TcpStream,
+    sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
+    time::{error::Elapsed, sleep, timeout},
+};
+
+use super::{
+    Membership, SILENCE,
+    ballot::Ballot,
+    beats,
+    beats::MOST_BEATS,
+    broadcast::{Announcement, Broadcast},
+    connect::{connect, listen},
+    discovery::Discovery,
+    fleet_digest::FleetDigest,
+    goodbye::was_stopped,
+    maintenance,
+    maintenance::AnnouncedMaintenance,
+    members::{MemberStatus, Members},
+    report::Reporter,
+    sealed::SealedStream,
+};
+use crate::{
+    metrics::ClusterMetrics,
+    topic::{Topic, TopicMessage},
+};
+
+/// How often each monitor tells that it lives.
+const BEAT_INTERVAL: Duration = Duration::from_secs(1);
+/// Between two attempts to connect.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Ballots that may wait for their receiver. Beyond that the streams wait, and their senders keep only the newest votes.
+const WAITING: usize = 64;
+/// Connections that may be greeting. With more the oldest is closed, so a silent client keeps no monitor out.
+const GREETING: usize = 128;
+
+/// What is heard of another monitor.
+pub enum PeerMessage {
+    /// A ballot of it.
+    Ballot {
+        /// Its number.
+        from: usize,
+        /// What it says.
+        ballot: Ballot,
+        /// When that came.
+        at: Moment,
+        /// Lets another ballot come in when it is dropped.
+        permit: OwnedSemaphorePermit,
+    },
+    /// The newest beats of services that the one with this number disagrees on.
+    Beats(usize, Vec<HeardBeat>),
+    /// The one with this number is not heard any more, or has restarted.
+    Silence(usize),
+}
+
+/// This monitor's place in its cluster; it leaves when this is dropped.
+pub struct Cluster {
+    votes: mpsc::UnboundedSender<Announcement>,
+    members: Arc<watch::Sender<Members>>,
+    own: usize,
+    /// Dropped after `votes`, which ends the thread. This monitor has then said goodbye, and the process may end.
+    _thread: OwnedThread,
+}
+
+impl Cluster {
+    /// Joins the cluster. Nothing is told before the first votes. `hear` gets what the others say, and must not block.
+    ///
+    /// # Errors
+    /// When this monitor cannot listen for the others.
+    pub fn join(
+        membership: Membership,
+        metrics: ClusterMetrics,
+        maintenance: Arc<Maintenance>,
+        topics: Vec<Arc<dyn Topic>>,
+        on_message: impl Fn(PeerMessage) + Send + Sync + 'static,
+    ) -> anyhow::Result<Self> {
+        let listener = listen(&membership)?;
+        let (votes, inbox) = mpsc::unbounded_channel();
+        let count = membership.members.len();
+        let mut members = vec![MemberStatus::default(); count];
+        members[membership.own].open_stream();
+        members[membership.own].hears_beats = true;
+        members[membership.own].clock_offset = Some(0);
+        let members = Arc::new(watch::Sender::new(members.into()));
+        let own = membership.own;
+        for topic in &topics {
+            topic.join(&membership);
+        }
+        let metrics = Arc::new(metrics);
+        let at = listener.local_addr()?;
+        let discovery = Discovery::new(&membership, at, members.clone(), metrics.clone())?;
+        let exchange = VoteExchange {
+            broadcast: Mutex::new(Broadcast::new(count)),
+            news: (0..count).map(|_| Notify::new()).collect(),
+            streams: (0..count).map(|_| AtomicU64::new(0)).collect(),
+            members: members.clone(),
+            waiting: Arc::new(Semaphore::new(WAITING)),
+            on_message: Box::new(on_message),
+            membership,
+            metrics,
+            maintenance,
+            topics,
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .context("starting the cluster's event loop")?;
+        let run = move || {
+            threads::lower_priority();
+            runtime.block_on(Arc::new(exchange).run(listener, discovery, inbox));
+        };
+        let thread = std::thread::Builder::new().name("cluster".into());
+        let thread = thread.spawn(run).context("starting the cluster's thread")?;
+        Ok(Self {
+            votes,
+            members,
+            own,
+            _thread: thread.into(),
+        })
+    }
+
+    /// Tells the others what this monitor's targets are called.
+    pub fn set_fleet(&self, fleet: FleetDigest) {
+        let fleet = Some(Arc::new(fleet));
+        self.members
+            .send_modify(|members| Arc::make_mut(members)[self.own].fleet = fleet);
+    }
+
+    /// Returns what is known of each monitor, and follows it.
+    pub fn members(&self) -> watch::Receiver<Members> {
+        self.members.subscribe()
+    }
+
+    /// Tells another monitor the newest beat of a service.
+    pub fn tell_beat(&self, to: usize, beat: HeardBeat) {
+        self.announce(Announcement {
+            beats: vec![(to, beat)],
+            ..Announcement::default()
+        });
+    }
+
+    /// Tells the others what this monitor observes and holds.
+    pub fn announce(&self, announcement: Announcement) {
+        // The thread ends after this.
+        let _ = self.votes.send(announcement);
+    }
+}
+
+struct VoteExchange {
+    membership: Membership,
+    metrics: Arc<ClusterMetrics>,
+    maintenance: Arc<Maintenance>,
+    topics: Vec<Arc<dyn Topic>>,
+    broadcast: Mutex<Broadcast>,
+    /// By monitor: there is something new to it.
+    news: Vec<Notify>,
+    /// By monitor: how many streams it has opened; the last one counts.
+    streams: Vec<AtomicU64>,
+    members: Arc<watch::Sender<Members>>,
+    waiting: Arc<Semaphore>,
+    on_message: Box<dyn Fn(PeerMessage) + Send + Sync>,
+}
+
+impl VoteExchange {
+    /// Runs until nobody can vote any more.
+    async fn run(
+        self: Arc<Self>,
+        listener: TcpListener,
+        discovery: Discovery,
+        mut votes: mpsc::UnboundedReceiver<Announcement>,
+    ) {
+        let (stop, is_stopped) = oneshot::channel();
+        let mut discovery = Some(discovery.run(is_stopped));
+        let mut running = None;
+        while let Some(announcement) = votes.recv().await {
+            let is_new = self.broadcast().announce(announcement);
+            if is_new {
+                self.news.iter().for_each(Notify::notify_one);
+            }
+            // Before the first votes, everything would look up.
+            if let Some(discovery) = discovery.take() {
+                running = Some(tokio::spawn(discovery));
+                let others = 0..self.membership.members.len();
+                for to in others.filter(|&to| to != self.membership.own) {
+                    tokio::spawn(self.clone().send_votes(to));
+                }
+                let Ok(listener) = listener.try_clone() else {
+                    return;
+                };
+                tokio::spawn(self.clone().accept(listener));
+                tokio::spawn(self.reporter().run(BEAT_INTERVAL));
+            }
+        }
+        if let Some(running) = running {
+            let _ = stop.send(());
+            let _ = running.await;
+        }
+    }
+
+    fn broadcast(&self) -> MutexGuard<'_, Broadcast> {
+        self.broadcast
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn update(&self, member: usize, update: impl FnOnce(&mut MemberStatus)) {
+        self.members
+            .send_modify(|members| update(&mut Arc::make_mut(members)[member]));
+    }
+
+    fn reporter(&self) -> Reporter {
+        Reporter::new(
+            self.membership.clone(),
+            self.members.clone(),
+            self.metrics.clone(),
+        )
+    }
+
+    /// Tells one other monitor, whenever it can be reached.
+    async fn send_votes(self: Arc<Self>, to: usize) {
+        let name = &self.membership.members[to].name;
+        let mut reported = String::new();
+        loop {
+            let mut has_connected = false;
+            let Err(error) = self.stream_votes(to, &mut has_connected).await;
+            self.broadcast().disconnect(to);
+            let reason = format!("{error:#}");
+            let backoff = sleep(RETRY_INTERVAL);
+            let has_left = was_stopped(self.members.subscribe(), to, has_connected).await;
+            // The end of a stream is followed by what keeps the next one from being opened.
+            if !has_left && (has_connected || reason != reported) {
+                tracing::warn!("cannot send to monitor {name}: {reason}");
+                reported = reason;
+            }
+            backoff.await;
+        }
+    }
+
+    /// Opens a stream to another monitor. If the gossip finds it elsewhere meanwhile, its old address is not waited for.
+    async fn connect_where_found(&self, to: usize) -> anyhow::Result<SealedStream> {
+        let mut members = self.members.subscribe();
+        loop {
+            let found = members.borrow_and_update()[to].address;
+            tokio::select! {
+                stream = connect(&self.membership, to, found) => return stream,
+                Ok(_) = members.wait_for(|members| members[to].address != found) => {}
+            }
+        }
+    }
+
+    async fn stream_votes(
+        &self,
+        to: usize,
+        has_connected: &mut bool,
+    ) -> anyhow::Result<Infallible> {
+        let mut stream = self.connect_where_found(to).await?;
+        *has_connected = true;
+        loop {
+            self.use_stream(to, &mut stream).await?;
+            let new = self.connect_where_found(to).await?;
+            let old = mem::replace(&mut stream, new);
+            // The end of the only stream would mean that this monitor is gone, so the other one first learns of the new one.
+            tokio::spawn(async {
+                sleep(RETRY_INTERVAL).await;
+                drop(old);
+            });
+        }
+    }
+
+    /// Tells another monitor by this stream, until this one has another key.
+    async fn use_stream(&self, to: usize, stream: &mut SealedStream) -> anyhow::Result<()> {
+        self.broadcast().connect(to);
+        let mut keys = self.membership.keys.subscribe();
+        let (mut announced, mut maintenance) = (None, AnnouncedMaintenance::default());
+        let mut announcers: Vec<_> = self
+            .topics
+            .iter()
+            .map(|topic| topic.announcer(to))
+            .collect();
+        while keys.borrow_and_update()[0] == stream.key {
+            let own = self.members.borrow()[self.membership.own].clone();
+            if announced.as_ref() != Some(&own) {
+                let message = own.encode();
+                let sent = timeout(SILENCE, stream.send(&message));
+                sent.await.context("sending timed out")??;
+                announced = Some(own);
+            }
+            let mut news = maintenance.news(&self.maintenance, SystemTime::now());
+            for announcer in &mut announcers {
+                news.extend(announcer.news(&self.maintenance));
+            }
+            if self.members.borrow()[to].hears_beats {
+                let heard = self.broadcast().take_beats(to);
+                news.extend(heard.chunks(MOST_BEATS).map(beats::encode));
+            }
+            for message in news {
+                let sent = timeout(SILENCE, stream.send(&message));
+                sent.await.context("it takes nothing")??;
+            }
+            let ballot = self.broadcast().next(to);
+            let message = ballot.encode();
+            let sent = timeout(SILENCE, stream.send(&message));
+            sent.await.context("sending timed out")??;
+            self.metrics.sent.inc_by(ballot.votes.len() as u64);
+            if !self.broadcast().has_pending(to) {
+                // Either there is something new, or it is time to tell that this monitor lives.
+                let changes = announcers.iter_mut().map(|announcer| announcer.changed());
+                let mut changes: FuturesUnordered<_> = changes.collect();
+                let news = async {
+                    tokio::select! {
+                        () = self.news[to].notified() => {}
+                        Some(()) = changes.next() => {}
+                        _ = keys.changed() => {}
+                    }
+                };
+                let _ = timeout(BEAT_INTERVAL, news).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Serves incoming connections.
+    async fn accept(self: Arc<Self>, listener: TcpListener) {
+        let listener = tokio::net::TcpListener::from_std(listener);
+        let Ok(listener) = listener else { return };
+        let mut greeting = VecDeque::with_capacity(GREETING);
+        loop {
+            let Ok((stream, from)) = listener.accept().await else {
+                // No descriptors or memory are left.
+                sleep(RETRY_INTERVAL).await;
+                continue;
+            };
+            if greeting.len() == GREETING {
+                greeting.pop_front();
+            }
+            let (place, is_crowded_out) = oneshot::channel();
+            greeting.push_back(place);
+            let exchange = self.clone();
+            tokio::spawn(async move {
+                let Err(error) = exchange.receive_stream(stream, is_crowded_out).await;
+                tracing::debug!("votes from {from} end: {error:#}");
+            });
+        }
+    }
+
+    async fn receive_stream(
+        &self,
+        stream: TcpStream,
+        is_crowded_out: oneshot::Receiver<Infallible>,
+    ) -> anyhow::Result<Infallible> {
+        let Membership { members, own, .. } = &self.membership;
+        let keys = *self.membership.keys.borrow();
+        let accept = SealedStream::accept(stream, &keys, members[*own].name.as_bytes());
+        let greeted = timeout(SILENCE, accept);
+        let mut stream = tokio::select! {
+            greeted = greeted => greeted.context("no greeting")??,
+            _ = is_crowded_out => anyhow::bail!("too many connections"),
+        };
+        let name = timeout(SILENCE, stream.receive())
+            .await
+            .context("no name")??;
+        let from = members
+            .iter()
+            .position(|member| member.name.as_bytes() == name);
+        let from = from
+            .filter(|&from| from != self.membership.own)
+            .with_context(|| {
+                let name = String::from_utf8_lossy(name);
+                tracing::warn!(
+                    "a monitor calls itself {name:?}, which is no other monitor in cluster.monitors"
+                );
+                "not a member"
+            })?;
+        let number = self.streams[from].fetch_add(1, Relaxed) + 1;
+        let is_last = || self.streams[from].load(Relaxed) == number;
+        self.update(from, MemberStatus::open_stream);
+        (self.on_message)(PeerMessage::Silence(from));
+        tracing::info!(
+            "monitor {} is connected",
+            self.membership.members[from].name
+        );
+        let ended = self.receive_ballots(from, &mut stream, is_last).await;
+        if is_last() {
+            let has_closed = matches!(&ended, Err(error) if !error.is::<Elapsed>());
+            self.update(from, |member| member.end_stream(has_closed));
+            self.set_heard(from, Moment(0));
+            (self.on_message)(PeerMessage::Silence(from));
+            let name = &members[from].name;
+            let Err(ref error) = ended;
+            if was_stopped(self.members.subscribe(), from, error.is::<io::Error>()).await {
+                tracing::info!("monitor {name} has been stopped");
+            } else if is_last() {
+                tracing::warn!("monitor {name} is disconnected: {error:#}");
+            }
+        }
+        ended
+    }
+
+    fn set_heard(&self, from: usize, until: Moment) {
+        for topic in &self.topics {
+            topic.set_heard(from, until);
+        }
+    }
+
+    /// Takes in a message about maintenance or a topic, and returns whether it was one.
+    fn hear_topics(&self, from: usize, bytes: &[u8]) -> Result<bool, serde_json::Error> {
+        let offset = maintenance::hear(bytes, &self.maintenance, SystemTime::now()).transpose()?;
+        if let Some(offset) = offset
+            && self.members.borrow()[from].clock_offset != offset
+        {
+            self.update(from, |member| member.clock_offset = offset);
+        }
+        let message = TopicMessage {
+            from,
+            clock_offset: offset.flatten().unwrap_or(0),
+            bytes,
+        };
+        let mut is_known = offset.is_some();
+        for topic in &self.topics {
+            is_known |= topic.hear(&message)?;
+        }
+        Ok(is_known)
+    }
+
+    async fn receive_ballots(
+        &self,
+        from: usize,
+        stream: &mut SealedStream,
+        is_last: impl Fn() -> bool,
+    ) -> anyhow::Result<Infallible> {
+        let key = stream.key;
+        loop {
+            let since = Instant::now();
+            let message = timeout(SILENCE, stream.receive())
+                .await
+                .context("no message for 3 s")??;
+            // What waited while this process was stopped is old.
+            anyhow::ensure!(since.elapsed() < SILENCE, "no message for 3 s");
+            let is_valid = self.membership.keys.borrow().contains(&key);
+            anyhow::ensure!(is_valid, "its key is no longer valid");
+            if MemberStatus::is_in(message) {
+                let mut is_valid = false;
+                self.update(from, |member| is_valid = member.update(message));
+                anyhow::ensure!(is_valid, "invalid message");
+                continue;
+            }
+            if self.hear_topics(from, message).context("invalid message")? {
+                continue;
+            }
+            if let Some(heard) = beats::decode(message) {
+                let heard = heard.context("invalid message")?;
+                (self.on_message)(PeerMessage::Beats(from, heard));
+                continue;
+            }
+            let ballot = Ballot::decode(message).context("invalid message")?;
+            let at = clock::monotonic();
+            anyhow::ensure!(is_last(), "replaced by a newer connection");
+            self.metrics.heard(from);
+            // The messages of topics come before the first ballot.
+            self.set_heard(from, at + SILENCE.as_nanos() as u64);
+            self.metrics.received.inc_by(ballot.votes.len() as u64);
+            let permit = self.waiting.clone().acquire_owned().await?;
+            (self.on_message)(PeerMessage::Ballot {
+                from,
+                ballot,
+                at,
+                permit,
+            });
+        }
+    }
+}

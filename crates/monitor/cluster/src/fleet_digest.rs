@@ -1,0 +1,114 @@
+//! A digest of a monitor's fleet. Monitors match their opinions by the names of groups and targets, so all of them need the same
+//! names.
+
+use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
+
+use heartprobe_fleet::GroupDigest;
+
+/// The most that a digest takes in a message, bytes.
+const MOST_BYTES: usize = 60_000;
+/// The longest name of a group in a digest, bytes.
+const MOST_NAME: usize = u8::MAX as usize;
+/// How many groups a description names.
+const MOST_NAMED: usize = 5;
+
+/// What a fleet's groups and targets are called.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FleetDigest(BTreeMap<Arc<str>, GroupDigest>);
+
+impl FleetDigest {
+    /// Makes a digest of these groups. Those that do not fit into a message are added up under an empty name.
+    pub fn new<'a>(groups: impl IntoIterator<Item = (&'a str, GroupDigest)>) -> Self {
+        let mut digest = Self::default();
+        for (name, group) in groups.into_iter().filter(|(_, group)| group.targets > 0) {
+            digest.add(&name[..name.floor_char_boundary(MOST_NAME)], group);
+        }
+        let size = |name: &str| 1 + name.len() + size_of::<u32>() + size_of::<u64>();
+        let mut bytes = size("");
+        let fits = |(name, _): &(&Arc<str>, _)| {
+            bytes += size(name);
+            bytes <= MOST_BYTES
+        };
+        let fitting = digest.0.iter().take_while(fits).count();
+        if let Some(first) = digest.0.keys().nth(fitting).cloned() {
+            for group in digest.0.split_off(&first).into_values() {
+                digest.add("", group);
+            }
+        }
+        digest
+    }
+
+    fn add(&mut self, name: &str, GroupDigest { targets, sum }: GroupDigest) {
+        let group = self.0.entry(name.into()).or_default();
+        group.targets = group.targets.saturating_add(targets);
+        group.sum = group.sum.wrapping_add(sum);
+    }
+
+    /// Describes how the fleet of another monitor differs from this one.
+    pub fn describe_difference(&self, other: &Self) -> String {
+        let differs = |name: &&Arc<str>| self.0.get(*name) != other.0.get(*name);
+        let only_there = other.0.keys().filter(|name| !self.0.contains_key(*name));
+        let names: Vec<_> = self.0.keys().chain(only_there).filter(differs).collect();
+        let mut text = String::new();
+        for name in names.iter().take(MOST_NAMED) {
+            let targets = |digest: &Self| digest.0.get(*name).map_or(0, |group| group.targets);
+            let separator = if text.is_empty() { "" } else { ", " };
+            let _ = match (targets(self), targets(other)) {
+                (here, 0) => write!(
+                    text,
+                    "{separator}group {name:?} has {here} here and does not exist there"
+                ),
+                (0, there) => write!(
+                    text,
+                    "{separator}group {name:?} has {there} there and does not exist here"
+                ),
+                (here, there) if here == there => {
+                    write!(
+                        text,
+                        "{separator}group {name:?} has {here} with other names"
+                    )
+                }
+                (here, there) => write!(
+                    text,
+                    "{separator}group {name:?} has {here} here and {there} there"
+                ),
+            };
+        }
+        if names.len() > MOST_NAMED {
+            let _ = write!(
+                text,
+                ", and {} more groups differ",
+                names.len() - MOST_NAMED
+            );
+        }
+        text
+    }
+
+    /// Appends the digest to a message: for each group the length of its name, the name, the number of its targets, and their
+    /// sum.
+    pub fn encode(&self, message: &mut Vec<u8>) {
+        for (name, group) in &self.0 {
+            message.push(name.len() as u8);
+            message.extend(name.as_bytes());
+            message.extend(group.targets.to_be_bytes());
+            message.extend(group.sum.to_be_bytes());
+        }
+    }
+
+    /// Reads a digest; `None` if these bytes are none.
+    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let mut groups = BTreeMap::new();
+        while let Some((&length, rest)) = bytes.split_first() {
+            let (name, rest) = rest.split_at_checked(length.into())?;
+            let (&targets, rest) = rest.split_first_chunk()?;
+            let (&sum, rest) = rest.split_first_chunk()?;
+            let group = GroupDigest {
+                targets: u32::from_be_bytes(targets),
+                sum: u64::from_be_bytes(sum),
+            };
+            groups.insert(str::from_utf8(name).ok()?.into(), group);
+            bytes = rest;
+        }
+        Some(Self(groups))
+    }
+}

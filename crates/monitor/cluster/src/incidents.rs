@@ -1,0 +1,184 @@
+//! How monitors announce their incidents, so that one outage has one id and one scope on all of them.
+//!
+//! The whole record of each ended incident is sent once on each stream, for a monitor that was away.
+
+use std::{
+    collections::HashSet,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use futures_util::future::BoxFuture;
+use heartprobe_incidents::{Headline, Incident};
+use heartprobe_live::{
+    incidents::{IncidentBoard, Incidents},
+    maintenance::Maintenance,
+};
+use heartprobe_os::clock;
+use heartprobe_time::Moment;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use super::{
+    ballot::Ballot,
+    json_message, maintenance,
+    topic::{Announcer, Topic, TopicMessage, carry},
+};
+
+/// How often all announcements are repeated: they expire at the receiver.
+const REPEAT: Duration = Duration::from_secs(10);
+
+/// How many records of older incidents precede one ballot, so that they do not delay votes.
+const BACKLOG_STEP: usize = 20;
+
+/// The field that is added to the hold.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Content<'a> {
+    Incident(&'a Headline),
+    EndedIncident(&'a Incident),
+}
+
+#[derive(Deserialize)]
+struct Heard {
+    incident: Option<Headline>,
+    ended_incident: Option<Incident>,
+}
+
+/// What another monitor has been told.
+#[derive(Default)]
+struct AnnouncedIncidents {
+    /// Ids, and whether they had ended.
+    told: HashSet<(String, bool)>,
+    /// The ids of the ended incidents whose records were sent.
+    recorded: HashSet<String>,
+    repeated: Option<Instant>,
+}
+
+impl AnnouncedIncidents {
+    /// Returns the messages that are due.
+    fn news(&mut self, board: &IncidentBoard, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+        let (announcements, current) = (board.announcements(), board.current());
+        if self.repeated.is_none_or(|at| at.elapsed() >= REPEAT) {
+            self.repeated = Some(Instant::now());
+            self.told.clear();
+            let recent: HashSet<_> = current.ended().map(|ended| &ended.headline.id).collect();
+            self.recorded.retain(|id| recent.contains(id));
+        }
+        let mut is_unrecorded = |incident: &&Arc<Incident>| {
+            let Headline { id, ended, .. } = &incident.headline;
+            ended.is_some() && !self.recorded.contains(id) && self.recorded.insert(id.clone())
+        };
+        // A record precedes its headline, which ends the incident at the receiver.
+        let mut records: Vec<_> = announcements.iter().filter(&mut is_unrecorded).collect();
+        records.extend(current.ended().filter(is_unrecorded).take(BACKLOG_STEP));
+        let headlines = announcements.iter().map(|incident| &incident.headline);
+        let new = headlines.filter(|headline| {
+            self.told
+                .insert((headline.id.clone(), headline.ended.is_some()))
+        });
+        let records = records
+            .into_iter()
+            .map(|ended| Content::EndedIncident(ended));
+        let messages = records
+            .chain(new.map(Content::Incident))
+            .map(|content| carry(maintenance, &content));
+        messages
+            .filter(|message| message.len() <= Ballot::MOST_BYTES)
+            .collect()
+    }
+}
+
+struct IncidentAnnouncer<'a> {
+    board: &'a IncidentBoard,
+    changes: watch::Receiver<Arc<Incidents>>,
+    announced: AnnouncedIncidents,
+}
+
+impl Announcer for IncidentAnnouncer<'_> {
+    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+        self.changes.mark_unchanged();
+        self.announced.news(self.board, maintenance)
+    }
+
+    fn changed(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async { drop(self.changes.changed().await) })
+    }
+}
+
+impl Topic for IncidentBoard {
+    fn announcer(&self, _to: usize) -> Box<dyn Announcer + '_> {
+        Box::new(IncidentAnnouncer {
+            board: self,
+            changes: self.follow(),
+            announced: AnnouncedIncidents::default(),
+        })
+    }
+
+    fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
+        hear(message.bytes, self, clock::monotonic());
+        Ok(false)
+    }
+}
+
+/// Takes in the incident of a message at `now`, if it has one. A kind or scope of a later version is ignored.
+fn hear(message: &[u8], board: &IncidentBoard, now: Moment) {
+    let Some(Ok(heard)) = json_message::decode::<Heard>(maintenance::MAINTENANCE, message) else {
+        return;
+    };
+    if let Some(incident) = heard.ended_incident {
+        board.hear_ended(incident);
+    }
+    if let Some(headline) = heard.incident {
+        board.hear(headline, now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use heartprobe_live::testing::incident;
+
+    use super::*;
+
+    #[test]
+    fn incident_is_announced_once_in_a_message_that_older_monitors_accept() {
+        let (own, other) = (IncidentBoard::default(), IncidentBoard::default());
+        own.publish(vec![incident("a").into()], Vec::new());
+        let (mut told, decisions) = (AnnouncedIncidents::default(), Maintenance::default());
+        let news = told.news(&own, &decisions);
+        assert!(told.news(&own, &decisions).is_empty());
+
+        hear(&news[0], &other, Moment(0));
+        assert_eq!(other.peers(Moment(0)), [incident("a").headline]);
+        let as_hold = maintenance::hear(&news[0], &decisions, SystemTime::now());
+        assert_eq!(as_hold.unwrap().unwrap(), Some(0));
+        assert_eq!(decisions.hold(), Maintenance::default().hold());
+    }
+
+    #[test]
+    fn monitor_that_was_away_gets_each_ended_incident_once() {
+        let (own, other) = (IncidentBoard::default(), IncidentBoard::default());
+        let ended = (1..=BACKLOG_STEP as u64 + 5).map(|time| {
+            let mut incident = incident(&time.to_string());
+            incident.headline.ended = Some(time);
+            Arc::new(incident)
+        });
+        let ended: Vec<_> = ended.collect();
+        own.publish(Vec::new(), ended.clone());
+        let (mut told, decisions) = (AnnouncedIncidents::default(), Maintenance::default());
+        for expected in [BACKLOG_STEP, 5, 0] {
+            let news = told.news(&own, &decisions);
+            assert_eq!(news.len(), expected);
+            for message in news {
+                hear(&message, &other, Moment(0));
+                let as_hold = maintenance::hear(&message, &decisions, SystemTime::now());
+                assert!(as_hold.unwrap().is_ok());
+            }
+        }
+        let mut missed = Vec::new();
+        other.add_missed(&[], &mut missed);
+        assert_eq!(missed, ended);
+    }
+}

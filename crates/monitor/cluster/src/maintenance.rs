@@ -1,0 +1,135 @@
+//! How monitors tell each other what operators have told one of them: by messages of the byte 254 and JSON.
+//!
+//! Each message carries its sender's clock, so that a maintenance has the same remaining time on a monitor whose clock differs.
+//! Older versions ignore that field, and do not send it.
+
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use heartprobe_live::maintenance::{
+    Hold, LAST_SECOND, Maintenance, MaintenanceWindow, MaintenanceWindows,
+};
+use serde::{Deserialize, Serialize};
+
+use super::json_message;
+
+/// The first byte of such a message. No ballot begins with it.
+pub const MAINTENANCE: u8 = 0xfe;
+
+/// How often the clock is sent while there is no other news.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A smaller offset may be the delay of the message, and counts as none, ms.
+const LEAST_OFFSET: u64 = 2_000;
+
+#[derive(Serialize, Deserialize)]
+pub struct MaintenanceMessage {
+    #[serde(flatten)]
+    decision: Decision,
+    /// The sender's time, ms since the Unix epoch.
+    clock: Option<i64>,
+}
+
+impl MaintenanceMessage {
+    /// Returns a message that changes nothing.
+    pub fn repeating(hold: Hold, now: SystemTime) -> Self {
+        Self {
+            decision: Decision::Actions(hold),
+            clock: Some(millis(now)),
+        }
+    }
+}
+
+/// What an operator has decided.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Decision {
+    Maintenance(MaintenanceWindow),
+    Actions(Hold),
+}
+
+/// What another monitor has been told.
+#[derive(Default)]
+pub struct AnnouncedMaintenance {
+    windows: MaintenanceWindows,
+    hold: Hold,
+    /// When the hold was sent last.
+    sent: Option<SystemTime>,
+}
+
+impl AnnouncedMaintenance {
+    /// Returns the messages with all that is new to it at `now`, and notes that it is told.
+    pub fn news(&mut self, maintenance: &Maintenance, now: SystemTime) -> Vec<Vec<u8>> {
+        let (windows, hold) = (maintenance.windows(), maintenance.hold());
+        let is_new = |window: &&Arc<MaintenanceWindow>| {
+            !Arc::ptr_eq(&windows, &self.windows)
+                && !self.windows.iter().any(|old| Arc::ptr_eq(old, window))
+        };
+        let new = windows.iter().filter(is_new);
+        let mut news: Vec<_> = new
+            .map(|window| Decision::Maintenance((**window).clone()))
+            .collect();
+        // A repeated hold changes nothing, so it can carry the clock: older versions reject new kinds of messages.
+        let age = self.sent.and_then(|sent| now.duration_since(sent).ok());
+        if hold != self.hold || age.is_none_or(|age| age >= CLOCK_INTERVAL) {
+            news.push(Decision::Actions(hold));
+            self.sent = Some(now);
+        }
+        (self.windows, self.hold) = (windows, hold);
+        let clock = Some(millis(now));
+        news.into_iter()
+            .map(|decision| {
+                json_message::encode(MAINTENANCE, &MaintenanceMessage { decision, clock })
+            })
+            .collect()
+    }
+}
+
+/// Takes in a message at `now`; `None` if it is about something else. Returns by how many seconds its sender's clock is ahead,
+/// if the message says so.
+///
+/// # Errors
+/// If it is invalid.
+pub fn hear(
+    message: &[u8],
+    maintenance: &Maintenance,
+    now: SystemTime,
+) -> Option<Result<Option<i64>, serde_json::Error>> {
+    let message = json_message::decode::<MaintenanceMessage>(MAINTENANCE, message)?;
+    Some(message.map(|MaintenanceMessage { decision, clock }| {
+        let offset = clock.map(|clock| whole_seconds(clock.saturating_sub(millis(now))));
+        match decision {
+            Decision::Maintenance(mut window) => {
+                // A window that recurs follows the calendar of each monitor.
+                let shift = offset.filter(|_| window.repeat().is_none());
+                let times = [&mut window.since, &mut window.until].into_iter();
+                for time in times.filter(|time| **time != MaintenanceWindow::never()) {
+                    let own = (millis(*time) / 1000 - shift.unwrap_or(0)).max(0) as u64;
+                    *time = UNIX_EPOCH + Duration::from_secs(own.min(LAST_SECOND));
+                }
+                maintenance.add(window);
+            }
+            Decision::Actions(hold) => maintenance.set_hold(hold),
+        }
+        offset
+    }))
+}
+
+fn millis(time: SystemTime) -> i64 {
+    time.duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_millis() as i64
+}
+
+/// Rounds an offset in ms.
+const fn whole_seconds(offset: i64) -> i64 {
+    if offset.unsigned_abs() < LEAST_OFFSET {
+        return 0;
+    }
+    offset.saturating_add(500).div_euclid(1000)
+}
+
+#[cfg(test)]
+mod tests;

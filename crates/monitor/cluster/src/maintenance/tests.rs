@@ -1,0 +1,126 @@
+use heartprobe_live::maintenance::HostList;
+
+use super::*;
+use crate::ballot::Ballot;
+
+const HOUR: Duration = Duration::from_hours(1);
+
+/// Returns the present time in whole seconds, as messages have it.
+fn now() -> SystemTime {
+    UNIX_EPOCH + Duration::from_secs(millis(SystemTime::now()) as u64 / 1000)
+}
+
+/// Returns a maintenance of half an hour.
+fn window(since: SystemTime) -> MaintenanceWindow {
+    MaintenanceWindow {
+        id: "a".to_owned(),
+        labels: [("rack".to_owned(), "r1".to_owned())].into(),
+        reason: "a new switch".to_owned(),
+        since,
+        until: since + HOUR / 2,
+        ended: false,
+        plan: None,
+        list: None,
+    }
+}
+
+#[test]
+fn later_decision_reaches_every_monitor_once() {
+    let [one, other] = [Maintenance::default(), Maintenance::default()];
+    let (mut told, now) = (AnnouncedMaintenance::default(), now());
+    for (at, is_held) in [(0, false), (2, true), (3, false)] {
+        one.set_hold(Hold { at, is_held });
+        let news = told.news(&one, now);
+        assert_eq!(news.len(), 1);
+        hear(&news[0], &other, now).unwrap().unwrap();
+        assert_eq!(other.hold(), one.hold());
+    }
+    assert!(told.news(&one, now).is_empty());
+    assert_eq!(told.news(&one, now + CLOCK_INTERVAL).len(), 1);
+    one.set_hold(Hold {
+        at: 1,
+        is_held: true,
+    });
+    assert!(!one.hold().is_held, "somebody has decided later");
+    assert!(hear(b"\xfe{}", &other, now).unwrap().is_err());
+    assert!(hear(b"\0", &other, now).is_none());
+}
+
+fn heard(
+    window: MaintenanceWindow,
+    clock: Option<i64>,
+    now: SystemTime,
+) -> (Option<i64>, Maintenance) {
+    let decision = Decision::Maintenance(window);
+    let message = json_message::encode(MAINTENANCE, &MaintenanceMessage { decision, clock });
+    let maintenance = Maintenance::default();
+    (
+        hear(&message, &maintenance, now).unwrap().unwrap(),
+        maintenance,
+    )
+}
+
+#[test]
+fn maintenance_keeps_its_remaining_time_on_another_clock() {
+    let now = now();
+    for (theirs, expected) in [(now - HOUR, -3600), (now + HOUR, 3600), (now, 0)] {
+        let arrived = now + Duration::from_millis(300);
+        let (offset, maintenance) = heard(window(theirs), Some(millis(theirs)), arrived);
+        assert_eq!(offset, Some(expected));
+        assert_eq!(*maintenance.current(), [Arc::new(window(now))]);
+    }
+    for absurd in [i64::MIN, i64::MAX] {
+        heard(window(now), Some(absurd), now);
+    }
+}
+
+/// Older versions send and expect a bare [`Decision`].
+#[test]
+fn older_versions_understand_and_are_understood() {
+    let (maintenance, now) = (Maintenance::default(), now());
+    let old = json_message::encode(MAINTENANCE, &window(now));
+    assert_eq!(hear(&old, &maintenance, now).unwrap().unwrap(), None);
+    let news = AnnouncedMaintenance::default().news(&maintenance, now);
+    let read = |at: usize| {
+        json_message::decode(MAINTENANCE, &news[at])
+            .unwrap()
+            .unwrap()
+    };
+    assert!(matches!(read(0), Decision::Maintenance(read) if read == window(now)));
+    assert!(matches!(read(1), Decision::Actions(hold) if hold == Hold::default()));
+}
+
+#[test]
+fn long_list_fits_into_messages_and_shrinks_everywhere() {
+    let list = HostList {
+        hosts: "\"".repeat(1_000),
+        keys: (0..30_000).map(|number| u64::MAX - number).collect(),
+        until_up: true,
+    };
+    let [one, other] = [Maintenance::default(), Maintenance::default()];
+    let (mut told, now) = (AnnouncedMaintenance::default(), now());
+    assert!(one.add_all(list.into_windows("a", "stale", now, None)));
+    let mut tell = || {
+        let news = told.news(&one, now + HOUR);
+        for message in &news {
+            assert!(message.len() <= Ballot::MOST_BYTES, "{}", message.len());
+            hear(message, &other, now).unwrap().unwrap();
+        }
+        news.len()
+    };
+    let listed = || -> usize {
+        let windows = other.current();
+        assert!(
+            windows
+                .iter()
+                .all(|window| window.until == MaintenanceWindow::never())
+        );
+        let lists = windows.iter().filter_map(|window| window.list.as_ref());
+        lists.map(|list| list.keys.len()).sum()
+    };
+    tell();
+    assert_eq!(listed(), 30_000);
+    one.release(&[("a@14", [u64::MAX].into())].into());
+    assert_eq!(tell(), 1, "only the part that has changed");
+    assert_eq!(listed(), 29_999);
+}

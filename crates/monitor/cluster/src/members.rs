@@ -1,0 +1,202 @@
+//! Which monitors of a cluster are there, and what each says of itself.
+//!
+//! Monitors are numbered in the order of their names, so that all of them use the same numbers.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use heartprobe_metrics::Unfit;
+
+use super::{fleet_digest::FleetDigest, gossip::Presence};
+
+/// All monitors of a cluster, by their numbers.
+pub type Members = Arc<[MemberStatus]>;
+
+/// The stream of votes from another monitor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VoteStream {
+    /// Votes are heard.
+    Heard,
+    /// Nothing comes: the connection may be broken.
+    Silent,
+    /// The monitor closed it, as a process does when it ends.
+    Closed,
+}
+
+/// What is known of a monitor.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+pub struct MemberStatus {
+    /// Whether it takes part: the gossip finds it, or its votes are heard. This monitor itself always does.
+    pub is_live: bool,
+    /// Its stream of votes to this monitor.
+    pub stream: VoteStream,
+    /// What the gossip says of it.
+    pub presence: Presence,
+    /// Whether its datagrams arrive here, and not only at other monitors.
+    pub is_direct: bool,
+    /// Where it was reached last.
+    pub address: Option<SocketAddr>,
+    /// Whether it can judge its targets, as far as it is known.
+    pub is_fit: bool,
+    /// Why it cannot.
+    pub reasons: Vec<Unfit>,
+    /// Whether it understands the [beats](super::beats) that others have heard. Older versions do not.
+    pub hears_beats: bool,
+    /// By how many seconds its clock is ahead of this monitor's. Older versions do not say.
+    pub clock_offset: Option<i64>,
+    /// What its targets are called; `None` until it is known.
+    pub fleet: Option<Arc<FleetDigest>>,
+}
+
+impl Default for MemberStatus {
+    fn default() -> Self {
+        Self {
+            is_live: false,
+            stream: VoteStream::Silent,
+            presence: Presence::Missing,
+            is_direct: false,
+            address: None,
+            is_fit: true,
+            reasons: Vec::new(),
+            hears_beats: false,
+            clock_offset: None,
+            fleet: None,
+        }
+    }
+}
+
+/// The first byte of a message in which a monitor describes itself. No ballot begins with it.
+const STATUS: u8 = 0xff;
+/// The bit that stands for `hears_beats` among those for reasons. Older versions ignore it.
+const HEARS_BEATS: u8 = 1 << 7;
+
+impl MemberStatus {
+    /// Tells whether its votes arrive. Those of this monitor itself always do.
+    pub fn is_heard(&self) -> bool {
+        self.stream == VoteStream::Heard
+    }
+
+    /// Tells whether it has been stopped by its operator.
+    pub fn has_left(&self) -> bool {
+        !self.is_live && self.presence == Presence::Left
+    }
+
+    /// Sets what the gossip says of it.
+    pub fn set_presence(&mut self, presence: Presence) {
+        self.presence = presence;
+        self.update_live();
+    }
+
+    /// Notes that its votes are heard.
+    pub fn open_stream(&mut self) {
+        self.stream = VoteStream::Heard;
+        // It may have been replaced by an older version.
+        self.hears_beats = false;
+        self.clock_offset = None;
+        if self.presence == Presence::Left {
+            // It is back, and the gossip does not know yet.
+            self.presence = Presence::Missing;
+        }
+        self.update_live();
+    }
+
+    /// Notes that its votes are not heard any more, because it `has_closed` the stream or because nothing comes.
+    pub fn end_stream(&mut self, has_closed: bool) {
+        self.stream = if has_closed {
+            VoteStream::Closed
+        } else {
+            VoteStream::Silent
+        };
+        self.update_live();
+    }
+
+    fn update_live(&mut self) {
+        self.is_live = match self.presence {
+            // If only the stream is broken, other monitors still reach it.
+            Presence::Live => self.stream != VoteStream::Closed,
+            Presence::Missing => self.is_heard(),
+            Presence::Left => false,
+        };
+    }
+
+    /// Tells whether a message describes a monitor.
+    pub fn is_in(message: &[u8]) -> bool {
+        message.first() == Some(&STATUS)
+    }
+
+    /// Returns the message in which a monitor describes itself:
+    ///
+    /// ```text
+    /// byte 0  255
+    /// byte 1  1 if it is fit, else 0
+    /// byte 2  the reasons why not: a bit for each, the first of `Unfit::ALL` is the lowest; bit 7: it understands beats that
+    ///         others have heard
+    /// byte 3… the digest of its fleet
+    /// ```
+    pub fn encode(&self) -> Vec<u8> {
+        let reasons = self
+            .reasons
+            .iter()
+            .fold(0, |bits, &reason| bits | 1 << reason as u8);
+        let hears_beats = if self.hears_beats { HEARS_BEATS } else { 0 };
+        let mut message = vec![STATUS, self.is_fit.into(), reasons | hears_beats];
+        if let Some(fleet) = &self.fleet {
+            fleet.encode(&mut message);
+        }
+        message
+    }
+
+    /// Takes over what a monitor says of itself; `false` if the message is invalid.
+    pub fn update(&mut self, message: &[u8]) -> bool {
+        let &[STATUS, is_fit @ 0..=1, reasons, ref fleet @ ..] = message else {
+            return false;
+        };
+        let Some(fleet) = FleetDigest::decode(fleet) else {
+            return false;
+        };
+        let is_reason = |reason: &Unfit| reasons >> *reason as u8 & 1 == 1;
+        self.is_fit = is_fit == 1;
+        self.reasons = Unfit::ALL.into_iter().filter(is_reason).collect();
+        self.hears_beats = reasons & HEARS_BEATS != 0;
+        self.fleet = Some(fleet.into());
+        true
+    }
+}
+
+/// A set of monitors, by number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct MemberSet(u64);
+
+const _: () = assert!(super::MOST_MONITORS <= u64::BITS as usize);
+
+impl MemberSet {
+    /// Returns the monitors that are live and fit.
+    pub fn able(members: &[MemberStatus]) -> Self {
+        let members = members.iter().enumerate();
+        let able = members.filter(|(_, member)| member.is_live && member.is_fit);
+        able.map(|(number, _)| number).collect()
+    }
+
+    /// Tells whether a monitor is in the set.
+    pub fn contains(self, member: usize) -> bool {
+        self.0 >> member & 1 == 1
+    }
+
+    /// Returns how many monitors are in the set.
+    pub fn len(self) -> usize {
+        self.0.count_ones() as usize
+    }
+
+    /// Returns their numbers in ascending order.
+    pub fn iter(self) -> impl Iterator<Item = usize> {
+        (0..u64::BITS as usize).filter(move |&member| self.contains(member))
+    }
+}
+
+/// Collects numbers below 64.
+impl FromIterator<usize> for MemberSet {
+    fn from_iter<T: IntoIterator<Item = usize>>(members: T) -> Self {
+        let members = members.into_iter();
+        Self(members.fold(0, |set, member| set | 1 << member))
+    }
+}

@@ -1,0 +1,234 @@
+//! The verdict of a cluster on a target or a service, from the opinions of its monitors. `docs/cluster.md` has it as a table.
+
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+
+use super::members::MemberStatus;
+
+/// How many monitors must agree that a target is down.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Quorum {
+    /// More than half of those that observe it, and nobody who knows that it is alive.
+    #[default]
+    Majority,
+    /// This many, whatever the others see.
+    Count(u8),
+}
+
+impl Quorum {
+    /// Returns how many monitors that is, of these.
+    pub fn size(self, observers: u8) -> u8 {
+        match self {
+            Self::Majority => observers / 2 + 1,
+            Self::Count(count) => count,
+        }
+    }
+}
+
+/// How the monitors of a cluster decide.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VotingRules {
+    /// How many monitors are configured.
+    pub monitors: u8,
+    /// How many of them are to observe each target.
+    pub observers: u8,
+    /// How many of these must agree.
+    pub quorum: Quorum,
+}
+
+impl VotingRules {
+    /// Tells whether enough monitors are heard, this one included, so that a target can be dead.
+    pub fn has_quorum(self, members: &[MemberStatus]) -> bool {
+        let needed = (self.monitors / 2 + 1).max(self.quorum.size(self.observers));
+        let heard = members.iter().filter(|member| member.is_heard());
+        heard.count() >= needed.into()
+    }
+}
+
+/// The opinion of one monitor on a target or a service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HeldState {
+    /// The state.
+    pub state: State,
+    /// Whether the target is alive although this monitor gets no answers: other hosts reach it, or its beats arrive. Of a dead
+    /// service: whether it reported a failure itself.
+    pub is_alive: bool,
+}
+
+impl HeldState {
+    /// Returns whether it is a service that reported its failure last.
+    pub fn has_failed(self) -> bool {
+        self.state == State::Dead && self.is_alive
+    }
+}
+
+impl From<State> for HeldState {
+    fn from(state: State) -> Self {
+        Self {
+            state,
+            is_alive: false,
+        }
+    }
+}
+
+/// The opinions of a cluster's monitors on a target, counted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct VoteCount {
+    /// How many see it in each state.
+    states: [u8; State::ALL.len()],
+    /// How many get no answers, but know that it is alive.
+    alive: u8,
+    /// Of a service: how many have heard last that it failed.
+    failed: u8,
+    /// How many monitors are heard, whether they observe it or not.
+    heard: u8,
+}
+
+impl VoteCount {
+    /// Counts a monitor that is heard, with its opinion; `None` if it does not observe the target.
+    pub fn add(&mut self, held: Option<HeldState>) {
+        self.heard += 1;
+        if let Some(held) = held {
+            self.add_last(held);
+        }
+    }
+
+    /// Counts the last opinion of a monitor that is not heard any more.
+    pub fn add_last(&mut self, held: HeldState) {
+        self.states[held.state as usize] += 1;
+        self.alive += u8::from(held.is_alive && !held.has_failed());
+        self.failed += u8::from(held.has_failed());
+    }
+
+    fn of(self, states: &[State]) -> u8 {
+        let states = states.iter().map(|&state| self.states[state as usize]);
+        states.sum()
+    }
+
+    /// Returns how many monitors are heard.
+    #[cfg(test)]
+    pub fn heard(self) -> u8 {
+        self.heard
+    }
+
+    /// Returns how many monitors get answers from the target's host.
+    pub fn reached(self) -> u8 {
+        self.of(&[State::Up, State::Overloaded, State::Zombie])
+    }
+
+    /// Returns whether a monitor knows that the target is alive, whether it gets answers or not.
+    pub fn is_alive(self) -> bool {
+        self.reached() + self.alive > 0
+    }
+
+    /// Returns how many monitors can tell.
+    pub fn judged(self) -> u8 {
+        self.reached() + self.of(&[State::Critical, State::Dead])
+    }
+
+    /// Returns whether some monitors get answers from the target's host and others do not.
+    pub fn differ(self) -> bool {
+        (1..self.judged()).contains(&self.reached())
+    }
+
+    /// Returns the verdict of the cluster on the target.
+    ///
+    /// An answer is signed, so one monitor that gets it proves that the host lives, and so does one whose witnesses get it.
+    /// Silence proves nothing by itself: it takes a quorum of the monitors that are to observe the target, not of those that are
+    /// left.
+    pub fn verdict(self, rules: VotingRules) -> State {
+        // While a target moves from one monitor to another, more of them observe it.
+        let needed = rules.quorum.size(rules.observers.max(self.judged()));
+        let is_counted = rules.quorum != Quorum::Majority;
+        let good = self.good();
+        let zombie = self.of(&[State::Zombie]);
+        let silent = self.of(&[State::Critical, State::Dead]);
+        if self.is_alone(rules) || self.judged() < needed {
+            good.unwrap_or(self.untold())
+        } else if self.of(&[State::Dead]) >= needed && (is_counted || !self.is_alive()) {
+            State::Dead
+        } else if silent >= needed {
+            State::Critical
+        } else if is_counted && zombie >= needed {
+            State::Zombie
+        } else {
+            good.unwrap_or(State::Zombie)
+        }
+    }
+
+    /// Returns the verdict on a target whose verdict was `before`.
+    ///
+    /// Monitors count their last miss at different times. If one that voted `dead` drops out meanwhile, that is no sign of life,
+    /// and `critical` would resolve the alert for a moment.
+    pub fn verdict_after(self, before: State, rules: VotingRules) -> State {
+        let dead = self.of(&[State::Dead]);
+        let missing = rules.observers.saturating_sub(self.judged());
+        let needed = rules.quorum.size(rules.observers.max(self.judged()));
+        let stays_dead =
+            before == State::Dead && !self.is_alive() && dead > 0 && dead + missing >= needed;
+        match self.verdict(rules) {
+            State::Critical if stays_dead => State::Dead,
+            verdict => verdict,
+        }
+    }
+
+    /// Returns whether a service has failed by its own report: as many monitors have heard that last as have heard a good beat
+    /// last. Usually all have heard the same: they tell each other the [newest beat](heartprobe_verdicts::heard_beat). Where nobody can
+    /// tell which one that is, most monitors have heard it.
+    pub fn has_failed(self) -> bool {
+        let good = self.of(&[State::Up, State::Critical]);
+        self.failed > 0 && self.failed >= good
+    }
+
+    /// Returns the verdict of the cluster on a service: beats are signed, so it lives if one monitor receives them, unless
+    /// it [has failed](Self::has_failed). Monitors that have never received any do not count.
+    pub fn service_verdict(self, rules: VotingRules) -> State {
+        let [up, critical, dead, unknown] =
+            [State::Up, State::Critical, State::Dead, State::Unknown]
+                .map(|state| self.of(&[state]));
+        if self.has_failed() && !self.is_alone(rules) {
+            State::Dead
+        } else if up > 0 {
+            State::Up
+        } else if self.is_alone(rules) || critical + dead <= unknown {
+            self.untold()
+        } else if critical > 0 {
+            State::Critical
+        } else {
+            State::Dead
+        }
+    }
+
+    /// Returns why the verdict is `unknown` although this monitor has an opinion.
+    pub fn cause_of_doubt(self, rules: VotingRules) -> Cause {
+        if self.is_alone(rules) {
+            Cause::TooFewHeard(self.heard, rules.monitors)
+        } else {
+            let judged = self.judged();
+            Cause::TooFewJudge(judged, rules.observers.max(judged))
+        }
+    }
+
+    /// Whether this monitor hears too few others to report anything as down.
+    fn is_alone(self, rules: VotingRules) -> bool {
+        self.heard <= rules.monitors / 2
+    }
+
+    /// The state where nobody can tell.
+    fn untold(self) -> State {
+        if self.of(&[State::Pending]) > 0 {
+            State::Pending
+        } else {
+            State::Unknown
+        }
+    }
+
+    /// What most of those hold that get answers in time or late; `None` if nobody does.
+    fn good(self) -> Option<State> {
+        let [up, overloaded] = [State::Up, State::Overloaded].map(|state| self.of(&[state]));
+        (up + overloaded > 0).then_some(if overloaded > up {
+            State::Overloaded
+        } else {
+            State::Up
+        })
+    }
+}

@@ -1,0 +1,235 @@
+//! What the other monitors of the cluster hold of the targets and their services, as far as they are heard.
+
+use heartprobe_fleet::shares::{Assignment, TargetShare};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+
+use super::{
+    SILENCE,
+    ballot::{AnnouncedShare, Ballot, Vote},
+    by_key::ByKey,
+    members::MemberSet,
+    quorum::{HeldState, VoteCount},
+};
+
+/// How long the last votes of a monitor that is gone stand in for those of the one that takes its place, ns: it has to notice
+/// that, and to make its new fleet.
+pub const STAND_IN: u64 = 30_000_000_000;
+
+/// The votes of all monitors of a cluster, by their numbers. This one's own are not among them.
+#[derive(Debug)]
+pub struct Votes {
+    voters: Vec<Voter>,
+    /// Those that can judge. The votes of others do not count.
+    fit: MemberSet,
+}
+
+/// One of them.
+#[derive(Debug)]
+struct Voter {
+    /// The identity of its name.
+    identity: u64,
+    /// When it was last heard; `None` until all its votes are known.
+    heard: Option<Moment>,
+    /// What it holds.
+    held: HeldVotes,
+    /// Votes that are followed by others that belong to them.
+    incomplete: Vec<Vote>,
+    /// What it held when it was last heard before, and when that was.
+    last: Option<(HeldVotes, Moment)>,
+}
+
+/// What a monitor holds.
+#[derive(Debug, Default)]
+struct HeldVotes {
+    /// What it observes; `None`: all targets.
+    share: Option<TargetShare>,
+    is_judged: bool,
+    /// What it holds of targets that are not up.
+    exceptions: ByKey<Option<HeldState>>,
+}
+
+impl HeldVotes {
+    /// Returns its vote; `None` if it does not observe the target.
+    fn on(&self, subject: u64) -> Option<HeldState> {
+        if let Some(state) = self.exceptions.get(&subject) {
+            // One that should observe the target and does not has another configuration.
+            return Some(state.unwrap_or(State::Unknown.into()));
+        }
+        let share = self.share.as_ref();
+        let is_own = share.is_none_or(|share| share.has(subject));
+        is_own.then(|| State::Up.into())
+    }
+}
+
+/// What opinions have changed on.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Changed {
+    /// These.
+    Some(Vec<u64>),
+    /// Anything in the fleet may have, and these.
+    All(Vec<u64>),
+}
+
+impl Votes {
+    /// Of monitors with these identities, none of which is heard yet.
+    pub fn new(monitors: &[u64]) -> Self {
+        let voter = |&identity: &u64| Voter {
+            identity,
+            heard: None,
+            held: HeldVotes::default(),
+            incomplete: Vec::new(),
+            last: None,
+        };
+        Self {
+            voters: monitors.iter().map(voter).collect(),
+            fit: (0..monitors.len()).collect(),
+        }
+    }
+
+    /// Takes in a ballot that came at `now`. Votes that belong together count together.
+    pub fn receive(&mut self, from: usize, ballot: Ballot, now: Moment) -> Changed {
+        let voter = &mut self.voters[from];
+        if !ballot.is_complete {
+            voter.incomplete.extend(ballot.votes);
+            voter.heard = voter.heard.map(|_| now);
+            return Changed::Some(Vec::new());
+        }
+        let mut votes = std::mem::take(&mut voter.incomplete);
+        votes.extend(ballot.votes);
+        for vote in &votes {
+            match vote.state {
+                Some(held) if held == State::Up.into() => {
+                    voter.held.exceptions.remove(&vote.subject)
+                }
+                state => voter.held.exceptions.insert(vote.subject, state),
+            };
+        }
+        let is_new = voter.heard.replace(now).is_none();
+        if is_new {
+            // After a start most of its targets were pending.
+            voter.held.exceptions.shrink_to_fit();
+        }
+        let is_elsewhere = voter.held.set_share(voter.identity, ballot.share);
+        let subjects = votes.iter().map(|vote| vote.subject).collect();
+        if is_new || is_elsewhere {
+            Changed::All(subjects)
+        } else {
+            Changed::Some(subjects)
+        }
+    }
+
+    /// Notes at `now` that a monitor is no longer heard.
+    pub fn forget(&mut self, voter: usize, now: Moment) -> Changed {
+        let voter = &mut self.voters[voter];
+        voter.incomplete.clear();
+        let held = std::mem::take(&mut voter.held);
+        let subjects = held.exceptions.keys().copied().collect();
+        if voter.heard.take().is_none() {
+            return Changed::Some(subjects);
+        }
+        if held.share.is_some() {
+            voter.last = Some((held, now));
+        }
+        Changed::All(subjects)
+    }
+
+    /// Sets which monitors can judge, and returns whether that is new.
+    pub fn set_fit(&mut self, fit: MemberSet) -> bool {
+        std::mem::replace(&mut self.fit, fit) != fit
+    }
+
+    /// Returns what is held of a target or a service at `now`; `own` is this monitor's own opinion, if it has one. Votes of
+    /// monitors that have been silent for too long do not count even before they are forgotten: after this monitor hung, all of
+    /// them are old.
+    ///
+    /// Where fewer than `needed` can tell, the last votes of those that have just gone stand in.
+    pub fn opinions(
+        &self,
+        subject: u64,
+        own: Option<HeldState>,
+        needed: u8,
+        now: Moment,
+    ) -> VoteCount {
+        let mut opinions = VoteCount::default();
+        opinions.add(own);
+        for (_, vote) in self.on(subject, now) {
+            opinions.add(vote);
+        }
+        for (last, at) in self.voters.iter().filter_map(|voter| voter.last.as_ref()) {
+            if now.since(*at) <= STAND_IN
+                && opinions.judged() < needed
+                && let Some(held) = last.on(subject)
+            {
+                opinions.add_last(held);
+            }
+        }
+        opinions
+    }
+
+    /// Returns what each of the other monitors that are heard at `now` holds of a target or a service; `None`: it does not
+    /// observe it, or cannot judge.
+    pub fn on(
+        &self,
+        subject: u64,
+        now: Moment,
+    ) -> impl Iterator<Item = (usize, Option<HeldState>)> {
+        let voters = self.voters.iter().enumerate();
+        let heard = voters.filter(move |(_, voter)| voter.is_heard(now));
+        heard.map(move |(number, voter)| {
+            let vote = voter.held.on(subject);
+            (number, vote.filter(|_| self.fit.contains(number)))
+        })
+    }
+
+    /// Returns what another monitor holds of a target or a service, also if it cannot judge; `None` if it does not observe it.
+    pub fn by(&self, voter: usize, subject: u64) -> Option<HeldState> {
+        self.voters[voter].held.on(subject)
+    }
+
+    /// Returns whether another monitor observes a target or a service and does not hold it up. Who does not observe it has to say
+    /// so: else its silence counts as `up`.
+    pub fn asks_about(&self, subject: u64) -> bool {
+        let mut voters = self.voters.iter();
+        voters.any(|voter| matches!(voter.held.exceptions.get(&subject), Some(Some(_))))
+    }
+
+    /// Returns the monitors that are heard at `now`.
+    pub fn heard(&self, now: Moment) -> MemberSet {
+        let voters = self.voters.iter().enumerate();
+        let heard = voters.filter(|(_, voter)| voter.is_heard(now));
+        heard.map(|(number, _)| number).collect()
+    }
+
+    /// Returns by which assignments the monitors that are heard share the fleet.
+    pub fn assignments(&self) -> impl Iterator<Item = &Assignment> {
+        let heard = self.voters.iter().filter(|voter| voter.heard.is_some());
+        heard.filter_map(|voter| voter.held.share.as_ref()?.by.last())
+    }
+
+    /// Returns whether a monitor has judged all its targets of an assignment.
+    pub fn has_judged(&self, voter: usize, assignment: &Assignment) -> bool {
+        let Voter { heard, held, .. } = &self.voters[voter];
+        let has_judged = |share: &TargetShare| held.is_judged && share.by.contains(assignment);
+        heard.is_some() && held.share.as_ref().is_none_or(has_judged)
+    }
+}
+
+impl Voter {
+    fn is_heard(&self, now: Moment) -> bool {
+        let is_fresh = |at: Moment| now.since(at) <= SILENCE.as_nanos() as u64;
+        self.heard.is_some_and(is_fresh)
+    }
+}
+
+impl HeldVotes {
+    /// Notes what a monitor with this identity observes, and returns whether that is new.
+    fn set_share(&mut self, member: u64, told: AnnouncedShare) -> bool {
+        self.is_judged = told.is_judged;
+        let by = told.by;
+        let share = (!by.is_empty()).then_some(TargetShare { member, by });
+        let is_new = self.share != share;
+        self.share = share;
+        is_new
+    }
+}

@@ -1,0 +1,124 @@
+//! Finds duplicate targets and services.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    fmt,
+    net::IpAddr,
+};
+
+use heartprobe_fleet::{Class, Identity};
+use heartprobe_yaml::{
+    Node,
+    problem::{Path, Place, Problems},
+};
+
+use super::ConfiguredTarget;
+
+/// One problem for each two places of a group that give the same host and port, or the same name to two hosts.
+pub(super) fn find_targets(
+    targets: &[ConfiguredTarget],
+    classes: &[Class],
+    items: &[Node],
+    path: &Path<'_>,
+    problems: &mut Problems,
+) {
+    let mut order: Vec<u32> = (0..targets.len() as u32).collect();
+    let key = |&number: &u32| {
+        let target = &targets[number as usize];
+        // One server can have several paths.
+        let path = classes[target.class.get()]
+            .http
+            .as_ref()
+            .map(|query| &*query.path);
+        (target.host.id(), (target.port, path), number)
+    };
+    order.sort_unstable_by(|a, b| key(a).cmp(&key(b)));
+    let mut pairs: BTreeMap<(Place, Place), (usize, &ConfiguredTarget)> = BTreeMap::new();
+    let alike = |a: &u32, b: &u32| {
+        let ((host, port, _), (other, other_port, _)) = (key(a), key(b));
+        (host, port) == (other, other_port)
+    };
+    let mut note = |again: &'_ u32, first: &'_ u32| {
+        let [again, first] = [again, first].map(|&number| &targets[number as usize]);
+        let entry = pairs.entry((again.place, first.place));
+        entry.or_insert((0, again)).0 += 1;
+    };
+    for run in order.chunk_by(alike).filter(|run| run.len() > 1) {
+        run[1..].iter().for_each(|again| note(again, &run[0]));
+    }
+    // By its name a target can be taken for any other.
+    let named = (0..)
+        .zip(targets)
+        .filter(|(_, target)| target.name.is_some());
+    let names: HashMap<Identity<'_>, u32> = named
+        .map(|(number, target)| (target.identity(), number))
+        .collect();
+    let host_of = |number: u32| {
+        let (host, port, _) = key(&number);
+        (host, port)
+    };
+    if !names.is_empty() {
+        for (number, target) in (0..).zip(targets) {
+            if let Some(&other) = names.get(&target.identity())
+                && host_of(number) != host_of(other)
+            {
+                note(&number.max(other), &number.min(other));
+            }
+        }
+    }
+    if pairs.is_empty() {
+        return;
+    }
+    let indexes: HashMap<Place, usize> = items.iter().map(|item| item.place).zip(0..).collect();
+    for ((again, first), (count, example)) in pairs {
+        let more = match count {
+            1 => String::new(),
+            _ => format!(" and {} more", count - 1),
+        };
+        let what = format!(
+            "duplicate target {}{more}: already defined at {}",
+            example.show(),
+            problems.name(first)
+        );
+        let index = indexes.get(&again).copied().unwrap_or(0);
+        problems.add(again, path.item(index), what);
+    }
+}
+
+/// One problem for each two places that give the same service of the same host: a beat tells no more than these two.
+pub(super) fn find_services(
+    targets: &[ConfiguredTarget],
+    classes: &[Class],
+    problems: &mut Problems,
+) {
+    let mut known: HashMap<_, Place> = HashMap::new();
+    for target in targets {
+        // Of a problem with its settings it may have no class.
+        let Some(class) = classes.get(target.class.get()) else {
+            continue;
+        };
+        for service in class.services.iter() {
+            let before = known.insert((target.beat_host(), &service.name), target.place);
+            if let Some(before) = before {
+                let what = format!(
+                    "duplicate service {} of {}: the target at {} has it too, and a beat does not say which of them it is for; write services: [] in one of the groups",
+                    service.name,
+                    Shown(target.beat_host()),
+                    problems.name(before)
+                );
+                problems.add(target.place, "services", what);
+            }
+        }
+    }
+}
+
+struct Shown<'a>((Option<IpAddr>, &'a str));
+
+impl fmt::Display for Shown<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            (Some(ip), _) => ip.fmt(f),
+            (None, name) => f.write_str(name),
+        }
+    }
+}

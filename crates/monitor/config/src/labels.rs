@@ -1,0 +1,91 @@
+//! Labels: of a group, and of single targets.
+
+use std::{borrow::Cow, sync::Arc};
+
+use heartprobe_fleet::{LabelSet, relabel::is_label_name};
+use heartprobe_values::is_invisible;
+use heartprobe_yaml::{
+    Entry, Node, Value,
+    problem::{INVISIBLE, Path, Problems},
+    section::{named_values, text},
+};
+
+/// Labels that every target has anyway or that Prometheus gives a meaning.
+const RESERVED: [&str; 5] = ["group", "target", "service", "state", "le"];
+
+/// What is wrong with the name of a label that Prometheus does not allow.
+pub(super) const INVALID_NAME: &str =
+    "invalid label name: expected letters, digits and _, not starting with a digit";
+
+/// Reads labels and their values. `taken` are those that every target of the group has already.
+pub fn read_labels(
+    node: &Node,
+    path: &Path<'_>,
+    taken: &[(Arc<str>, Arc<str>)],
+    problems: &mut Problems,
+) -> LabelSet {
+    let mut labels = Vec::new();
+    for Entry { place, key, node } in entries(node, path, problems) {
+        let path = path.key(key);
+        if let Err(what) = check_name(key, taken) {
+            problems.add(*place, path, what);
+        } else if let Some(value) = text(node, &path, problems) {
+            match one_line(value) {
+                Some(value) => labels.push((key.as_str().into(), value.into())),
+                None => problems.add(node.place, path, INVISIBLE),
+            }
+        }
+    }
+    labels.into()
+}
+
+/// Returns a value with spaces for its line breaks and tabs, which would break tables and generated files. `None` if it has other
+/// invisible characters.
+pub(super) fn one_line(value: &str) -> Option<Cow<'_, str>> {
+    if !value.contains(is_invisible) {
+        return Some(value.into());
+    }
+    let line = value.split_ascii_whitespace().collect::<Vec<_>>().join(" ");
+    (!line.contains(is_invisible)).then(|| line.into())
+}
+
+/// Returns the name that a label of a list has here: reserved ones get the prefix that Prometheus gives to labels in conflict, as
+/// often as it takes to find a name that is free.
+pub fn unreserved(name: &str, is_taken: impl Fn(&str) -> bool) -> Cow<'_, str> {
+    if !RESERVED.contains(&name) {
+        return name.into();
+    }
+    let mut free = format!("exported_{name}");
+    while is_taken(&free) {
+        free.insert_str(0, "exported_");
+    }
+    free.into()
+}
+
+/// Returns whether there is a label with this name.
+pub(super) fn has_label(labels: &[(Arc<str>, Arc<str>)], name: &str) -> bool {
+    labels.iter().any(|(known, _)| **known == *name)
+}
+
+/// Returns the labels as they are written.
+pub(super) fn entries<'a>(node: &'a Node, path: &Path<'_>, problems: &mut Problems) -> &'a [Entry] {
+    match node.value {
+        Value::Null => &[],
+        _ => named_values(node, path, "{dc: ams}", problems).unwrap_or_default(),
+    }
+}
+
+/// Returns why a target cannot have a label with this name.
+pub(super) fn check_name(name: &str, taken: &[(Arc<str>, Arc<str>)]) -> Result<(), String> {
+    if !is_label_name(name) {
+        Err(INVALID_NAME.to_owned())
+    } else if RESERVED.contains(&name) || name.starts_with("__") {
+        Err(format!("label {name} is reserved; choose another name"))
+    } else if has_label(taken, name) {
+        Err(format!(
+            "the group already has a label {name}; choose another name"
+        ))
+    } else {
+        Ok(())
+    }
+}

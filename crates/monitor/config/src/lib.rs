@@ -1,0 +1,332 @@
+//! The monitor's configuration, from the YAML file and the lists of targets to what the daemon needs. It reads files, and downloads
+//! lists when asked to. `docs/configuration.md` describes every key.
+//!
+//! The whole file is read before any error is reported, so that one run shows all that is wrong with it.
+
+#![forbid(unsafe_code)]
+
+mod budget;
+pub mod calendar;
+mod cluster;
+mod dns_sd;
+mod duplicates;
+mod file_sd;
+mod groups;
+mod http_sd;
+pub mod incidents;
+pub mod labels;
+mod listed;
+mod listing;
+mod maintenance;
+mod overrides;
+mod parents;
+pub mod relabel;
+pub mod section;
+pub mod selectors;
+mod services;
+mod settings;
+mod source;
+mod target;
+mod targets;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+mod transmit;
+
+use std::{mem, net::IpAddr, path, sync::Arc};
+
+use heartprobe_fleet::{Class, Detail, Fleet, Group, LabelSet, Probe};
+use heartprobe_incidents::IncidentSettings;
+use heartprobe_live::maintenance::MaintenanceWindows;
+pub use heartprobe_yaml::problem::{Errors, Place};
+use heartprobe_yaml::{
+    Entry, Node,
+    file::load_file,
+    interfaces::read_interfaces,
+    keys::read_keys,
+    problem::{Path, Problems},
+    section::{get, mapping, mapping_with_hint, switch, word},
+};
+use probe_common::siphash::Key;
+
+pub use self::{
+    cluster::ClusterConfig,
+    listed::{ReadList, add_listed},
+    listing::Listing,
+    services::Beats,
+    source::{TargetLists, TargetSource},
+    target::{ConfiguredTarget, TargetHost},
+    transmit::{EngineChoice, HookChoice, TransmitConfig},
+};
+use self::{
+    groups::Groups,
+    section::{FeatureSettings, Section, TopLevel},
+    settings::ProbeSettings,
+};
+
+/// Where the configuration is unless the command line names another file.
+pub const DEFAULT_FILE: &str = "/etc/heartprobe/heartprobe.yml";
+
+/// What a configuration file says.
+#[derive(Debug)]
+pub struct Config {
+    /// How pings leave.
+    pub transmit: TransmitConfig,
+    /// How pongs are received in the kernel; `None`: by the sockets alone.
+    pub xdp: Option<HookChoice>,
+    /// The only interfaces that get XDP; `None`: those that targets are routed through.
+    pub interfaces: Option<Vec<String>>,
+    /// Whether it is found out where the path to a dead host ends.
+    pub trace: bool,
+    /// The current and the previous key of the fleet; twice the current one where there is no previous one.
+    pub keys: [Key; 2],
+    /// Whether there is a key at all; without, `keys` are the all-zero key.
+    pub keyed: bool,
+    /// How beats are received.
+    pub beats: Beats,
+    /// The cluster that the monitor belongs to, if it does.
+    pub cluster: Option<ClusterConfig>,
+    /// In the order of the file.
+    pub groups: Vec<Group>,
+    /// Each group under each of its policies.
+    pub classes: Vec<Class>,
+    /// The labels that targets have of their own.
+    pub labels: Vec<LabelSet>,
+    /// Which targets have series of their own; `None`: as suits their number.
+    pub detail: Option<Detail>,
+    /// In the order of the file, networks as single hosts.
+    pub targets: Vec<ConfiguredTarget>,
+    /// Lists with more targets, in the order of the groups.
+    pub sources: Vec<Arc<TargetSource>>,
+    /// How verdicts become incidents.
+    pub incidents: Arc<IncidentSettings>,
+    /// Windows that recur.
+    pub maintenance: MaintenanceWindows,
+    /// The sections of features.
+    pub features: FeatureSettings,
+}
+
+/// The keys at the top of the file, without those of features.
+const TOP_KEYS: [&str; 18] = [
+    "groups",
+    "keys",
+    "engine",
+    "probers",
+    "pumps",
+    "source_ports",
+    "source_port",
+    "dscp",
+    "xdp",
+    "interfaces",
+    "trace",
+    "services",
+    "cluster",
+    "metrics",
+    "defaults",
+    "topology",
+    "incidents",
+    "maintenance",
+];
+/// The keys of `metrics`.
+const METRICS_KEYS: [&str; 1] = ["detail"];
+/// Reads a configuration file and the key files that it names.
+///
+/// # Errors
+///
+/// All that is wrong with it, a line each.
+pub fn load(path: &path::Path, sections: &[Section]) -> Result<Config, Errors> {
+    let create = format!(
+        "create one with: heartprobe init --config.file {}",
+        path.display()
+    );
+    load_file(path, &create, |text, folder, problems| {
+        parse(text, folder, sections, problems)
+    })
+}
+
+/// Reads a configuration whose key files are relative to `folder`. It can be relied on only if there are no problems.
+pub fn parse(
+    text: &[u8],
+    folder: &path::Path,
+    sections: &[Section],
+    problems: &mut Problems,
+) -> Option<Config> {
+    let top = heartprobe_yaml::parse(text, problems)?;
+    let hint = |key: &str| {
+        let is_setting = settings::PROBE_KEYS.contains(&key);
+        is_setting.then(|| format!("{key} belongs under defaults or under a group"))
+    };
+    let mut known = TOP_KEYS.to_vec();
+    known.extend(sections.iter().flat_map(|section| section.keys));
+    let entries = mapping_with_hint(&top, &Path::Top, &known, hint, problems)?;
+    let xdp = get(entries, "xdp")
+        .and_then(|node| word(node, &Path::Top.key("xdp"), &XDP_WORDS, problems))
+        .unwrap_or(Some(HookChoice::Auto));
+    let transmit = TransmitConfig::read(entries, xdp, problems);
+    let interfaces = get(entries, "interfaces")
+        .map(|node| read_interfaces(node, &Path::Top.key("interfaces"), problems));
+    let trace = get(entries, "trace")
+        .and_then(|node| switch(node, &Path::Top.key("trace"), problems))
+        .unwrap_or(true);
+    let detail = get(entries, "metrics").and_then(|node| read_detail(node, problems));
+    let beats =
+        get(entries, "services").map_or_else(Beats::default, |node| Beats::read(node, problems));
+    let keys = get(entries, "keys")
+        .and_then(|node| read_keys(node, &Path::Top.key("keys"), folder, problems));
+    let cluster =
+        get(entries, "cluster").and_then(|node| ClusterConfig::read(node, keys, folder, problems));
+    let mut groups = Groups::new();
+    if let Some(cluster) = &cluster {
+        cluster.share(&mut groups.budget);
+    }
+    read_groups(&mut groups, &top, entries, folder, sections, problems);
+    let incidents = incidents::read(entries, &groups.list, problems).into();
+    let file = TopLevel {
+        entries,
+        folder,
+        groups: &groups.list,
+    };
+    let features = FeatureSettings::read(sections, &file, problems);
+    let maintenance = get(entries, "maintenance")
+        .map_or_else(Arc::default, |node| maintenance::read(node, problems));
+    duplicates::find_services(&groups.targets, &groups.classes, problems);
+    let files = !groups.sources.is_empty();
+    parents::check(
+        &groups.targets,
+        &groups.classes,
+        &groups.list,
+        files,
+        problems,
+    );
+    Some(Config {
+        transmit,
+        xdp,
+        interfaces,
+        trace,
+        keys: keys.unwrap_or_default(),
+        keyed: keys.is_some(),
+        beats,
+        cluster,
+        groups: groups.list,
+        classes: groups.classes,
+        labels: groups.labels.into_sets(),
+        detail,
+        targets: groups.targets,
+        sources: groups.sources,
+        incidents,
+        maintenance,
+        features,
+    })
+}
+
+/// Reads `groups` with the settings of `defaults`.
+fn read_groups(
+    groups: &mut Groups,
+    top: &Node,
+    entries: &[Entry],
+    folder: &path::Path,
+    sections: &[Section],
+    problems: &mut Problems,
+) {
+    let defaults = get(entries, "defaults").map_or_else(ProbeSettings::default, |node| {
+        let path = Path::Top.key("defaults");
+        let entries = mapping(node, &path, settings::PROBE_KEYS, problems).unwrap_or_default();
+        ProbeSettings::read(entries, &path, 0, problems)
+    });
+    if let Some(node) = get(entries, "groups") {
+        let path = Path::Top.key("groups");
+        groups.read(node, &path, folder, &defaults, problems);
+    } else if let Some(key) = sections
+        .iter()
+        .filter_map(|section| section.replaces_groups)
+        .find(|key| get(entries, key).is_some())
+    {
+        // A fleet without any group counts as not loaded yet.
+        groups.list.push(Group {
+            name: key.into(),
+            labels: LabelSet::default(),
+            gone: false,
+        });
+    } else {
+        let place = top.place.max(Place { line: 1, column: 1 });
+        let what = "missing; a configuration needs at least one group of targets";
+        problems.add(place, "groups", what);
+    }
+}
+
+const XDP_WORDS: [(&str, Option<HookChoice>); 6] = [
+    ("auto", Some(HookChoice::Auto)),
+    ("native", Some(HookChoice::Native)),
+    ("generic", Some(HookChoice::Generic)),
+    ("tc", Some(HookChoice::Tc)),
+    ("off", None),
+    ("false", None),
+];
+
+/// Returns which targets have series of their own.
+fn read_detail(node: &Node, problems: &mut Problems) -> Option<Detail> {
+    let path = Path::Top.key("metrics");
+    let entries = mapping(node, &path, &METRICS_KEYS, problems)?;
+    let detail = get(entries, "detail")?;
+    word(detail, &path.key("detail"), &Detail::WORDS, problems)
+}
+
+impl Config {
+    /// Returns the DNS names among these targets, in lower case, with the place that names them. A name that is there for several
+    /// ports or groups comes as often; one that is not pinged is not looked up.
+    pub fn names<'a>(
+        &'a self,
+        targets: &'a [ConfiguredTarget],
+    ) -> impl Iterator<Item = (&'a str, Place)> {
+        let is_pinged = |target: &&ConfiguredTarget| self.classes[target.class.get()].pinged;
+        let pinged = targets.iter().filter(is_pinged);
+        pinged.filter_map(|target| match &target.host {
+            TargetHost::Name(name) => Some((&**name, target.place)),
+            TargetHost::Ip(_) => None,
+        })
+    }
+
+    /// Returns which of its targets have series of their own.
+    pub fn detail(&self) -> Detail {
+        self.detail
+            .unwrap_or_else(|| Detail::of(self.targets.len()))
+    }
+
+    /// Returns whether it has no key although it trusts signed messages. ICMP, STAMP, TCP and HTTP probes need none.
+    pub fn lacks_key(&self) -> bool {
+        let is_signed =
+            |class: &Class| class.probe == Probe::Heartprobe || !class.services.is_empty();
+        let may_be_signed = |source: &Arc<TargetSource>| {
+            source.rules.settings.is_signed() || !source.rules.overrides.is_empty()
+        };
+        !self.keyed
+            && (self.beats.adopt > 0
+                || self.features.expect_beats()
+                || self.classes.iter().any(is_signed)
+                || self.sources.iter().any(may_be_signed))
+    }
+
+    /// Returns how many services its targets have.
+    pub fn services(&self) -> usize {
+        let of_target = |target: &ConfiguredTarget| self.classes[target.class.get()].services.len();
+        self.targets.iter().map(of_target).sum()
+    }
+
+    /// Moves groups and targets into a fleet, whose services have no numbers yet. `resolve` returns the address of a name if it
+    /// is already known.
+    pub fn take_fleet(&mut self, resolve: impl Fn(&str) -> Option<IpAddr>) -> Fleet {
+        let detail = self.detail();
+        let targets = mem::take(&mut self.targets).into_iter();
+        let targets = targets.map(|wanted| Some(wanted.into_target(&resolve)));
+        Fleet {
+            detail,
+            targets: targets.collect(),
+            groups: mem::take(&mut self.groups),
+            classes: mem::take(&mut self.classes),
+            labels: mem::take(&mut self.labels),
+            ..Fleet::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,209 @@
+//! From what files list to targets: each gets the settings of its group.
+
+use std::{
+    collections::{BTreeMap, HashMap, HashSet},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use heartprobe_fleet::{Detail, Fleet, LabelSets, Origin, Target, shares::TargetShare};
+use heartprobe_values::egress::HostAddresses;
+use heartprobe_yaml::problem::{Errors, Problems};
+
+use super::{
+    Config, ConfiguredTarget, TargetLists, TargetSource, groups::Groups, listing::Listing,
+};
+
+/// A list with its targets.
+#[derive(Debug)]
+pub struct ReadList {
+    /// The group that they belong to.
+    pub group: Arc<str>,
+    /// The file, the URL, or the URI of its DNS records.
+    pub file: PathBuf,
+    /// Each with its settings.
+    pub targets: Vec<ConfiguredTarget>,
+    /// How many of its entries are invalid, and left out.
+    pub skipped: usize,
+}
+
+/// Adds the targets of these files to a fleet that has no numbers yet. One that its group has already counts once: that of the
+/// configuration, else that of the first file. `detail` is as configured, and `share` is this monitor's where several share the
+/// fleet. Returns what is wrong with lists that name a host like another one, by their index in `listed`.
+///
+/// # Errors
+/// When there are too many.
+pub fn add_listed(
+    fleet: &mut Fleet,
+    listed: &[(Arc<TargetSource>, Arc<Listing>)],
+    detail: Option<Detail>,
+    share: Option<&TargetShare>,
+    resolve: impl Fn(&str) -> Option<HostAddresses>,
+) -> Result<BTreeMap<usize, String>, Errors> {
+    if listed.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let mut groups = Groups::new();
+    if let Some(by) = share.and_then(|share| share.by.last()) {
+        groups.budget.share(by.weights(), by.observers.into());
+    }
+    groups.classes = std::mem::take(&mut fleet.classes);
+    groups.labels = LabelSets::from(std::mem::take(&mut fleet.labels));
+    let services = fleet.targets.iter().flatten();
+    let services = services.map(|target| groups.classes[target.class.get()].services.len());
+    groups
+        .budget
+        .start_with(fleet.targets.len(), services.sum());
+    let names = fleet.groups.iter().map(|group| group.name.clone());
+    let numbers: HashMap<_, _> = names.zip(0..).collect();
+    let mut starts = Vec::new();
+    for (source, listing) in listed {
+        starts.push((fleet.targets.len(), &*listing.file));
+        let Some(&group) = numbers.get(source.group()) else {
+            continue;
+        };
+        let mut problems = Problems::new(&listing.file);
+        let mut targets = groups.targets_of(group, &source.rules);
+        targets.add_listing(listing, &mut problems);
+        if problems.len() > 0 {
+            return Err(problems.into_errors());
+        }
+        let targets = groups.targets.drain(..).map(|wanted| {
+            let family = groups.classes[wanted.class.get()].family;
+            Target {
+                origin: Origin::Listed,
+                ..wanted.into_target(|name| resolve(name)?.of(family))
+            }
+        });
+        fleet.targets.extend(targets.map(Some));
+    }
+    fleet.classes = groups.classes;
+    fleet.labels = groups.labels.into_sets();
+    let problems = drop_repeated(fleet, &starts);
+    // It does not change back when the fleet shrinks a little: that would end and begin series of all targets.
+    let suits = Detail::of(fleet.len());
+    fleet.detail = detail.unwrap_or(if fleet.detail == Detail::All {
+        suits
+    } else {
+        fleet.detail
+    });
+    Ok(problems)
+}
+
+/// Removes targets that their group already has. `lists` are the files, each with the index of its first target. Returns what is
+/// wrong with those that name a host like another one, by their number.
+fn drop_repeated(fleet: &mut Fleet, lists: &[(usize, &Path)]) -> BTreeMap<usize, String> {
+    let mut found: BTreeMap<usize, (String, usize)> = BTreeMap::new();
+    for (index, what) in fleet.drop_repeated() {
+        let after = lists.partition_point(|&(start, _)| start <= index.get());
+        // Targets of the configuration were compared when it was read.
+        if let Some(list) = after.checked_sub(1) {
+            found.entry(list).or_insert((what, 0)).1 += 1;
+        }
+    }
+    let problems = found.into_iter().map(|(list, (what, count))| {
+        let file = lists[list].1.display();
+        let more = match count {
+            1 => String::new(),
+            _ => format!(", and {} more", count - 1),
+        };
+        (list, format!("{file}: {what}{more}"))
+    });
+    problems.collect()
+}
+
+impl Config {
+    /// Reads the lists of targets as they are now. Those in DNS are left out unless it may be asked. Logs the entries that the
+    /// monitor would skip.
+    ///
+    /// # Errors
+    /// Why some of them cannot be used at all, a line each.
+    pub fn read_lists(&mut self, may_ask_dns: bool) -> Result<Vec<ReadList>, Errors> {
+        let (listed, errors) = self.read_available_lists(may_ask_dns);
+        if !errors.is_empty() {
+            return Err(Errors(errors));
+        }
+        for problem in self.find_duplicate_names(&listed) {
+            tracing::warn!("{problem}");
+        }
+        Ok(listed)
+    }
+
+    /// Returns the lists that can be read, and why the others cannot.
+    pub fn read_available_lists(&mut self, may_ask_dns: bool) -> (Vec<ReadList>, Vec<String>) {
+        let mut groups = Groups::new();
+        if let Some(cluster) = &self.cluster {
+            cluster.share(&mut groups.budget);
+        }
+        groups.classes = std::mem::take(&mut self.classes);
+        groups.labels = LabelSets::from(std::mem::take(&mut self.labels));
+        groups.budget.start_with(self.targets.len(), 0);
+        let mut listed = Vec::new();
+        let mut errors = Vec::new();
+        let is_read = |source: &&Arc<TargetSource>| {
+            may_ask_dns || !matches!(source.lists, TargetLists::Dns(_))
+        };
+        for source in self.sources.iter().filter(is_read) {
+            let files = source.files().unwrap_or_else(|error| {
+                errors.push(format!("{}: {error}", source.lists));
+                Vec::new()
+            });
+            let group = self
+                .groups
+                .iter()
+                .position(|group| *group.name == *source.group());
+            for file in files {
+                let mut problems = Problems::new(&file);
+                match source.read(&file, &source.text(&file)) {
+                    Ok(listing) => {
+                        listing.skipped.log();
+                        let group = group.unwrap_or_default() as u32;
+                        let mut targets = groups.targets_of(group, &source.rules);
+                        targets.add_listing(&listing, &mut problems);
+                        errors.extend(problems.into_errors().0);
+                        listed.push(ReadList {
+                            group: source.rules.name.clone(),
+                            file,
+                            targets: std::mem::take(&mut groups.targets),
+                            skipped: listing.skipped.count,
+                        });
+                    }
+                    Err(problems) => errors.extend(problems.0),
+                }
+            }
+        }
+        self.classes = groups.classes;
+        self.labels = groups.labels.into_sets();
+        (listed, errors)
+    }
+
+    /// Adds the targets of these lists. As in the monitor, one that its group already has counts once.
+    pub fn add(&mut self, lists: &[ReadList]) {
+        let listed = lists.iter().flat_map(|list| list.targets.iter().cloned());
+        self.targets.extend(listed);
+        let mut known = HashSet::new();
+        let is_new = self.targets.iter().map(|target| {
+            let group = self.classes[target.class.get()].group;
+            known.insert((group, target.identity()))
+        });
+        let mut is_new = is_new.collect::<Vec<_>>().into_iter();
+        drop(known);
+        self.targets.retain(|_| is_new.next().unwrap_or(true));
+    }
+
+    /// Finds hosts of lists that would not be probed, because another one has their name.
+    pub(super) fn find_duplicate_names(&self, lists: &[ReadList]) -> Vec<String> {
+        let convert = |target: &ConfiguredTarget| Some(target.clone().into_target(|_| None));
+        let mut fleet = Fleet {
+            classes: self.classes.clone(),
+            targets: self.targets.iter().map(convert).collect(),
+            ..Fleet::default()
+        };
+        let mut starts = Vec::new();
+        for list in lists {
+            starts.push((fleet.targets.len(), &*list.file));
+            fleet.targets.extend(list.targets.iter().map(convert));
+        }
+        drop_repeated(&mut fleet, &starts).into_values().collect()
+    }
+}

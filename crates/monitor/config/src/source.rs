@@ -1,0 +1,212 @@
+//! Where lists of targets are, and what they list: all have the format of Prometheus' `file_sd_configs`.
+
+mod reader;
+
+use std::{
+    fmt, fs, io,
+    ops::RangeInclusive,
+    path::{self, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use heartprobe_http::redacted;
+use heartprobe_os::files;
+use heartprobe_yaml::{
+    self as yaml, Entry, Format, Node, duration,
+    problem::{Errors, Path, Place, Problems},
+    section::{get, list, mapping},
+};
+use hyper::body::Bytes;
+
+use self::reader::ListReader;
+use super::{dns_sd::DnsList, groups::Groups, http_sd::WebList, listing::Listing, targets::Rules};
+
+/// The largest list, bytes: 512 for each target at their limit.
+pub(super) const MOST_BYTES: u64 = 512 << 20;
+
+/// How often lists can be read again.
+const REFRESHES: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(24);
+
+/// Lists whose targets belong to a group.
+#[derive(Debug)]
+pub struct TargetSource {
+    /// Where they are.
+    pub lists: TargetLists,
+    /// How often they are read again whether they changed or not.
+    pub refresh_interval: Duration,
+    /// How their targets are probed.
+    pub(super) rules: Arc<Rules>,
+}
+
+/// Where targets are listed.
+#[derive(Debug)]
+pub enum TargetLists {
+    /// In files with this path, whose last part may have wildcards.
+    Files(PathBuf),
+    /// On a web server.
+    Web(WebList),
+    /// In the records of a DNS name.
+    Dns(DnsList),
+}
+
+/// As everybody may see them.
+impl fmt::Display for TargetLists {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Files(pattern) => pattern.display().fmt(f),
+            Self::Web(list) => redacted(&list.url).fmt(f),
+            Self::Dns(list) => list.fmt(f),
+        }
+    }
+}
+
+impl TargetSource {
+    /// Returns the name of the group that the targets belong to.
+    pub fn group(&self) -> &str {
+        &self.rules.name
+    }
+
+    /// Returns whether another one has the same lists, for the same group.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.id() == other.id()
+    }
+
+    /// Returns what no source with other lists or for another group has. It can contain a secret.
+    pub fn id(&self) -> String {
+        let group = self.group();
+        match &self.lists {
+            TargetLists::Web(list) => format!("{group} {}", list.url),
+            lists => format!("{group} {lists}"),
+        }
+    }
+
+    /// Returns whether the lists come from another machine, which may be gone after a restart.
+    pub fn is_remote(&self) -> bool {
+        !matches!(self.lists, TargetLists::Files(_))
+    }
+
+    /// Returns the files that there are, in order. For a web server that is its URL as everybody may see it, and for DNS the URI of
+    /// the records.
+    ///
+    /// # Errors
+    /// When a folder cannot be read.
+    pub fn files(&self) -> io::Result<Vec<PathBuf>> {
+        let TargetLists::Files(pattern) = &self.lists else {
+            return Ok(vec![self.lists.to_string().into()]);
+        };
+        let found = glob::glob(&pattern.to_string_lossy()).map_err(io::Error::other)?;
+        let files = found.map(|file| file.map_err(io::Error::from));
+        let mut files = files.collect::<io::Result<Vec<_>>>()?;
+        files.sort();
+        Ok(files)
+    }
+
+    /// Returns the text of one of the files. Waits for the disk, or up to 30 s for the server.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn text(&self, file: &path::Path) -> anyhow::Result<Bytes> {
+        let runtime = || {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            runtime.enable_all().build()
+        };
+        match &self.lists {
+            TargetLists::Web(list) => runtime()?.block_on(list.download(self.refresh_interval)),
+            TargetLists::Dns(list) => runtime()?.block_on(list.look_up()),
+            // A pipe would keep its reader waiting.
+            TargetLists::Files(_) if fs::metadata(file).is_ok_and(|file| !file.is_file()) => {
+                anyhow::bail!("not a regular file")
+            }
+            TargetLists::Files(_) => Ok(files::read(file, MOST_BYTES)?.into()),
+        }
+    }
+
+    /// Returns what one of the files lists, from what [`TargetSource::text`] returned. Invalid entries are skipped.
+    ///
+    /// # Errors
+    /// If it cannot be parsed, exceeds a limit, or has only invalid targets: a line for each problem.
+    pub fn read(&self, file: &path::Path, text: &anyhow::Result<Bytes>) -> Result<Listing, Errors> {
+        let mut problems = Problems::new(file);
+        let listing = match text {
+            Ok(text) => self.parse(file, text, &mut problems),
+            Err(error) => {
+                let what = format!("cannot read the targets: {error:#}");
+                problems.add(Place::default(), Path::Top, what);
+                None
+            }
+        };
+        match listing {
+            Some(listing) if problems.len() == 0 => Ok(listing),
+            _ => Err(problems.into_errors()),
+        }
+    }
+
+    /// Reads the text of a file, as Prometheus does: only a file whose name ends with `.yml` or `.yaml` can have YAML.
+    pub fn parse(
+        &self,
+        file: &path::Path,
+        text: &[u8],
+        problems: &mut Problems,
+    ) -> Option<Listing> {
+        let ending = file.extension().unwrap_or_default();
+        let format = if self.is_remote() || ending.eq_ignore_ascii_case("json") {
+            Format::Json
+        } else {
+            Format::Yaml
+        };
+        let origin = match &self.lists {
+            TargetLists::Files(_) => ("__meta_filepath", file.to_string_lossy().into_owned()),
+            TargetLists::Web(list) => ("__meta_url", list.url.to_string()),
+            TargetLists::Dns(list) => ("__meta_dns_name", list.name.to_string()),
+        };
+        let mut groups = Groups::new();
+        let mut reader = ListReader::new(file, origin, groups.targets_of(0, &self.rules));
+        yaml::parse_list(text, format, problems, &mut |item| reader.read_item(item));
+        reader.finish(problems)
+    }
+}
+
+/// A key of a group that names lists of targets.
+pub(super) struct SourceKind {
+    /// The key.
+    pub key: &'static str,
+    /// The keys of its entries.
+    pub entry_keys: &'static [&'static str],
+    /// How often the lists are read again if nothing is written.
+    pub refresh_interval: Duration,
+    /// Reads an entry at this place; files are relative to the folder.
+    pub read: fn(&[Entry], Place, &Path<'_>, &path::Path, &mut Problems) -> Vec<TargetLists>,
+}
+
+impl SourceKind {
+    /// Reads all entries of the key.
+    pub fn read_all(
+        &self,
+        node: &Node,
+        path: &Path<'_>,
+        folder: &path::Path,
+        rules: &Arc<Rules>,
+        problems: &mut Problems,
+    ) -> Vec<Arc<TargetSource>> {
+        let mut sources = Vec::new();
+        for (index, item) in list(node, path, problems).iter().enumerate() {
+            let path = path.item(index);
+            let Some(entries) = mapping(item, &path, self.entry_keys, problems) else {
+                continue;
+            };
+            let interval = get(entries, "refresh_interval").and_then(|node| {
+                duration::read_in(node, &path.key("refresh_interval"), &REFRESHES, problems)
+            });
+            let lists = (self.read)(entries, item.place, &path, folder, problems);
+            sources.extend(lists.into_iter().map(|lists| {
+                Arc::new(TargetSource {
+                    lists,
+                    refresh_interval: interval.unwrap_or(self.refresh_interval),
+                    rules: rules.clone(),
+                })
+            }));
+        }
+        sources
+    }
+}

@@ -1,0 +1,291 @@
+//! Reads the items of a list of targets. Lists are written by other programs from what people type into an inventory, so an
+//! invalid target or label is skipped, and the rest is used.
+
+use std::{
+    collections::{HashMap, HashSet},
+    path,
+    sync::Arc,
+};
+
+use heartprobe_fleet::{
+    LabelSet,
+    relabel::{Labels, try_relabel},
+};
+use heartprobe_yaml::{
+    Node, Value,
+    problem::{INVISIBLE, Path, Place, Problems},
+    section::{get, list, mapping, text},
+};
+
+use crate::{
+    TargetHost,
+    labels::{self, check_name, has_label, one_line, unreserved},
+    listing::{ListedSet, ListedTarget, Listing, Skipped},
+    targets::{ItemError, Targets},
+};
+
+/// The keys of an item.
+const ITEM_KEYS: [&str; 2] = ["targets", "labels"];
+
+/// The label with the address of a target, as the list writes it.
+const ADDRESS: &str = "__address__";
+/// The label that names a target.
+const NAME: &str = "target";
+
+/// A label as it is written.
+#[derive(Clone, Copy)]
+struct Label<'a> {
+    name: &'a str,
+    value: &'a str,
+    place: Place,
+}
+
+/// Makes a listing from one item after the other.
+pub struct ListReader<'a> {
+    file: &'a path::Path,
+    /// The label that tells relabel rules which list this is, and its value.
+    origin: (&'static str, String),
+    /// Tries each target with the settings of its group.
+    trial: Targets<'a>,
+    items: usize,
+    sets: Vec<ListedSet>,
+    /// The names and values of labels, each stored once.
+    texts: HashSet<Arc<str>>,
+    /// The names that relabel rules have given, each with its target as listed, its host and its port.
+    names: HashMap<Box<str>, (Box<str>, TargetHost, u16)>,
+    /// Whether some target was valid, or was dropped by a rule.
+    has_valid_target: bool,
+    skipped: Problems,
+    /// The limit that the list exceeds, and where.
+    refusal: Option<(Place, String)>,
+}
+
+impl<'a> ListReader<'a> {
+    pub fn new(file: &'a path::Path, origin: (&'static str, String), trial: Targets<'a>) -> Self {
+        Self {
+            file,
+            origin,
+            trial,
+            items: 0,
+            sets: Vec::new(),
+            texts: HashSet::new(),
+            names: HashMap::new(),
+            has_valid_target: false,
+            skipped: Problems::new(file),
+            refusal: None,
+        }
+    }
+
+    /// Reads the next item: some targets, and the labels that they share.
+    pub fn read_item(&mut self, node: &Node) {
+        let path = Path::Top.item(self.items);
+        self.items += 1;
+        let (targets, labels) = split_item(node, &path, &mut self.skipped);
+        let (targets_path, labels_path) = (path.key("targets"), path.key("labels"));
+        let has_rules = !self.trial.rules.relabel.is_empty();
+        let shared = (!has_rules).then(|| self.label_set(&labels, &labels_path));
+        for (index, node) in targets.iter().enumerate() {
+            if self.refusal.is_some() {
+                return;
+            }
+            let path = targets_path.item(index);
+            let Some(text) = text(node, &path, &mut self.skipped) else {
+                continue;
+            };
+            let target = ListedTarget {
+                text: text.trim().into(),
+                place: node.place,
+                name: None,
+            };
+            let labelled = match &shared {
+                Some(shared) => Some((target, shared.clone())),
+                None => self.relabel(target, &labels, &path, &labels_path),
+            };
+            if let Some((target, labels)) = labelled {
+                self.add(target, labels, &path);
+            }
+        }
+    }
+
+    /// Returns the listing, unless there are `problems` with the list as a whole.
+    pub fn finish(mut self, problems: &mut Problems) -> Option<Listing> {
+        if let Some((place, what)) = self.refusal {
+            problems.add(place, Path::Top, what);
+        }
+        if problems.len() > 0 {
+            return None;
+        }
+        // Probably the list has another format now, which is no reason to forget its targets.
+        if !self.has_valid_target && self.skipped.len() > 0 {
+            *problems = self.skipped;
+            return None;
+        }
+        self.sets.shrink_to_fit();
+        Some(Listing {
+            file: self.file.to_owned(),
+            sets: self.sets,
+            skipped: Skipped {
+                count: self.skipped.len(),
+                reasons: self.skipped.into_errors().0,
+            },
+        })
+    }
+
+    /// Applies the rules of the group. Returns the target with its labels, unless it is dropped or invalid.
+    fn relabel(
+        &mut self,
+        target: ListedTarget,
+        labels: &[Label<'_>],
+        path: &Path<'_>,
+        labels_path: &Path<'_>,
+    ) -> Option<(ListedTarget, LabelSet)> {
+        let place = target.place;
+        let labels = labels
+            .iter()
+            .map(|label| (label.name.into(), label.value.into()));
+        let mut labels: Labels = labels.collect();
+        labels.insert(self.origin.0.into(), self.origin.1.clone());
+        labels.insert(ADDRESS.into(), target.text.into());
+        match try_relabel(&self.trial.rules.relabel, &mut labels) {
+            Ok(true) => {}
+            Ok(false) => {
+                self.has_valid_target = true;
+                return None;
+            }
+            Err(error) => {
+                self.refusal = Some((place, format!("{path}: {error}")));
+                return None;
+            }
+        }
+        let Some(address) = labels.remove(ADDRESS) else {
+            self.skipped
+                .add(place, path, "relabel_configs leave no __address__");
+            return None;
+        };
+        let name = labels.remove(NAME).unwrap_or_default();
+        let Some(name) = one_line(&name) else {
+            self.skipped.add(place, labels_path.key(NAME), INVISIBLE);
+            return None;
+        };
+        let target = ListedTarget {
+            text: address.trim().into(),
+            place,
+            name: (!name.is_empty()).then(|| name.into()),
+        };
+        let labels = labels
+            .iter()
+            .map(|(name, value)| Label { name, value, place });
+        Some((
+            target,
+            self.label_set(&labels.collect::<Vec<_>>(), labels_path),
+        ))
+    }
+
+    /// Returns the valid labels, without those that Prometheus uses internally or that are empty.
+    fn label_set(&mut self, labels: &[Label<'_>], path: &Path<'_>) -> LabelSet {
+        let of_group = &self.trial.rules.labels;
+        let used = || {
+            let is_used =
+                |label: &&Label<'_>| !label.name.starts_with("__") && !label.value.is_empty();
+            labels.iter().filter(is_used)
+        };
+        let is_taken =
+            |name: &str| used().any(|label| label.name == name) || has_label(of_group, name);
+        let mut set = Vec::with_capacity(labels.len());
+        for label in used() {
+            let name = unreserved(label.name, is_taken);
+            let value = check_name(&name, of_group)
+                .and_then(|()| one_line(label.value).ok_or_else(|| INVISIBLE.to_owned()));
+            match value {
+                Ok(value) if value.is_empty() => {}
+                Ok(value) => set.push((self.intern(&name), self.intern(&value))),
+                Err(what) => self.skipped.add(label.place, path.key(label.name), what),
+            }
+        }
+        set.into()
+    }
+
+    fn intern(&mut self, text: &str) -> Arc<str> {
+        if let Some(known) = self.texts.get(text) {
+            return known.clone();
+        }
+        let text: Arc<str> = text.into();
+        self.texts.insert(text.clone());
+        text
+    }
+
+    /// Adds a target if it can be probed.
+    fn add(&mut self, target: ListedTarget, labels: LabelSet, path: &Path<'_>) {
+        match self.check(&target, &labels) {
+            Ok(()) => self.has_valid_target = true,
+            Err(ItemError::Wrong(what)) => return self.skipped.add(target.place, path, what),
+            Err(ItemError::TooMany(what)) => {
+                self.refusal = Some((target.place, format!("{path}: {what}")));
+                return;
+            }
+        }
+        match self.sets.last_mut() {
+            Some(set) if set.labels == labels => set.targets.push(target),
+            _ => self.sets.push(ListedSet {
+                labels,
+                targets: vec![target],
+            }),
+        }
+    }
+
+    fn check(&mut self, target: &ListedTarget, labels: &LabelSet) -> Result<(), ItemError> {
+        self.trial.all.clear();
+        // Numbering the labels of a large list takes time, and only overrides can make them invalid.
+        let labels = self
+            .trial
+            .rules
+            .overrides
+            .match_labels()
+            .then(|| labels.clone());
+        self.trial.add_listed(target, labels.unwrap_or_default())?;
+        let (Some(name), Some(tried)) = (&target.name, self.trial.all.pop()) else {
+            return Ok(());
+        };
+        let first = self.names.entry(name.clone());
+        let (first, host, port) =
+            first.or_insert_with(|| (target.text.clone(), tried.host.clone(), tried.port));
+        if (host.id(), *port) == (tried.host.id(), tried.port) {
+            return Ok(());
+        }
+        Err(ItemError::Wrong(format!(
+            "duplicate name {name}: it is also that of {first}, so {} is not probed",
+            target.text
+        )))
+    }
+}
+
+/// Returns the targets and the labels of an item.
+fn split_item<'a>(
+    node: &'a Node,
+    path: &Path<'_>,
+    problems: &mut Problems,
+) -> (&'a [Node], Vec<Label<'a>>) {
+    let known_problems = problems.len();
+    let entries = mapping(node, path, &ITEM_KEYS, problems).unwrap_or_default();
+    let has_value = |node: &Node| !matches!(node.value, Value::Null);
+    let Some(targets) = get(entries, "targets").filter(|node| has_value(node)) else {
+        if problems.len() == known_problems {
+            let what = "no targets; write targets: [..], or remove this item";
+            problems.add(node.place, path, what);
+        }
+        return Default::default();
+    };
+    let targets = list(targets, &path.key("targets"), problems);
+    let path = path.key("labels");
+    let labels =
+        get(entries, "labels").map_or(&[][..], |node| labels::entries(node, &path, problems));
+    let labels = labels.iter().filter(|entry| has_value(&entry.node));
+    let labels = labels.filter_map(|entry| {
+        Some(Label {
+            name: &entry.key,
+            value: text(&entry.node, &path.key(&entry.key), problems)?,
+            place: entry.place,
+        })
+    });
+    (targets, labels.collect())
+}

@@ -1,0 +1,435 @@
+//! The targets of a group, networks as single hosts, each with the class that its settings make.
+
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    path::PathBuf,
+    sync::Arc,
+};
+
+use heartprobe_fleet::{
+    Class, HttpQuery, LabelSet, LabelSets, MOST_CLASSES, Probe, TargetId, relabel::RelabelRule,
+};
+use heartprobe_http::redact;
+use heartprobe_probes::settings::HttpSettings;
+use heartprobe_values::{
+    address, address::AddressKind, egress::AddressFamily, is_invisible, url, url::ProbeUrl,
+};
+use heartprobe_yaml::{
+    Node, Value,
+    problem::{INVISIBLE, Path, Place, Problems},
+    section::{self, get, list, mapping, text},
+};
+use probe_common::{index::ClassIndex, wire::REFLECTOR_PORT};
+
+use super::{
+    ConfiguredTarget, TargetHost,
+    budget::{Budget, MOST_TARGETS},
+    duplicates,
+    labels::read_labels,
+    listing::{ListedTarget, Listing},
+    overrides::Overrides,
+    parents::Parent,
+    settings::ProbeSettings,
+};
+
+/// The keys of a target that is written as a mapping.
+pub(super) const KEYS: [&str; 4] = ["name", "address", "port", "labels"];
+
+/// How the targets of one group are probed, and what they are called.
+#[derive(Debug)]
+pub(super) struct Rules {
+    /// The configuration that contains it.
+    pub(super) file: PathBuf,
+    /// Its name.
+    pub(super) name: Arc<str>,
+    /// Its labels.
+    pub(super) labels: LabelSet,
+    pub(super) settings: ProbeSettings,
+    pub(super) overrides: Overrides,
+    /// What is changed in lists of targets.
+    pub(super) relabel: Vec<RelabelRule>,
+}
+
+/// What reads the targets of one group.
+pub(super) struct Targets<'a> {
+    /// The number of the group.
+    pub(super) group: u32,
+    pub(super) rules: &'a Rules,
+    /// Of all groups.
+    pub(super) classes: &'a mut Vec<Class>,
+    /// Of all groups.
+    pub(super) labels: &'a mut LabelSets,
+    /// Of all groups.
+    pub(super) all: &'a mut Vec<ConfiguredTarget>,
+    /// Of all groups.
+    pub(super) budget: &'a mut Budget,
+    /// What the overrides with these numbers make.
+    pub(super) known: HashMap<Vec<usize>, Effective>,
+}
+
+/// The settings of a group under some of its overrides.
+pub(super) struct Effective {
+    class: Class,
+    port: Option<u16>,
+    http: HttpSettings,
+    parents: Vec<Parent>,
+    /// The class for each list of parents that the templates have given, and each request.
+    numbers: HashMap<(Vec<TargetId>, Option<HttpQuery>), ClassIndex>,
+}
+
+/// A target, or a network of them, as a source writes it.
+struct Item<'a> {
+    /// An address, a name or a network, with or without a port.
+    text: &'a str,
+    place: Place,
+    /// A name of its own.
+    name: Option<&'a str>,
+    port: Option<u16>,
+    labels: LabelSet,
+    /// Whether it is from a list, which other programs may use, too.
+    is_listed: bool,
+}
+
+impl Targets<'_> {
+    /// Reads a list of targets. Answers whether it could take them all.
+    pub(super) fn read(&mut self, node: &Node, path: &Path<'_>, problems: &mut Problems) -> bool {
+        let items = list(node, path, problems);
+        let first = self.all.len();
+        let before = problems.len();
+        let mut full = false;
+        let no_labels = LabelSet::default();
+        for (index, item) in items.iter().enumerate() {
+            let path = path.item(index);
+            let Some(item) = self.read_item(item, &path, &no_labels, problems) else {
+                continue;
+            };
+            match self.add(&item, problems) {
+                Err(ItemError::Wrong(what)) => problems.add(item.place, path, what),
+                // Said once: what follows would be too many as well.
+                Err(ItemError::TooMany(what)) if !full => {
+                    problems.add(item.place, path, what);
+                    full = true;
+                }
+                Ok(()) | Err(ItemError::TooMany(_)) => {}
+            }
+        }
+        let complete = problems.len() == before;
+        duplicates::find_targets(&self.all[first..], self.classes, items, path, problems);
+        complete
+    }
+
+    /// Adds what a file lists.
+    pub(super) fn add_listing(&mut self, listing: &Listing, problems: &mut Problems) {
+        for set in &listing.sets {
+            for target in &set.targets {
+                match self.add_listed(target, set.labels.clone()) {
+                    Ok(()) => {}
+                    Err(ItemError::Wrong(what)) => problems.add(target.place, Path::Top, what),
+                    Err(ItemError::TooMany(what)) => {
+                        return problems.add(target.place, Path::Top, what);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Adds one target of a list.
+    pub(super) fn add_listed(
+        &mut self,
+        target: &ListedTarget,
+        labels: LabelSet,
+    ) -> Result<(), ItemError> {
+        let item = Item {
+            text: &target.text,
+            place: target.place,
+            name: target.name.as_deref(),
+            port: None,
+            labels,
+            is_listed: true,
+        };
+        // Overrides that contradict each other are reported at each target that has both.
+        let mut of_settings = Problems::new(&self.rules.file);
+        self.add(&item, &mut of_settings)?;
+        if of_settings.len() == 0 {
+            return Ok(());
+        }
+        self.known.clear();
+        Err(ItemError::Wrong(of_settings.into_errors().0.join("; ")))
+    }
+
+    /// Reads one item of the list: a text, or a mapping with more.
+    fn read_item<'a>(
+        &self,
+        node: &'a Node,
+        path: &Path<'_>,
+        no_labels: &LabelSet,
+        problems: &mut Problems,
+    ) -> Option<Item<'a>> {
+        let place = node.place;
+        if !matches!(node.value, Value::Map(_)) {
+            return Some(Item {
+                text: text(node, path, problems)?,
+                place,
+                name: None,
+                port: None,
+                labels: no_labels.clone(),
+                is_listed: false,
+            });
+        }
+        let entries = mapping(node, path, &KEYS, problems)?;
+        let name =
+            get(entries, "name").and_then(|node| read_name(node, &path.key("name"), problems));
+        let port =
+            get(entries, "port").and_then(|node| section::port(node, &path.key("port"), problems));
+        let labels = get(entries, "labels").map_or_else(LabelSet::default, |node| {
+            read_labels(node, &path.key("labels"), &self.rules.labels, problems)
+        });
+        let Some(address) = get(entries, "address") else {
+            let what = "missing; write an address, a name or a network";
+            problems.add(place, path.key("address"), what);
+            return None;
+        };
+        Some(Item {
+            text: text(address, &path.key("address"), problems)?,
+            place,
+            name,
+            port,
+            labels,
+            is_listed: false,
+        })
+    }
+
+    /// Adds the targets of one item of the list.
+    fn add(&mut self, item: &Item<'_>, problems: &mut Problems) -> Result<(), ItemError> {
+        let &Item { text, place, .. } = item;
+        let url = url::parse(text).transpose().map_err(ItemError::Wrong)?;
+        let written = match &url {
+            Some(url) => url.address.clone(),
+            None => address::parse(text).map_err(ItemError::Wrong)?,
+        };
+        // A URL is the name of its target, which everybody may see.
+        let shown = url.as_ref().map(|_| redact(text));
+        let text = shown.as_deref().unwrap_or(text);
+        if let (Some(port), Some(_)) = (item.port, written.port) {
+            let what = format!("{text} already has a port; remove port: {port}");
+            return Err(ItemError::Wrong(what));
+        }
+        let count = match written.kind {
+            AddressKind::Network(net) => address::host_count(net),
+            _ => 1,
+        };
+        // Such a network, as any IPv6 /64, is a fault of this entry and not of the size of its list.
+        if item.is_listed && count > MOST_TARGETS as u128 {
+            let what = format!(
+                "{text} has {count} hosts, and a monitor takes {MOST_TARGETS}; list the hosts"
+            );
+            return Err(ItemError::Wrong(what));
+        }
+        if let AddressKind::Network(net) = written.kind
+            && item.name.is_some()
+            && count > 1
+        {
+            let what = format!(
+                "{net} is a network, and its hosts are named by their addresses; remove name"
+            );
+            return Err(ItemError::Wrong(what));
+        }
+        self.budget
+            .add_targets(text, count)
+            .map_err(ItemError::TooMany)?;
+        let labels = self.labels.number(&item.labels);
+        let mut chosen = Vec::new();
+        let mut push = |host: TargetHost, as_written: Option<&str>| -> Result<(), ItemError> {
+            self.rules.overrides.choose(
+                &host,
+                item.name,
+                [&self.rules.labels, &item.labels],
+                &mut chosen,
+            );
+            let (class, port) = self.class(&chosen, item, url.as_ref(), problems)?;
+            let family = self.classes[class.get()].family;
+            if let TargetHost::Ip(ip) = host
+                && !family.admits(ip)
+            {
+                // One list can serve a group for each family.
+                return if item.is_listed {
+                    Ok(())
+                } else {
+                    Err(of_other_family(text, family))
+                };
+            }
+            let services = self.classes[class.get()].services.len();
+            self.budget
+                .add_services(text, services)
+                .map_err(ItemError::TooMany)?;
+            let mut own_port = item.port.or(written.port);
+            if self.classes[class.get()].probe == Probe::Icmp
+                && let Some(own) = own_port.take()
+                && !item.is_listed
+            {
+                let what = format!("{text} has port {own}, but ICMP has no ports; remove it");
+                return Err(ItemError::Wrong(what));
+            }
+            let Some(port) = own_port.or(port) else {
+                let what = format!(
+                    "{text} has no port, which probe: tcp needs; write it after a colon, or as port: beside probe: tcp"
+                );
+                return Err(ItemError::Wrong(what));
+            };
+            let name = item.name.or(shown.as_deref()).map(Into::into);
+            self.all.push(ConfiguredTarget {
+                name: name.or_else(|| as_written.map(|text| label(text, &host, port))),
+                host,
+                port,
+                class,
+                labels,
+                place,
+            });
+            Ok(())
+        };
+        match written.kind {
+            AddressKind::Ip(ip, text) => {
+                // An IPv4 address is written in one way only.
+                let is_usual = ip.is_ipv4() || ip.to_string() == text;
+                push(TargetHost::Ip(ip), (!is_usual).then_some(text))
+            }
+            AddressKind::Name(text) => push(
+                TargetHost::Name(text.to_ascii_lowercase().into()),
+                Some(text),
+            ),
+            AddressKind::Network(net) => {
+                address::hosts(net).try_for_each(|ip| push(TargetHost::Ip(ip), None))
+            }
+        }
+    }
+
+    /// Returns the class of an item under these overrides, and the port that they give.
+    fn class(
+        &mut self,
+        chosen: &[usize],
+        item: &Item<'_>,
+        url: Option<&ProbeUrl<'_>>,
+        problems: &mut Problems,
+    ) -> Result<(ClassIndex, Option<u16>), ItemError> {
+        let rules = self.rules;
+        let effective = match self.known.get_mut(chosen) {
+            Some(known) => known,
+            None => self.known.entry(chosen.to_vec()).or_insert_with(|| {
+                let settings = rules.overrides.apply(chosen, &rules.settings);
+                let (class, port) = settings.effective(problems);
+                Effective {
+                    class: Class {
+                        group: self.group,
+                        ..class
+                    },
+                    port,
+                    http: settings.http(),
+                    parents: settings.parents().to_vec(),
+                    numbers: HashMap::new(),
+                }
+            }),
+        };
+        let http = match effective.class.probe {
+            Probe::Http => Some(effective.http.query(url).map_err(ItemError::Wrong)?),
+            _ if url.is_some() => {
+                let what = address::parse(item.text).err().unwrap_or_default();
+                return Err(ItemError::Wrong(format!("{what}, or probe: http")));
+            }
+            _ => None,
+        };
+        // The scheme of a URL implies its port.
+        let port = effective.port.filter(|_| url.is_none());
+        let port = port.or(http.as_ref().map(HttpQuery::usual_port));
+        let label = |name: &str| {
+            rules
+                .labels
+                .iter()
+                .chain(item.labels.iter())
+                .find(|label| *label.0 == *name)
+                .map(|label| &*label.1)
+        };
+        // A switch has the label of its own rack.
+        let is_itself = |id: &TargetId| {
+            *id.target == *item.name.unwrap_or(item.text)
+                && (id.group.is_empty() || id.group == rules.name)
+        };
+        let parents = effective.parents.iter().filter_map(|parent| {
+            parent
+                .resolve(label)
+                .filter(|id| matches!(parent, Parent::Fixed(_)) || !is_itself(id))
+        });
+        let number = match effective.numbers.entry((parents.collect(), http)) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(new) => {
+                let class = Class {
+                    parents: new.key().0.as_slice().into(),
+                    http: new.key().1.clone(),
+                    ..effective.class.clone()
+                };
+                *new.insert(number_of(self.classes, class)?)
+            }
+        };
+        Ok((number, port))
+    }
+}
+
+/// Returns the number of a class, which is added if it is new.
+fn number_of(classes: &mut Vec<Class>, class: Class) -> Result<ClassIndex, ItemError> {
+    // Those of a group stand together at the end.
+    let mut of_group = classes
+        .iter()
+        .enumerate()
+        .rev()
+        .take_while(|(_, known)| known.group == class.group);
+    let known = of_group
+        .find(|(_, known)| known.parents == class.parents && **known == class)
+        .map(|(number, _)| number);
+    let number = known.unwrap_or_else(|| {
+        classes.push(class);
+        classes.len() - 1
+    });
+    if number >= MOST_CLASSES {
+        return Err(ItemError::TooMany(format!(
+            "more than {MOST_CLASSES} different sets of settings; use the same settings in more groups or overrides"
+        )));
+    }
+    Ok(ClassIndex(number as u16))
+}
+
+/// Why an item of the list adds no target.
+pub(super) enum ItemError {
+    /// It is not a target.
+    Wrong(String),
+    /// There is no room.
+    TooMany(String),
+}
+
+fn of_other_family(text: &str, family: AddressFamily) -> ItemError {
+    let family = if family == AddressFamily::Ipv4 {
+        "IPv4"
+    } else {
+        "IPv6"
+    };
+    ItemError::Wrong(format!(
+        "{text} is not an {family} address, as address_family or source_address demands; move it to another group"
+    ))
+}
+
+fn read_name<'a>(node: &'a Node, path: &Path<'_>, problems: &mut Problems) -> Option<&'a str> {
+    let name = text(node, path, problems)?;
+    if name.trim().is_empty() {
+        problems.add(node.place, path, "empty; write a name, or remove the key");
+    } else if name.contains(is_invisible) {
+        problems.add(node.place, path, INVISIBLE);
+    }
+    Some(name)
+}
+
+/// Returns the value of the `target` label: as written, with the port only where it is not the usual one.
+fn label(text: &str, host: &TargetHost, port: u16) -> Box<str> {
+    match host {
+        _ if port == REFLECTOR_PORT => text.into(),
+        TargetHost::Ip(ip) if ip.is_ipv6() => format!("[{text}]:{port}").into(),
+        _ => format!("{text}:{port}").into(),
+    }
+}

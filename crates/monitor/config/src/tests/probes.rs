@@ -1,0 +1,137 @@
+//! TCP and HTTP probes, and how the probes of a group leave.
+
+use heartprobe_values::egress::{AddressFamily, HostAddresses};
+
+use super::*;
+
+fn group(keys: &str) -> String {
+    format!("groups: [{{name: a, {keys}}}]")
+}
+
+#[test]
+fn tcp_probes_the_port_of_the_target_or_of_its_group() {
+    let config = read(&group(
+        "probe: tcp, port: 22, targets: [192.0.2.1, 'a.example:5432']",
+    ));
+    assert_eq!(labels(config.unwrap()), ["192.0.2.1:22", "a.example:5432"]);
+}
+
+#[test]
+fn url_has_its_own_scheme_port_and_path() {
+    let keys = "probe: http, port: 8080, http: {path: /healthz, bearer_token: sesame}, targets: \
+                [a.example, 'https://a.example', 'http://a.example/x', 'http://a.example/y?sesame']";
+    let mut config = read(&group(keys)).unwrap();
+    assert!(!format!("{config:?}").contains("sesame"));
+    let fleet = config.take_fleet(|_| Some([192, 0, 2, 1].into()));
+    let asked = fleet.iter().map(|(_, target)| {
+        let query = fleet.class_of(target).http.as_ref().unwrap();
+        assert_eq!(query.header("authorization"), Some("Bearer sesame"));
+        assert_eq!(target.host_name(), Some("a.example"));
+        let (port, is_https) = (target.address.unwrap().port(), query.tls.is_some());
+        format!("{} {port} {is_https} {}", target.label(), query.path)
+    });
+    let asked: Vec<_> = asked.collect();
+    assert_eq!(
+        asked[..3],
+        [
+            "a.example:8080 8080 false /healthz",
+            "https://a.example 443 true /healthz",
+            "http://a.example/x 80 false /x"
+        ]
+    );
+    let (name, rest) = asked[3].split_once(' ').unwrap();
+    assert!(name.starts_with("http://a.example/y?redacted-"), "{name}");
+    assert_eq!(rest, "80 false /y?sesame");
+}
+
+#[test]
+fn tls_config_implies_https() {
+    for (scheme, expected) in [("", "a.example:443"), ("scheme: http,", "a.example:80")] {
+        let keys = format!(
+            "probe: http, http: {{{scheme} tls_config: {{insecure_skip_verify: true}}}}, targets: [a.example]"
+        );
+        assert_eq!(labels(read(&group(&keys)).unwrap()), [expected]);
+    }
+}
+
+#[test]
+fn groups_take_their_own_address_of_a_name() {
+    let text = "groups:
+  - {name: a, targets: [a.example]}
+  - {name: b, targets: [a.example], address_family: ipv6}
+  - {name: c, targets: [a.example], source_address: '2001:db8::9'}";
+    let both = HostAddresses {
+        usual: [192, 0, 2, 1].into(),
+        other: "2001:db8::1".parse().ok(),
+    };
+    let fleet = read(text)
+        .unwrap()
+        .take_fleet(|_| None)
+        .at_addresses(|_| Some(both));
+    let families = fleet
+        .iter()
+        .map(|(_, target)| AddressFamily::of(target.address.unwrap().ip()));
+    assert_eq!(
+        families.collect::<Vec<_>>(),
+        [
+            AddressFamily::Ipv4,
+            AddressFamily::Ipv6,
+            AddressFamily::Ipv6
+        ]
+    );
+}
+
+#[test]
+fn mistakes_say_what_to_do() {
+    for (keys, said) in [
+        (
+            "probe: tcp, targets: [a.example]",
+            "targets[0]: a.example has no port, which probe: tcp needs",
+        ),
+        (
+            "probe: tcp, port: 22, mtu: 1500",
+            "mtu: needs probe: heartprobe or icmp",
+        ),
+        (
+            "probe: tcp, targets: ['http://a.example/']",
+            "write only the host: \"a.example\", or probe: http",
+        ),
+        ("http: {path: /}", "http: has no effect without probe: http"),
+        (
+            "probe: http, http: {path: healthz}",
+            "http.path: a path begins with a slash",
+        ),
+        (
+            "probe: http, http: {tls_config: {ca_file: no}}",
+            "http.tls_config: cannot read certificates",
+        ),
+        (
+            "probe: http, http: {bearer_token: a, headers: {authorization: b}}",
+            "Authorization is set twice",
+        ),
+        (
+            "probe: http, targets: [a.example, 'http://a.example/']",
+            "targets[1]: duplicate target",
+        ),
+        (
+            "address_family: ipv6, targets: [192.0.2.1]",
+            "192.0.2.1 is not an IPv6 address",
+        ),
+        (
+            "address_family: ipv6, source_address: 192.0.2.9",
+            "is not of the address_family",
+        ),
+        (
+            "source_address: eth0",
+            "source_address: invalid address \"eth0\"",
+        ),
+        (
+            "source_interface: a/b",
+            "source_interface: invalid interface name",
+        ),
+        ("dscp: 64", "dscp: 64 is out of range: expected 0 to 63"),
+    ] {
+        let errors = says(&group(keys));
+        assert!(errors.contains(said), "{keys}: {errors}");
+    }
+}

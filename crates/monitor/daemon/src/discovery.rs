@@ -1,0 +1,107 @@
+//! The lists that the fleet's targets come from, and what is reported about them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use heartprobe_config::TargetSource;
+use heartprobe_fleet::{Fleet, TargetId, UnreadList};
+use heartprobe_metrics::{ListProblems, MonitorMetrics};
+
+use crate::sources::{Files, Listed};
+
+/// How long the first ping waits for lists of targets. The targets of a slower list join when it is read.
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The configured lists, and their targets in the current fleet.
+pub(super) struct Discovery {
+    pub(super) files: Files,
+    pub(super) listed: Arc<Listed>,
+    sources: Vec<Arc<TargetSource>>,
+    metrics: Arc<MonitorMetrics>,
+    /// What the log has said about lists whose targets are not in the fleet.
+    list_problems: BTreeSet<String>,
+    /// What the log has said about parents that are missing.
+    parent_problems: BTreeMap<TargetId, String>,
+}
+
+impl Discovery {
+    /// Starts to follow these sources, and waits briefly for their lists. Copies of them are kept in `folder`.
+    pub(super) async fn start(
+        sources: Vec<Arc<TargetSource>>,
+        folder: &Path,
+        metrics: Arc<MonitorMetrics>,
+    ) -> Self {
+        let mut files = Files::start(metrics.clone(), folder, &sources);
+        files.first(Instant::now() + FIRST_READ_TIMEOUT).await;
+        let listed = files.listed(&sources, &Fleet::default(), &Listed::default());
+        Self {
+            files,
+            listed: Arc::new(listed),
+            sources,
+            metrics,
+            list_problems: BTreeSet::new(),
+            parent_problems: BTreeMap::new(),
+        }
+    }
+
+    /// Follows these sources in place of the current ones.
+    pub(super) fn follow(&mut self, sources: Vec<Arc<TargetSource>>) {
+        self.files.follow(&sources);
+        self.sources = sources;
+    }
+
+    /// Returns the newest lists for the successor of `fleet`: those of the current sources, or of a new configuration.
+    pub(super) fn newest(
+        &self,
+        fleet: &Fleet,
+        sources: Option<&[Arc<TargetSource>]>,
+    ) -> Arc<Listed> {
+        let sources = sources.unwrap_or(&self.sources);
+        Arc::new(self.files.listed(sources, fleet, &self.listed))
+    }
+
+    /// Tells which lists have targets that are not probed. The log says it once.
+    pub(super) fn report_lists(&mut self, problems: ListProblems) {
+        let said: BTreeSet<String> = problems.values().cloned().collect();
+        for problem in said.difference(&self.list_problems) {
+            tracing::error!("{problem}");
+        }
+        if said.is_empty() && !self.list_problems.is_empty() {
+            tracing::info!("targets of files are up to date again");
+        }
+        self.list_problems = said;
+        self.metrics.files.set_problems(problems);
+    }
+
+    /// Reports the lists that the current fleet lacks, and logs what has changed since the `old` one.
+    pub(super) fn report_unread(&self, old: &Fleet, fleet: &Fleet) {
+        let unread = &fleet.unread;
+        for list in unread.iter() {
+            let is_same =
+                |old: &UnreadList| (&old.group, &old.source) == (&list.group, &list.source);
+            if !old.unread.iter().any(is_same) {
+                tracing::warn!(
+                    "{list}: its targets are not probed until then, and keep their verdicts and actions"
+                );
+            }
+        }
+        if unread.is_empty() && !old.unread.is_empty() {
+            tracing::info!("all lists of targets are read: {} targets", fleet.len());
+        }
+        self.metrics.files.set_unread(unread.clone());
+    }
+
+    /// Logs once what is wrong with parents. Files may list them later, so that refuses no fleet.
+    pub(super) fn log_parent_problems(&mut self, problems: BTreeMap<TargetId, String>) {
+        for (parent, problem) in &problems {
+            if !self.parent_problems.contains_key(parent) {
+                tracing::warn!("{problem}");
+            }
+        }
+        self.parent_problems = problems;
+    }
+}

@@ -1,0 +1,281 @@
+//! Finds the next hops of all targets on a thread of its own: with a million targets that takes longer than anything in the
+//! daemon's loop may. The same thread follows the neighbours, whose changes wait until it has finished.
+
+use std::{
+    collections::BTreeSet,
+    net::IpAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use anyhow::Context;
+use heartprobe_config::EngineChoice;
+use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_kernel::HopMap;
+use heartprobe_live::{events::Event, snapshot::Live};
+use heartprobe_net::network::{Link, NeighbourUpdate, Netlink, Network, Sources};
+use heartprobe_verdicts::verdict::State;
+use probe_common::{
+    index::{HopIndex, InterfaceIndex},
+    maps::Hop,
+};
+use tokio::{
+    runtime::Builder,
+    sync::{
+        broadcast::{Receiver, error::TryRecvError},
+        mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
+    },
+    time::interval,
+};
+
+use super::{
+    choice,
+    hops::{CHECKS, HopAssignment, Hops, Routing},
+    load::FleetLoad,
+};
+
+/// How often neighbours are checked, a few each time.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A fleet whose next hops are to be found.
+pub struct RouteJob {
+    /// The fleet.
+    pub fleet: Arc<Fleet>,
+    /// Links and routes.
+    pub network: Arc<Network>,
+    /// What is to send the pings.
+    pub engine: EngineChoice,
+    /// How many source ports the pings to a target use in turn.
+    pub paths: u8,
+    /// The type of service or traffic class of pings.
+    pub traffic_class: u8,
+}
+
+/// How the targets of a fleet are reached.
+pub struct FleetRoutes {
+    /// The interfaces of their routes, each once, in order.
+    pub interfaces: Vec<InterfaceIndex>,
+    /// The same as links, and those by which the packets really leave.
+    pub links: Vec<Link>,
+    /// Their next hops.
+    pub hops: HopAssignment,
+    /// What they ask of this machine.
+    pub load: FleetLoad,
+}
+
+/// The thread that finds next hops. It ends when this is dropped.
+pub struct HopFinder {
+    jobs: UnboundedSender<RouteJob>,
+    routes: UnboundedReceiver<FleetRoutes>,
+    is_busy: bool,
+}
+
+impl HopFinder {
+    /// Starts the thread. Next hops are written to `map`; without it, sockets send all pings.
+    ///
+    /// # Errors
+    /// If the system allows no more threads or files.
+    pub fn start(
+        hops: Hops,
+        map: Option<HopMap>,
+        neighbours: UnboundedReceiver<NeighbourUpdate>,
+        netlink: Netlink,
+        live: Arc<Live>,
+    ) -> anyhow::Result<Self> {
+        let (jobs, inbox) = unbounded_channel();
+        let (found, routes) = unbounded_channel();
+        let thread = HopThread {
+            hops,
+            map,
+            neighbours,
+            netlink,
+            events: live.events.subscribe(),
+            live,
+            network: Arc::default(),
+            uses_raw_frames: false,
+            told_elsewhere: false,
+        };
+        let runtime = Builder::new_current_thread().enable_time().build()?;
+        std::thread::Builder::new()
+            .name("hops".into())
+            .spawn(move || runtime.block_on(thread.run(inbox, found)))?;
+        Ok(Self {
+            jobs,
+            routes,
+            is_busy: false,
+        })
+    }
+
+    /// Returns whether it has a job.
+    pub fn is_busy(&self) -> bool {
+        self.is_busy
+    }
+
+    /// Starts to find next hops, one fleet at a time. They must be in the rows before the next job.
+    pub fn begin(&mut self, job: RouteJob) {
+        self.is_busy = true;
+        // `ready` notices that the thread has ended.
+        let _ = self.jobs.send(job);
+    }
+
+    /// Waits for the result.
+    ///
+    /// # Errors
+    /// If the thread has ended, which only a panic can cause.
+    pub async fn ready(&mut self) -> anyhow::Result<FleetRoutes> {
+        let routes = self.routes.recv().await;
+        self.is_busy = false;
+        routes.context("the thread that finds next hops has ended")
+    }
+}
+
+/// What the thread owns.
+struct HopThread {
+    hops: Hops,
+    map: Option<HopMap>,
+    neighbours: UnboundedReceiver<NeighbourUpdate>,
+    netlink: Netlink,
+    live: Arc<Live>,
+    events: Receiver<Arc<Event>>,
+    /// Links and routes of the last job.
+    network: Arc<Network>,
+    /// Whether the fleet of the last job wants raw frames.
+    uses_raw_frames: bool,
+    /// Whether the log has said that raw frames cannot reach some targets.
+    told_elsewhere: bool,
+}
+
+impl HopThread {
+    async fn run(
+        mut self,
+        mut jobs: UnboundedReceiver<RouteJob>,
+        found: UnboundedSender<FleetRoutes>,
+    ) {
+        let mut check = interval(CHECK_INTERVAL);
+        loop {
+            tokio::select! {
+                // Known neighbours first: then the first pings can already be sent by the kernel.
+                biased;
+                Some(update) = self.neighbours.recv() => {
+                    self.hops.update_neighbours(update, |number, hop| set(&mut self.map, number, hop));
+                }
+                _ = check.tick() => self.check_neighbours(),
+                job = jobs.recv() => {
+                    let Some(job) = job else { return };
+                    if found.send(self.find(&job).await).is_err() {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Has the kernel check neighbours: those that only raw frames use, and those through which hosts have fallen
+    /// silent. They may have another Ethernet address, which the kernel would notice only after up to a minute.
+    fn check_neighbours(&mut self) {
+        let silent = self.silent_neighbours();
+        let netlink = &self.netlink;
+        let silent = silent
+            .into_iter()
+            .filter(|&(by, at)| self.hops.can_check(by, at));
+        silent
+            .take(CHECKS)
+            .for_each(|(by, at)| netlink.check(by, at));
+        if self.uses_raw_frames {
+            self.hops
+                .check(Instant::now(), |interface, at| netlink.check(interface, at));
+        }
+    }
+
+    /// Returns the neighbours (interface and address) through which hosts have fallen silent since the last call: the gateways, or
+    /// the hosts themselves. When very many fall silent at once, some are left out.
+    fn silent_neighbours(&mut self) -> BTreeSet<(InterfaceIndex, IpAddr)> {
+        let mut neighbours = BTreeSet::new();
+        loop {
+            let event = match self.events.try_recv() {
+                Ok(event) => event,
+                Err(TryRecvError::Lagged(_)) => continue,
+                Err(TryRecvError::Empty | TryRecvError::Closed) => return neighbours,
+            };
+            if event.from != event.to && matches!(event.to, Some(State::Critical | State::Dead)) {
+                neighbours.extend(self.neighbour_of(event.subject.target()));
+            }
+        }
+    }
+
+    fn neighbour_of(&self, target: &TargetId) -> Option<(InterfaceIndex, IpAddr)> {
+        let fleet = self.live.fleet.load();
+        let address = fleet.target(fleet.find(target)?)?.address?.ip();
+        let routes = &self.network.routes;
+        let path = routes.path(routes.path_to(address)?);
+        Some((path.interface, path.gateway.unwrap_or(address)))
+    }
+
+    async fn find(&mut self, job: &RouteJob) -> FleetRoutes {
+        self.network = job.network.clone();
+        let network = &job.network;
+        let routing = Routing::find(&job.fleet, network);
+        let load = FleetLoad::of(&job.fleet, network, &routing, job.paths);
+        self.uses_raw_frames =
+            self.map.is_some() && choice::wants_raw_frames(job.engine, load.rate);
+        let sources = self.sources(network, &routing).await;
+        self.hops.set_traffic_class(job.traffic_class);
+        let tell = |number, hop: &Hop| set(&mut self.map, number, hop);
+        let hops = self
+            .hops
+            .assign(&job.fleet, network, &routing, &sources, tell);
+        let interfaces = routing.interfaces(network);
+        let all: Vec<_> = interfaces
+            .iter()
+            .chain(&routing.bound_in_use)
+            .copied()
+            .collect();
+        FleetRoutes {
+            links: links(network, &all),
+            interfaces,
+            hops,
+            load,
+        }
+    }
+
+    /// Returns this machine's source addresses for the paths by which raw frames may be sent.
+    async fn sources(&mut self, network: &Network, routing: &Routing) -> Sources {
+        let has_exit = |path| {
+            network
+                .raw_exit(network.routes.path(path).interface)
+                .is_some()
+        };
+        if !self.uses_raw_frames {
+            return Sources::default();
+        }
+        let paths = routing.used.iter().copied();
+        let paths = paths.filter(|&(path, _)| has_exit(path));
+        let sources = self.netlink.sources(network, paths).await;
+        if let Some(target) = routing.diverted.as_ref().or(sources.elsewhere.first())
+            && !std::mem::replace(&mut self.told_elsewhere, true)
+        {
+            tracing::warn!(
+                "pings to {target} and others are sent through sockets, because policy routing or IPsec may send them another way than the main table"
+            );
+        }
+        sources
+    }
+}
+
+fn set(map: &mut Option<HopMap>, number: HopIndex, hop: &Hop) {
+    if let Some(map) = map
+        && let Err(error) = map.set(number, hop)
+    {
+        tracing::error!("cannot pass a next hop to the kernel: {error}");
+    }
+}
+
+/// Returns the links of these interfaces, and those by which their packets leave: for a VLAN that is its parent.
+fn links(network: &Network, interfaces: &[InterfaceIndex]) -> Vec<Link> {
+    let exits = network.served(interfaces);
+    let links = interfaces.iter().chain(&exits);
+    let mut links: Vec<_> = links.filter_map(|&index| network.link(index)).collect();
+    links.sort_by_key(|link| link.index);
+    links.dedup();
+    links.into_iter().cloned().collect()
+}

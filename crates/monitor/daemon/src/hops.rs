@@ -1,0 +1,443 @@
+//! The next hops of all pings: the number of each target's next hop, and the meaning of each number for the engines that
+//! send raw frames.
+//!
+//! Numbers below `capacity` belong to a [`NextHop`] for as long as a target uses it. If the neighbour's Ethernet address changes,
+//! only the number's [`Hop`] is updated, and no row. Numbers from `capacity` on mean nothing to the kernel, which leaves their
+//! targets to the sockets. Each interface has one of them, for targets that need sockets; it tells the prober which interface
+//! they use.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
+    net::{IpAddr, Ipv4Addr},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use heartprobe_fleet::Fleet;
+use heartprobe_net::network::{
+    Exit, Neighbour, NeighbourUpdate, Network, NextHop, RoutePath, Sources,
+};
+use probe_common::{
+    index::{HopIndex, InterfaceIndex},
+    maps::Hop,
+};
+
+/// The time to live of pings, the same as that of most packets.
+const TTL: u8 = 64;
+
+/// Time between two checks of a neighbour. The kernel does not see that the program uses it, and could take up to a minute to
+/// notice that a gateway has another Ethernet address.
+const CHECK: Duration = Duration::from_secs(5);
+
+/// The maximum number of checks at a time.
+pub const CHECKS: usize = 50;
+
+/// The size of a ping as an IP packet, bytes.
+const IPV4_PING: u32 = 92;
+const IPV6_PING: u32 = 112;
+
+/// The next hops in use.
+#[derive(Debug)]
+pub struct Hops {
+    /// The first number that is not in the kernel's map; 1 if the kernel sends nothing.
+    capacity: u32,
+    traffic_class: u8,
+    exits: HashMap<InterfaceIndex, Exit>,
+    neighbours: HashMap<(InterfaceIndex, IpAddr), Neighbour>,
+    ways: BTreeMap<NextHop, HopIndex>,
+    /// By number, less one.
+    slots: Vec<HopSlot>,
+    free: Vec<HopIndex>,
+    /// The interfaces of the numbers from `capacity` on.
+    interfaces: Vec<InterfaceIndex>,
+    /// When to check which neighbour, in order.
+    checks: VecDeque<(Instant, HopIndex)>,
+    /// Whether there were too few numbers, and whether the log has said so.
+    is_full: bool,
+    told_full: bool,
+}
+
+#[derive(Debug)]
+struct HopSlot {
+    way: NextHop,
+    /// Its meaning in the kernel's map.
+    hop: Hop,
+    is_used: bool,
+    has_check: bool,
+}
+
+/// The path of each target.
+#[derive(Debug)]
+pub struct Routing {
+    /// In the order of the fleet's targets.
+    paths: Vec<Option<u32>>,
+    /// The paths in use, each with one of its targets, if possible one that is not diverted.
+    pub used: Vec<(u32, IpAddr)>,
+    /// One of the targets that policy routing or IPsec may affect.
+    pub diverted: Option<IpAddr>,
+    /// The `source_interface` of each class, if this machine has it. The main table says nothing about its targets.
+    bound: Vec<Option<InterfaceIndex>>,
+    /// Those of them that targets use.
+    pub bound_in_use: BTreeSet<InterfaceIndex>,
+}
+
+/// The next hops of all targets.
+#[derive(Debug)]
+pub struct HopAssignment {
+    /// In the order of the fleet's targets.
+    pub numbers: Vec<HopIndex>,
+    /// The interface of each next hop.
+    pub interfaces: Arc<[InterfaceIndex]>,
+    /// Whether some targets got no number, and another call will have more: numbers become free when the rows are updated.
+    pub is_short: bool,
+}
+
+/// The next hop of targets on one path.
+#[derive(Clone, Copy, Debug)]
+enum Next {
+    /// The same for all of them.
+    Number(HopIndex),
+    /// Each target itself.
+    OnLink {
+        interface: InterfaceIndex,
+        source: IpAddr,
+    },
+}
+
+impl Routing {
+    /// Finds the path of every target.
+    pub fn find(fleet: &Fleet, network: &Network) -> Self {
+        let mut places = vec![None; network.routes.paths()];
+        let (mut used, mut diverted) = (Vec::new(), None);
+        let index = |name: &str| Some(network.links.iter().find(|link| link.name == name)?.index);
+        let classes = fleet.classes.iter();
+        let bound: Vec<_> = classes
+            .map(|class| index(class.egress.interface.as_deref()?))
+            .collect();
+        let mut bound_in_use = BTreeSet::new();
+        let paths = fleet.iter().map(|(_, target)| {
+            if let Some(&Some(interface)) = bound.get(target.class.get()) {
+                bound_in_use.insert(interface);
+                return None;
+            }
+            let address = target.address?.ip();
+            let path = network.routes.path_to(address)?;
+            let place = *places[path as usize].get_or_insert_with(|| {
+                used.push((path, address));
+                used.len() as u32 - 1
+            });
+            if network.diversions.contain(address) {
+                diverted.get_or_insert(address);
+            } else {
+                used[place as usize].1 = address;
+            }
+            Some(path)
+        });
+        Self {
+            paths: paths.collect(),
+            used,
+            diverted,
+            bound,
+            bound_in_use,
+        }
+    }
+
+    /// Returns the path of each target, in the order of the fleet.
+    pub fn paths(&self) -> impl Iterator<Item = Option<u32>> {
+        self.paths.iter().copied()
+    }
+
+    /// Returns the interfaces in use, each once, in order.
+    pub fn interfaces(&self, network: &Network) -> Vec<InterfaceIndex> {
+        let paths = self
+            .used
+            .iter()
+            .map(|&(path, _)| network.routes.path(path).interface);
+        let mut interfaces: Vec<InterfaceIndex> = paths.collect();
+        interfaces.sort_unstable();
+        interfaces.dedup();
+        interfaces
+    }
+}
+
+impl Hops {
+    /// Creates it without next hops. The kernel's map has `capacity` entries, including the unused number 0; with 1 it sends nothing.
+    pub fn new(capacity: u32) -> Self {
+        Self {
+            capacity,
+            traffic_class: 0,
+            exits: HashMap::new(),
+            neighbours: HashMap::new(),
+            ways: BTreeMap::new(),
+            slots: Vec::new(),
+            free: Vec::new(),
+            interfaces: Vec::new(),
+            checks: VecDeque::new(),
+            is_full: false,
+            told_full: false,
+        }
+    }
+
+    /// Sets the type of service or traffic class of pings. It takes effect with the next [`Self::assign`].
+    pub fn set_traffic_class(&mut self, traffic_class: u8) {
+        self.traffic_class = traffic_class;
+    }
+
+    /// Returns the next hop of each target, and calls `tell` with those whose meaning has changed. Numbers that are no longer
+    /// used become free with the next call: until then the rows must be updated.
+    pub fn assign(
+        &mut self,
+        fleet: &Fleet,
+        network: &Network,
+        routing: &Routing,
+        sources: &Sources,
+        mut tell: impl FnMut(HopIndex, &Hop),
+    ) -> HopAssignment {
+        let exit = |index| Some((index, network.raw_exit(index)?));
+        self.exits = network
+            .links
+            .iter()
+            .filter_map(|link| exit(link.index))
+            .collect();
+        for slot in &mut self.slots {
+            slot.is_used = false;
+        }
+        self.is_full = false;
+        let mut known: Vec<Option<Next>> = vec![None; network.routes.paths()];
+        let targets = fleet.iter().zip(&routing.paths);
+        let numbers = targets.map(|((_, target), path)| {
+            if let Some(&Some(interface)) = routing.bound.get(target.class.get()) {
+                return self.for_sockets(interface);
+            }
+            let (Some(number), Some(address)) = (*path, target.address) else {
+                return HopIndex::default();
+            };
+            if routing.diverted.is_some() && network.diversions.contain(address.ip()) {
+                return self.for_sockets(network.routes.path(number).interface);
+            }
+            let next = known[number as usize].get_or_insert_with(|| {
+                let source = sources.by_path.get(&number).copied();
+                self.next(network.routes.path(number), source)
+            });
+            match *next {
+                Next::Number(number) => number,
+                Next::OnLink { interface, source } => self.number(NextHop {
+                    interface,
+                    neighbour: address.ip(),
+                    source,
+                }),
+            }
+        });
+        let numbers = numbers.collect();
+        let free = self.free.len();
+        for number in (1..).map(HopIndex).take(self.slots.len()) {
+            let slot = &self.slots[number.get() - 1];
+            if slot.is_used {
+                self.write(number, &mut tell);
+            } else if self.ways.remove(&slot.way).is_some() {
+                self.free.push(number);
+            }
+        }
+        let is_short = self.is_full && self.free.len() > free;
+        if self.is_full && !is_short && !std::mem::replace(&mut self.told_full, true) {
+            tracing::warn!(
+                "more than {} next hops: pings to the others are sent through sockets",
+                self.capacity - 1
+            );
+        }
+        HopAssignment {
+            numbers,
+            interfaces: self.interfaces(),
+            is_short,
+        }
+    }
+
+    /// Updates neighbours, and calls `tell` with the next hops whose meaning has changed.
+    pub fn update_neighbours(
+        &mut self,
+        update: NeighbourUpdate,
+        mut tell: impl FnMut(HopIndex, &Hop),
+    ) {
+        match update {
+            NeighbourUpdate::All(neighbours) => {
+                self.neighbours.clear();
+                for neighbour in neighbours {
+                    self.store(neighbour);
+                }
+                for number in (1..).map(HopIndex).take(self.slots.len()) {
+                    if self.slots[number.get() - 1].is_used {
+                        self.write(number, &mut tell);
+                    }
+                }
+            }
+            NeighbourUpdate::One(neighbour) => {
+                self.store(neighbour);
+                let Neighbour {
+                    interface, address, ..
+                } = neighbour;
+                let first = NextHop {
+                    interface,
+                    neighbour: address,
+                    // The lowest address.
+                    source: Ipv4Addr::UNSPECIFIED.into(),
+                };
+                let is_same =
+                    |way: &NextHop| (way.interface, way.neighbour) == (interface, address);
+                let ways = self.ways.range(first..);
+                let numbers: Vec<HopIndex> = ways
+                    .take_while(|(way, _)| is_same(way))
+                    .map(|(_, number)| *number)
+                    .collect();
+                for number in numbers {
+                    self.write(number, &mut tell);
+                }
+            }
+        }
+    }
+
+    /// Calls `check` with the neighbours (interface and address) that the kernel should check now, a few at a time.
+    pub fn check(&mut self, now: Instant, mut check: impl FnMut(InterfaceIndex, IpAddr)) {
+        let mut asked = 0;
+        while asked < CHECKS
+            && let Some((_, number)) = self.checks.pop_front_if(|(due, _)| *due <= now)
+        {
+            let slot = &mut self.slots[number.get() - 1];
+            slot.has_check = slot.is_used;
+            if !slot.is_used {
+                continue;
+            }
+            let NextHop {
+                interface,
+                neighbour,
+                ..
+            } = slot.way;
+            if self.can_check(interface, neighbour) {
+                check(interface, neighbour);
+                asked += 1;
+            }
+            self.checks.push_back((now + CHECK, number));
+        }
+    }
+
+    /// Returns whether the kernel can be asked to check a neighbour. It resolves unknown ones when sockets send pings through them.
+    pub fn can_check(&self, interface: InterfaceIndex, neighbour: IpAddr) -> bool {
+        let known = self.neighbours.get(&(interface, neighbour));
+        known.is_some_and(|known| known.at_rest)
+    }
+
+    fn store(&mut self, neighbour: Neighbour) {
+        let key = (neighbour.interface, neighbour.address);
+        if neighbour.mac.is_some() {
+            self.neighbours.insert(key, neighbour);
+        } else {
+            self.neighbours.remove(&key);
+        }
+    }
+
+    fn next(&mut self, path: &RoutePath, source: Option<IpAddr>) -> Next {
+        let interface = path.interface;
+        let Some(source) = source.filter(|_| self.exits.contains_key(&interface)) else {
+            return Next::Number(self.for_sockets(interface));
+        };
+        match path.gateway {
+            None => Next::OnLink { interface, source },
+            Some(neighbour) => Next::Number(self.number(NextHop {
+                interface,
+                neighbour,
+                source,
+            })),
+        }
+    }
+
+    /// Returns the number of a next hop, or that of its interface if all numbers are used.
+    fn number(&mut self, way: NextHop) -> HopIndex {
+        if let Some(&number) = self.ways.get(&way) {
+            self.slots[number.get() - 1].is_used = true;
+            return number;
+        }
+        let next = HopIndex(self.slots.len() as u32 + 1);
+        let fresh = (next.0 < self.capacity).then_some(next);
+        let Some(number) = self.free.pop().or(fresh) else {
+            self.is_full = true;
+            return self.for_sockets(way.interface);
+        };
+        self.ways.insert(way, number);
+        if number == next {
+            self.slots.push(HopSlot {
+                way,
+                hop: Hop::default(),
+                is_used: true,
+                has_check: false,
+            });
+        }
+        let slot = &mut self.slots[number.get() - 1];
+        (slot.way, slot.is_used) = (way, true);
+        if !std::mem::replace(&mut slot.has_check, true) {
+            self.checks.push_back((Instant::now() + CHECK, number));
+        }
+        number
+    }
+
+    /// Returns the number for targets that need sockets and are reached through this interface.
+    fn for_sockets(&mut self, interface: InterfaceIndex) -> HopIndex {
+        let mut known = self.interfaces.iter();
+        let at = known.position(|&index| index == interface);
+        let at = at.unwrap_or_else(|| {
+            self.interfaces.push(interface);
+            self.interfaces.len() - 1
+        });
+        HopIndex(self.capacity + at as u32)
+    }
+
+    /// Calls `tell` if the meaning of a number has changed.
+    fn write(&mut self, number: HopIndex, tell: &mut impl FnMut(HopIndex, &Hop)) {
+        let hop = self.hop(&self.slots[number.get() - 1].way);
+        let slot = &mut self.slots[number.get() - 1];
+        if slot.hop != hop {
+            slot.hop = hop;
+            tell(number, &hop);
+        }
+    }
+
+    /// Returns how frames to a next hop look. Without an interface if that is not known yet.
+    fn hop(&self, way: &NextHop) -> Hop {
+        let neighbour = self.neighbours.get(&(way.interface, way.neighbour));
+        let mac = neighbour.and_then(|neighbour| neighbour.mac);
+        let least = if way.source.is_ipv4() {
+            IPV4_PING
+        } else {
+            IPV6_PING
+        };
+        // If the MTU is too small, the sockets report it.
+        let exit = self
+            .exits
+            .get(&way.interface)
+            .filter(|exit| exit.mtu >= least);
+        let (Some(mac), Some(exit)) = (mac, exit) else {
+            return Hop::default();
+        };
+        Hop {
+            source: way.source.into(),
+            macs: [mac, exit.mac],
+            interface: exit.interface,
+            vlan: exit.tag,
+            ttl: TTL,
+            traffic_class: self.traffic_class,
+            reserved: 0,
+        }
+    }
+
+    /// Returns the interface of each number. Free numbers keep theirs until they are used again, because pings in flight may
+    /// still refer to them.
+    fn interfaces(&self) -> Arc<[InterfaceIndex]> {
+        let mut interfaces = vec![InterfaceIndex::default(); self.capacity as usize];
+        for (to, slot) in interfaces.iter_mut().skip(1).zip(&self.slots) {
+            *to = slot.way.interface;
+        }
+        interfaces.extend(&self.interfaces);
+        interfaces.into()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,260 @@
+//! Keeps maintenance over a restart.
+
+use std::{fs, io, path::Path, sync::Arc, time::Duration};
+
+use heartprobe_live::maintenance::{Maintenance, MaintenanceWindow, MaintenanceWindows};
+use heartprobe_os::{
+    files::{replace, set_aside},
+    text, threads,
+};
+use serde::Deserialize as _;
+use serde_json::Value;
+use tokio::{sync::oneshot, time::timeout};
+
+/// The file in the folder for what has to outlive a restart.
+const FILE: &str = "maintenance.json";
+
+/// How long the start waits for it.
+const DISK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long to wait before writing again what could not be written.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Continues with what is in `folder`, and writes each change there from now on.
+pub async fn keep(maintenance: Arc<Maintenance>, folder: &Path) {
+    let file: Arc<Path> = folder.join(FILE).into();
+    let (read, is_read) = oneshot::channel();
+    tokio::spawn(follow(maintenance, file.clone(), read));
+    if timeout(DISK_TIMEOUT, is_read).await.is_err() {
+        tracing::warn!(
+            "still reading {}: until that is done, hosts in maintenance are alerted, and no change is written",
+            file.display()
+        );
+    }
+}
+
+/// Drops `is_read` as soon as the file is read.
+async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot::Sender<()>) {
+    // What begins while a slow disk is read is written, too.
+    let mut windows = maintenance.follow();
+    maintenance.set_saved(maintenance.windows(), None);
+    let own = file.clone();
+    let (saved, is_free) = threads::run(move || read(&own)).await.unwrap_or_default();
+    for window in saved {
+        maintenance.add(window);
+    }
+    let mut is_occupied = !is_free;
+    // Nothing changes any more once all others have dropped it.
+    let weak = Arc::downgrade(&maintenance);
+    drop((maintenance, is_read));
+    let mut is_written = true;
+    loop {
+        let changed = windows.changed();
+        let changed = if is_written {
+            changed.await
+        } else {
+            timeout(RETRY_INTERVAL, changed).await.unwrap_or(Ok(()))
+        };
+        if changed.is_err() {
+            return;
+        }
+        let (own, now) = (file.clone(), windows.borrow_and_update().clone());
+        let current = now.clone();
+        let written = threads::run(move || {
+            if is_occupied && own.exists() {
+                set_aside(&own)?;
+            }
+            write(&own, &now)
+        });
+        let written = written.await.flatten();
+        if let Err(error) = &written
+            && is_written
+        {
+            tracing::warn!(
+                "cannot write {}: {error}; trying again, until then a restart forgets who is in maintenance",
+                file.display()
+            );
+        }
+        if let Some(maintenance) = weak.upgrade() {
+            let error = written.as_ref().err();
+            maintenance.set_saved(
+                current,
+                error.map(|error| format!("cannot write {}: {error}", file.display())),
+            );
+        }
+        is_written = written.is_ok();
+        is_occupied &= !is_written;
+    }
+}
+
+/// Returns the windows that can be read, and whether the file can be overwritten without loss. A file that has more than these
+/// windows is set aside.
+fn read(file: &Path) -> (Vec<MaintenanceWindow>, bool) {
+    let text = fs::read(file).and_then(|bytes| text::decode(&bytes).map_err(io::Error::other));
+    let (windows, fault) = match text {
+        Ok(text) => parse(&text),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => (Vec::new(), None),
+        Err(error) => (Vec::new(), Some(error.to_string())),
+    };
+    let Some(fault) = fault else {
+        return (windows, true);
+    };
+    let aside = set_aside(file);
+    let fate = match &aside {
+        Ok(aside) => format!("it is set aside as {}", aside.display()),
+        Err(error) => format!("it cannot be set aside: {error}"),
+    };
+    tracing::warn!(
+        "cannot read {}: {fault}; {fate}. Maintenance windows recovered: {}; hosts of any others are alerted",
+        file.display(),
+        windows.len()
+    );
+    (windows, aside.is_ok())
+}
+
+/// Returns the windows that can be read, and why they are not all that the text has.
+fn parse(text: &str) -> (Vec<MaintenanceWindow>, Option<String>) {
+    let (items, mut fault) = match serde_json::from_str(text) {
+        Ok(items) => (items, None),
+        Err(error) => (whole_items(text), Some(error.to_string())),
+    };
+    let mut windows = Vec::new();
+    for item in &items {
+        match MaintenanceWindow::deserialize(item) {
+            Ok(window) => {
+                let known = serde_json::to_value(&window).unwrap_or_default();
+                let mut keys = item.as_object().into_iter().flat_map(|item| item.keys());
+                if let Some(key) = keys.find(|key| known.get(key).is_none()) {
+                    fault.get_or_insert_with(|| format!("the field {key:?} is of another version"));
+                }
+                windows.push(window);
+            }
+            Err(error) => fault = fault.or_else(|| Some(error.to_string())),
+        }
+    }
+    (windows, fault)
+}
+
+/// Returns the complete items of a truncated list. The last of them ends with one of the last braces.
+fn whole_items(text: &str) -> Vec<Value> {
+    let mut ends = text.rmatch_indices('}').take(16);
+    let items = ends.find_map(|(end, _)| serde_json::from_str(&format!("{}]", &text[..=end])).ok());
+    items.unwrap_or_default()
+}
+
+fn write(file: &Path, windows: &MaintenanceWindows) -> io::Result<()> {
+    if let Some(folder) = file.parent() {
+        fs::create_dir_all(folder)?;
+    }
+    let windows: Vec<_> = windows.iter().map(|window| &**window).collect();
+    replace(file, &serde_json::to_vec(&windows)?, 0o600)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use rustix::fs::{CWD, Mode, mkfifoat};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn hanging_disk_delays_the_start_only_briefly() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(FILE);
+        // Opening it blocks until there is a writer.
+        mkfifoat(CWD, &file, Mode::RUSR | Mode::WUSR).unwrap();
+        let maintenance = Arc::<Maintenance>::default();
+        keep(maintenance.clone(), folder.path()).await;
+        assert!(maintenance.windows().is_empty());
+
+        let since = SystemTime::now();
+        let window = MaintenanceWindow {
+            id: "a".to_owned(),
+            labels: [("rack".to_owned(), "r1".to_owned())].into(),
+            reason: "a new disk".to_owned(),
+            since,
+            until: since + Duration::from_hours(1),
+            ended: false,
+            plan: None,
+            list: None,
+        };
+        let mut windows = maintenance.follow();
+        fs::write(&file, serde_json::to_vec(&[window]).unwrap()).unwrap();
+        windows.changed().await.unwrap();
+        assert_eq!(maintenance.current().len(), 1);
+        while !fs::metadata(&file).unwrap().is_file() {
+            tokio::task::yield_now().await;
+        }
+    }
+
+    #[tokio::test]
+    async fn failed_write_is_reported_to_the_caller() {
+        let folder = tempfile::tempdir().unwrap();
+        let storage = folder.path().join("storage");
+        let maintenance = Arc::<Maintenance>::default();
+        keep(maintenance.clone(), &storage).await;
+        let window = |id: &str| MaintenanceWindow {
+            id: id.to_owned(),
+            labels: [("rack".to_owned(), "r1".to_owned())].into(),
+            reason: "a new disk".to_owned(),
+            since: SystemTime::now(),
+            until: SystemTime::now() + Duration::from_hours(1),
+            ended: false,
+            plan: None,
+            list: None,
+        };
+        fs::write(&storage, "not a folder").unwrap();
+        maintenance.add(window("a"));
+        let error = maintenance.save_error().await.unwrap();
+        assert!(error.starts_with("cannot write"), "{error}");
+        fs::remove_file(&storage).unwrap();
+        maintenance.add(window("b"));
+        assert_eq!(maintenance.save_error().await, None);
+        assert_eq!(read(&storage.join(FILE)).0.len(), 2);
+    }
+
+    #[tokio::test]
+    async fn unusable_files_are_set_aside_and_their_whole_windows_continue() {
+        let window = r#""labels":{"rack":"r1"},"reason":"}","since":"2020-01-01T00:00:00Z","until":"2999-01-01T00:00:00Z""#;
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(FILE);
+        let cases = [
+            (
+                "unusable",
+                format!(r#"[{{"id":"a",{window}}},{{"id":"b",{window}"#),
+                1,
+            ),
+            (
+                "2.unusable",
+                format!(r#"[{{"id":"a",{window},"weekly":true}}]"#),
+                1,
+            ),
+            (
+                "3.unusable",
+                format!(r#"[{{"id":"a",{window}}},{{"id":7}}]"#),
+                1,
+            ),
+            ("4.unusable", r#"{"version":2,"windows":[]}"#.to_owned(), 0),
+        ];
+        for (_, text, count) in &cases {
+            fs::write(&file, text).unwrap();
+            let (windows, is_free) = read(&file);
+            assert_eq!((windows.len(), is_free), (*count, true), "{text}");
+        }
+        fs::write(&file, &cases[0].1).unwrap();
+        let maintenance = Arc::<Maintenance>::default();
+        keep(maintenance.clone(), folder.path()).await;
+        while !fs::read_to_string(&file).is_ok_and(|text| parse(&text).1.is_none()) {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(read(&file).0.len(), 1);
+        assert!(file.exists(), "a whole file stays");
+        for (ending, text, _) in cases {
+            assert_eq!(
+                fs::read_to_string(file.with_extension(ending)).unwrap(),
+                text
+            );
+        }
+    }
+}

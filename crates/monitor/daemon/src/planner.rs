@@ -1,0 +1,98 @@
+//! Plans the next fleet on a thread of its own: with a million targets that takes longer than anything in the daemon's loop may.
+
+mod job;
+
+use std::{
+    io,
+    sync::{Arc, mpsc},
+    thread,
+    time::Duration,
+};
+
+use heartprobe_fleet::Fleet;
+use heartprobe_os::{memory, threads};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+pub use self::job::{DesiredFleet, Job, Plan, PlanResult};
+use super::loading;
+
+/// After this time the probers have taken over a new fleet, and nothing else of the change is left.
+const SETTLES: Duration = Duration::from_secs(10);
+
+enum PlanTask {
+    Plan(Box<(Job, DesiredFleet)>),
+    /// To free a million targets takes long, too.
+    Free(Arc<Fleet>),
+}
+
+/// The thread that plans. It ends when this is dropped.
+pub struct Planner {
+    tasks: mpsc::Sender<PlanTask>,
+    plans: UnboundedReceiver<PlanResult>,
+}
+
+impl Planner {
+    /// Starts the thread.
+    ///
+    /// # Errors
+    /// When the system gives none.
+    pub fn start() -> io::Result<Self> {
+        let (tasks, inbox) = mpsc::channel();
+        let (ready, plans) = unbounded_channel();
+        thread::Builder::new()
+            .name("planner".into())
+            .spawn(move || run(&inbox, &ready))?;
+        Ok(Self { tasks, plans })
+    }
+
+    /// Begins to plan; one plan at a time.
+    pub fn begin(&self, job: Job, desired: DesiredFleet) {
+        // The receiver of the plan notices that the thread has ended.
+        let _ = self.tasks.send(PlanTask::Plan(Box::new((job, desired))));
+    }
+
+    /// Frees a fleet that is probed no more.
+    pub fn free(&self, fleet: Arc<Fleet>) {
+        let _ = self.tasks.send(PlanTask::Free(fleet));
+    }
+
+    /// Waits for the plan.
+    ///
+    /// # Errors
+    /// When the thread has ended, which only a panic can cause.
+    pub async fn ready(&mut self) -> anyhow::Result<PlanResult> {
+        let plan = self.plans.recv().await;
+        plan.ok_or_else(|| anyhow::anyhow!("the thread that plans the fleet has ended"))
+    }
+}
+
+fn run(tasks: &mpsc::Receiver<PlanTask>, ready: &UnboundedSender<PlanResult>) {
+    threads::lower_priority();
+    let mut has_worked = false;
+    loop {
+        let task = match tasks.recv_timeout(if has_worked { SETTLES } else { Duration::MAX }) {
+            Ok(task) => task,
+            Err(mpsc::RecvTimeoutError::Disconnected) => return,
+            Err(mpsc::RecvTimeoutError::Timeout) => {
+                // To read and plan a fleet takes more memory than the fleet itself.
+                memory::trim();
+                has_worked = false;
+                continue;
+            }
+        };
+        has_worked = true;
+        match task {
+            PlanTask::Plan(plan) => {
+                let (job, desired) = *plan;
+                let plan = job.plan(desired);
+                if let Ok(plan) = &plan {
+                    loading::grow(job.pages.as_deref(), &plan.stages);
+                }
+                if ready.send(plan).is_err() {
+                    return;
+                }
+            }
+            PlanTask::Free(fleet) => drop(fleet),
+        }
+    }
+}

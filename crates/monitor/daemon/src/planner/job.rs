@@ -1,0 +1,193 @@
+//! Plans the way to the next fleet from what is configured, listed and adopted.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use anyhow::Context as _;
+use heartprobe_config::{Config, Listing, TargetSource, add_listed};
+use heartprobe_fleet::{Adopted, Capacity, Detail, Fleet, Stage, TargetId, UnreadList, plan};
+use heartprobe_kernel::Pages;
+use heartprobe_metrics::{ListId, ListProblems};
+use heartprobe_net::resolve::Addresses;
+use heartprobe_pipeline::OwnShare;
+
+use crate::sources::Listed;
+
+/// What a plan is made of.
+pub struct Job {
+    /// Who is probed now.
+    pub current: Arc<Fleet>,
+    /// What files list now.
+    pub listed: Arc<Listed>,
+    /// What they listed when the current fleet was planned.
+    pub listed_before: Arc<Listed>,
+    /// Which targets are to have series of their own; `None`: as suits their number.
+    pub detail: Option<Detail>,
+    /// The addresses of names, as far as they are known.
+    pub names: Arc<Addresses>,
+    /// How large the fleet can be.
+    pub capacity: Capacity,
+    /// The kernel's maps that grow with the fleet, if eBPF is used.
+    pub pages: Option<Arc<Pages>>,
+    /// Which targets this monitor is to observe; `None`: all.
+    pub share: OwnShare,
+}
+
+/// What is to be probed.
+pub enum DesiredFleet {
+    /// The same targets, at the addresses that their names have now.
+    Moved,
+    /// Another part of this same fleet, with these services adopted: monitors share it.
+    PartOf(Arc<Fleet>, Vec<Adopted>),
+    /// What is configured now, what files list, and these services.
+    Current(Vec<Adopted>),
+    /// The same with another configuration.
+    Configured(Box<Config>, Vec<Adopted>),
+}
+
+/// What a job comes to: a plan, or why there is none.
+pub type PlanResult = anyhow::Result<Plan>;
+
+/// The way to the next fleet.
+pub struct Plan {
+    /// One after the other.
+    pub stages: Vec<Stage>,
+    /// The lists whose targets are in it; `None`: the same as before.
+    pub listed: Option<Arc<Listed>>,
+    /// Why some lists have targets that are not in it.
+    pub list_problems: ListProblems,
+    /// What is wrong with parents, by parent.
+    pub parent_problems: BTreeMap<TargetId, String>,
+}
+
+impl Plan {
+    /// Returns a plan with the same lists as before.
+    fn new(stages: Vec<Stage>) -> Self {
+        let last = stages.last().map(|stage| stage.fleet.parent_problems());
+        Self {
+            stages,
+            listed: None,
+            list_problems: ListProblems::new(),
+            parent_problems: last.unwrap_or_default(),
+        }
+    }
+}
+
+impl Job {
+    /// Plans the way to the desired fleet.
+    ///
+    /// # Errors
+    /// If it exceeds a limit.
+    pub fn plan(&self, desired: DesiredFleet) -> PlanResult {
+        let resolve = |name: &str| self.names.both(name);
+        match desired {
+            DesiredFleet::Moved => {
+                let mut fleet = (*self.current).clone().at_addresses(resolve);
+                fleet.part = fleet.part.map(|part| part.at_addresses(resolve));
+                Ok(Plan::new(vec![Stage::new(&self.current, fleet)]))
+            }
+            DesiredFleet::PartOf(whole, adopted) => Ok(Plan::new(self.take_part(whole, adopted)?)),
+            DesiredFleet::Current(adopted) => {
+                let fleet = self.current.whole().configured().at_addresses(resolve);
+                self.plan_with_lists(fleet, &self.listed_before, &adopted)
+            }
+            DesiredFleet::Configured(mut config, adopted) => {
+                let fleet = config.take_fleet(|_| None).at_addresses(resolve);
+                let before = still_configured(&config, &self.listed_before);
+                self.plan_with_lists(fleet, &Arc::new(before), &adopted)
+            }
+        }
+    }
+
+    /// Plans for what is configured and adopted, with what files list now. Lists that have become too large are no reason to refuse
+    /// the rest: then all lists stay as they were `before`.
+    fn plan_with_lists(
+        &self,
+        configured: Fleet,
+        before: &Arc<Listed>,
+        adopted: &[Adopted],
+    ) -> PlanResult {
+        let is_same = listings(&self.listed).eq(listings(before));
+        let again = (!is_same).then(|| configured.clone());
+        match (self.add(configured, &self.listed, adopted), again) {
+            (Err(refusal), Some(configured)) => {
+                let mut plan = self.add(configured, before, adopted)?;
+                let refused = refused(&refusal, &self.listed, before);
+                plan.list_problems.extend(refused);
+                Ok(plan)
+            }
+            (planned, _) => planned,
+        }
+    }
+
+    /// Plans for what is configured, listed and adopted.
+    fn add(&self, mut fleet: Fleet, listed: &Arc<Listed>, adopted: &[Adopted]) -> PlanResult {
+        let share = self.share.as_deref();
+        fleet.unread = listed.unread.clone();
+        let problems = add_listed(&mut fleet, &listed.lists, self.detail, share, |name| {
+            self.names.both(name)
+        })?;
+        let stages = if self.share.is_some() {
+            let whole = fleet.succeed(self.current.whole(), adopted);
+            self.take_part(Arc::new(whole), adopted.to_vec())?
+        } else {
+            plan(&self.current, fleet, adopted, self.capacity)?
+        };
+        let problems = problems.into_iter();
+        Ok(Plan {
+            listed: Some(listed.clone()),
+            list_problems: problems
+                .map(|(list, what)| (id(&listed.lists[list]), what))
+                .collect(),
+            ..Plan::new(stages)
+        })
+    }
+
+    /// Plans for this monitor's part of a whole fleet.
+    fn take_part(
+        &self,
+        whole: Arc<Fleet>,
+        mut adopted: Vec<Adopted>,
+    ) -> anyhow::Result<Vec<Stage>> {
+        let share = self.share.clone().context("no monitors share the fleet")?;
+        let fleet = whole.take_part(share, &mut adopted);
+        Ok(plan(&self.current, fleet, &adopted, self.capacity)?)
+    }
+}
+
+fn listings(listed: &Listed) -> impl Iterator<Item = &Arc<Listing>> {
+    listed.lists.iter().map(|(_, listing)| listing)
+}
+
+/// Returns why the targets of some lists are not probed: of those of the `new` ones that differ from those `used` instead.
+fn refused(refusal: &anyhow::Error, new: &Listed, used: &Listed) -> ListProblems {
+    let what = format!("targets of files stay as they were: {refusal:#}");
+    let is_used = |listing| listings(used).any(|used| Arc::ptr_eq(used, listing));
+    let refused = new.lists.iter().filter(|(_, listing)| !is_used(listing));
+    refused.map(|list| (id(list), what.clone())).collect()
+}
+
+fn id((source, listing): &(Arc<TargetSource>, Arc<Listing>)) -> ListId {
+    (source.group().into(), listing.file.clone())
+}
+
+/// Returns those of these lists that a configuration has, too.
+fn still_configured(config: &Config, listed: &Listed) -> Listed {
+    let find = |(source, listing): &(Arc<TargetSource>, Arc<Listing>)| {
+        let mut sources = config.sources.iter();
+        let source = sources.find(|configured| configured.is_same(source))?;
+        Some((source.clone(), listing.clone()))
+    };
+    let is_configured = |list: &&UnreadList| {
+        let mut sources = config.sources.iter();
+        sources.any(|source| *source.group() == *list.group)
+    };
+    Listed {
+        lists: listed.lists.iter().filter_map(find).collect(),
+        unread: listed
+            .unread
+            .iter()
+            .filter(is_configured)
+            .cloned()
+            .collect(),
+    }
+}

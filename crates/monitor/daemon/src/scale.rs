@@ -1,0 +1,119 @@
+//! Adds a prober before the existing ones fall behind.
+
+use std::thread;
+
+use anyhow::Context as _;
+use heartprobe_config::TransmitConfig;
+use heartprobe_fleet::{Class, Fleet};
+use heartprobe_os::threads;
+use probe_common::ports::MOST_PROBERS;
+
+use super::Daemon;
+
+/// A prober that works more than this share of its time (of 1) will soon fall behind.
+const BUSY: f64 = 0.7;
+
+/// The pings a second for each prober at the start: what keeps one about that busy with raw frames.
+const RATE_OF_ONE: f64 = 300_000.0;
+
+/// The number of probers.
+pub struct Scale {
+    /// The maximum number of probers; 0 if the number is configured.
+    most: usize,
+    /// Whether one was busy at the last check.
+    was_busy: bool,
+    /// Whether the log has said that there is no CPU for another one.
+    told_no_cpu: bool,
+}
+
+impl Scale {
+    /// Allows more probers, unless their number is configured.
+    pub fn new(transmit: &TransmitConfig) -> Self {
+        Self {
+            most: transmit.probers.map_or(MOST_PROBERS.into(), |_| 0),
+            was_busy: false,
+            told_no_cpu: false,
+        }
+    }
+
+    /// Returns whether there may be another prober: at most one for each CPU that affinity and the cgroup's quota allow. Beyond the
+    /// quota, the kernel would stop all of them for the rest of each period.
+    fn allows_more_than(&mut self, probers: usize) -> bool {
+        if probers >= self.most {
+            return false;
+        }
+        let has_cpu = thread::available_parallelism().is_ok_and(|cpus| probers < cpus.get());
+        if !has_cpu && !std::mem::replace(&mut self.told_no_cpu, true) {
+            tracing::info!(
+                "a prober is busy, and this process may use no more CPUs than {probers}, by its affinity or its cgroup's quota"
+            );
+        }
+        has_cpu
+    }
+}
+
+/// Returns how many probers the first fleet gets. A large one would fall behind while they are added one by one.
+pub fn first_probers(transmit: &TransmitConfig, fleet: &Fleet) -> u8 {
+    transmit.probers.unwrap_or_else(|| {
+        let classes = fleet.iter().map(|(_, target)| fleet.class_of(target));
+        let rate: f64 = classes.map(Class::ping_rate).sum();
+        let cpus = thread::available_parallelism().map_or(1, usize::from);
+        let wanted = (rate / RATE_OF_ONE).ceil() as usize;
+        wanted.min(cpus).clamp(1, MOST_PROBERS.into()) as u8
+    })
+}
+
+/// Checks that this process may use all of these CPUs.
+///
+/// # Errors
+/// With the first CPU that it may not use.
+pub fn check_cpus(cpus: &[u32]) -> anyhow::Result<()> {
+    if cpus.is_empty() {
+        return Ok(());
+    }
+    let allowed = threads::cpus().context("pumps")?;
+    match cpus.iter().find(|cpu| !allowed.contains(cpu)) {
+        Some(cpu) => anyhow::bail!(
+            "pumps: cannot bind a prober to CPU {cpu}: this process may use {allowed:?}"
+        ),
+        None => Ok(()),
+    }
+}
+
+impl Daemon {
+    /// Adds a prober if one has been busy for longer than a moment.
+    ///
+    /// # Errors
+    /// If the kernel's programs cannot be updated.
+    pub(super) async fn scale(&mut self) -> anyhow::Result<()> {
+        let probers = self.monitor.probers();
+        let busiest = self
+            .monitor
+            .live
+            .observed
+            .probers
+            .busy()
+            .fold(0.0, f64::max);
+        let was_busy = std::mem::replace(&mut self.scale.was_busy, busiest > BUSY);
+        if busiest <= BUSY || !was_busy || !self.scale.allows_more_than(probers) {
+            return Ok(());
+        }
+        if let Err(error) = self.monitor.add_prober() {
+            tracing::warn!("a prober is busy, and another one cannot be added: {error:#}");
+            self.scale.most = probers;
+            return Ok(());
+        }
+        // The receivers must know its ports before the first ping.
+        self.router
+            .update_receivers(&mut self.monitor, &self.fleet)?;
+        self.router.interfaces.equip(&self.monitor).await?;
+        self.router.update_engines(&mut self.monitor).await;
+        self.monitor.share(self.fleet.clone());
+        tracing::info!(
+            "{} probers share the fleet now: one was busy for {:.0} % of its time",
+            probers + 1,
+            busiest * 100.0
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,254 @@
+//! Follows files, web servers and DNS names that list targets. Each has a thread of its own: a disk or a server that hangs holds up
+//! nobody else. The last valid lists outlive a restart.
+
+mod reader;
+
+use std::{
+    collections::BTreeMap,
+    io,
+    path::Path,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    thread,
+    time::Instant,
+};
+
+use heartprobe_config::{Listing, TargetSource};
+use heartprobe_fleet::{Fleet, UnreadList};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_net::udp::Waker;
+use tokio::{sync::watch, time::timeout_at};
+
+use self::reader::Reader;
+use super::saved_lists::SavedLists;
+
+/// What is known of each source, by its id.
+type Listings = BTreeMap<u64, SourceState>;
+
+/// What a source lists now.
+#[derive(Debug, Default, PartialEq)]
+struct SourceState {
+    listings: Vec<Arc<Listing>>,
+    progress: ReadProgress,
+}
+
+/// How far a source has come with its first reading.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum ReadProgress {
+    /// The first attempt is in progress.
+    #[default]
+    Loading,
+    /// Some of its lists have never been valid.
+    Failed,
+    /// All its lists have been read once. A file that appears later has no targets to lose.
+    Complete,
+}
+
+/// What all sources list.
+#[derive(Debug, Default)]
+pub struct Listed {
+    /// Each list with the source that says how its targets are probed.
+    pub lists: Vec<(Arc<TargetSource>, Arc<Listing>)>,
+    /// The sources whose targets are unknown.
+    pub unread: Arc<[UnreadList]>,
+}
+
+/// All sources of files.
+pub struct Files {
+    sources: Vec<FileSource>,
+    next_id: u64,
+    listings: watch::Sender<Listings>,
+    changes: watch::Receiver<Listings>,
+    metrics: Arc<MonitorMetrics>,
+    saved: SavedLists,
+}
+
+/// One source and its thread.
+struct FileSource {
+    id: u64,
+    /// Shared with the thread; a reload changes it.
+    wanted: Arc<Mutex<Arc<TargetSource>>>,
+    has_ended: Arc<AtomicBool>,
+    waker: Waker,
+}
+
+impl Files {
+    /// Follows these sources. The last valid lists are kept in `folder`, and none of other sources.
+    pub fn start(
+        metrics: Arc<MonitorMetrics>,
+        folder: &Path,
+        wanted: &[Arc<TargetSource>],
+    ) -> Self {
+        let (listings, changes) = watch::channel(Listings::new());
+        let saved = SavedLists::new(folder);
+        let (old, kept) = (saved.clone(), wanted.to_vec());
+        // Without a thread they are removed at the next start.
+        let _ = thread::Builder::new().spawn(move || old.keep_sources(&kept));
+        let mut files = Self {
+            sources: Vec::new(),
+            next_id: 0,
+            listings,
+            changes,
+            metrics,
+            saved,
+        };
+        files.follow(wanted);
+        files
+    }
+
+    /// Follows these sources from now on, and no others. What was read of one that stays remains until it has been read again.
+    pub fn follow(&mut self, wanted: &[Arc<TargetSource>]) {
+        let mut known = std::mem::take(&mut self.sources);
+        for wanted in wanted {
+            if let Some(at) = known.iter().position(|source| source.is_for(wanted)) {
+                let source = known.swap_remove(at);
+                source.set(wanted.clone());
+                self.sources.push(source);
+            } else {
+                match self.start_source(wanted.clone()) {
+                    Ok(source) => self.sources.push(source),
+                    Err(error) => {
+                        let files = &wanted.lists;
+                        tracing::error!("{files} is not read until the next reload: {error}");
+                    }
+                }
+            }
+        }
+        for source in known {
+            self.forget(source.id);
+            source.has_ended.store(true, Relaxed);
+            source.waker.wake();
+        }
+    }
+
+    fn start_source(&mut self, wanted: Arc<TargetSource>) -> io::Result<FileSource> {
+        let id = self.next_id;
+        self.next_id += 1;
+        let source = FileSource {
+            id,
+            wanted: Arc::new(Mutex::new(wanted)),
+            has_ended: Arc::default(),
+            waker: Waker::new()?,
+        };
+        let reader = Reader {
+            id,
+            wanted: source.wanted.clone(),
+            has_ended: source.has_ended.clone(),
+            waker: source.waker.clone(),
+            listings: self.listings.clone(),
+            metrics: self.metrics.clone(),
+            saved: self.saved.clone(),
+            known: BTreeMap::new(),
+            is_complete: false,
+        };
+        self.listings.send_if_modified(|listings| {
+            listings.insert(id, SourceState::default());
+            false
+        });
+        let thread = thread::Builder::new().name("files".into());
+        if let Err(error) = thread.spawn(move || reader.run()) {
+            self.forget(id);
+            return Err(error);
+        }
+        Ok(source)
+    }
+
+    fn forget(&self, id: u64) {
+        self.listings.send_if_modified(|listings| {
+            listings.remove(&id);
+            false
+        });
+    }
+
+    /// Waits until every source has been tried once, but no longer than until `deadline`.
+    pub async fn first(&mut self, deadline: Instant) {
+        let is_tried = |state: &SourceState| state.progress != ReadProgress::Loading;
+        let all = self.changes.wait_for(|all| all.values().all(is_tried));
+        // `listed` names the sources that are late.
+        let _ = timeout_at(deadline.into(), all).await;
+    }
+
+    /// Waits until some file lists something else.
+    ///
+    /// # Errors
+    /// Never: the sender lives as long as this.
+    pub async fn changed(&mut self) -> Result<(), watch::error::RecvError> {
+        self.changes.changed().await
+    }
+
+    /// Returns what these sources list now. `current` is the fleet that was made from the lists `before`. Until a source is
+    /// complete, the lists that it replaces stay.
+    pub fn listed(&self, wanted: &[Arc<TargetSource>], current: &Fleet, before: &Listed) -> Listed {
+        let states = self.listings.borrow();
+        let (mut lists, mut unread) = (Vec::new(), Vec::new());
+        let loading = SourceState::default();
+        for source in wanted {
+            let followed = self.sources.iter().find(|own| own.is_for(source));
+            let state = followed.and_then(|own| states.get(&own.id));
+            let state = state.unwrap_or(&loading);
+            let mut listings = state.listings.clone();
+            if state.progress != ReadProgress::Complete {
+                for (old, listing) in &before.lists {
+                    let is_read = listings.iter().any(|read| read.file == listing.file);
+                    if !is_read && replaces(source, old, wanted) {
+                        listings.push(listing.clone());
+                    }
+                }
+                unread.extend(unread_list(source, state.progress, current));
+            }
+            lists.extend(
+                listings
+                    .into_iter()
+                    .map(|listing| (source.clone(), listing)),
+            );
+        }
+        let unread = unread.into();
+        Listed { lists, unread }
+    }
+}
+
+/// Returns whether a source takes the place of an `old` one, given all that are `wanted` now: a reload has changed its path or
+/// the name of its group.
+fn replaces(source: &TargetSource, old: &TargetSource, wanted: &[Arc<TargetSource>]) -> bool {
+    let is_similar =
+        || source.group() == old.group() || source.lists.to_string() == old.lists.to_string();
+    source.is_same(old) || is_similar() && !wanted.iter().any(|other| other.is_same(old))
+}
+
+/// Describes an incomplete source, unless a reload has added it to a complete group: that group has lost no target.
+fn unread_list(
+    source: &TargetSource,
+    progress: ReadProgress,
+    current: &Fleet,
+) -> Option<UnreadList> {
+    let group = source.group();
+    let mut groups = current.groups.iter();
+    let is_known = groups.any(|known| !known.gone && *known.name == *group);
+    let earlier = current.unread.iter().filter(|list| *list.group == *group);
+    let is_starting = current.groups.is_empty() || earlier.clone().any(|list| list.is_loading);
+    (!is_known || earlier.count() > 0).then(|| UnreadList {
+        group: group.into(),
+        source: source.lists.to_string(),
+        is_loading: is_starting && progress == ReadProgress::Loading,
+    })
+}
+
+impl FileSource {
+    fn is_for(&self, wanted: &TargetSource) -> bool {
+        lock(&self.wanted).is_same(wanted)
+    }
+
+    fn set(&self, wanted: Arc<TargetSource>) {
+        *lock(&self.wanted) = wanted;
+        self.waker.wake();
+    }
+}
+
+fn lock(wanted: &Mutex<Arc<TargetSource>>) -> std::sync::MutexGuard<'_, Arc<TargetSource>> {
+    wanted.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests;

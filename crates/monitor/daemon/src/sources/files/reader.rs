@@ -1,0 +1,264 @@
+//! The thread of one source: reads its lists when they change or are due, and keeps the last valid ones.
+
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    thread,
+    time::{Duration, Instant},
+};
+
+use heartprobe_config::{Listing, TargetLists, TargetSource};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_net::udp::{Waker, wait};
+use heartprobe_os::{
+    clock,
+    file_watch::FileWatch,
+    files::{FileStamp, stamp},
+    threads,
+};
+use hyper::body::Bytes;
+use tokio::sync::watch;
+
+use super::{Listings, ReadProgress, SourceState, lock};
+use crate::sources::saved_lists::SavedLists;
+
+/// How long changes are collected before files are read: an editor may remove a file before it writes the new one.
+const COLLECT: Duration = Duration::from_millis(100);
+
+/// The first backoff for a remote list that has never been read.
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+
+/// What a source's thread works with.
+pub(super) struct Reader {
+    pub(super) id: u64,
+    pub(super) wanted: Arc<Mutex<Arc<TargetSource>>>,
+    pub(super) has_ended: Arc<AtomicBool>,
+    pub(super) waker: Waker,
+    pub(super) listings: watch::Sender<Listings>,
+    pub(super) metrics: Arc<MonitorMetrics>,
+    pub(super) saved: SavedLists,
+    pub(super) known: BTreeMap<PathBuf, FileState>,
+    /// See [`ReadProgress::Complete`].
+    pub(super) is_complete: bool,
+}
+
+/// What is known of one file.
+#[derive(Default)]
+pub(super) struct FileState {
+    /// As it was when it was read last; `None` if it may have changed since without a sign.
+    stamp: Option<FileStamp>,
+    /// As it was when it could be read last.
+    listing: Option<Arc<Listing>>,
+    /// What was said of it when it could not.
+    said: Option<String>,
+    /// What was logged of its invalid entries.
+    skipped: Vec<String>,
+}
+
+impl Reader {
+    pub(super) fn run(mut self) {
+        threads::lower_priority();
+        let watch = FileWatch::new();
+        if let Err(error) = &watch {
+            tracing::warn!(
+                "changes of files are noticed by refresh_interval alone: inotify: {error}"
+            );
+        }
+        let watch = watch.ok();
+        self.restore();
+        let mut last: Option<(Instant, Arc<TargetSource>)> = None;
+        let mut retry = FIRST_RETRY;
+        while !self.has_ended.load(Relaxed) {
+            let wanted = lock(&self.wanted).clone();
+            let is_fresh = |(at, of): &(Instant, Arc<TargetSource>)| {
+                at.elapsed() < wanted.refresh_interval && Arc::ptr_eq(of, &wanted)
+            };
+            if !last.as_ref().is_some_and(is_fresh) {
+                last = None;
+            }
+            // The watch first: what changes after that is noticed.
+            if let (Some(watch), TargetLists::Files(pattern)) = (&watch, &wanted.lists)
+                && let Some(folder) = pattern.parent()
+            {
+                watch.follow(folder);
+            }
+            self.read(&wanted, last.is_none());
+            let (at, _) = last.get_or_insert_with(|| (Instant::now(), wanted.clone()));
+            let mut rest = wanted.refresh_interval.saturating_sub(at.elapsed());
+            if !self.is_complete && wanted.is_remote() {
+                // Its server may be starting together with this monitor.
+                rest = rest.min(retry);
+                retry = wanted.refresh_interval.min(retry * 2);
+                last = None;
+            }
+            let moment = clock::monotonic() + rest.as_nanos() as u64;
+            if let Err(error) = wait(&watch, &self.waker, moment) {
+                tracing::error!("waiting for changes of files: {error}");
+            }
+            if !self.has_ended.load(Relaxed) {
+                thread::sleep(COLLECT);
+            }
+            if let Some(watch) = &watch {
+                watch.drain();
+            }
+        }
+        let wanted = lock(&self.wanted).clone();
+        self.know(&wanted, &[]);
+    }
+
+    /// Sets which files there are, and forgets those that are gone.
+    fn know(&mut self, wanted: &TargetSource, files: &[PathBuf]) {
+        let metrics = &self.metrics.files;
+        let is_gone = |file: &PathBuf, _: &mut FileState| files.binary_search(file).is_err();
+        for (file, _) in self.known.extract_if(.., is_gone) {
+            metrics.forget(wanted.group(), &file);
+        }
+        for file in files {
+            self.known.entry(file.clone()).or_insert_with(|| {
+                metrics.expect(wanted.group(), file);
+                FileState::default()
+            });
+        }
+    }
+
+    /// Delivers what a server listed before the restart: it may take long to answer, or be down.
+    fn restore(&mut self) {
+        let wanted = lock(&self.wanted).clone();
+        let url = PathBuf::from(wanted.lists.to_string());
+        if wanted.is_remote()
+            && let Some(listing) = self.saved.read(&wanted, &url)
+        {
+            self.know(&wanted, std::slice::from_ref(&url));
+            self.known.entry(url).or_default().listing = Some(Arc::new(listing));
+            self.is_complete = true;
+            self.deliver();
+        }
+    }
+
+    /// Reads the files that have changed, or all, and delivers what they list.
+    fn read(&mut self, wanted: &TargetSource, all: bool) {
+        let files = match wanted.files() {
+            Ok(files) => files,
+            Err(error) => {
+                self.metrics.files.errors.inc();
+                let files = &wanted.lists;
+                tracing::warn!("targets of {files} stay as they were: {error}");
+                return self.deliver();
+            }
+        };
+        let new = self.read_files(wanted, &files, all);
+        self.is_complete |= self.known.values().all(|file| file.listing.is_some());
+        self.deliver();
+        // Targets do not wait for the disk.
+        self.saved.keep(wanted, &files);
+        for (file, text) in new {
+            self.saved.save(wanted, &file, &text);
+        }
+    }
+
+    /// Delivers what is known now.
+    fn deliver(&self) {
+        let listings = self
+            .known
+            .values()
+            .filter_map(|known| known.listing.clone());
+        let listings = SourceState {
+            listings: listings.collect(),
+            progress: if self.is_complete {
+                ReadProgress::Complete
+            } else {
+                ReadProgress::Failed
+            },
+        };
+        self.listings.send_if_modified(|all| {
+            // It is not there any more if a reload removed the source.
+            let Some(own) = all.get_mut(&self.id).filter(|own| **own != listings) else {
+                return false;
+            };
+            *own = listings;
+            true
+        });
+    }
+
+    /// Reads the files that have changed, or all. Returns the texts that list something new.
+    fn read_files(
+        &mut self,
+        wanted: &TargetSource,
+        files: &[PathBuf],
+        all: bool,
+    ) -> Vec<(PathBuf, Bytes)> {
+        let group = wanted.group();
+        self.know(wanted, files);
+        let metrics = &self.metrics.files;
+        let mut new = Vec::new();
+        for file in files {
+            let known = self.known.entry(file.clone()).or_default();
+            let stamp = stamp(file);
+            if !all && stamp.is_some() && known.stamp == stamp {
+                continue;
+            }
+            known.stamp = stamp;
+            let mut text = wanted.text(file);
+            let mut listing = wanted.read(file, &text);
+            let is_flawless = listing.as_ref().is_ok_and(|read| read.skipped.count == 0);
+            if !is_flawless && stamp.is_none() && !wanted.is_remote() {
+                // It may be half written.
+                thread::sleep(COLLECT);
+                text = wanted.text(file);
+                listing = wanted.read(file, &text);
+            }
+            let listing = listing.map_err(|errors| errors.to_string());
+            let error = listing.as_ref().err().cloned();
+            if listing.is_err() && known.listing.is_none() {
+                known.listing = self.saved.read(wanted, file).map(Arc::new);
+            }
+            let is_new = known.take(listing);
+            if let Some(Listing { skipped, .. }) = known.listing.as_deref() {
+                metrics.set_skipped(group, file, skipped.count, &skipped.reasons);
+            }
+            metrics.read(group, file, error.as_deref());
+            if is_new && let Ok(text) = text {
+                new.push((file.clone(), text));
+            }
+        }
+        new
+    }
+}
+
+impl FileState {
+    /// Takes in what was read, and returns whether it differs from what was known. After an error all stays as it was.
+    fn take(&mut self, read: Result<Listing, String>) -> bool {
+        match read {
+            Ok(listing) => {
+                if self.said.take().is_some() {
+                    let file = listing.file.display();
+                    tracing::info!("targets of {file} are up to date again");
+                }
+                if self.skipped != listing.skipped.reasons {
+                    listing.skipped.log();
+                    self.skipped.clone_from(&listing.skipped.reasons);
+                }
+                let is_new = self.listing.as_deref() != Some(&listing);
+                if is_new {
+                    self.listing = Some(Arc::new(listing));
+                }
+                return is_new;
+            }
+            Err(error) => {
+                if self.said.as_ref() != Some(&error) {
+                    let targets = match self.listing {
+                        Some(_) => "targets stay as they were",
+                        None => "no targets yet",
+                    };
+                    tracing::error!("{targets}: {error}");
+                    self.said = Some(error);
+                }
+            }
+        }
+        false
+    }
+}

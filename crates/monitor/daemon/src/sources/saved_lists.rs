@@ -1,0 +1,99 @@
+//! Keeps the last valid lists of targets on disk: after a restart a file may have an error, and a server may be down.
+
+use std::{
+    collections::HashSet,
+    fs,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
+
+use heartprobe_config::{Listing, TargetSource};
+use heartprobe_os::files::replace;
+use ring::digest::{SHA256, digest};
+
+/// The folder of these lists. The name of each begins with that of its source.
+#[derive(Clone, Debug)]
+pub struct SavedLists {
+    folder: Arc<Path>,
+    is_logged: Arc<AtomicBool>,
+    is_damage_logged: Arc<AtomicBool>,
+}
+
+impl SavedLists {
+    /// Keeps them in `folder`, which is created when it is needed.
+    pub fn new(folder: &Path) -> Self {
+        Self {
+            folder: folder.into(),
+            is_logged: Arc::default(),
+            is_damage_logged: Arc::default(),
+        }
+    }
+
+    /// Returns what a file or a server listed when it was valid last; `None`: nothing is known. The first damage is logged.
+    pub fn read(&self, source: &TargetSource, list: &Path) -> Option<Listing> {
+        let file = self.folder.join(list_name(source, list));
+        let text = fs::read(&file).ok()?;
+        let listing = source.read(list, &Ok(text.into())).ok();
+        if listing.is_none() && !self.is_damage_logged.swap(true, Relaxed) {
+            tracing::warn!(
+                "{} is damaged: the targets that it had saved are not probed until their source can be read again",
+                file.display()
+            );
+        }
+        listing
+    }
+
+    /// Keeps the text of a valid list. The first error is logged.
+    pub fn save(&self, source: &TargetSource, list: &Path, text: &[u8]) {
+        let file = self.folder.join(list_name(source, list));
+        let saved = fs::create_dir_all(&self.folder).and_then(|()| replace(&file, text, 0o600));
+        if let Err(error) = saved
+            && !self.is_logged.swap(true, Relaxed)
+        {
+            tracing::warn!(
+                "cannot save lists of targets in {}: {error}; one that is invalid after a restart has no targets. Choose another \
+                 folder with --storage.path",
+                self.folder.display()
+            );
+        }
+    }
+
+    /// Removes the lists of a source except these: a file that is gone and comes back must not have the targets of then.
+    pub fn keep(&self, source: &TargetSource, lists: &[PathBuf]) {
+        let of_source = source_name(source);
+        let kept: HashSet<_> = lists.iter().map(|list| list_name(source, list)).collect();
+        self.remove(|name| name.starts_with(&of_source) && !kept.contains(name));
+    }
+
+    /// Removes the lists of all sources except these.
+    pub fn keep_sources(&self, sources: &[Arc<TargetSource>]) {
+        let kept: Vec<_> = sources.iter().map(|source| source_name(source)).collect();
+        self.remove(|name| !kept.iter().any(|kept| name.starts_with(kept)));
+    }
+
+    fn remove(&self, is_old: impl Fn(&str) -> bool) {
+        let files = fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        for file in files.filter(|file| is_old(&file.file_name().to_string_lossy())) {
+            // It is tried again at the next start.
+            let _ = fs::remove_file(file.path());
+        }
+    }
+}
+
+fn source_name(source: &TargetSource) -> String {
+    hash(&source.id())
+}
+
+fn list_name(source: &TargetSource, list: &Path) -> String {
+    let list = hash(&list.to_string_lossy());
+    format!("{}-{list}.json", source_name(source))
+}
+
+fn hash(text: &str) -> String {
+    let mut hash = [0; 16];
+    hash.copy_from_slice(&digest(&SHA256, text.as_bytes()).as_ref()[..16]);
+    format!("{:032x}", u128::from_be_bytes(hash))
+}

@@ -1,0 +1,398 @@
+//! How available targets were, from the events and the [roster](super::roster). Times are in ms since the Unix epoch, and
+//! [steady](super::clock) unless they are said to be by the wall clock.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    io,
+    ops::Range,
+    path::Path,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use heartprobe_live::snapshot::Snapshot;
+use heartprobe_storage::damage::Damage;
+use heartprobe_time::time_set::TimeSet;
+use heartprobe_verdicts::{
+    availability::{Availability, BOOT_TIME, Coverage, StateChange, StateTimeline},
+    verdict::State,
+};
+use probe_common::index::TargetIndex;
+
+use super::{
+    clock::STEP,
+    cohorts::{Cohort, Listings, TargetPeriod},
+    epochs::Epochs,
+    files::{DatedFile, dated_files},
+    journal::Journal,
+    names::TargetNumbers,
+    record::{DISCOVERED, PastEvent, Record},
+    recorder::NOTE_INTERVAL,
+    roster::{self, Book, Membership, Present, Span},
+};
+
+/// How long before an incident the outage of one of its hosts counts for it, ms: the host was critical then.
+const LEAD: u64 = 60_000;
+
+/// A file that was not touched for so long was not being recorded to, ms.
+const STALE: u64 = 3 * NOTE_INTERVAL.as_millis() as u64;
+
+/// The course of each target that the monitor has had in a window of time.
+#[derive(Debug)]
+pub struct FleetHistory {
+    now: u64,
+    epochs: Epochs,
+    /// In order; the first one is the time before the history.
+    gaps: Vec<Range<u64>>,
+    /// The time that has a record, in or outside of the window.
+    recorded: TimeSet,
+    coverage: Coverage,
+    numbers: TargetNumbers,
+    /// Of the targets with events, by their numbers.
+    timelines: HashMap<u32, StateTimeline>,
+    causes: Vec<Box<str>>,
+    cause_numbers: HashMap<Box<str>, u32>,
+    /// For each cause, when the dead parent that it names was in maintenance.
+    planned: Vec<TimeSet>,
+    /// The spans of membership that have ended, and all maintenance.
+    listings: Listings,
+    /// Before its beginning, only events tell which targets there were.
+    members: Arc<Membership>,
+    damage: Vec<Damage>,
+}
+
+/// Returns the dead parent that the cause of an `unknown` verdict names. Events have their causes only as text.
+fn dead_parent(cause: &str) -> Option<&str> {
+    cause
+        .strip_prefix("behind ")?
+        .split(", which is dead")
+        .next()
+}
+
+/// Returns whether the cause of an `unknown` verdict is an outage: a dead parent, or a mass failure.
+fn is_cut_off(cause: &str) -> bool {
+    dead_parent(cause).is_some()
+        || cause.contains(" do not answer: suspect ")
+        || cause.starts_with("silent together")
+}
+
+impl FleetHistory {
+    /// Reads the history in `folder` for a `window` at `now`, both by the wall clock.
+    ///
+    /// # Errors
+    /// If the disk fails, or there is no history.
+    pub fn read(
+        folder: &Path,
+        snapshot: &Snapshot<'_>,
+        window: &Range<u64>,
+        now: u64,
+    ) -> io::Result<Self> {
+        let board = &snapshot.live.extensions.board::<crate::HistoryBoard>();
+        let (has_begun, files) = (board.has_begun.load(Relaxed), dated_files(folder)?);
+        let Some(last) = files.last() else {
+            return Err(io::Error::new(io::ErrorKind::NotFound, "there is none"));
+        };
+        // The recorder may not have followed the last step yet.
+        let skew = Some(board.clock.read().skew).filter(|&skew| skew >= last.skew + STEP);
+        let skew = skew.unwrap_or(last.skew);
+        let mut history = Self {
+            now: now + skew,
+            epochs: Epochs::default(),
+            gaps: Vec::new(),
+            recorded: TimeSet::default(),
+            coverage: Coverage::default(),
+            numbers: TargetNumbers::new(snapshot.fleet.clone()),
+            timelines: HashMap::new(),
+            causes: Vec::new(),
+            cause_numbers: HashMap::new(),
+            planned: Vec::new(),
+            listings: Listings::default(),
+            members: board.membership.load_full(),
+            damage: Vec::new(),
+        };
+        // The one that was written when the window began tells which targets were well then. A boot may have begun before.
+        let since = window.start.saturating_sub(BOOT_TIME);
+        let files = &files[files
+            .iter()
+            .take_while(|file| file.time.end < since)
+            .count()..];
+        history.read_events(files, window.end)?;
+        let known_until = last.file.known_until()? + last.skew;
+        history.epochs.set_skew(known_until, skew);
+        // Until this run has recorded its start, the history ends with the last run.
+        if !has_begun || known_until + STALE < history.now {
+            history
+                .gaps
+                .push(known_until..history.now.max(known_until + 1));
+        }
+        let complete = history.read_roster(
+            &roster::folder(folder),
+            snapshot,
+            window.start + files[0].skew,
+        )?;
+        let gaps: TimeSet = history
+            .gaps
+            .iter()
+            .cloned()
+            .chain(std::iter::once(0..complete))
+            .collect();
+        history.recorded = gaps.gaps_within(0..history.now).collect();
+        history.coverage = history.epochs.coverage(window, &history.recorded, now);
+        Ok(history)
+    }
+
+    /// Damage counts in the files that begin before `until`, by the wall clock.
+    fn read_events(&mut self, files: &[DatedFile], until: u64) -> io::Result<()> {
+        self.gaps.push(0..files[0].file.begun);
+        let (mut is_first, mut follows_gap) = (true, true);
+        // When the file before was written last, and the skew of the record before.
+        let (mut written, mut skew_before) = (None, files[0].skew);
+        for &DatedFile {
+            ref file,
+            ref time,
+            skew,
+        } in files
+        {
+            self.epochs.set_skew(file.begun, skew);
+            let damage = file.visit(|record| {
+                let (written, skew_before) =
+                    (written.take(), std::mem::replace(&mut skew_before, skew));
+                match record {
+                    Record::Start { at, known_until } => {
+                        // If the file before ended much earlier, the files in between were deleted or set aside.
+                        let written = written.filter(|&written| written + STALE < known_until);
+                        let gap = written.unwrap_or(known_until) + skew_before..at + skew;
+                        follows_gap = is_first || !gap.is_empty();
+                        if std::mem::take(&mut is_first) {
+                            self.gaps[0].end = gap.end;
+                        } else if follows_gap {
+                            self.gaps.push(gap);
+                        }
+                    }
+                    Record::Event(event) if event.service.is_none() && !event.is_maintenance() => {
+                        let time = event.time + skew;
+                        self.add(PastEvent { time, ..event }, follows_gap);
+                    }
+                    Record::Event(_) => {}
+                }
+            })?;
+            self.damage.extend(damage.filter(|_| time.start < until));
+            written = file.known_until().ok();
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, event: PastEvent, follows_gap: bool) {
+        let is_cut_off = event.to == Some(State::Unknown) && is_cut_off(&event.cause);
+        let to = if is_cut_off {
+            Some(State::Dead)
+        } else {
+            event.to
+        };
+        let (mut cause, is_discovered) = (0, *event.cause == *DISCOVERED);
+        if matches!(to, Some(State::Dead | State::Zombie)) {
+            cause = *self
+                .cause_numbers
+                .entry(event.cause)
+                .or_insert_with_key(|cause| {
+                    self.causes.push(cause.clone());
+                    self.causes.len() as u32 - 1
+                });
+        }
+        // A new file repeats the states as if they had followed `pending`.
+        let from = if event.id == 0 && !follows_gap {
+            event.from.map(|_| State::Up)
+        } else {
+            event.from
+        };
+        let number = self.numbers.of_event(&event.group, &event.target);
+        let timeline = self.timelines.entry(number).or_default();
+        timeline.change(
+            StateChange {
+                at: event.time,
+                from,
+                to,
+                cause,
+            },
+            &self.gaps,
+        );
+        if is_discovered {
+            timeline.begin_boot();
+        }
+    }
+
+    /// Reads the spans that reach beyond `since`. Returns from when on the roster is complete.
+    fn read_roster(
+        &mut self,
+        folder: &Path,
+        snapshot: &Snapshot<'_>,
+        since: u64,
+    ) -> io::Result<u64> {
+        // The books first: a span that ends meanwhile is then read twice, and not missed.
+        let [members, maintenance] = Present::of(&snapshot.fleet, &snapshot.maintenance);
+        let mut latest = Vec::new();
+        if !self.members.is_of(&snapshot.fleet) {
+            let members = members.update(members.read(folder, &mut self.damage)?, self.now);
+            (self.members, latest) = (Arc::new(members.membership), members.ended);
+        }
+        let maintenance = maintenance.update(maintenance.read(folder, &mut self.damage)?, self.now);
+        latest.extend(maintenance.ended.into_iter().chain(maintenance.open.spans));
+        let journal = Journal::read(folder, since)?;
+        self.damage.extend(journal.damage);
+        for span in journal.ended.into_iter().chain(latest) {
+            self.listings.add(span, &mut self.numbers);
+        }
+        self.add_removed_before_roster();
+        let of_parent = |cause: &str| {
+            let parents = dead_parent(cause)
+                .into_iter()
+                .flat_map(|name| self.numbers.named(name));
+            let spans = parents.flat_map(|parent| self.listings.of(parent, Book::Maintenance));
+            spans.map(|span| span.since..span.until).collect()
+        };
+        self.planned = self.causes.iter().map(|cause| of_parent(cause)).collect();
+        Ok(journal.complete)
+    }
+
+    /// Returns until when the roster lists a target; `None`: it never does.
+    fn member_until(&self, number: u32) -> Option<u64> {
+        let current = self.numbers.fleet().target(TargetIndex(number));
+        let last = || Some(self.listings.of(number, Book::Members).next()?.until);
+        current.map(|_| u64::MAX).or_else(last)
+    }
+
+    /// Adds the targets that only events know of.
+    fn add_removed_before_roster(&mut self) {
+        for (&number, timeline) in &self.timelines {
+            if self.member_until(number).is_some() {
+                continue;
+            }
+            // Without an event of its removal, it left while the monitor was stopped.
+            let mut stops = self.gaps.iter().map(|gap| gap.start);
+            let stopped = || stops.find(|&start| start >= timeline.last_change());
+            let until = timeline.removed().or_else(stopped).unwrap_or(u64::MAX);
+            let id = self.numbers.id(number);
+            let span = Span {
+                book: Book::Members,
+                since: 0,
+                until: until.min(self.members.begun),
+                group: id.group.to_string(),
+                labels: BTreeMap::new(),
+                targets: id.target.to_string(),
+            };
+            self.listings.add(span, &mut self.numbers);
+        }
+    }
+
+    /// Returns the whole course of a target whose state is now `state`, and when it was in maintenance. A target that is cut off by a
+    /// parent in maintenance is in maintenance, too.
+    fn course(&self, number: u32, state: State) -> (StateTimeline, TimeSet) {
+        let mut timeline = self.timelines.get(&number).cloned().unwrap_or_default();
+        timeline.end(state, self.now, &self.gaps);
+        let own = self.listings.of(number, Book::Maintenance);
+        let outages = timeline.outages();
+        let planned = outages.flat_map(|(time, cause)| self.planned[cause as usize].within(time));
+        let maintenance = own
+            .map(|span| span.since..span.until)
+            .chain(planned)
+            .collect();
+        (timeline, maintenance)
+    }
+
+    /// Returns the numbers by which it knows targets.
+    pub const fn numbers(&self) -> &TargetNumbers {
+        &self.numbers
+    }
+
+    /// The same, and drops the rest.
+    pub fn into_numbers(self) -> TargetNumbers {
+        self.numbers
+    }
+
+    /// Returns the times of the wall clock that have a record.
+    pub fn observed(&self) -> TimeSet {
+        self.epochs.wall_times(&self.recorded)
+    }
+
+    /// Returns how much recorded time counts. If the clock was set back, that is more than the window has of [`Self::observed`].
+    pub fn counted(&self) -> u64 {
+        self.coverage.observed.length_within(&(0..self.now))
+    }
+
+    /// Returns the damaged files that may have had a part of the window.
+    pub fn damage(&self) -> &[Damage] {
+        &self.damage
+    }
+
+    /// Returns the text of an [`Availability::cause`].
+    pub fn cause(&self, number: u32) -> &str {
+        &self.causes[number as usize]
+    }
+
+    /// Returns for how long a target was down in the period of an incident, which is by the wall clock.
+    pub fn downtime(&self, number: u32, period: &Range<u64>) -> u64 {
+        let period = self.epochs.steady(period, &self.recorded);
+        let (timeline, maintenance) = self.course(number, State::Up);
+        let outages: TimeSet = timeline.outages().map(|(time, _)| time).collect();
+        let first = outages
+            .within(0..self.now)
+            .find(|outage| outage.end > period.start)
+            .filter(|outage| outage.start < period.end);
+        let start = first.map_or(period.start, |outage| {
+            outage.start.max(period.start.saturating_sub(LEAD))
+        });
+        let end = period.end.min(self.member_until(number).unwrap_or(0));
+        let period = start..end.max(start);
+        let counted = timeline.count(&period, &self.coverage, &maintenance, self.members.begun);
+        counted.down
+    }
+
+    /// Returns all targets that count in the window. The `snapshot` is the one with which the history was read.
+    pub fn cohorts<'a>(&'a self, snapshot: &Snapshot<'_>) -> impl Iterator<Item = Cohort<'a>> {
+        let mut has_events = vec![false; self.numbers.len()];
+        let mut eventful: Vec<_> = self.timelines.keys().copied().collect();
+        eventful.sort_unstable();
+        for &number in &eventful {
+            has_events[number as usize] = true;
+        }
+        let quiet = self
+            .listings
+            .quiet_cohorts(&has_events, &self.members, snapshot);
+        let state = |number| {
+            let index = TargetIndex(number);
+            let target = snapshot.fleet.target(index);
+            target.map_or(State::Up, |_| snapshot.verdict(index).state())
+        };
+        let eventful = eventful
+            .into_iter()
+            .map(move |number| (state(number), vec![number]));
+        eventful.chain(quiet).filter_map(|(state, targets)| {
+            let periods = self.periods(targets[0], state);
+            (!periods.is_empty()).then_some(Cohort { targets, periods })
+        })
+    }
+
+    fn periods(&self, number: u32, state: State) -> Vec<TargetPeriod<'_>> {
+        let (timeline, maintenance) = self.course(number, state);
+        let mut counted_until = 0;
+        let periods = self
+            .listings
+            .periods(number, self.numbers.fleet(), &self.members);
+        let periods = periods.into_iter().filter_map(|(time, labels)| {
+            let time = time.start.max(counted_until)..time.end.min(self.now);
+            if time.is_empty() {
+                return None;
+            }
+            counted_until = time.end;
+            let availability =
+                timeline.count(&time, &self.coverage, &maintenance, self.members.begun);
+            (availability != Availability::default()).then_some(TargetPeriod {
+                labels,
+                availability,
+            })
+        });
+        periods.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

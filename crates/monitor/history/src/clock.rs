@@ -1,0 +1,120 @@
+//! The steady time of the history: the wall clock plus its *skew*, the sum of all its steps back. It never goes back, so lengths and
+//! order stay right whatever is done to the clock. Times are in ms since the Unix epoch.
+//!
+//! Events keep the time that the wall clock showed. Each step back begins a new [file](super::files), whose name is in steady time,
+//! so name and first record give the skew. The [roster](super::roster) is in steady time. A step forward is a gap in both.
+
+use std::sync::{Mutex, PoisonError};
+
+use heartprobe_os::clock;
+use heartprobe_time::Moment;
+
+/// A smaller change of the clock is ignored. A leap second counts.
+pub(super) const STEP: u64 = 900;
+
+const MILLISECOND: i64 = 1_000_000;
+
+/// How the wall clock is set between two steps.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Setting {
+    /// See [`clock::offset`].
+    offset: u64,
+    pub skew: u64,
+    /// The latest time that the clock has shown before a step back; 0: there was none.
+    pub repeats_until: u64,
+}
+
+impl Setting {
+    /// Returns what the wall clock shows at a moment.
+    pub fn wall(self, at: Moment) -> u64 {
+        (at.0.wrapping_add(self.offset) as i64 / MILLISECOND).max(0) as u64
+    }
+
+    /// Returns what it shows now, unless it has been stepped since.
+    pub fn now(self) -> u64 {
+        self.wall(clock::monotonic())
+    }
+
+    /// Returns the same in steady time.
+    pub fn steady(self) -> u64 {
+        self.now() + self.skew
+    }
+
+    /// Returns whether there was a step between an earlier setting and this one.
+    pub const fn differs_from(self, earlier: Self) -> bool {
+        self.ahead_of(earlier).unsigned_abs() >= STEP || self.skew != earlier.skew
+    }
+
+    const fn ahead_of(self, other: Self) -> i64 {
+        self.offset.wrapping_sub(other.offset) as i64 / MILLISECOND
+    }
+}
+
+/// Follows the steps of the wall clock, for all threads that write or read the history.
+#[derive(Debug)]
+pub(super) struct HistoryClock {
+    setting: Mutex<Setting>,
+    /// Added to the wall clock, ms: a test cannot step the real one.
+    #[cfg(test)]
+    pub error: std::sync::atomic::AtomicI64,
+}
+
+impl Default for HistoryClock {
+    fn default() -> Self {
+        let offset = clock::offset();
+        Self {
+            setting: Mutex::new(Setting {
+                offset,
+                ..Setting::default()
+            }),
+            #[cfg(test)]
+            error: 0.into(),
+        }
+    }
+}
+
+impl HistoryClock {
+    /// Returns how the clock is set now.
+    pub fn read(&self) -> Setting {
+        self.change(|_| {})
+    }
+
+    /// Continues records that end at this steady time, and have this skew.
+    pub fn continue_from(&self, end: u64, skew: u64) -> Setting {
+        self.change(|setting| {
+            setting.skew = setting.skew.max(skew);
+            if let back @ STEP.. = end.saturating_sub(setting.steady()) {
+                setting.repeats_until = setting.repeats_until.max(end - setting.skew);
+                setting.skew += back;
+            }
+        })
+    }
+
+    /// Notes that an earlier run saw the clock go back from this time.
+    pub fn note_repeat(&self, until: u64) {
+        self.change(|setting| setting.repeats_until = setting.repeats_until.max(until));
+    }
+
+    /// Forgets all steps so far.
+    #[cfg(test)]
+    pub fn forget(&self) {
+        self.change(|setting| (setting.skew, setting.repeats_until) = (0, 0));
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Setting)) -> Setting {
+        let mut setting = self.setting.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = *setting;
+        setting.offset = clock::offset();
+        #[cfg(test)]
+        {
+            let error = self.error.load(std::sync::atomic::Ordering::Relaxed);
+            setting.offset = setting.offset.wrapping_add_signed(error * MILLISECOND);
+        }
+        if let Ok(back @ STEP..) = u64::try_from(before.ahead_of(*setting)) {
+            setting.skew += back;
+            setting.repeats_until = setting.repeats_until.max(before.now());
+        }
+        change(&mut setting);
+        *setting
+    }
+}

@@ -1,0 +1,172 @@
+//! Sorts targets into cohorts with the same past, so that a report counts each cohort once. Only a target with events needs a
+//! cohort of its own. Times are in ms since the Unix epoch.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    ops::Range,
+};
+
+use heartprobe_fleet::{Fleet, Target};
+use heartprobe_live::snapshot::Snapshot;
+use heartprobe_verdicts::{availability::Availability, verdict::State};
+use probe_common::index::TargetIndex;
+
+use super::{
+    names::TargetNumbers,
+    roster::{Book, Membership, Span},
+};
+
+/// Targets of one group that had the same labels and the same availability.
+#[derive(Debug)]
+pub struct Cohort<'a> {
+    /// Their [numbers](TargetNumbers), in order.
+    pub targets: Vec<u32>,
+    /// The periods in which their labels stayed the same, the oldest first.
+    pub periods: Vec<TargetPeriod<'a>>,
+}
+
+/// A period of each target of a cohort.
+#[derive(Debug)]
+pub struct TargetPeriod<'a> {
+    /// Their group and labels then.
+    pub labels: Labels<'a>,
+    /// What became of the period, for one target. [`FleetHistory::cause`](super::FleetHistory::cause) explains its cause.
+    pub availability: Availability,
+}
+
+/// The group and the labels of a period.
+#[derive(Clone, Copy, Debug)]
+pub enum Labels<'a> {
+    /// Of a period that has ended.
+    Past(&'a str, &'a BTreeMap<String, String>),
+    /// Those that this target has now.
+    Current(&'a Fleet, &'a Target),
+}
+
+impl<'a> Labels<'a> {
+    /// Returns the name of the group.
+    pub fn group(self) -> &'a str {
+        match self {
+            Self::Past(group, _) => group,
+            Self::Current(fleet, target) => &fleet.group_of(target).name,
+        }
+    }
+
+    /// Returns the value of a label. `group` counts as one.
+    pub fn get(self, name: &str) -> Option<&'a str> {
+        match self {
+            _ if name == "group" => Some(self.group()),
+            Self::Past(_, labels) => labels.get(name).map(String::as_str),
+            Self::Current(fleet, target) => fleet.label_of(target, name),
+        }
+    }
+}
+
+/// For each target, the spans of the roster that list it. Targets in the same spans share one chain of them.
+#[derive(Debug, Default)]
+pub(super) struct Listings {
+    /// Without their names.
+    spans: Vec<Span>,
+    /// Chain `n` is `links[n - 1]`: the chain before it, and an index into `spans`. Chain 0 is empty.
+    links: Vec<(u32, usize)>,
+    /// By the number of a target.
+    chains: Vec<u32>,
+}
+
+impl Listings {
+    /// Adds a span, which is not older than the others of its book.
+    pub fn add(&mut self, mut span: Span, numbers: &mut TargetNumbers) {
+        let mut longer = BTreeMap::new();
+        for name in std::mem::take(&mut span.targets).lines() {
+            let number = numbers.of_listed(&span.group, name) as usize;
+            if number >= self.chains.len() {
+                self.chains.resize(numbers.len(), 0);
+            }
+            let chain = &mut self.chains[number];
+            *chain = *longer.entry(*chain).or_insert_with(|| {
+                self.links.push((*chain, self.spans.len()));
+                self.links.len() as u32
+            });
+        }
+        self.spans.push(span);
+    }
+
+    fn chain(&self, number: u32) -> u32 {
+        self.chains.get(number as usize).copied().unwrap_or(0)
+    }
+
+    /// Returns the spans of a book that list a target, the newest first.
+    pub fn of(&self, number: u32, book: Book) -> impl Iterator<Item = &Span> {
+        let link = |chain: u32| self.links.get((chain as usize).checked_sub(1)?);
+        std::iter::successors(link(self.chain(number)), move |&&(before, _)| link(before))
+            .map(|&(_, span)| &self.spans[span])
+            .filter(move |span| span.book == book)
+    }
+
+    /// Returns when a target was configured, and with which labels, the oldest period first. Periods can overlap.
+    pub fn periods<'a>(
+        &'a self,
+        number: u32,
+        fleet: &'a Fleet,
+        members: &Membership,
+    ) -> Vec<(Range<u64>, Labels<'a>)> {
+        let index = TargetIndex(number);
+        let current = fleet.target(index).map(|target| {
+            let time = members.since(index)..u64::MAX;
+            (time, Labels::Current(fleet, target))
+        });
+        let past = self.of(number, Book::Members).map(|span| {
+            (
+                span.since..span.until,
+                Labels::Past(&span.group, &span.labels),
+            )
+        });
+        let mut periods: Vec<_> = current.into_iter().chain(past).collect();
+        periods.reverse();
+        periods
+    }
+
+    /// Sorts the targets that have no events into cohorts, and returns the state and the numbers of each. Without events, a
+    /// target is pending or up.
+    pub fn quiet_cohorts(
+        &self,
+        has_events: &[bool],
+        members: &Membership,
+        snapshot: &Snapshot<'_>,
+    ) -> Vec<(State, Vec<u32>)> {
+        let (mut cohorts, mut places) = (Vec::new(), HashMap::new());
+        // Neighbours are mostly alike, except that some are pending, and then need no search.
+        let mut last = [None; 2];
+        for (time, numbers) in members.runs(has_events.len() as u32) {
+            for number in numbers {
+                if has_events[number as usize] {
+                    continue;
+                }
+                let index = TargetIndex(number);
+                let (class, labels, is_pending) = match snapshot.fleet.target(index) {
+                    Some(target) => {
+                        let is_pending = matches!(snapshot.verdict(index).state(), State::Pending);
+                        (target.class.get(), target.labels, is_pending)
+                    }
+                    None => (usize::MAX, 0, false),
+                };
+                let key = (self.chain(number), time, class, labels);
+                let place = match last[usize::from(is_pending)] {
+                    Some((before, place)) if before == key => place,
+                    _ => *places.entry((key, is_pending)).or_insert_with(|| {
+                        let state = if is_pending {
+                            State::Pending
+                        } else {
+                            State::Up
+                        };
+                        cohorts.push((state, Vec::new()));
+                        cohorts.len() - 1
+                    }),
+                };
+                last[usize::from(is_pending)] = Some((key, place));
+                cohorts[place].1.push(number);
+            }
+        }
+        cohorts
+    }
+}

@@ -1,0 +1,279 @@
+//! The files of the history: a new one begins whenever the last one is full, and the oldest are removed when there are too many.
+
+use std::{
+    fmt,
+    fs::{self, File, Metadata},
+    io::{self, BufRead as _, BufReader, Read as _, Write as _},
+    ops::Range,
+    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
+    path::{Path, PathBuf},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use heartprobe_os::files::set_aside;
+use heartprobe_storage::damage::Damage;
+
+use super::{
+    clock::STEP,
+    record::{Record, decode, visit},
+};
+
+/// The ending of their names. Before it comes when the file was begun, in [steady time](super::clock).
+const ENDING: &str = "events";
+
+/// How many files the history has when it is full.
+const FILES: u64 = 16;
+
+/// A file of the history.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HistoryFile {
+    /// When it was begun, in [steady time](super::clock).
+    pub begun: u64,
+    path: PathBuf,
+    /// Whether a later file exists. Otherwise its last record may be in the making.
+    is_closed: bool,
+}
+
+/// Returns the files in a folder, oldest first. A folder that does not exist has none.
+///
+/// # Errors
+/// If the folder cannot be read.
+pub fn files(folder: &Path) -> io::Result<Vec<HistoryFile>> {
+    let entries = match fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let file = |entry: io::Result<fs::DirEntry>| {
+        let path = entry.ok()?.path();
+        let is_ours = path.extension()? == ENDING;
+        let begun = path.file_stem()?.to_str()?.parse().ok()?;
+        is_ours.then_some(HistoryFile {
+            begun,
+            path,
+            is_closed: true,
+        })
+    };
+    let mut files: Vec<_> = entries.filter_map(file).collect();
+    files.sort();
+    if let Some(last) = files.last_mut() {
+        last.is_closed = false;
+    }
+    Ok(files)
+}
+
+/// A file, and how the wall clock was set while it was written.
+#[derive(Debug)]
+pub struct DatedFile {
+    pub file: HistoryFile,
+    /// The times that the wall clock showed, ms since the Unix epoch. The last file has no end.
+    pub time: Range<u64>,
+    /// What leads from those to steady time.
+    pub skew: u64,
+}
+
+/// Returns the files in a folder with their times, oldest first.
+///
+/// # Errors
+/// If the disk fails.
+pub fn dated_files(folder: &Path) -> io::Result<Vec<DatedFile>> {
+    let mut dated: Vec<DatedFile> = Vec::new();
+    for file in files(folder)? {
+        let mut skew = dated.last().map_or(0, |before| before.skew);
+        let mut start = file.begun.saturating_sub(skew);
+        if let Some(Record::Start { at, known_until }) = file.first_record()? {
+            if let Some(before) = dated.last_mut() {
+                before.time.end = known_until;
+            }
+            if file.begun >= at.saturating_add(skew + STEP) {
+                skew = file.begun - at;
+            }
+            start = start.min(at);
+        }
+        dated.push(DatedFile {
+            file,
+            time: start..u64::MAX,
+            skew,
+        });
+    }
+    Ok(dated)
+}
+
+impl fmt::Display for HistoryFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.path.display().fmt(f)
+    }
+}
+
+impl HistoryFile {
+    /// Returns until when it was complete when it was written last, ms since the Unix epoch.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn known_until(&self) -> io::Result<u64> {
+        known_until(&fs::metadata(&self.path)?)
+    }
+
+    /// Calls `take` for each of its records, and returns whether others are damaged. If it was just removed, there are none.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn visit(&self, take: impl FnMut(Record)) -> io::Result<Option<Damage>> {
+        let mut bytes = match fs::read(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            bytes => bytes?,
+        };
+        let is_cut_off = self.is_closed && bytes.last().is_some_and(|&byte| byte != 0);
+        let is_damaged = visit(&mut bytes, take) > 0 || is_cut_off;
+        Ok(is_damaged.then(|| Damage::found(self.path.clone(), "events and outages")))
+    }
+
+    fn first_record(&self) -> io::Result<Option<Record>> {
+        /// More than a [`Record::Start`] takes, bytes.
+        const LENGTH: u64 = 64;
+        let mut bytes = Vec::new();
+        match File::open(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            file => BufReader::new(file?.take(LENGTH)).read_until(0, &mut bytes)?,
+        };
+        Ok(decode(&mut bytes).0.pop())
+    }
+
+    /// Returns whether it has content, but not one record that this version can read.
+    fn is_unusable(&self) -> io::Result<bool> {
+        let mut file = BufReader::new(File::open(&self.path)?);
+        let (mut frame, mut has_content) = (Vec::new(), false);
+        while file.read_until(0, &mut frame)? > 0 {
+            if !decode(&mut frame).0.is_empty() {
+                return Ok(false);
+            }
+            has_content = true;
+            frame.clear();
+        }
+        Ok(has_content)
+    }
+}
+
+/// Writes to the last file.
+#[derive(Debug)]
+pub struct HistoryWriter {
+    folder: PathBuf,
+    /// How many bytes all files may have.
+    most: u64,
+    file: File,
+    /// Where it is.
+    path: PathBuf,
+    /// How many bytes the file had after its first record, with those that are not well, and has now.
+    sizes: [u64; 2],
+}
+
+impl HistoryWriter {
+    /// Continues the last file in `folder`, or begins the first one at the steady time `now`. Returns until when the history is complete, ms since the
+    /// Unix epoch; 0: there was none. Files of another format are set aside, or they would be cut short and later removed.
+    ///
+    /// # Errors
+    /// If the folder cannot be written to.
+    pub fn open(folder: &Path, most: u64, now: u64) -> io::Result<(Self, u64)> {
+        fs::create_dir_all(folder)?;
+        for file in files(folder)? {
+            if file.is_unusable().unwrap_or(false) {
+                let aside = set_aside(&file.path)?;
+                tracing::warn!(
+                    "{file} is damaged or of another version: it is set aside as {}, and the history lacks its events",
+                    aside.display()
+                );
+            }
+        }
+        let last = files(folder)?.pop();
+        let path = match &last {
+            Some(last) => last.path.clone(),
+            None => path(folder, now),
+        };
+        let file = open(&path)?;
+        let known_until = last.map_or(Ok(0), |_| known_until(&file.metadata()?))?;
+        // A record that was being written when the monitor was killed is no longer of use.
+        let bytes = fs::read(&path)?;
+        let whole = bytes
+            .iter()
+            .rposition(|&byte| byte == 0)
+            .map_or(0, |end| end + 1);
+        if whole < bytes.len() {
+            file.set_len(whole as u64)?;
+            file.set_modified(UNIX_EPOCH + Duration::from_millis(known_until))?;
+        }
+        let writer = Self {
+            folder: folder.to_owned(),
+            most,
+            file,
+            path,
+            sizes: [0, whole as u64],
+        };
+        Ok((writer, known_until))
+    }
+
+    /// Returns whether it is time for a new file.
+    pub const fn is_full(&self) -> bool {
+        let [first, now] = self.sizes;
+        now - first >= self.most / FILES
+    }
+
+    /// Begins a new file with these bytes at the steady time `now`, and removes the oldest ones if there are too many.
+    ///
+    /// # Errors
+    /// If it cannot be written, or others cannot be removed.
+    pub fn begin(&mut self, start: &[u8], now: u64) -> io::Result<()> {
+        let room = self
+            .most
+            .saturating_sub(self.most / FILES + start.len() as u64);
+        let mut total = 0;
+        let all = files(&self.folder)?;
+        for old in all.iter().rev() {
+            total += fs::metadata(&old.path)?.len();
+            if total > room {
+                fs::remove_file(&old.path)?;
+            }
+        }
+        // The newest file has to be the last, even within one millisecond.
+        let begun = all.last().map_or(now, |last| now.max(last.begun + 1));
+        self.path = path(&self.folder, begun);
+        self.file = open(&self.path)?;
+        self.sizes = [start.len() as u64, 0];
+        self.write(start)
+    }
+
+    /// Writes these records.
+    ///
+    /// # Errors
+    /// If the disk is full or fails. Then a part of them may be written: the writer has to be opened again.
+    pub fn write(&mut self, records: &[u8]) -> io::Result<()> {
+        self.file.write_all(records)?;
+        self.sizes[1] += records.len() as u64;
+        Ok(())
+    }
+
+    /// Notes that the history is complete until `now`, ms since the Unix epoch: as the time of the file, which costs no space.
+    ///
+    /// # Errors
+    /// If the disk fails, or the file is no longer in its place: what is written to it then is lost.
+    pub fn note(&self, now: u64) -> io::Result<()> {
+        let id = |file: Metadata| (file.dev(), file.ino());
+        if id(fs::metadata(&self.path)?) != id(self.file.metadata()?) {
+            return Err(io::Error::other("another file has taken its place"));
+        }
+        let now: SystemTime = UNIX_EPOCH + Duration::from_millis(now);
+        self.file.set_modified(now)
+    }
+}
+
+fn known_until(file: &Metadata) -> io::Result<u64> {
+    let written = file.modified()?.duration_since(UNIX_EPOCH);
+    Ok(written.unwrap_or_default().as_millis() as u64)
+}
+
+fn open(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    options.append(true).create(true).mode(0o600).open(path)
+}
+
+fn path(folder: &Path, begun: u64) -> PathBuf {
+    folder.join(format!("{begun}.{ENDING}"))
+}

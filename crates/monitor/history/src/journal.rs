@@ -1,0 +1,138 @@
+//! The [roster](super::roster) on disk: packed entries with checksums, and the journal of the spans that have ended.
+
+use std::{
+    fs::{self, File},
+    io::{self, Read as _, Write as _},
+    os::unix::fs::OpenOptionsExt as _,
+    path::Path,
+};
+
+use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
+use heartprobe_storage::damage::Damage;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::{
+    record::{frame, unframe},
+    roster::Span,
+};
+
+/// The older file first. The number in a name is the format.
+const FILES: [&str; 2] = ["older.1", "newer.1"];
+
+/// What is lost with a damaged file of the roster.
+pub(super) const CONTENT: &str = "removed hosts, earlier labels or maintenance";
+
+/// An entry of the journal. Older versions skip kinds that they do not know.
+#[derive(Serialize, Deserialize)]
+pub(super) enum JournalEntry {
+    Ended(Vec<Span>),
+    /// The spans that ended until then were dropped.
+    Dropped(u64),
+    /// The spans that were open until then are lost with a damaged book, which now has this name.
+    SetAside {
+        until: u64,
+        name: String,
+    },
+}
+
+/// What the journal has from a time on.
+#[derive(Debug, Default)]
+pub(super) struct Journal {
+    /// The oldest first.
+    pub ended: Vec<Span>,
+    /// From when on no span was dropped.
+    pub complete: u64,
+    pub damage: Vec<Damage>,
+}
+
+pub(super) fn encode(content: &impl Serialize) -> io::Result<Vec<u8>> {
+    let mut packed = DeflateEncoder::new(Vec::new(), Compression::fast());
+    packed.write_all(
+        &postcard::to_allocvec(content).map_err(|error| io::Error::other(error.to_string()))?,
+    )?;
+    frame(&packed.finish()?)
+}
+
+/// Returns the entries of a file, with `None` for each that is damaged; `None` if there is no such file.
+pub(super) fn read_frames<T: DeserializeOwned>(file: &Path) -> io::Result<Option<Vec<Option<T>>>> {
+    let mut bytes = match fs::read(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        bytes => bytes?,
+    };
+    let decode = |frame: &mut [u8]| {
+        let mut content = Vec::new();
+        DeflateDecoder::new(unframe(frame)?)
+            .read_to_end(&mut content)
+            .ok()?;
+        postcard::from_bytes(&content).ok()
+    };
+    // One zero can precede an entry. More of them are a block that the disk has lost.
+    let mut follows_zero = false;
+    let frames = bytes
+        .split_inclusive_mut(|&byte| byte == 0)
+        .filter(|frame| {
+            let is_zero = **frame == [0];
+            std::mem::replace(&mut follows_zero, is_zero) || !is_zero
+        });
+    Ok(Some(frames.map(decode).collect()))
+}
+
+/// Appends an entry. The journal takes up to `most` bytes.
+pub(super) fn append(folder: &Path, entry: &JournalEntry, most: u64) -> io::Result<()> {
+    let [older, newer] = FILES.map(|name| folder.join(name));
+    // A zero first, so that an entry that a crash cut off does not spoil the next.
+    let mut bytes = vec![0];
+    if fs::metadata(&newer).is_ok_and(|file| file.len() >= most / 2) {
+        let dropped = read_frames(&older)?.into_iter().flatten().flatten();
+        let ends = dropped.filter_map(|entry| match entry {
+            JournalEntry::Ended(ended) => ended.first().map(|span| span.until),
+            JournalEntry::Dropped(until) | JournalEntry::SetAside { until, .. } => Some(until),
+        });
+        if let Some(until) = ends.max() {
+            bytes.extend(encode(&JournalEntry::Dropped(until))?);
+        }
+        fs::rename(&newer, older)?;
+    }
+    bytes.extend(encode(entry)?);
+    File::options()
+        .create(true)
+        .append(true)
+        .mode(0o600)
+        .open(newer)?
+        .write_all(&bytes)
+}
+
+impl Journal {
+    /// Reads the spans that have ended after `since`. All damage is logged.
+    pub fn read(folder: &Path, since: u64) -> io::Result<Self> {
+        let mut journal = Self::default();
+        for file in FILES.map(|name| folder.join(name)) {
+            let mut is_damaged = false;
+            for entry in read_frames(&file)?.into_iter().flatten() {
+                match entry {
+                    Some(JournalEntry::Ended(ended))
+                        if ended.iter().all(|span| span.until <= since) =>
+                    {
+                        // What was lost before this entry had ended even earlier.
+                        journal.damage.clear();
+                        is_damaged = false;
+                    }
+                    Some(JournalEntry::Ended(ended)) => journal.ended.extend(ended),
+                    Some(JournalEntry::Dropped(until)) => {
+                        journal.complete = until.max(journal.complete);
+                    }
+                    Some(JournalEntry::SetAside { until, name }) if until > since => {
+                        journal
+                            .damage
+                            .push(Damage::known(folder.join(name), CONTENT));
+                    }
+                    None if !std::mem::replace(&mut is_damaged, true) => {
+                        journal.damage.push(Damage::found(file.clone(), CONTENT));
+                    }
+                    Some(JournalEntry::SetAside { .. }) | None => {}
+                }
+            }
+        }
+        Ok(journal)
+    }
+}

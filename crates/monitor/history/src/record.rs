@@ -1,0 +1,257 @@
+//! The records of the history, and how they are written to disk. Each has a checksum and ends with a zero byte (COBS), so damage
+//! costs only the records that it is in.
+
+use std::{
+    io,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use heartprobe_fleet::{ServiceId, TargetId};
+use heartprobe_live::events::{Event, Subject};
+use heartprobe_verdicts::verdict::State;
+use serde::{Deserialize, Serialize};
+
+/// The cause with which a target of a discovery source is added. Reports depend on this text.
+pub(super) const DISCOVERED: &str = "added by discovery";
+
+/// Something that is recorded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Record {
+    /// From now on every change is recorded. First come targets that are new since the last run, and then all targets and services
+    /// that are not well.
+    Start {
+        /// When that was, ms since the Unix epoch.
+        at: u64,
+        /// Until when changes were recorded before.
+        known_until: u64,
+    },
+    /// A change.
+    Event(PastEvent),
+}
+
+/// A change of the verdict on a target or a service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PastEvent {
+    /// Its number: later events have higher ones. 0: it was recorded before.
+    pub id: u64,
+    /// When it happened, ms since the Unix epoch; in JSON as in RFC 3339.
+    #[serde(with = "rfc3339")]
+    pub time: u64,
+    /// The group of the target; empty for maintenance, whose hosts are in `target`.
+    pub group: Box<str>,
+    /// The target, or the one that the service is on.
+    pub target: Box<str>,
+    /// The service; `null`: it is about the target.
+    pub service: Option<Box<str>>,
+    /// The state before; `null`: it was not configured.
+    pub from: Option<State>,
+    /// The new state; `null`: it is no longer configured.
+    pub to: Option<State>,
+    /// Why.
+    pub cause: Box<str>,
+}
+
+/// What stands between two zero bytes.
+#[derive(Serialize, Deserialize)]
+struct RecordFrame<'a> {
+    /// CRC-32 of the record.
+    checksum: u32,
+    record: &'a [u8],
+}
+
+impl PastEvent {
+    /// Creates it with this number, about a target or a service.
+    pub fn new(
+        id: u64,
+        time: u64,
+        subject: &Subject,
+        change: [Option<State>; 2],
+        cause: String,
+    ) -> Self {
+        let target = subject.target();
+        let [from, to] = change;
+        Self {
+            id,
+            time,
+            group: (*target.group).into(),
+            target: (*target.target).into(),
+            service: match subject {
+                Subject::Target(_) => None,
+                Subject::Service(id) => Some((*id.service).into()),
+            },
+            from,
+            to,
+            cause: cause.into(),
+        }
+    }
+
+    /// Returns whom it is about.
+    pub fn subject(&self) -> Subject {
+        let target = TargetId {
+            group: (*self.group).into(),
+            target: (*self.target).into(),
+        };
+        match &self.service {
+            None => Subject::Target(target),
+            Some(service) => Subject::Service(ServiceId {
+                target,
+                service: (**service).into(),
+            }),
+        }
+    }
+
+    /// Returns when it happened.
+    pub fn happened(&self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_millis(self.time)
+    }
+
+    /// Returns whether it is the beginning or the end of maintenance. Then `target` says which hosts that is for.
+    pub fn is_maintenance(&self) -> bool {
+        self.group.is_empty()
+    }
+
+    /// Returns whether people look for it later. That a new target is configured and answers is what everyone expects.
+    pub fn is_news(&self) -> bool {
+        let change = (self.from, self.to);
+        self.is_maintenance()
+            || self.from.is_some() && change != (Some(State::Pending), Some(State::Up))
+    }
+}
+
+impl From<&Event> for PastEvent {
+    fn from(event: &Event) -> Self {
+        let change = [event.from, event.to];
+        let time = event.time / 1_000_000;
+        Self::new(
+            event.sequence,
+            time,
+            &event.subject,
+            change,
+            event.cause.to_string(),
+        )
+    }
+}
+
+impl Record {
+    /// Returns its bytes on disk.
+    ///
+    /// # Errors
+    /// None that is known: memory has room.
+    pub fn encode(&self) -> io::Result<Vec<u8>> {
+        frame(&postcard::to_allocvec(self).map_err(|error| io::Error::other(error.to_string()))?)
+    }
+
+    fn decode(frame: &mut [u8]) -> Option<Self> {
+        postcard::from_bytes(unframe(frame)?).ok()
+    }
+}
+
+/// Returns bytes with their checksum, ended by the only zero byte.
+pub(super) fn frame(record: &[u8]) -> io::Result<Vec<u8>> {
+    let framed = postcard::to_allocvec_cobs(&RecordFrame {
+        checksum: crc32fast::hash(record),
+        record,
+    });
+    framed.map_err(|error| io::Error::other(error.to_string()))
+}
+
+/// Returns the bytes of a [`frame`], unless it is damaged.
+pub(super) fn unframe(frame: &mut [u8]) -> Option<&[u8]> {
+    let RecordFrame { checksum, record } = postcard::from_bytes_cobs(frame).ok()?;
+    (crc32fast::hash(record) == checksum).then_some(record)
+}
+
+/// Returns the records that these bytes hold, and how many are damaged. The last one may not be complete yet.
+pub fn decode(bytes: &mut [u8]) -> (Vec<Record>, usize) {
+    let mut records = Vec::new();
+    let damaged = visit(bytes, |record| records.push(record));
+    (records, damaged)
+}
+
+/// Calls `take` for each of them, and returns how many are damaged.
+pub(super) fn visit(bytes: &mut [u8], mut take: impl FnMut(Record)) -> usize {
+    let frames = bytes
+        .split_inclusive_mut(|&byte| byte == 0)
+        .filter(|frame| frame.ends_with(&[0]));
+    frames
+        .map(|frame| usize::from(Record::decode(frame).map(&mut take).is_none()))
+        .sum()
+}
+
+/// Times as texts for people, and as numbers on disk.
+mod rfc3339 {
+    use serde::{Deserializer, Serializer, de::Error as _};
+
+    use super::{Deserialize as _, Duration, UNIX_EPOCH};
+
+    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde wants it")]
+    pub fn serialize<S: Serializer>(time: &u64, to: S) -> Result<S::Ok, S::Error> {
+        if !to.is_human_readable() {
+            return to.serialize_u64(*time);
+        }
+        let time = UNIX_EPOCH + Duration::from_millis(*time);
+        to.collect_str(&humantime::format_rfc3339_millis(time))
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+        if !from.is_human_readable() {
+            return u64::deserialize(from);
+        }
+        let time =
+            humantime::parse_rfc3339(&String::deserialize(from)?).map_err(D::Error::custom)?;
+        let since = time.duration_since(UNIX_EPOCH).map_err(D::Error::custom)?;
+        Ok(since.as_millis() as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn event(id: u64) -> Record {
+        Record::Event(PastEvent {
+            id,
+            time: 1_767_225_600_123,
+            group: "web".into(),
+            target: "web-1".into(),
+            service: None,
+            from: Some(State::Up),
+            to: Some(State::Dead),
+            cause: "3 missed in a row".into(),
+        })
+    }
+
+    #[test]
+    fn record_takes_about_fifty_bytes() {
+        let size = event(1_767_225_600_000_000).encode().unwrap().len();
+        assert!(size < 60, "{size}: docs/operating.md tells how many fit");
+    }
+
+    proptest! {
+        #[test]
+        fn damage_affects_only_damaged_records(
+            count in 1_u64..20,
+            at in any::<prop::sample::Index>(),
+            value: u8,
+            torn in 0_usize..30,
+        ) {
+            let records: Vec<_> = (0..count).map(event).collect();
+            let mut bytes: Vec<u8> = records.iter().flat_map(|record| record.encode().unwrap()).collect();
+            prop_assert_eq!(decode(&mut bytes.clone()), (records.clone(), 0));
+            let at = at.index(bytes.len());
+            bytes[at] = value;
+            bytes.truncate(bytes.len() - torn);
+            let (left, _) = decode(&mut bytes);
+            // A damaged zero byte joins two records.
+            prop_assert!(left.len() + 3 >= records.len());
+            prop_assert!(left.iter().all(|record| records.contains(record)));
+        }
+
+        #[test]
+        fn any_bytes_are_read_without_panic(mut bytes: Vec<u8>) {
+            decode(&mut bytes);
+        }
+    }
+}

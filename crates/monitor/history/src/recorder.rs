@@ -1,0 +1,398 @@
+//! The thread that records events. Times are in ms since the Unix epoch, by the wall clock.
+
+use std::{
+    collections::HashMap,
+    io,
+    sync::{Arc, atomic::Ordering::Relaxed, mpsc},
+    thread,
+    time::Duration,
+};
+
+use heartprobe_fleet::{Fleet, Origin, ServiceId};
+use heartprobe_live::{
+    events::{Event, Subject},
+    snapshot::Live,
+    verdicts::Verdict,
+};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_os::{clock, threads};
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+use prometheus::IntGauge;
+use tokio::{
+    runtime,
+    sync::{
+        broadcast::{Receiver, error::TryRecvError},
+        watch,
+    },
+    time::{sleep, timeout},
+};
+
+use super::{
+    HistoryEnd, HistoryFolder, PastEvent,
+    clock::{STEP, Setting},
+    files::{HistoryWriter, dated_files},
+    is_unwell,
+    record::{DISCOVERED, Record},
+};
+
+/// How often it is noted that the history is complete while nothing happens.
+pub(super) const NOTE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How often the recorder looks at the clock, and from which delay on the monitor was paused and has observed nothing.
+const TICK: Duration = Duration::from_secs(1);
+const PAUSED: Duration = Duration::from_secs(5);
+
+/// How long it waits for the first fleet, and for a disk that failed.
+const START_INTERVAL: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How many bytes are written at once.
+const BATCH: usize = 1 << 20;
+
+/// How long the end of the monitor waits for the last changes.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The thread that records changes.
+#[derive(Debug)]
+pub struct History {
+    /// Dropped to end the thread.
+    open: watch::Sender<()>,
+    ended: mpsc::Receiver<()>,
+}
+
+impl History {
+    /// Records every change from now on.
+    ///
+    /// # Errors
+    /// If no thread can be started.
+    pub fn start(
+        live: Arc<Live>,
+        metrics: &MonitorMetrics,
+        folder: HistoryFolder,
+    ) -> io::Result<Self> {
+        let runtime = runtime::Builder::new_current_thread()
+            .enable_time()
+            .build()?;
+        let (open, closed) = watch::channel(());
+        let (end, ended) = mpsc::channel();
+        let recorder = Recorder {
+            setting: live.extensions.board::<crate::HistoryBoard>().clock.read(),
+            live,
+            folder,
+            recorded: metrics.events_recorded(),
+            are_new_recorded: false,
+            closed,
+        };
+        thread::Builder::new()
+            .name("history".into())
+            .spawn(move || {
+                threads::lower_priority();
+                runtime.block_on(recorder.run());
+                // Nobody may wait for it any more.
+                let _ = end.send(());
+            })?;
+        Ok(Self { open, ended })
+    }
+
+    /// Records what is left, and waits for that a moment.
+    pub fn close(self) {
+        drop(self.open);
+        // A disk that hangs does not keep the monitor from its end.
+        let _ = self.ended.recv_timeout(CLOSE_TIMEOUT);
+    }
+}
+
+/// What the recorder has waited for.
+enum Next {
+    /// The records of changes. There are none if nothing happens, or when the history is closed.
+    Records(Vec<u8>),
+    /// The monitor has been paused since this time, and has observed nothing.
+    Paused(u64),
+    /// The clock was stepped.
+    Stepped(Setting),
+}
+
+struct Recorder {
+    live: Arc<Live>,
+    /// The setting of the clock by which the file is written. A step takes effect only together with a [`Record::Start`].
+    setting: Setting,
+    folder: HistoryFolder,
+    /// Until when all changes are on disk, Unix time.
+    recorded: IntGauge,
+    /// Whether it is on disk which targets the last run did not have.
+    are_new_recorded: bool,
+    closed: watch::Receiver<()>,
+}
+
+impl Recorder {
+    async fn run(mut self) {
+        // The events of the first fleet are over then. Recorded, they would make it look new after every restart.
+        while !self.live.observed.probers.is_ready() {
+            if self.is_closed_within(START_INTERVAL).await {
+                return;
+            }
+        }
+        let mut is_logged = false;
+        while let Err(error) = self.record(&mut is_logged).await {
+            if !std::mem::replace(&mut is_logged, true) {
+                tracing::warn!(
+                    "events are not recorded in {}: {error}; the history will have a gap. Choose another folder with --storage.path",
+                    self.folder.path.display()
+                );
+            }
+            if self.is_closed_within(RETRY_INTERVAL).await {
+                return;
+            }
+        }
+    }
+
+    async fn is_closed_within(&mut self, time: Duration) -> bool {
+        timeout(time, self.closed.changed()).await.is_ok()
+    }
+
+    /// Records changes until the history is closed.
+    async fn record(&mut self, is_logged: &mut bool) -> io::Result<()> {
+        let (folder, clock) = (
+            &self.folder,
+            &self.live.extensions.board::<crate::HistoryBoard>().clock,
+        );
+        let (mut writer, known_until) =
+            HistoryWriter::open(&folder.path, folder.most, clock.read().steady())?;
+        let skew = dated_files(&folder.path)?
+            .last()
+            .map_or(0, |last| last.skew);
+        self.setting = clock.continue_from(known_until + skew, skew);
+        let mut events = self.live.events.subscribe();
+        let now = self.setting.now();
+        let lost = (known_until + skew)
+            .saturating_sub(self.setting.skew)
+            .min(now);
+        let at = now.max(lost + 1);
+        if self.setting.skew == skew {
+            writer.write(&self.begin(at, lost, Some(lost))?)?;
+        } else {
+            writer.begin(
+                &self.begin(at, known_until, Some(lost))?,
+                at + self.setting.skew,
+            )?;
+        }
+        self.are_new_recorded = true;
+        self.live
+            .extensions
+            .board::<crate::HistoryBoard>()
+            .has_begun
+            .store(true, Relaxed);
+        loop {
+            let now = self.setting.now();
+            if writer.is_full() {
+                writer.note(now)?;
+                writer.begin(&self.begin(now, now, None)?, now + self.setting.skew)?;
+            }
+            writer.note(now)?;
+            self.recorded.set((now / 1_000) as i64);
+            *is_logged = false;
+            if self.closed.has_changed().is_err() {
+                return Ok(());
+            }
+            match self.next(&mut events).await? {
+                Next::Records(records) => writer.write(&records)?,
+                Next::Paused(since) => {
+                    events = events.resubscribe();
+                    writer.write(&self.begin(self.setting.now(), since, Some(since))?)?;
+                }
+                Next::Stepped(setting) => self.follow_step(setting, &mut writer)?,
+            }
+        }
+    }
+
+    /// Continues by a clock that was stepped. No event is lost.
+    fn follow_step(&mut self, new: Setting, writer: &mut HistoryWriter) -> io::Result<()> {
+        let (old, moment) = (
+            std::mem::replace(&mut self.setting, new),
+            clock::monotonic(),
+        );
+        let (before, at) = (old.wall(moment), new.wall(moment));
+        if new.skew == old.skew {
+            return writer.write(&self.begin(at, before, None)?);
+        }
+        // Rounding must not look like a gap.
+        let seamless = Some(at + new.skew - old.skew).filter(|time| time.abs_diff(before) < STEP);
+        let before = seamless.unwrap_or(before);
+        writer.note(before)?;
+        writer.begin(&self.begin(at, before, None)?, at + new.skew)
+    }
+
+    /// Waits for changes.
+    async fn next(&mut self, events: &mut Receiver<Arc<Event>>) -> io::Result<Next> {
+        let mut first = None;
+        for _ in 0..NOTE_INTERVAL.as_secs() / TICK.as_secs() {
+            let setting = self
+                .live
+                .extensions
+                .board::<crate::HistoryBoard>()
+                .clock
+                .read();
+            if setting.differs_from(self.setting) {
+                return Ok(Next::Stepped(setting));
+            }
+            self.setting = setting;
+            let before = setting.now();
+            let is_woken = tokio::select! {
+                event = events.recv() => first.replace(event.map_err(|_| too_many())?).is_none(),
+                _ = self.closed.changed() => true,
+                () = sleep(TICK) => false,
+            };
+            if setting.now() > before + (TICK + PAUSED).as_millis() as u64 {
+                return Ok(Next::Paused(before));
+            }
+            if is_woken {
+                break;
+            }
+        }
+        let mut records = Vec::new();
+        let mut next = first.map_or_else(|| events.try_recv(), Ok);
+        loop {
+            match next {
+                // A fleet of a million has as many of these whenever the monitor starts.
+                Ok(event) if (event.from, event.to) == (Some(State::Pending), Some(State::Up)) => {}
+                Ok(event) => {
+                    let (mut past, time) = (PastEvent::from(&*event), self.setting.wall(event.at));
+                    // It was dated on the other side of a step.
+                    if past.time.abs_diff(time) >= STEP {
+                        past.time = time;
+                    }
+                    records.extend(self.encode(past)?);
+                }
+                Err(TryRecvError::Empty | TryRecvError::Closed) => {
+                    return Ok(Next::Records(records));
+                }
+                Err(TryRecvError::Lagged(_)) => return Err(too_many()),
+            }
+            if records.len() >= BATCH {
+                return Ok(Next::Records(records));
+            }
+            next = events.try_recv();
+        }
+    }
+
+    /// Returns the record of an event. That of a new target says whether discovery has added it.
+    fn encode(&self, mut event: PastEvent) -> io::Result<Vec<u8>> {
+        if (event.from, event.to, &event.service) == (None, Some(State::Pending), &None) {
+            let fleet = self.live.fleet.load();
+            let target = fleet.find(event.subject().target());
+            let target = target.and_then(|index| fleet.target(index));
+            if target.is_some_and(|target| target.origin == Origin::Listed) {
+                event.cause = DISCOVERED.into();
+            }
+        }
+        Record::Event(event).encode()
+    }
+
+    /// Returns the records with which recording continues `at` a time. `known_until` is when it ended, by the clock of that time. If
+    /// events were `lost` in between, that is since when, by the present clock.
+    fn begin(&self, at: u64, known_until: u64, lost: Option<u64>) -> io::Result<Vec<u8>> {
+        let mut records = Record::Start { at, known_until }.encode()?;
+        let mut states = self.unwell();
+        let fleet = self.live.fleet.load_full();
+        if lost.is_some() || !fleet.unread.is_empty() {
+            let unwell = HistoryEnd::read(&self.folder.path)?.unwell;
+            states.extend(unlisted(&unwell, &fleet, lost.unwrap_or(at)));
+            if let Some(lost) = lost {
+                states.extend(self.recovered(unwell, lost));
+            }
+        }
+        states.sort_by_key(|event| event.time);
+        // What happened in the gap is recorded now. There were at least as many events, whose numbers are free.
+        let newest = self.live.events.sequence();
+        let told = states.iter_mut().rev();
+        let told = told.filter(|event| lost.is_some_and(|lost| event.time >= lost));
+        (0..=newest)
+            .rev()
+            .zip(told)
+            .for_each(|(id, event)| event.id = id);
+        for event in self.new_targets(at).chain(states) {
+            records.extend(self.encode(event)?);
+            // If more are down, the history has no room for it.
+            if records.len() as u64 > self.folder.most / 4 {
+                break;
+            }
+        }
+        Ok(records)
+    }
+
+    /// Returns the targets that the last run did not have, each as the event that it is configured since `at`, ms since the Unix
+    /// epoch. There are none once that is recorded.
+    fn new_targets(&self, at: u64) -> impl Iterator<Item = PastEvent> {
+        let new = self
+            .live
+            .last_run
+            .new_targets
+            .get()
+            .filter(|_| !self.are_new_recorded);
+        new.into_iter().flatten().map(move |id| {
+            let subject = Subject::Target(id.clone());
+            PastEvent::new(0, at, &subject, [None, Some(State::Pending)], String::new())
+        })
+    }
+
+    /// Returns all targets and services that are not well, each as the event that made it so.
+    fn unwell(&self) -> Vec<PastEvent> {
+        let snapshot = self.live.snapshot();
+        let event = |subject: Subject, verdict: Verdict, cause: Cause| {
+            let time = self.setting.wall(verdict.since());
+            let change = [Some(State::Pending), Some(verdict.state())];
+            PastEvent::new(0, time, &subject, change, cause.to_string())
+        };
+        let targets = snapshot
+            .readings(None)
+            .filter(|reading| is_unwell(reading.verdict.state()));
+        let targets = targets.map(|reading| {
+            let id = snapshot.fleet.id_of(reading.target);
+            event(Subject::Target(id), reading.verdict, reading.cause())
+        });
+        let services = snapshot
+            .services()
+            .filter(|reading| is_unwell(reading.verdict.state()));
+        let services = services.map(|reading| {
+            let id = ServiceId {
+                target: snapshot.fleet.id_of(reading.target),
+                service: reading.service.name.clone(),
+            };
+            event(Subject::Service(id), reading.verdict, reading.cause())
+        });
+        targets.chain(services).collect()
+    }
+
+    /// Returns who of these is well now, each as the event that made it so. Otherwise its outage would never end in the history.
+    /// They were not well until `known_until`, ms since the Unix epoch.
+    fn recovered(&self, unwell: HashMap<Subject, State>, known_until: u64) -> Vec<PastEvent> {
+        let overview = self.live.overview();
+        let recovered = unwell.into_iter().filter_map(|(subject, before)| {
+            let known = overview.find(&subject)?;
+            let state = known.verdict.state();
+            let since = self.setting.wall(known.verdict.since());
+            let time = since.max(known_until);
+            let change = [Some(before), Some(state)];
+            (state == State::Up)
+                .then(|| PastEvent::new(0, time, &subject, change, known.cause.to_string()))
+        });
+        recovered.collect()
+    }
+}
+
+/// Returns those of the `unwell` whose list is unread, each as an event before `until` (ms since the Unix epoch): their outage
+/// goes on.
+fn unlisted(unwell: &HashMap<Subject, State>, fleet: &Fleet, until: u64) -> Vec<PastEvent> {
+    let events = unwell.iter().filter_map(|(subject, &state)| {
+        let target = subject.target();
+        let list = fleet.unread_list_of(&target.group)?;
+        let (change, time) = ([Some(State::Pending), Some(state)], until.saturating_sub(1));
+        let event = || PastEvent::new(0, time, subject, change, list.to_string());
+        fleet.find(target).is_none().then(event)
+    });
+    events.collect()
+}
+
+fn too_many() -> io::Error {
+    io::Error::other("more changes at once than the disk takes")
+}

@@ -1,0 +1,165 @@
+//! The stream of events: every change of a verdict, for readers such as the log and the terminal.
+//!
+//! Each reader has its own position in the stream, and publishing never waits for one. A reader that falls behind by more than
+//! [`KEPT`] events gets `Lagged`. If it must know every state, it reads [`Events::sequence`], takes a new
+//! [snapshot](super::snapshot::Live::snapshot), as at its start, and continues with later events. Then it knows the same as a
+//! reader that never fell behind.
+
+use std::{
+    collections::VecDeque,
+    fmt,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use heartprobe_fleet::{LabelSet, ServiceId, TargetId};
+use heartprobe_os::clock;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+use tokio::sync::broadcast::{Receiver, Sender};
+
+/// How many events are kept for readers.
+const KEPT: usize = 4096;
+
+/// A change of the verdict on a target or a service, or of its cause. Names and labels are those of that moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// Its number in the stream, without gaps. Those of a later run of the monitor are higher.
+    pub sequence: u64,
+    /// When the state changed.
+    pub at: Moment,
+    /// The same time, ns since the Unix epoch.
+    pub time: u64,
+    /// The target or service.
+    pub subject: Subject,
+    /// The further labels of its group, and its own.
+    pub labels: [LabelSet; 2],
+    /// The previous state; `None`: it was not configured. The same as the new one if only more is known of the cause.
+    pub from: Option<State>,
+    /// The new state; `None`: it is no longer configured.
+    pub to: Option<State>,
+    /// The reason.
+    pub cause: Cause,
+    /// Whether the target or service is flapping. Its changes are then not logged.
+    pub is_flapping: bool,
+}
+
+/// The target or service of an event.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Subject {
+    /// A target.
+    Target(TargetId),
+    /// A service on a target.
+    Service(ServiceId),
+}
+
+impl Subject {
+    /// Returns the target, or the one that the service is on.
+    pub const fn target(&self) -> &TargetId {
+        match self {
+            Self::Target(id) => id,
+            Self::Service(id) => &id.target,
+        }
+    }
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Target(id) => id.fmt(f),
+            Self::Service(id) => id.fmt(f),
+        }
+    }
+}
+
+/// One for each state, and one for targets that are not configured.
+const STATES: usize = State::ALL.len() + 1;
+
+/// Publishes events to any number of readers.
+#[derive(Debug)]
+pub struct Events {
+    stream: Sender<Arc<Event>>,
+    /// The last [`KEPT`] events.
+    recent: Mutex<VecDeque<Arc<Event>>>,
+    last: AtomicU64,
+    /// How often each change of state has occurred: `[from][to]`.
+    counts: [[AtomicU64; STATES]; STATES],
+}
+
+impl Default for Events {
+    fn default() -> Self {
+        Self {
+            stream: Sender::new(KEPT),
+            recent: Mutex::default(),
+            // There is less than one event each microsecond, so no later run begins with a lower number.
+            last: AtomicU64::new(clock::realtime() / 1_000),
+            counts: Default::default(),
+        }
+    }
+}
+
+impl Events {
+    /// Returns a reader that gets every event from now on.
+    pub fn subscribe(&self) -> Receiver<Arc<Event>> {
+        self.stream.subscribe()
+    }
+
+    /// Returns the number of the newest event. Verdicts that are read later are at least as new.
+    pub fn sequence(&self) -> u64 {
+        self.last.load(Ordering::Acquire)
+    }
+
+    /// Makes sure that events are numbered after the last recorded one of an earlier run, even if the clock has been set back. To be
+    /// called before the first event.
+    pub fn continue_after(&self, recorded: u64) {
+        /// More than can have followed without being recorded, such as the first answers of a whole fleet.
+        const UNRECORDED: u64 = 10_000_000;
+        if recorded >= self.sequence() {
+            self.last.store(recorded + UNRECORDED, Ordering::Release);
+        }
+    }
+
+    /// Returns the last events that are kept, oldest first.
+    pub fn recent(&self) -> Vec<Arc<Event>> {
+        let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        recent.iter().cloned().collect()
+    }
+
+    /// Returns how many changes between such states (from, to) have occurred, without those of who flaps. So a reader that fell
+    /// behind knows how many it missed.
+    pub fn count(&self, is_counted: impl Fn(Option<State>, Option<State>) -> bool) -> u64 {
+        let state = |index: usize| State::ALL.get(index).copied();
+        let counts = self.counts.iter().enumerate().flat_map(|(from, counts)| {
+            let counts = counts.iter().enumerate();
+            counts.map(move |(to, count)| (state(from), state(to), count))
+        });
+        counts
+            .filter(|&(from, to, _)| is_counted(from, to))
+            .map(|(.., count)| count.load(Ordering::Relaxed))
+            .sum()
+    }
+
+    /// Publishes an event, and numbers it. The new verdict must already be stored. Only for the publisher.
+    pub fn publish(&self, event: Event) {
+        let index = |state: Option<State>| state.map_or(State::ALL.len(), |state| state as usize);
+        if !event.is_flapping {
+            self.counts[index(event.from)][index(event.to)].fetch_add(1, Ordering::Relaxed);
+        }
+        let sequence = self.last.load(Ordering::Relaxed) + 1;
+        self.last.store(sequence, Ordering::Release);
+        let event = Arc::new(Event { sequence, ..event });
+        self.keep(event.clone());
+        // There may be no reader.
+        let _ = self.stream.send(event);
+    }
+
+    fn keep(&self, event: Arc<Event>) {
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        if recent.len() == KEPT {
+            recent.pop_front();
+        }
+        recent.push_back(event);
+    }
+}

@@ -1,0 +1,66 @@
+//! The series of incidents. Alert rules need nothing else, so it carries their text in labels that never change.
+
+use std::{io, sync::Arc};
+
+use heartprobe_incidents::Incident;
+
+use super::text::Text;
+
+const NAME: &str = "heartprobe_incident_affected";
+const WAVE: &str = "incident_wave";
+const NOTE: &str = "heartprobe_incident_note";
+
+pub(super) fn write(text: &mut Text<'_>, incidents: &[Arc<Incident>]) -> io::Result<()> {
+    text.family(
+        NAME,
+        "gauge",
+        "Hosts in an incident: at least 1 while it is open, 0 for a while after its end.",
+    );
+    for incident in incidents {
+        let headline = &incident.headline;
+        let (scope, total) = (headline.scope_text(), headline.total.to_string());
+        let own = [
+            ("kind", headline.kind.name()),
+            ("scope", &scope),
+            ("severity", headline.severity.name()),
+            ("id", &headline.id),
+            ("total", &total),
+            ("since", &headline.since_text),
+            ("cause", &headline.cause),
+            ("url", &headline.url),
+        ];
+        let shared = headline.labels.iter().map(|(name, value)| {
+            // As Prometheus resolves conflicts.
+            let mut free = name.clone();
+            while own.iter().any(|(own, _)| *own == free)
+                || free == WAVE
+                || free != *name && headline.labels.contains_key(&free)
+            {
+                free.insert_str(0, "exported_");
+            }
+            (free.into(), value.as_str().into())
+        });
+        text.push(&super::text::series(NAME, own));
+        // Without it the first wave has the labels that release 0.2.0 gave it.
+        let wave = (headline.wave > 0).then(|| (WAVE.into(), headline.wave.to_string().into()));
+        text.labels(&shared.chain(wave).collect::<Vec<_>>());
+        text.number(if headline.ended.is_some() {
+            0
+        } else {
+            incident.affected.max(1)
+        });
+        text.end()?;
+    }
+    text.family(
+        NOTE,
+        "gauge",
+        "What has happened in an open incident since it opened, in the label note. Always 1.",
+    );
+    for incident in incidents {
+        if incident.headline.ended.is_none() && !incident.note.is_empty() {
+            let labels = [("id", &*incident.headline.id), ("note", &*incident.note)];
+            text.sample(NOTE, labels, 1)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,96 @@
+//! Families with one sample for each service.
+
+use std::io;
+
+use heartprobe_fleet::Detail;
+use heartprobe_verdicts::verdict::State;
+
+use super::{SampleValue, further_labels, text::Text, up_to_target};
+use crate::{readings::ServiceReading, snapshot::Snapshot};
+
+/// A family with one sample for each service.
+struct PerService {
+    name: &'static str,
+    kind: &'static str,
+    help: &'static str,
+    value: fn(&ServiceReading<'_>) -> Option<SampleValue>,
+}
+
+/// Series of a service that has sent a beat.
+pub const SERIES_PER_SERVICE: usize = PER_SERVICE.len();
+
+const PER_SERVICE: [PerService; 6] = [
+    PerService {
+        name: "heartprobe_service_up",
+        kind: "gauge",
+        help: "Whether the service is alive: its beats arrive.",
+        value: |reading| Some(SampleValue::Number(reading.verdict.state().is_up().into())),
+    },
+    PerService {
+        name: "heartprobe_service_state",
+        kind: "gauge",
+        help: "The state of its session: 0 pending, 1 up, 3 critical, 4 dead, 6 unknown.",
+        value: |reading| Some(SampleValue::Number(reading.verdict.state() as u32)),
+    },
+    PerService {
+        name: "heartprobe_service_beats_total",
+        kind: "counter",
+        help: "Beats received, each counted once.",
+        value: |reading| Some(SampleValue::Number(reading.beats)),
+    },
+    PerService {
+        name: "heartprobe_service_beats_lost_total",
+        kind: "counter",
+        help: "Beats lost, found by gaps in their sequence.",
+        value: |reading| Some(SampleValue::Number(reading.lost)),
+    },
+    PerService {
+        name: "heartprobe_service_restarts_total",
+        kind: "counter",
+        help: "How often the sender of its beats restarted.",
+        value: |reading| Some(SampleValue::Number(reading.restarts)),
+    },
+    PerService {
+        name: "heartprobe_service_beat_age_seconds",
+        kind: "gauge",
+        help: "How long ago the newest beat came.",
+        value: |reading| reading.beat_age().map(SampleValue::Seconds),
+    },
+];
+
+/// Writes the series of services.
+pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
+    let groups = &snapshot.fleet.groups;
+    let after: Vec<_> = groups.iter().map(further_labels).collect();
+    for family in &PER_SERVICE {
+        text.family(family.name, family.kind, family.help);
+        let before = up_to_target(family.name, groups);
+        for reading in snapshot
+            .services()
+            .filter(|reading| is_shown(snapshot, reading))
+        {
+            let Some(value) = (family.value)(&reading) else {
+                continue;
+            };
+            let group = reading.group as usize;
+            text.push(&before[group]);
+            text.target(reading.target.label());
+            text.push(b"\",service=\"");
+            text.escaped(&reading.service.name);
+            text.push(&after[group]);
+            text.labels(snapshot.fleet.labels_of(reading.target));
+            text.value(&value);
+            text.end()?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a service has its own series, by the same rule as targets.
+fn is_shown(snapshot: &Snapshot<'_>, reading: &ServiceReading<'_>) -> bool {
+    match snapshot.fleet.detail {
+        Detail::All => true,
+        Detail::Exceptions => !matches!(reading.verdict.state(), State::Up | State::Pending),
+        Detail::Groups => false,
+    }
+}

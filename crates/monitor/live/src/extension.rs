@@ -1,0 +1,74 @@
+//! How features add to the live state, which does not know them by name.
+
+use std::{
+    any::Any,
+    fmt::Debug,
+    io,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use arc_swap::ArcSwap;
+use heartprobe_incidents::{Finding, FleetView, MeshFindings};
+use serde_json::{Map, Value};
+
+use crate::exposition::text::Text;
+
+/// What the monitor asks of a feature. No call comes from a prober.
+pub trait Extension: Debug + Send + Sync {
+    /// Writes its series into a scrape.
+    fn write_series(&self, _text: &mut Text<'_>) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Notes before each step of the incident tracker whether the monitor can judge at `time`, ms since the Unix epoch.
+    fn set_able_to_judge(&self, _time: u64, _is_able: bool) {}
+
+    /// Returns the faults that need an incident at `time`, ms since the Unix epoch.
+    fn findings(&self, _view: &dyn FleetView, _time: u64) -> Vec<Finding> {
+        Vec::new()
+    }
+
+    /// Returns what it knows of the paths between hosts, if it measures them.
+    fn paths(&self) -> Option<Arc<MeshFindings>> {
+        None
+    }
+
+    /// Adds its fields to `/api/v1/summary`, which may have been asked for a part of the fleet.
+    fn add_to_summary(&self, _fields: &mut Map<String, Value>, _is_whole_fleet: bool) {}
+
+    /// Adds its fields to `/api/v1/monitor`. A field with the name of a view and the value `false` hides the tab of that view.
+    fn add_to_monitor(&self, _fields: &mut Map<String, Value>) {}
+}
+
+/// The extensions of a monitor, and the state that crates above this one share between their threads.
+#[derive(Debug, Default)]
+pub struct Extensions {
+    all: ArcSwap<Vec<Arc<dyn Extension>>>,
+    boards: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
+}
+
+impl Extensions {
+    /// Adds an extension. One with findings or paths must be there before the first ping, or its restored incidents end.
+    pub fn add(&self, extension: Arc<dyn Extension>) {
+        let added = [extension];
+        self.all.rcu(|all| [&all[..], &added].concat());
+    }
+
+    /// Returns the extensions in the order in which they were added.
+    pub fn all(&self) -> Arc<Vec<Arc<dyn Extension>>> {
+        self.all.load_full()
+    }
+
+    /// Returns the monitor's only value of this type, which the first call creates. It takes a lock, so keep the result in loops.
+    pub fn board<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
+        let mut boards = self.boards.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = boards
+            .iter()
+            .find_map(|board| board.clone().downcast().ok());
+        known.unwrap_or_else(|| {
+            let board = Arc::<T>::default();
+            boards.push(board.clone());
+            board
+        })
+    }
+}

@@ -1,0 +1,59 @@
+//! Who leads the cluster, and until when.
+
+use std::sync::Arc;
+
+use heartprobe_time::BootTime;
+
+/// Who leads, as far as this monitor knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leadership {
+    /// The name of the monitor that leads; `None`: nobody, or it is not known.
+    pub leader: Option<Arc<str>>,
+    /// The term of this monitor, if it is the one that leads.
+    own: Option<Term>,
+}
+
+/// The right of a leader to act.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Term {
+    /// The fencing token: larger than that of each leader before, so that a receiver can refuse what a former leader still sends.
+    /// `None` if leaders are elected by gossip, which has no such number.
+    pub token: Option<u64>,
+    /// When the right ends unless it is renewed.
+    pub until: BootTime,
+}
+
+impl Leadership {
+    /// Returns what a monitor knows that follows this leader.
+    pub fn of(leader: Option<Arc<str>>) -> Self {
+        Self { leader, own: None }
+    }
+
+    /// Returns what a monitor with this name knows that leads itself.
+    pub fn own(name: Arc<str>, term: Term) -> Self {
+        Self {
+            leader: Some(name),
+            own: Some(term),
+        }
+    }
+
+    /// Returns what a monitor knows that belongs to no cluster: it leads itself.
+    pub fn alone() -> Self {
+        let (token, until) = (None, BootTime(u64::MAX));
+        Self {
+            leader: None,
+            own: Some(Term { token, until }),
+        }
+    }
+
+    /// Returns whether another monitor leads, as far as this one knows.
+    pub fn is_elsewhere(&self) -> bool {
+        self.leader.is_some() && self.own.is_none()
+    }
+
+    /// Returns the term of this monitor if it may act at `now`. To be asked right before each action: this process may have been
+    /// stopped since it looked last.
+    pub fn term(&self, now: BootTime) -> Option<Term> {
+        self.own.filter(|term| now < term.until)
+    }
+}

@@ -1,0 +1,24 @@
+//! The live state of a running monitor: verdicts, events, maintenance and incidents, consistent [snapshots](snapshot) of them, and
+//! the [series](exposition) that a scrape reads. It uses no network.
+//!
+//! Verdicts have one writer, and are read without a lock. The rest is behind mutexes that no prober takes.
+
+#![forbid(unsafe_code)]
+
+pub mod causes;
+pub mod disputes;
+pub mod events;
+pub mod exposition;
+pub mod extension;
+pub mod flapping;
+pub mod incidents;
+pub mod leadership;
+pub mod maintenance;
+pub mod mass_failures;
+pub mod overview;
+pub mod readings;
+pub mod shared_fleet;
+pub mod snapshot;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+pub mod verdicts;

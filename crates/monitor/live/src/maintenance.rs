@@ -1,0 +1,349 @@
+//! Maintenance: people work on these targets. They are judged and shown as always, but nobody is alerted, and actions wait.
+//! Operators can also hold the actions for all targets.
+
+mod clock_steps;
+mod hosts;
+mod list;
+mod window;
+
+use std::{
+    collections::{HashMap, HashSet, VecDeque},
+    ops::Range,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use heartprobe_fleet::{Fleet, TargetSearch, TargetSet};
+use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+pub use self::{
+    hosts::{Hosts, SelectorDoubt},
+    list::HostList,
+    window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat},
+};
+
+/// How many there can be at a time.
+pub const MOST_WINDOWS: usize = 1_000;
+
+/// All windows that are not over. One that was ended early is kept until then, so that no other monitor brings it back.
+pub type MaintenanceWindows = Arc<[Arc<MaintenanceWindow>]>;
+
+/// The targets in maintenance, each with the window that ends last.
+pub type TargetsInMaintenance = HashMap<TargetIndex, Arc<MaintenanceWindow>>;
+
+/// What an operator decided last about all actions. Of two, the later one counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Hold {
+    /// When, ms since the Unix epoch; 0: nobody has decided anything.
+    pub at: u64,
+    /// Whether they are held.
+    pub is_held: bool,
+}
+
+impl Hold {
+    /// Returns what is decided now. It counts more than this decision, also if that was made by a clock that is ahead.
+    pub fn followed_by(self, is_held: bool) -> Self {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let now = now.unwrap_or_default().as_millis() as u64;
+        let at = now.max(self.at.saturating_add(1));
+        Self { at, is_held }
+    }
+}
+
+/// What operators have told this monitor or another one of its cluster.
+#[derive(Debug, Default)]
+pub struct Maintenance {
+    hold: Mutex<Hold>,
+    windows: watch::Sender<MaintenanceWindows>,
+    /// The windows that were last written to disk, and why that failed; `None` if nobody writes them.
+    saved: watch::Sender<Option<(MaintenanceWindows, Option<String>)>>,
+    /// Those of the last two fleets: where monitors share one, readers ask for the whole and for this monitor's part.
+    found: Mutex<VecDeque<FoundTargets>>,
+    calendar: Mutex<Calendar>,
+    /// By how much the wall clock is ahead of the boot time, ms. A step of the wall clock changes it.
+    clock_offset: Mutex<Option<i64>>,
+}
+
+/// The windows that hold, which are worked out again only when one begins or ends.
+#[derive(Debug, Default)]
+struct Calendar {
+    configured: MaintenanceWindows,
+    current: MaintenanceWindows,
+    /// The added windows and the time for which `current` is right.
+    valid: Option<(MaintenanceWindows, Range<SystemTime>)>,
+}
+
+/// Targets that were found, in which fleet and by which windows.
+#[derive(Debug)]
+struct FoundTargets {
+    fleet: Arc<Fleet>,
+    windows: MaintenanceWindows,
+    targets: Arc<TargetsInMaintenance>,
+}
+
+impl Maintenance {
+    /// Returns what was decided about all actions.
+    pub fn hold(&self) -> Hold {
+        *self.hold.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Holds all actions, or lets them go on, whatever was decided before. Returns the decision.
+    pub fn decide(&self, is_held: bool) -> Hold {
+        let mut known = self.hold.lock().unwrap_or_else(PoisonError::into_inner);
+        *known = known.followed_by(is_held);
+        *known
+    }
+
+    /// Takes in what somebody has decided about all actions, unless something later is known.
+    pub fn set_hold(&self, hold: Hold) {
+        let mut known = self.hold.lock().unwrap_or_else(PoisonError::into_inner);
+        *known = hold.max(*known);
+    }
+
+    /// Takes in a window, that it was ended early, or that hosts have left its list. Returns whether that is new and there was room
+    /// for it.
+    pub fn add(&self, window: MaintenanceWindow) -> bool {
+        self.add_all(vec![window])
+    }
+
+    /// The same for several: all of them are taken in, or none.
+    pub fn add_all(&self, new: Vec<MaintenanceWindow>) -> bool {
+        let now = self.now();
+        self.windows.send_if_modified(|windows| {
+            let kept = windows.iter().filter(|window| now < window.until);
+            let mut kept: Vec<_> = kept.cloned().collect();
+            let is_taken = new.into_iter().all(|window| merge(&mut kept, window, now));
+            if is_taken {
+                *windows = kept.into();
+            }
+            is_taken
+        })
+    }
+
+    /// Takes targets off the lists that last until they are up: the keys of these targets, by the ids of the windows.
+    pub fn release(&self, up: &HashMap<&str, HashSet<u64>>) {
+        let now = self.now();
+        self.windows.send_if_modified(|windows| {
+            let mut has_changed = false;
+            let shortened = windows.iter().map(|window| {
+                let up = up.get(&*window.id).filter(|_| window.is_until_up());
+                let shorter = up.and_then(|up| window.keeping(|key| !up.contains(&key), now));
+                has_changed |= shorter.is_some();
+                shorter.unwrap_or_else(|| window.clone())
+            });
+            let shortened = shortened.collect();
+            if has_changed {
+                *windows = shortened;
+            }
+            has_changed
+        });
+    }
+
+    /// Returns all windows, as they are to be kept and told.
+    pub fn windows(&self) -> MaintenanceWindows {
+        self.now();
+        self.windows.borrow().clone()
+    }
+
+    /// Follows them.
+    pub fn follow(&self) -> watch::Receiver<MaintenanceWindows> {
+        self.windows.subscribe()
+    }
+
+    /// Notes that these windows are on disk, or why they are not.
+    pub fn set_saved(&self, windows: MaintenanceWindows, error: Option<String>) {
+        self.saved.send_replace(Some((windows, error)));
+    }
+
+    /// Waits until the current windows are on disk, and returns why not if that fails.
+    pub async fn save_error(&self) -> Option<String> {
+        let mut saved = self.saved.subscribe();
+        let is_current = |saved: &Option<(MaintenanceWindows, _)>| {
+            saved
+                .as_ref()
+                .is_none_or(|(windows, _)| Arc::ptr_eq(windows, &self.windows.borrow()))
+        };
+        let saved = saved.wait_for(is_current).await.ok()?;
+        saved.as_ref()?.1.clone()
+    }
+
+    /// Sets the windows of the configuration. They are neither saved nor sent to other monitors.
+    pub fn configure(&self, windows: MaintenanceWindows) {
+        let mut calendar = self.calendar();
+        (calendar.configured, calendar.valid) = (windows, None);
+    }
+
+    /// Returns whether the configuration has a window with this id.
+    pub fn is_configured(&self, id: &str) -> bool {
+        self.calendar()
+            .configured
+            .iter()
+            .any(|window| window.id == id)
+    }
+
+    fn calendar(&self) -> MutexGuard<'_, Calendar> {
+        self.calendar.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the occurrence of each window that holds at `now`, or else the next one, in the order of their beginning.
+    pub fn upcoming(&self, now: SystemTime) -> Vec<MaintenanceWindow> {
+        let configured = self.calendar().configured.clone();
+        upcoming(&self.windows(), &configured, now)
+    }
+
+    /// Returns the windows that hold now. It is the same allocation until they change.
+    pub fn current(&self) -> MaintenanceWindows {
+        self.current_at(self.now())
+    }
+
+    fn current_at(&self, now: SystemTime) -> MaintenanceWindows {
+        let mut calendar = self.calendar();
+        let windows = self.windows.borrow().clone();
+        if !calendar
+            .valid
+            .as_ref()
+            .is_some_and(|(known, time)| Arc::ptr_eq(known, &windows) && time.contains(&now))
+        {
+            let upcoming = upcoming(&windows, &calendar.configured, now);
+            let changes = upcoming.iter().map(|window| {
+                if window.has_begun(now) {
+                    window.until
+                } else {
+                    window.since
+                }
+            });
+            calendar.valid = Some((
+                windows,
+                now..changes.min().unwrap_or(now + Duration::from_hours(24)),
+            ));
+            let current: MaintenanceWindows = upcoming
+                .into_iter()
+                .filter(|window| window.has_begun(now))
+                .map(Arc::new)
+                .collect();
+            if current != calendar.current {
+                calendar.current = current;
+            }
+        }
+        calendar.current.clone()
+    }
+
+    /// Returns the targets of a fleet that are in maintenance now.
+    pub fn targets(&self, fleet: &Arc<Fleet>) -> Arc<TargetsInMaintenance> {
+        let windows = self.current();
+        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
+        if windows.is_empty() {
+            // Nor are former fleets kept in memory.
+            found.clear();
+            return Arc::default();
+        }
+        let is_same = |known: &&FoundTargets| {
+            Arc::ptr_eq(&known.fleet, fleet) && Arc::ptr_eq(&known.windows, &windows)
+        };
+        if let Some(known) = found.iter().find(is_same) {
+            return known.targets.clone();
+        }
+        let mut longest_first: Vec<_> = windows.iter().collect();
+        longest_first.sort_by_key(|window| std::cmp::Reverse((window.is_until_up(), window.until)));
+        let (mut search, mut taken, mut targets) = (
+            TargetSearch::new(fleet),
+            TargetSet::default(),
+            HashMap::new(),
+        );
+        for window in longest_first {
+            let new = window.targets(&mut search).difference(&taken);
+            targets.extend(
+                new.iter()
+                    .map(|target| (TargetIndex(target), window.clone())),
+            );
+            taken.merge(&new);
+        }
+        for error in search.errors() {
+            tracing::warn!("a maintenance window covers no host: {error}");
+        }
+        let targets = Arc::new(targets);
+        found.truncate(1);
+        found.push_front(FoundTargets {
+            targets: Arc::clone(&targets),
+            fleet: fleet.clone(),
+            windows,
+        });
+        targets
+    }
+}
+
+/// Adds a window to the `kept` ones, or updates the one with its id. Returns whether that is new and there was room for it.
+fn merge(
+    kept: &mut Vec<Arc<MaintenanceWindow>>,
+    window: MaintenanceWindow,
+    now: SystemTime,
+) -> bool {
+    if window.has_lost_its_hosts() && !window.ended {
+        return false;
+    }
+    match kept.iter_mut().find(|known| known.id == window.id) {
+        Some(known) if known.ended => return false,
+        Some(known) if window.ended => *known = Arc::new(window),
+        Some(known) => {
+            let shorter = window
+                .list
+                .and_then(|list| known.keeping(|key| list.contains(key), now));
+            let Some(shorter) = shorter else {
+                return false;
+            };
+            *known = shorter;
+        }
+        None if now < window.until => {
+            if kept.len() >= MOST_WINDOWS {
+                // The oldest one that was ended makes room, but only for one that lasts: else monitors would tell each other of
+                // ended ones for ever.
+                let ended = kept.iter().position(|known| known.ended);
+                let Some(ended) = ended.filter(|_| !window.ended) else {
+                    return false;
+                };
+                kept.remove(ended);
+            }
+            kept.push(Arc::new(window));
+        }
+        None => return false,
+    }
+    true
+}
+
+fn upcoming(
+    added: &MaintenanceWindows,
+    configured: &MaintenanceWindows,
+    now: SystemTime,
+) -> Vec<MaintenanceWindow> {
+    let mut ends = HashMap::<_, Vec<_>>::new();
+    for ended in added.iter().filter(|window| window.ended) {
+        let times = ends.entry(ended.series()).or_default();
+        times.extend(ended.time_in_id());
+    }
+    // An ended entry `ID@TIME` ends every occurrence that holds at that time.
+    let next = |window: &Arc<MaintenanceWindow>| {
+        let ends = ends.get(&*window.id).filter(|_| window.repeat().is_some());
+        let mut one = window.occurrence(now)?;
+        while let Some(&end) = ends
+            .into_iter()
+            .flatten()
+            .find(|end| (one.since..one.until).contains(end))
+        {
+            one = window.occurrence_after(end, now)?;
+        }
+        Some(one)
+    };
+    let mut all: Vec<_> = added
+        .iter()
+        .chain(&**configured)
+        .filter(|window| !window.ended)
+        .filter_map(next)
+        .collect();
+    all.sort_by_key(|window| window.since);
+    all
+}
+
+#[cfg(test)]
+mod tests;

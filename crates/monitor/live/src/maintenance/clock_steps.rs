@@ -1,0 +1,82 @@
+//! Keeps the remaining time of maintenance when the wall clock is set.
+//!
+//! A window that was added for two hours lasts two hours of elapsed time. A window with a start time, and each occurrence of a
+//! recurring one, means a time of day, and follows the wall clock.
+
+use std::{
+    sync::{Arc, PoisonError},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use heartprobe_os::clock;
+
+use super::{LAST_SECOND, Maintenance, MaintenanceWindow};
+
+/// A smaller change of the wall clock does not count as a step, ms. Clocks of a cluster may differ by as much without notice.
+const LEAST_STEP: i64 = 2_000;
+
+/// If reading both clocks takes longer, the thread was interrupted, and their difference is not used.
+const LONGEST_READING: Duration = Duration::from_millis(100);
+
+impl Maintenance {
+    /// Returns the time by the wall clock. If the clock was set since the last call, it first moves the windows.
+    pub(super) fn now(&self) -> SystemTime {
+        let offset = self.clock_offset.lock();
+        let mut known = offset.unwrap_or_else(PoisonError::into_inner);
+        // The boot time includes suspend, during which maintenance runs out, too.
+        let (boot, now) = (clock::boot_time(), SystemTime::now());
+        if clock::boot_time().since(boot) > LONGEST_READING {
+            return now;
+        }
+        let offset = millis(now) - (boot.0 / 1_000_000) as i64;
+        let step = offset - *known.get_or_insert(offset);
+        if step.abs() >= LEAST_STEP {
+            *known = Some(offset);
+            self.follow_step(step, now);
+        }
+        now
+    }
+
+    /// Moves the windows after the clock was set forward by `step` ms, or back if that is negative, and now shows `now`.
+    fn follow_step(&self, step: i64, now: SystemTime) {
+        // A window from the future was saved by a clock that was right, and this step may be the correction.
+        let moves = |window: &MaintenanceWindow| {
+            window.is_immediate() && millis(window.since) <= millis(now) - step + LEAST_STEP
+        };
+        let has_moved = self.windows.send_if_modified(|windows| {
+            if !windows.iter().any(|window| moves(window)) {
+                return false;
+            }
+            let after_step = windows.iter().map(|window| {
+                let mut window = window.clone();
+                if moves(&window) {
+                    let window = Arc::make_mut(&mut window);
+                    window.since = moved(window.since, step);
+                    if window.until != MaintenanceWindow::never() {
+                        window.until = moved(window.until, step);
+                    }
+                }
+                window
+            });
+            *windows = after_step.collect();
+            true
+        });
+        if has_moved {
+            let direction = if step < 0 { "back" } else { "forward" };
+            tracing::info!(
+                "the clock was set {direction} by {} s; maintenance without a start time keeps its remaining time",
+                (step.abs() + 500) / 1_000
+            );
+        }
+    }
+}
+
+fn millis(time: SystemTime) -> i64 {
+    let since_epoch = time.duration_since(UNIX_EPOCH);
+    since_epoch.unwrap_or_default().as_millis() as i64
+}
+
+fn moved(time: SystemTime, step: i64) -> SystemTime {
+    let time = (millis(time) + step).max(0) as u64;
+    UNIX_EPOCH + Duration::from_millis(time.min(LAST_SECOND * 1_000))
+}

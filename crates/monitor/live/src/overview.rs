@@ -1,0 +1,349 @@
+//! The whole fleet at one moment, for actions and those who ask: also where monitors share it, and this one observes only a part.
+
+use std::{collections::HashSet, sync::Arc, time::SystemTime};
+
+use heartprobe_fleet::{Fleet, Service, Target};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+use probe_common::index::{ServiceIndex, TargetIndex};
+
+use super::{
+    events::{Events, Subject},
+    maintenance::{MaintenanceWindow, TargetsInMaintenance},
+    readings::{ServiceReading, TargetReading, cause_with_service},
+    shared_fleet::JudgedFleet,
+    snapshot::{Live, Snapshot},
+    verdicts::Verdict,
+};
+
+/// How many targets or services each group has in each state: `[group][state as usize]`.
+pub type CountsByState = Vec<[u64; State::ALL.len()]>;
+
+/// The whole fleet at one moment. Verdicts are read when a target is looked at.
+#[derive(Debug)]
+pub struct Overview<'a> {
+    /// All targets and services.
+    pub fleet: Arc<Fleet>,
+    /// The targets in maintenance.
+    pub maintenance: Arc<TargetsInMaintenance>,
+    /// What this monitor observes itself.
+    pub own: Snapshot<'a>,
+    /// Where that is only a part: the verdicts on all, and the keys of those that flap.
+    shared: Option<(Arc<JudgedFleet>, HashSet<u64>)>,
+}
+
+/// What is known of a target or a service.
+#[derive(Debug)]
+pub struct SubjectReading<'a> {
+    /// The target, or the one that the service is on.
+    pub target: &'a Target,
+    /// Its number in the fleet.
+    pub index: TargetIndex,
+    /// The verdict.
+    pub verdict: Verdict,
+    /// Why it is so.
+    pub cause: Cause,
+    /// Whether it is flapping.
+    pub is_flapping: bool,
+    /// The fraction of pings that a lossy target loses.
+    pub loss: Option<f64>,
+    /// Why the target is in maintenance, if it is.
+    pub maintenance: Option<&'a MaintenanceWindow>,
+}
+
+impl Live {
+    /// Takes an overview.
+    pub fn overview(&self) -> Overview<'_> {
+        let shared = self.shared.get();
+        let shared = shared.map(|shared| (shared.judged.load_full(), shared.flapping.all()));
+        let own = self.snapshot();
+        let (fleet, maintenance) = match &shared {
+            None => (own.fleet.clone(), own.maintenance.clone()),
+            Some((judged, _)) => (
+                judged.fleet.clone(),
+                self.maintenance.targets(&judged.fleet),
+            ),
+        };
+        self.last_whole_maintenance.store(maintenance.clone());
+        Overview {
+            fleet,
+            maintenance,
+            own,
+            shared,
+        }
+    }
+
+    /// Returns the whole fleet.
+    pub fn whole_fleet(&self) -> Arc<Fleet> {
+        match self.shared.get() {
+            None => self.fleet.load_full(),
+            Some(shared) => shared.judged.load().fleet.clone(),
+        }
+    }
+
+    /// Says which part of the fleet this monitor observes, and has the history of; `None`: all.
+    pub fn describe_share(&self) -> Option<String> {
+        let (own, all) = (self.fleet.load().len(), self.whole_fleet().len());
+        self.shared.get().filter(|_| own < all)?;
+        Some(format!(
+            "this monitor has the history of {own} of {all} hosts; ask the other monitors for the rest, with --url"
+        ))
+    }
+
+    /// Returns every change of a verdict in the whole fleet.
+    pub fn whole_events(&self) -> &Events {
+        self.shared
+            .get()
+            .map_or(&self.events, |shared| &shared.events)
+    }
+}
+
+impl Overview<'_> {
+    /// Returns the verdict on a target.
+    pub fn verdict(&self, target: TargetIndex) -> Verdict {
+        match &self.shared {
+            None => self.own.verdict(target),
+            Some((judged, _)) => judged.verdicts.get(target),
+        }
+    }
+
+    /// Returns the verdict on a service.
+    pub fn service_verdict(&self, service: ServiceIndex) -> Verdict {
+        match &self.shared {
+            None => self.own.service_verdict(service),
+            Some((judged, _)) => judged.service_verdicts.get(service),
+        }
+    }
+
+    /// Returns whether monitors share the fleet, so that this one observes only a part of it.
+    pub const fn is_shared(&self) -> bool {
+        self.shared.is_some()
+    }
+
+    /// Returns all that this monitor knows of a target, if it observes it.
+    pub fn reading(&self, target: TargetIndex) -> Option<TargetReading<'_>> {
+        if self.shared.is_none() {
+            return self.own.reading(target);
+        }
+        let target = self.fleet.target(target)?;
+        self.own.target(&self.fleet.id_of(target))
+    }
+
+    /// Returns all that this monitor knows of a service, if it observes it.
+    pub fn service_reading(&self, service: &Service) -> Option<ServiceReading<'_>> {
+        let host = self.reading(service.target)?;
+        let mut services = host.services();
+        services.find(|reading| reading.service.name == service.name)
+    }
+
+    /// Returns the targets that are neither up nor pending. It reads only the verdicts: a millisecond for a million.
+    pub fn not_up(&self) -> Vec<TargetIndex> {
+        let verdicts = match &self.shared {
+            None => &self.own.live.published.verdicts,
+            Some((judged, _)) => &judged.verdicts,
+        };
+        let targets = (0..self.fleet.targets.len() as u32).map(TargetIndex);
+        targets
+            .filter(|&index| !matches!(verdicts.get(index).state(), State::Up | State::Pending))
+            .collect()
+    }
+
+    /// Returns whether a target is `unknown` because all of its parents are dead, or are behind dead ones themselves.
+    pub fn is_behind_dead_parent(&self, index: TargetIndex) -> bool {
+        if self.verdict(index).state() != State::Unknown {
+            return false;
+        }
+        let target = self.fleet.target(index);
+        let parents = target.map_or(&[][..], |target| self.fleet.parents(target.class));
+        let is_down = |parent: TargetIndex| {
+            self.verdict(parent).state() == State::Dead || self.is_behind_dead_parent(parent)
+        };
+        !parents.is_empty() && parents.iter().all(|parent| parent.is_some_and(is_down))
+    }
+
+    /// Returns whether a target and all services on it are up. That ends maintenance with `--until-up`.
+    pub fn is_wholly_up(&self, index: TargetIndex) -> bool {
+        self.verdict(index).state().is_up()
+            && self
+                .fleet
+                .services_of(index)
+                .all(|(service, _)| self.service_verdict(service).state().is_up())
+    }
+
+    /// Returns the targets that are in maintenance until they are up, in no order.
+    pub fn known_dead(&self) -> impl Iterator<Item = (TargetIndex, &MaintenanceWindow)> {
+        let all = self.maintenance.iter();
+        all.filter(|(_, window)| window.is_until_up())
+            .map(|(&index, window)| (index, &**window))
+    }
+
+    /// Returns the number in the whole fleet of a target that this monitor observes.
+    pub fn in_whole(&self, own: TargetIndex) -> Option<TargetIndex> {
+        let target = self.own.fleet.target(own)?;
+        if self.shared.is_none() {
+            return Some(own);
+        }
+        self.fleet.find_key(self.own.fleet.key_of(target))
+    }
+
+    /// Returns the targets that this monitor finds lossy, in ascending order.
+    pub fn lossy_targets(&self) -> Vec<TargetIndex> {
+        let states = &self.own.live.observed.target_states;
+        let own = (0..self.own.fleet.targets.len() as u32).map(TargetIndex);
+        let lossy = own.filter(|&index| {
+            states.loss(index).is_lossy()
+                && self
+                    .own
+                    .reading(index)
+                    .is_some_and(|reading| reading.is_lossy())
+        });
+        let mut lossy: Vec<_> = lossy.filter_map(|index| self.in_whole(index)).collect();
+        lossy.sort_unstable();
+        lossy
+    }
+
+    /// Returns the targets that flap.
+    pub fn flapping_targets(&self) -> HashSet<TargetIndex> {
+        let Some((_, keys)) = &self.shared else {
+            let rows = self.own.flapping.iter().map(|row| TargetIndex(row.0));
+            return rows
+                .filter(|&index| self.fleet.target(index).is_some())
+                .collect();
+        };
+        keys.iter()
+            .filter_map(|&key| self.fleet.find_key(key))
+            .collect()
+    }
+
+    /// Returns the targets of this monitor that some monitors reach and others do not.
+    pub fn disputed_targets(&self) -> HashSet<TargetIndex> {
+        let disputed = self
+            .own
+            .disputes
+            .keys()
+            .filter_map(|&index| self.own.reading(index));
+        disputed
+            .filter(TargetReading::is_disputed)
+            .filter_map(|reading| self.in_whole(reading.index))
+            .collect()
+    }
+
+    /// Counts targets by state.
+    pub fn targets_by_state(&self) -> CountsByState {
+        let targets = self.fleet.iter();
+        self.count(targets.map(|(index, _)| (index, self.verdict(index))))
+    }
+
+    /// Counts those of them that are in maintenance.
+    pub fn maintenance_by_state(&self) -> CountsByState {
+        let targets = self.maintenance.keys();
+        self.count(targets.map(|&index| (index, self.verdict(index))))
+    }
+
+    /// Counts services by state.
+    pub fn services_by_state(&self) -> CountsByState {
+        let services = self.fleet.services();
+        self.count(services.map(|(number, service)| (service.target, self.service_verdict(number))))
+    }
+
+    /// Counts verdicts by the groups of these targets.
+    pub fn count(&self, verdicts: impl Iterator<Item = (TargetIndex, Verdict)>) -> CountsByState {
+        let mut counts = vec![[0; State::ALL.len()]; self.fleet.groups.len()];
+        for (target, verdict) in verdicts {
+            if let Some(target) = self.fleet.target(target) {
+                let group = self.fleet.class_of(target).group as usize;
+                counts[group][verdict.state() as usize] += 1;
+            }
+        }
+        counts
+    }
+
+    /// Counts these targets by group.
+    pub fn count_by_group(&self, targets: impl Iterator<Item = TargetIndex>) -> Vec<u64> {
+        let counts = self.count(targets.map(|index| (index, self.verdict(index))));
+        counts.iter().map(|states| states.iter().sum()).collect()
+    }
+
+    /// Returns the real time of a moment.
+    pub fn time(&self, at: Moment) -> SystemTime {
+        self.own.time(at)
+    }
+
+    /// Returns what is known of a target or a service; `None` if it is not configured.
+    pub fn find(&self, subject: &Subject) -> Option<SubjectReading<'_>> {
+        let index = self.fleet.find(subject.target())?;
+        let Subject::Service(id) = subject else {
+            return self.target(index);
+        };
+        let mut services = self.fleet.services_of(index);
+        let (number, _) = services.find(|(_, service)| service.name == id.service)?;
+        self.service(number)
+    }
+
+    /// Returns what is known of a service, if there is one with this number.
+    pub fn service(&self, number: ServiceIndex) -> Option<SubjectReading<'_>> {
+        let service = self.fleet.service(number)?;
+        let index = service.target;
+        let verdict = self.service_verdict(number);
+        let is_flapping = match &self.shared {
+            None => ServiceReading::new(&self.own, number, service)?.is_flapping,
+            Some((_, flapping)) => {
+                let key = self.fleet.service_key(service);
+                key.is_some_and(|key| flapping.contains(&key))
+            }
+        };
+        Some(SubjectReading {
+            target: self.fleet.target(index)?,
+            index,
+            verdict,
+            cause: verdict.cause(|_| service.name.clone()),
+            is_flapping,
+            loss: None,
+            maintenance: self.maintenance_of(index),
+        })
+    }
+
+    /// Returns what is known of a target, if there is one with this number.
+    pub fn target(&self, index: TargetIndex) -> Option<SubjectReading<'_>> {
+        let target = self.fleet.target(index)?;
+        let verdict = self.verdict(index);
+        let (cause, is_flapping) = match &self.shared {
+            None => {
+                let own = TargetReading::new(&self.own, index)?;
+                (own.cause(), own.is_flapping())
+            }
+            Some((_, flapping)) => {
+                // Only who observes it knows more than a word.
+                let own = self.own.target(&self.fleet.id_of(target));
+                let own = own.filter(|own| own.verdict.state() == verdict.state());
+                let cause =
+                    own.map_or_else(|| self.cause(index, target, verdict), |own| own.cause());
+                (cause, flapping.contains(&self.fleet.key_of(target)))
+            }
+        };
+        Some(SubjectReading {
+            target,
+            index,
+            verdict,
+            cause,
+            is_flapping,
+            loss: self
+                .reading(index)
+                .filter(TargetReading::is_lossy)
+                .and_then(|own| own.loss().ratio()),
+            maintenance: self.maintenance_of(index),
+        })
+    }
+
+    fn cause(&self, index: TargetIndex, target: &Target, verdict: Verdict) -> Cause {
+        let service = |(number, service): (ServiceIndex, &Service)| {
+            (self.service_verdict(number), service.name.clone())
+        };
+        let probe = self.fleet.class_of(target).probe;
+        cause_with_service(verdict, probe, self.fleet.services_of(index).map(service))
+    }
+
+    fn maintenance_of(&self, index: TargetIndex) -> Option<&MaintenanceWindow> {
+        self.maintenance.get(&index).map(|window| &**window)
+    }
+}

@@ -1,0 +1,260 @@
+//! A consistent view of the fleet and its state, for metrics, page and terminal.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::{Arc, OnceLock},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use arc_swap::ArcSwap;
+use heartprobe_fleet::{Detail, Fleet, TargetId};
+use heartprobe_os::clock;
+use heartprobe_rows::{Observed, probers::ProberHealth, table::Table};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+use probe_common::{
+    index::{RowIndex, ServiceIndex, TargetIndex},
+    ports::Ports,
+};
+
+use crate::{
+    causes::Causes,
+    disputes::Disputes,
+    events::Events,
+    extension::Extensions,
+    flapping::Flapping,
+    incidents::IncidentBoard,
+    maintenance::{Maintenance, TargetsInMaintenance},
+    mass_failures::MassFailure,
+    readings::{ServiceReading, TargetReading},
+    shared_fleet::SharedFleet,
+    verdicts::{Verdict, Verdicts},
+};
+
+/// The live state. Prober and publisher write it, and everyone can read it.
+#[derive(Debug)]
+pub struct Live {
+    /// The current fleet for readers. After a reload the publisher replaces it as soon as the state of all reused numbers is
+    /// reset.
+    pub fleet: ArcSwap<Fleet>,
+    /// What the probers have seen.
+    pub observed: Arc<Observed>,
+    /// What the publisher has concluded.
+    pub published: Published,
+    /// How this run relates to the one before.
+    pub last_run: LastRun,
+    /// Who is in maintenance. Operators and other monitors change it.
+    pub maintenance: Arc<Maintenance>,
+    /// The targets in maintenance as the last snapshot found them. Verdicts use these, so that they never wait for a selector. The
+    /// thread for incidents takes a snapshot about every second.
+    pub last_maintenance: ArcSwap<TargetsInMaintenance>,
+    /// The same for the whole fleet, from the last overview.
+    pub last_whole_maintenance: ArcSwap<TargetsInMaintenance>,
+    /// The incidents. Their tracker writes them, and other monitors announce theirs.
+    pub incidents: Arc<IncidentBoard>,
+    /// The monitor's ports, set when its sockets are open.
+    pub ports: OnceLock<Ports>,
+    /// Every change of a verdict.
+    pub events: Events,
+    /// The whole fleet, where monitors share it: set when this one joins them, before there is a fleet.
+    pub shared: OnceLock<SharedFleet>,
+    /// What features add.
+    pub extensions: Extensions,
+}
+
+/// What the publisher has concluded. Only it writes here, once the state of the last run is restored.
+#[derive(Debug)]
+pub struct Published {
+    /// The verdict of each target.
+    pub verdicts: Verdicts<TargetIndex>,
+    /// The verdict of each service.
+    pub service_verdicts: Verdicts<ServiceIndex>,
+    /// The causes that do not fit into a verdict.
+    pub causes: Causes,
+    /// Targets about which the monitors of a cluster disagree.
+    pub disputes: Disputes,
+    /// The flapping targets and services.
+    pub flapping: Flapping<RowIndex>,
+    /// The mass failures that last. The publisher writes them.
+    pub mass_failures: ArcSwap<Vec<MassFailure>>,
+}
+
+/// How this run relates to the one before. Set at most once, before the first ping.
+#[derive(Debug, Default)]
+pub struct LastRun {
+    /// Targets of the first fleet that the last run did not have, if it left what it had.
+    pub new_targets: OnceLock<Vec<TargetId>>,
+}
+
+/// The fleet at one moment. Counters and verdicts are read when a target is looked at: reading takes no lock, and delays no ping.
+#[derive(Debug)]
+pub struct Snapshot<'a> {
+    /// The fleet.
+    pub fleet: Arc<Fleet>,
+    /// When it was taken.
+    at: Moment,
+    /// Since when monitors disagree about targets.
+    pub(super) disputes: HashMap<TargetIndex, Moment>,
+    /// Who flaps.
+    pub(super) flapping: HashSet<RowIndex>,
+    /// The targets in maintenance.
+    pub maintenance: Arc<TargetsInMaintenance>,
+    /// The state that it was taken of.
+    pub live: &'a Live,
+    pub(super) wall: RealtimeClock,
+}
+
+/// The real-time clock of this machine.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RealtimeClock {
+    /// Its difference to the monotonic clock, see [`clock::offset`].
+    pub(super) offset: u64,
+    /// Whether it is synchronised.
+    pub(super) right: bool,
+}
+
+impl Live {
+    /// Creates the state of a monitor without a fleet, for `targets` targets; the other rows of the table are for services.
+    pub fn new(table: Arc<Table>, targets: usize, paths: u8) -> Self {
+        let services = table.rows().len() - targets;
+        Self {
+            fleet: ArcSwap::default(),
+            observed: Arc::new(Observed::new(table, targets, paths)),
+            published: Published {
+                verdicts: Verdicts::new(targets),
+                service_verdicts: Verdicts::new(services),
+                causes: Causes::default(),
+                disputes: Disputes::default(),
+                flapping: Flapping::default(),
+                mass_failures: ArcSwap::default(),
+            },
+            last_run: LastRun::default(),
+            maintenance: Arc::default(),
+            last_maintenance: ArcSwap::default(),
+            last_whole_maintenance: ArcSwap::default(),
+            incidents: Arc::default(),
+            ports: OnceLock::new(),
+            events: Events::default(),
+            shared: OnceLock::new(),
+            extensions: Extensions::default(),
+        }
+    }
+
+    /// Takes a snapshot.
+    pub fn snapshot(&self) -> Snapshot<'_> {
+        let fleet = self.fleet.load_full();
+        let maintenance = self.maintenance.targets(&fleet);
+        self.last_maintenance.store(maintenance.clone());
+        self.snapshot_of(fleet, maintenance)
+    }
+
+    /// Takes a snapshot with [`Self::last_maintenance`].
+    pub fn snapshot_for_verdicts(&self) -> Snapshot<'_> {
+        self.snapshot_of(self.fleet.load_full(), self.last_maintenance.load_full())
+    }
+
+    fn snapshot_of(
+        &self,
+        fleet: Arc<Fleet>,
+        maintenance: Arc<TargetsInMaintenance>,
+    ) -> Snapshot<'_> {
+        Snapshot {
+            maintenance,
+            fleet,
+            at: clock::monotonic(),
+            disputes: self.published.disputes.all(),
+            flapping: self.published.flapping.all(),
+            live: self,
+            wall: RealtimeClock {
+                offset: clock::offset(),
+                right: clock::is_synchronised(),
+            },
+        }
+    }
+}
+
+impl Snapshot<'_> {
+    /// Returns these targets, or all in the order of their numbers.
+    pub fn readings<'b>(
+        &'b self,
+        of: Option<&'b [TargetIndex]>,
+    ) -> impl Iterator<Item = TargetReading<'b>> {
+        let count = of.map_or(self.fleet.targets.len(), <[_]>::len);
+        let index = move |at: usize| of.map_or(TargetIndex(at as u32), |of| of[at]);
+        (0..count).filter_map(move |at| TargetReading::new(self, index(at)))
+    }
+
+    /// Returns the mass failures that last.
+    pub fn mass_failures(&self) -> Arc<Vec<MassFailure>> {
+        self.live.published.mass_failures.load_full()
+    }
+
+    /// Returns the health of the probers.
+    pub fn probers(&self) -> &ProberHealth {
+        &self.live.observed.probers
+    }
+
+    /// Returns the target with this id.
+    pub fn target(&self, id: &TargetId) -> Option<TargetReading<'_>> {
+        self.reading(self.fleet.find(id)?)
+    }
+
+    /// Returns the target with this number.
+    pub fn reading(&self, index: TargetIndex) -> Option<TargetReading<'_>> {
+        TargetReading::new(self, index)
+    }
+
+    /// Returns the verdict on a target.
+    pub fn verdict(&self, target: TargetIndex) -> Verdict {
+        self.live.published.verdicts.get(target)
+    }
+
+    /// Returns the verdict on a service.
+    pub fn service_verdict(&self, service: ServiceIndex) -> Verdict {
+        self.live.published.service_verdicts.get(service)
+    }
+
+    /// Returns the real time of a moment.
+    pub fn time(&self, at: Moment) -> SystemTime {
+        UNIX_EPOCH + Duration::from_nanos(at.0.wrapping_add(self.wall.offset))
+    }
+
+    /// Returns how long before the snapshot a moment was.
+    pub fn age(&self, at: Moment) -> Duration {
+        Duration::from_nanos(self.at.since(at))
+    }
+
+    /// Returns the targets that have their own series; `None`: all of them.
+    pub fn detailed(&self) -> Option<Vec<TargetIndex>> {
+        let is_exception = |reading: &TargetReading<'_>| {
+            let usual = matches!(reading.verdict.state(), State::Up | State::Pending);
+            !usual || reading.is_flapping() || reading.is_lossy() || reading.worst_path().is_some()
+        };
+        match self.fleet.detail {
+            Detail::All => None,
+            Detail::Groups => Some(Vec::new()),
+            Detail::Exceptions => {
+                let exceptions = self.readings(None).filter(is_exception);
+                Some(exceptions.map(|reading| reading.index).collect())
+            }
+        }
+    }
+
+    /// Counts the targets of each group that are not in maintenance: `[group][state as usize]`.
+    pub fn by_state(&self) -> Vec<[u64; State::ALL.len()]> {
+        let mut counts = vec![[0; State::ALL.len()]; self.fleet.groups.len()];
+        for (index, target) in self.fleet.iter() {
+            if !self.maintenance.contains_key(&index) {
+                let group = self.fleet.class_of(target).group as usize;
+                counts[group][self.verdict(index).state() as usize] += 1;
+            }
+        }
+        counts
+    }
+
+    /// Returns all services in the order of their numbers.
+    pub fn services(&self) -> impl Iterator<Item = ServiceReading<'_>> {
+        let services = self.fleet.services();
+        services.filter_map(|(index, service)| ServiceReading::new(self, index, service))
+    }
+}

@@ -1,0 +1,120 @@
+//! The verdicts on targets and services, written by the publisher alone, read by everyone: metrics, page, terminal.
+
+use std::{
+    fmt,
+    marker::PhantomData,
+    ops::Index,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+};
+
+use heartprobe_rows::zeroed::Zeroed;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+use serde::{Deserialize, Serialize};
+
+const MILLISECOND: u64 = 1_000_000;
+
+/// The state of a target or a service, since when, and why. One word, so that a reader on another thread sees it whole: from
+/// the lowest bit on 3 bits are the state, [`Cause::BITS`] the cause, and 40 the time in ms.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Verdict(u64);
+
+impl Verdict {
+    /// In this state for this cause since `since`.
+    pub fn new(state: State, cause: &Cause, since: Moment) -> Self {
+        Self((since.0 / MILLISECOND) << (3 + Cause::BITS) | cause.to_bits() << 3 | state as u64)
+    }
+
+    /// Returns the state.
+    pub const fn state(self) -> State {
+        State::from_number((self.0 & 7) as u8)
+    }
+
+    /// Returns since when, to the millisecond.
+    pub const fn since(self) -> Moment {
+        Moment((self.0 >> (3 + Cause::BITS)) * MILLISECOND)
+    }
+
+    /// Returns the same with another beginning.
+    pub const fn at(self, since: Moment) -> Self {
+        const REASON: u64 = (1 << (3 + Cause::BITS)) - 1;
+        Self((since.0 / MILLISECOND) << (3 + Cause::BITS) | self.0 & REASON)
+    }
+
+    /// Why. `service` gives the name of one of the target's services whose beats come, or do not.
+    pub fn cause(self, service: impl FnOnce(bool) -> Arc<str>) -> Cause {
+        Cause::from_bits(self.0 >> 3 & ((1 << Cause::BITS) - 1), service)
+    }
+
+    /// Returns the cause without the name of a service.
+    pub fn bare_cause(self) -> Cause {
+        self.cause(|_| Arc::default())
+    }
+}
+
+impl fmt::Debug for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cause = self.cause(|_| "a service".into());
+        write!(f, "{:?} since {}: {cause}", self.state(), self.since().0)
+    }
+}
+
+/// A verdict for each target, or for each service: by `I`, the index of either.
+#[derive(Debug)]
+pub struct Verdicts<I> {
+    words: Zeroed<AtomicU64>,
+    by: PhantomData<I>,
+}
+
+impl<I> Verdicts<I>
+where
+    [AtomicU64]: Index<I, Output = AtomicU64>,
+{
+    /// Creates `count` verdicts, all pending.
+    pub fn new(count: usize) -> Self {
+        Self {
+            words: Zeroed::new(count),
+            by: PhantomData,
+        }
+    }
+
+    /// Returns the verdict on one of them.
+    pub fn get(&self, index: I) -> Verdict {
+        Verdict(self.words[index].load(Relaxed))
+    }
+
+    /// Stores a new verdict. For the publisher alone.
+    pub fn set(&self, index: I, verdict: Verdict) {
+        self.words[index].store(verdict.0, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use probe_common::index::TargetIndex;
+
+    use super::*;
+
+    #[test]
+    fn verdict_round_trip() {
+        let years = Moment(30 * 365 * 86_400 * 1_000 * MILLISECOND);
+        let verdicts = Verdicts::new(2);
+        let [first, second] = [0, 1].map(TargetIndex);
+        for state in State::ALL {
+            verdicts.set(
+                second,
+                Verdict::new(state, &Cause::Missed(3), years + 999_999),
+            );
+            let verdict = verdicts.get(second);
+            let cause = verdict.cause(|_| "".into());
+            assert_eq!(
+                (verdict.state(), verdict.since(), cause),
+                (state, years, Cause::Missed(3))
+            );
+        }
+        assert_eq!(verdicts.get(first).state(), State::Pending);
+    }
+}

@@ -1,0 +1,129 @@
+//! What this monitor knows of its cluster.
+
+use std::sync::{Arc, mpsc};
+
+use heartprobe_cluster::{Membership, leader::Candidacy, members::Members};
+use heartprobe_fleet::TargetId;
+use heartprobe_incidents::Role;
+use heartprobe_live::{leadership::Leadership, snapshot::Live};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_os::clock;
+use heartprobe_web::api::cluster::{
+    ClusterReader, ClusterReport, MemberReport, VoteAnswer, VoteReport,
+};
+use tokio::sync::{oneshot, watch};
+
+use super::publisher::PublisherMessage;
+
+/// A cluster as this monitor sees it.
+pub struct ClusterView {
+    membership: Membership,
+    pub members: watch::Receiver<Members>,
+    leadership: watch::Receiver<Leadership>,
+    live: Arc<Live>,
+    publisher: mpsc::Sender<PublisherMessage>,
+}
+
+impl ClusterView {
+    /// Takes part in the election of the leader, and follows the cluster.
+    ///
+    /// # Errors
+    /// When certificates for etcd cannot be read.
+    pub fn start(
+        membership: &Membership,
+        members: watch::Receiver<Members>,
+        metrics: &MonitorMetrics,
+        live: Arc<Live>,
+        publisher: mpsc::Sender<PublisherMessage>,
+    ) -> anyhow::Result<(Self, Candidacy)> {
+        let names = membership.members.iter().map(|member| member.name.clone());
+        let choice = membership.leader.clone();
+        let candidacy = Candidacy::start(choice, names.collect(), membership.own, members.clone())?;
+        let leadership = candidacy.leadership();
+        heartprobe_cluster::metrics::show_leadership(metrics, move || {
+            leadership.borrow().term(clock::boot_time()).is_some()
+        });
+        let view = Self {
+            membership: membership.clone(),
+            members,
+            leadership: candidacy.leadership(),
+            live,
+            publisher,
+        };
+        Ok((view, candidacy))
+    }
+
+    /// Returns this monitor's part in naming incidents.
+    pub fn role(&self) -> Role {
+        if !self.membership.rules.has_quorum(&self.members.borrow()) {
+            Role::Unable
+        } else if self.leadership.borrow().term(clock::boot_time()).is_some() {
+            Role::Leader
+        } else {
+            Role::Follower
+        }
+    }
+}
+
+impl ClusterReader for ClusterView {
+    fn report(&self) -> ClusterReport {
+        let members = self.members.borrow().clone();
+        let leadership = self.leadership.borrow().clone();
+        let term = leadership.term(clock::boot_time());
+        let Membership {
+            members: configured,
+            own,
+            rules,
+            ..
+        } = &self.membership;
+        let reports = configured.iter().zip(&*members);
+        let reports = reports.map(|(configured, member)| MemberReport {
+            name: configured.name.to_string(),
+            address: format!("{}:{}", configured.host, configured.port),
+            live: member.is_live,
+            heard: member.is_heard(),
+            indirect: member.is_live && !member.is_heard() && !member.is_direct,
+            clock_offset_seconds: member.clock_offset.filter(|_| member.is_heard()),
+            fit: member.is_fit,
+            unfit_reasons: member
+                .reasons
+                .iter()
+                .map(|reason| reason.name().to_owned())
+                .collect(),
+        });
+        ClusterReport {
+            monitor: configured[*own].name.to_string(),
+            quorum: rules.has_quorum(&members),
+            unheard: self.membership.describe_unheard(&members),
+            leader: leadership.leader.map(|leader| leader.to_string()),
+            leads: term.is_some(),
+            fencing_token: term.and_then(|term| term.token),
+            targets: self.live.fleet.load().len(),
+            members: reports.collect(),
+        }
+    }
+
+    fn votes(&self, target: &TargetId) -> VoteAnswer {
+        let (answer, votes) = oneshot::channel();
+        // If the publisher has ended, so does the answer.
+        let _ = self
+            .publisher
+            .send(PublisherMessage::Votes(target.clone(), answer));
+        let members = self.membership.members.iter();
+        let names = members.map(|member| member.name.to_string());
+        let names: Vec<_> = names.collect();
+        Box::pin(async move {
+            let votes = votes.await.ok()?;
+            let state = |monitor| {
+                let vote = votes.iter().find(|(voter, _)| *voter == monitor);
+                vote.map(|(_, state)| state.name().to_owned())
+            };
+            let votes = names.into_iter().enumerate();
+            let votes = votes.map(|(number, monitor)| VoteReport {
+                monitor,
+                state: state(number),
+            });
+            Some(votes.collect())
+        })
+    }
+}

@@ -1,0 +1,366 @@
+//! The verdicts of a cluster: made of this monitor's opinions and the votes of the others. Targets and services have the numbers
+//! of their rows here.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use heartprobe_cluster::{
+    Cluster, Membership, PeerMessage,
+    agreement::{Agreement, NOBODY},
+    broadcast::Announcement,
+    by_number::ByNumber,
+    fleet_digest::FleetDigest,
+    members::{MemberSet, Members},
+    metrics::ClusterMetrics,
+    quorum::{HeldState, VoteCount},
+    topic::Topic,
+    votes::Changed,
+};
+use heartprobe_fleet::{Fleet, Service, Target, shares::TargetShare};
+use heartprobe_live::{leadership::Leadership, snapshot::Live};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{cause::Cause, heard_beat::HeardBeat, verdict::State};
+use probe_common::index::ServiceIndex;
+use prometheus::IntGauge;
+use tokio::sync::watch;
+
+use super::driver::ProberCommand;
+
+/// Added to the time in which all new targets have been pinged: the prober begins with one after the other.
+const START_TIME: Duration = Duration::from_secs(5);
+
+/// Which targets a monitor observes; `None`: all.
+pub type OwnShare = Option<Arc<TargetShare>>;
+
+/// What makes the verdicts of a cluster.
+pub struct ClusterVerdicts {
+    cluster: Cluster,
+    /// The names of all monitors.
+    names: Vec<Arc<str>>,
+    agreement: Agreement,
+    members: watch::Receiver<Members>,
+    leadership: watch::Receiver<Leadership>,
+    share: watch::Sender<OwnShare>,
+    /// The number of the first service.
+    first_service: usize,
+    /// Why this monitor has its opinions, where the state does not tell.
+    causes: HashMap<u32, Cause>,
+    /// How many targets this monitor observes.
+    share_size: IntGauge,
+    /// Gives commands to the prober that receives beats.
+    command: Box<dyn Fn(ProberCommand) + Send>,
+}
+
+impl ClusterVerdicts {
+    /// Joins the cluster, whose monitors share what they know of maintenance, incidents and `topics`. `on_message` gets what the others say,
+    /// and `command` what the prober that receives beats is to do.
+    ///
+    /// # Errors
+    /// When the others cannot be listened for.
+    pub fn new(
+        membership: Membership,
+        metrics: &Arc<MonitorMetrics>,
+        live: &Live,
+        mut topics: Vec<Arc<dyn Topic>>,
+        on_message: impl Fn(PeerMessage) + Send + Sync + 'static,
+        command: impl Fn(ProberCommand) + Send + 'static,
+    ) -> anyhow::Result<Self> {
+        let names: Vec<_> = membership
+            .members
+            .iter()
+            .map(|member| member.name.clone())
+            .collect();
+        let (own, rules) = (membership.own, membership.rules);
+        let begin = if membership.is_standby {
+            Agreement::standby
+        } else {
+            Agreement::new
+        };
+        let agreement = begin(&membership.identities(), own, rules);
+        let cluster_metrics = ClusterMetrics::new(metrics, &names, own);
+        let share_size = cluster_metrics.share_size.clone();
+        topics.insert(0, live.incidents.clone());
+        let cluster = Cluster::join(
+            membership,
+            cluster_metrics,
+            live.maintenance.clone(),
+            topics,
+            on_message,
+        )?;
+        Ok(Self {
+            members: cluster.members(),
+            leadership: watch::Sender::default().subscribe(),
+            share: watch::Sender::new(agreement.wanted_share().cloned()),
+            cluster,
+            names,
+            agreement,
+            // Services have the numbers after those of targets.
+            first_service: live.observed.target_states.capacity() as usize,
+            causes: HashMap::new(),
+            share_size,
+            command: Box::new(command),
+        })
+    }
+
+    /// Returns what is known of each monitor, and follows it.
+    pub fn members(&self) -> watch::Receiver<Members> {
+        self.cluster.members()
+    }
+
+    /// Follows from now on who leads.
+    pub fn follow_leader(&mut self, leadership: watch::Receiver<Leadership>) {
+        self.leadership = leadership;
+    }
+
+    /// Returns which targets this monitor is to observe, and follows it.
+    pub fn share(&self) -> watch::Receiver<OwnShare> {
+        self.share.subscribe()
+    }
+
+    /// Follows a new fleet at `now`. Returns the numbers that are new in it.
+    pub fn set_fleet(&mut self, fleet: &Fleet, now: Moment) -> Vec<u32> {
+        let key = |target: &Option<Target>| {
+            let target = target.as_ref();
+            target.map_or(NOBODY, |target| fleet.key_of(target))
+        };
+        let service_key = |service: &Option<Service>| {
+            let key = service
+                .as_ref()
+                .and_then(|service| fleet.service_key(service));
+            key.unwrap_or(NOBODY)
+        };
+        let keys = ByNumber {
+            targets: fleet.targets.iter().map(key).collect(),
+            services: fleet.services.iter().map(service_key).collect(),
+            first_service: self.first_service as u32,
+        };
+        self.cluster.set_fleet(digest(fleet, &keys.targets));
+        if fleet.len() == 0 && fleet.unread.is_empty() && fleet.part.is_none() {
+            // Streams open with the first votes, and a monitor of jobs alone has none.
+            self.cluster.announce(Announcement::default());
+        }
+        let classes = fleet.classes.iter();
+        let pinged = classes.map(|class| class.interval * 2 + class.timeout);
+        let patience = pinged.max().unwrap_or_default() + START_TIME;
+        let patience = now + patience.as_nanos() as u64;
+        self.share_size.set(fleet.len() as i64);
+        let share = fleet.part.as_ref().map(|part| part.share.clone());
+        let new = self.agreement.set_fleet(keys, share, patience);
+        self.causes
+            .retain(|&number, _| self.agreement.key(number).is_some());
+        new
+    }
+
+    /// Notes this monitor's new opinion.
+    pub fn set_opinion(&mut self, number: u32, state: State, cause: Cause) {
+        let held = self.held(number, state, &cause);
+        self.agreement.hold(number, held);
+        match state {
+            State::Pending | State::Up => self.causes.remove(&number),
+            _ => self.causes.insert(number, cause),
+        };
+    }
+
+    /// Has this monitor begin with an opinion of its last run.
+    pub fn restore_opinion(&mut self, number: u32, state: State, cause: Cause) {
+        let held = self.held(number, state, &cause);
+        self.agreement.restore(number, held);
+        self.causes.insert(number, cause);
+    }
+
+    fn held(&self, number: u32, state: State, cause: &Cause) -> HeldState {
+        let is_service = number as usize >= self.first_service;
+        let has_failed = is_service && matches!(cause, Cause::FailureReported(_));
+        HeldState {
+            state,
+            is_alive: has_failed || cause.proves_life(),
+        }
+    }
+
+    /// Takes in what another monitor says at `now`. Returns the numbers that verdicts may have changed on.
+    pub fn receive(&mut self, message: PeerMessage, now: Moment) -> Vec<u32> {
+        let mut changed = match message {
+            PeerMessage::Ballot {
+                from,
+                ballot,
+                at,
+                permit,
+            } => {
+                drop(permit);
+                let changed = self.agreement.receive(from, ballot, at);
+                self.compare_beats(from, &changed);
+                changed
+            }
+            PeerMessage::Beats(from, beats) => {
+                for beat in beats {
+                    (self.command)(ProberCommand::HearBeat(from, beat));
+                }
+                return Vec::new();
+            }
+            PeerMessage::Silence(from) => self.agreement.forget(from, now),
+        };
+        let members = self.members.borrow_and_update().clone();
+        let fit = (0..members.len()).filter(|&member| members[member].is_fit);
+        let all = self.agreement.set_fit(fit.collect());
+        if !all.is_empty() {
+            changed = all;
+        }
+        if let Some(leader) = &self.leadership.borrow().leader
+            && let Some(leader) = self.names.iter().position(|name| name == leader)
+        {
+            self.agreement.set_leader(leader);
+        }
+        if self.agreement.share_among(MemberSet::able(&members), now) {
+            let share = self.agreement.wanted_share().cloned();
+            self.share.send_replace(share);
+        }
+        changed
+    }
+
+    /// Has another monitor told the newest beats of those of these services that it disagrees on.
+    fn compare_beats(&self, with: usize, changed: &[u32]) {
+        let first = self.first_service as u32;
+        for &row in changed.iter().filter(|&&row| row >= first) {
+            if self.agreement.disagrees(row, with) {
+                (self.command)(ProberCommand::TellBeat(with, ServiceIndex(row - first)));
+            }
+        }
+    }
+
+    /// Tells another monitor the newest beat of a service.
+    pub fn tell_beat(&self, to: usize, beat: HeardBeat) {
+        self.cluster.tell_beat(to, beat);
+    }
+
+    /// Returns the verdict of the cluster on a target or a service at `now`, why, and whether some monitors reach it and others
+    /// do not. Its verdict was `before`.
+    pub fn verdict(&mut self, number: u32, before: State, now: Moment) -> (State, Cause, bool) {
+        let Some(opinions) = self.agreement.opinions(number, now) else {
+            return (State::Pending, Cause::NoResult, false);
+        };
+        let own = self.agreement.own_opinion(number);
+        let own_cause = || self.causes.get(&number).cloned();
+        let is_service = number as usize >= self.first_service;
+        let (state, cause) = self.conclude(opinions, is_service, before, own, own_cause);
+        (state, cause, !is_service && opinions.differ())
+    }
+
+    /// Returns the verdict of the cluster at `now` on something that only other monitors observe, by its key, and why.
+    pub fn verdict_elsewhere(
+        &self,
+        key: u64,
+        is_service: bool,
+        before: State,
+        now: Moment,
+    ) -> (State, Cause) {
+        let opinions = self.agreement.opinions_elsewhere(key, now);
+        match self.conclude(opinions, is_service, before, State::Pending, || None) {
+            // Which one is found among those of the host.
+            (State::Zombie, _) => (State::Zombie, Cause::ServiceSilent(Arc::default())),
+            verdict => verdict,
+        }
+    }
+
+    /// Returns the verdict that follows from these opinions, and why. `own` is this monitor's opinion among them, with its cause.
+    fn conclude(
+        &self,
+        opinions: VoteCount,
+        is_service: bool,
+        before: State,
+        own: State,
+        own_cause: impl Fn() -> Option<Cause>,
+    ) -> (State, Cause) {
+        let rules = self.agreement.rules();
+        if is_service {
+            let state = opinions.service_verdict(rules);
+            let cause = own_cause().filter(|_| own == state);
+            let cause = cause.unwrap_or(match state {
+                State::Up => Cause::Beats,
+                State::Critical => Cause::BeatsOverdue,
+                // The caller knows its name.
+                State::Dead if opinions.has_failed() => Cause::FailureReported(Arc::default()),
+                State::Dead => Cause::SessionEnded,
+                State::Unknown => opinions.cause_of_doubt(rules),
+                _ => Cause::NoResult,
+            });
+            return (state, cause);
+        }
+        let state = opinions.verdict_after(before, rules);
+        let cause = match state {
+            State::Pending => Cause::NoResult,
+            State::Up => Cause::Answers,
+            State::Critical if opinions.reached() == 0 && opinions.is_alive() => {
+                let own = own_cause().filter(Cause::proves_life);
+                own.unwrap_or(Cause::KnownAlive)
+            }
+            // Another monitor may have counted its last failure a moment sooner.
+            State::Critical | State::Zombie
+                if let Some(failed @ Cause::Failed(_)) = own_cause() =>
+            {
+                failed
+            }
+            State::Overloaded | State::Zombie | State::Unknown if own == state => {
+                own_cause().unwrap_or(Cause::NoResult)
+            }
+            State::Unknown => opinions.cause_of_doubt(rules),
+            // The caller looks for a dead service.
+            State::Zombie => Cause::PortClosed,
+            _ => Cause::ReachableFrom(opinions.reached(), opinions.judged()),
+        };
+        (state, cause)
+    }
+
+    /// Returns the number of what this monitor observes by this key.
+    pub fn find(&self, key: u64) -> Option<u32> {
+        self.agreement.find(key)
+    }
+
+    /// Returns what may have changed since the last time on targets that only other monitors observe.
+    pub fn take_elsewhere(&mut self) -> Changed {
+        self.agreement.take_elsewhere()
+    }
+
+    /// Returns this monitor's own opinion.
+    pub fn own_opinion(&self, number: u32) -> State {
+        self.agreement.own_opinion(number)
+    }
+
+    /// Returns whether one was down when this monitor began to observe it, and has not answered since.
+    pub fn is_inherited(&self, number: u32) -> bool {
+        self.agreement.is_inherited(number)
+    }
+
+    /// Returns the names of the monitors that vote for one of these states on a target at `now`.
+    pub fn voters(&self, number: u32, states: &[State], now: Moment) -> String {
+        let votes = self.agreement.votes(number, now);
+        let side = votes.iter().filter(|(_, state)| states.contains(state));
+        let names: Vec<&str> = side.map(|(monitor, _)| &*self.names[*monitor]).collect();
+        names.join(", ")
+    }
+
+    /// Returns the opinion of each monitor that observes a target at `now`, by the numbers of the monitors.
+    pub fn votes(&self, number: u32, now: Moment) -> Vec<(usize, State)> {
+        self.agreement.votes(number, now)
+    }
+
+    /// Returns the same of a target that only other monitors observe, by its key.
+    pub fn votes_elsewhere(&self, key: u64, now: Moment) -> Vec<(usize, State)> {
+        self.agreement.votes_elsewhere(key, now)
+    }
+
+    /// Tells the others what is new.
+    pub fn announce(&mut self) {
+        if let Some(news) = self.agreement.take_news() {
+            self.cluster.announce(news);
+        }
+    }
+}
+
+/// Returns the digest of a fleet whose targets have these keys, or of the one that monitors share.
+fn digest(fleet: &Fleet, keys: &[u64]) -> FleetDigest {
+    if let Some(part) = &fleet.part {
+        return FleetDigest::new(part.groups.iter().map(|(name, group)| (&**name, *group)));
+    }
+    let groups = fleet.digest(|number, _| keys[number.get()]);
+    FleetDigest::new(groups.iter().map(|(name, group)| (&**name, *group)))
+}

@@ -1,0 +1,363 @@
+//! The prober's thread: has the prober turn, with the engines and the clock of this machine, and waits in between.
+
+use std::{
+    io,
+    sync::{Arc, mpsc},
+    thread::JoinHandle,
+};
+
+use heartprobe_engine::{AfXdpEngine, Engines, KernelEngine, TransmitQueue};
+use heartprobe_fleet::{Fleet, FleetChange, Probe};
+use heartprobe_kernel::{HopTable, Pages, TransmitError, Transmitter};
+use heartprobe_live::snapshot::Live;
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_net::{
+    network::{FrameLoss, Link},
+    udp::{Waker, wait},
+};
+use heartprobe_os::{clock, clock::SystemClock, threads};
+use heartprobe_prober::{DirectoryChange, Prober, ProberShare};
+use heartprobe_rows::{engine::EngineError, outages::Interface};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::heard_beat::HeardBeat;
+use probe_common::{
+    index::{InterfaceIndex, ServiceIndex},
+    siphash::Key,
+};
+use tokio::sync::oneshot;
+
+use super::publisher::PublisherMessage;
+
+/// The wait below which pongs may stay in the sockets, ns: the kernel has noted their time, and reading many at once is
+/// cheaper than waking for each.
+const SHORT_WAIT: u64 = 5_000_000;
+
+/// For how long it is measured how busy the thread is, ns.
+const MEASURE: u64 = 1_000_000_000;
+
+/// Commands for the thread.
+#[derive(Debug)]
+pub enum ProberCommand {
+    /// Probe this fleet from now on: these steps lead to it from the one before.
+    Fleet(Arc<Fleet>, Vec<FleetChange>),
+    /// Sign with the first key, accept both.
+    Keys([Key; 2]),
+    /// These are the links that targets are reached through now, see [`Prober::set_links`].
+    Links(Vec<Link>, Arc<[InterfaceIndex]>),
+    /// These are all interfaces of the box: pongs and beats may come by any. They were read at this time or later.
+    Interfaces(Vec<Interface>, Moment),
+    /// An interface has dropped frames.
+    FrameLoss(FrameLoss),
+    /// Pings of the sockets bear this type of service or traffic class.
+    TrafficClass(u8),
+    /// Have the kernel send by this interface, which has this Ethernet address, if it can; the answer tells why not.
+    Open {
+        /// Its index.
+        interface: InterfaceIndex,
+        /// Its address.
+        mac: [u8; 6],
+        /// The first CPU from which its driver sends no frames.
+        cpu_limit: Option<u32>,
+        /// Gets the answer.
+        answer: oneshot::Sender<Result<(), TransmitError>>,
+    },
+    /// Have the kernel no longer send by this interface.
+    Close(InterfaceIndex),
+    /// Send through these AF_XDP queues to these next hops. Earlier queues are dropped once that is answered.
+    Queues(Arc<HopTable>, Vec<TransmitQueue>, oneshot::Sender<()>),
+    /// Have the kernel send by this, where an interface is opened for it, or by nothing. What there was before is gone once that
+    /// is answered.
+    Transmit(Option<Transmitter>, oneshot::Sender<()>),
+    /// Have this share of the fleet.
+    ProberShare(ProberShare),
+    /// Tell the other monitor with this number the newest beat of a service.
+    TellBeat(usize, ServiceIndex),
+    /// The other monitor with this number tells the newest beat of a service.
+    HearBeat(usize, HeardBeat),
+    /// End.
+    Stop,
+}
+
+/// A prober with all that it needs to run.
+pub struct Driver {
+    /// The prober's number.
+    pub number: u8,
+    /// The CPU that the thread is bound to; `None`: any.
+    pub cpu: Option<u32>,
+    /// It has not turned yet.
+    pub prober: Prober,
+    /// What it sends and receives with.
+    pub engines: Engines,
+    /// The kernel's directory of services, where it takes beats in.
+    pub directory: Option<Arc<Pages>>,
+    /// Gets what the prober tells.
+    pub reports: mpsc::Sender<PublisherMessage>,
+    /// Its health is written here.
+    pub live: Arc<Live>,
+    /// The engines' own health.
+    pub metrics: Arc<MonitorMetrics>,
+}
+
+/// Gives commands to the thread.
+#[derive(Clone, Debug)]
+pub struct Commander {
+    commands: mpsc::Sender<ProberCommand>,
+    waker: Waker,
+}
+
+/// The running thread.
+#[derive(Debug)]
+pub struct Handle {
+    /// Gives commands to it.
+    pub commander: Commander,
+    thread: JoinHandle<Result<(), EngineError>>,
+}
+
+impl Commander {
+    /// Gives a command, which is carried out before the next turn. Nothing happens if the thread has ended.
+    pub fn command(&self, command: ProberCommand) {
+        if self.commands.send(command).is_ok() {
+            self.waker.wake();
+        }
+    }
+}
+
+impl Handle {
+    /// Gives a command likewise.
+    pub fn command(&self, command: ProberCommand) {
+        self.commander.command(command);
+    }
+
+    /// Returns whether the thread has ended, which it does only when told to or when it cannot go on.
+    pub fn has_ended(&self) -> bool {
+        self.thread.is_finished()
+    }
+
+    /// Ends the thread and waits for it.
+    ///
+    /// # Errors
+    /// With what ended it, if it had not been told to.
+    pub fn stop(self) -> anyhow::Result<()> {
+        self.command(ProberCommand::Stop);
+        match self.thread.join() {
+            Ok(ended) => Ok(ended?),
+            Err(_) => anyhow::bail!("the prober's thread panicked"),
+        }
+    }
+}
+
+impl Driver {
+    /// Starts the thread.
+    ///
+    /// # Errors
+    /// When the system gives none.
+    pub fn start(self) -> io::Result<Handle> {
+        let (commands, inbox) = mpsc::channel();
+        let waker = Waker::new()?;
+        let woken = waker.clone();
+        let thread = std::thread::Builder::new()
+            .name(match self.number {
+                0 => "prober".into(),
+                number => format!("prober-{number}"),
+            })
+            .spawn(move || self.run(&inbox, &woken))?;
+        Ok(Handle {
+            commander: Commander { commands, waker },
+            thread,
+        })
+    }
+
+    fn run(
+        mut self,
+        commands: &mpsc::Receiver<ProberCommand>,
+        waker: &Waker,
+    ) -> Result<(), EngineError> {
+        if let Some(cpu) = self.cpu {
+            threads::bind(cpu).map_err(|error| EngineError::Cpu { cpu, error })?;
+        }
+        self.engines.connections.prober = Some(waker.clone());
+        let mut measured = ThreadUsage::since(clock::monotonic());
+        loop {
+            self.live.observed.probers.turn(self.number);
+            loop {
+                match commands.try_recv() {
+                    Ok(ProberCommand::Stop) | Err(mpsc::TryRecvError::Disconnected) => {
+                        return Ok(());
+                    }
+                    Ok(command) => self.handle(command)?,
+                    Err(mpsc::TryRecvError::Empty) => break,
+                }
+            }
+            self.prober.turn(&mut self.engines, &SystemClock)?;
+            self.tell();
+            if let Some(share) = measured.until(clock::monotonic()) {
+                self.live.observed.probers.set_busy(self.number, share);
+            }
+            self.wait(waker)?;
+            measured.waited(clock::monotonic());
+        }
+    }
+
+    fn handle(&mut self, command: ProberCommand) -> Result<(), EngineError> {
+        let engines = &mut self.engines;
+        match command {
+            ProberCommand::Fleet(fleet, steps) => {
+                let mut classes = fleet.classes.iter();
+                if classes.any(|class| class.probe == Probe::Icmp) {
+                    engines.sockets.open_icmp_sockets();
+                }
+                engines.connections.set_fleet(&fleet);
+                engines.sockets.egresses.set_classes(&fleet.classes);
+                let dead_after = fleet.classes.iter().map(|class| class.policy.dead_after);
+                engines.checks.set_dead_after(dead_after.min().unwrap_or(0));
+                self.prober.set_fleet(fleet, steps);
+            }
+            ProberCommand::Keys(keys) => engines.set_keys(keys),
+            ProberCommand::Links(links, interfaces) => {
+                if let Some(kernel) = &mut engines.kernel {
+                    kernel.keep(&links);
+                }
+                self.prober.set_links(links, interfaces);
+            }
+            ProberCommand::Interfaces(interfaces, checked) => {
+                self.prober.set_links_checked(checked);
+                self.prober.set_interfaces(&interfaces, clock::monotonic());
+            }
+            ProberCommand::FrameLoss(loss) => self.prober.lose_frames(loss),
+            ProberCommand::TrafficClass(traffic_class) => engines.set_traffic_class(traffic_class),
+            ProberCommand::Open {
+                interface,
+                mac,
+                cpu_limit,
+                answer,
+            } => {
+                let kernel = engines.kernel.as_mut();
+                let opened = kernel.map_or(Ok(()), |kernel| kernel.open(interface, mac, cpu_limit));
+                // The caller may have given up.
+                let _ = answer.send(opened);
+            }
+            ProberCommand::Close(interface) => {
+                if let Some(kernel) = &mut engines.kernel {
+                    kernel.close(interface);
+                }
+            }
+            ProberCommand::Queues(hops, queues, done) => {
+                let metrics = self.metrics.clone();
+                engines.af_xdp =
+                    (!queues.is_empty()).then(|| AfXdpEngine::new(hops, queues, metrics));
+                let _ = done.send(());
+            }
+            ProberCommand::Transmit(transmitter, done) => {
+                engines.kernel = match transmitter {
+                    Some(transmitter) => {
+                        bind(&transmitter)?;
+                        Some(KernelEngine::new(transmitter, self.metrics.clone()))
+                    }
+                    None => None,
+                };
+                let _ = done.send(());
+            }
+            ProberCommand::ProberShare(share) => self.prober.set_share(share),
+            ProberCommand::TellBeat(to, service) => {
+                self.prober.tell_beat(to, service, clock::monotonic());
+            }
+            ProberCommand::HearBeat(from, beat) => {
+                self.prober.hear_beat(from, &beat, clock::monotonic());
+            }
+            ProberCommand::Stop => {}
+        }
+        Ok(())
+    }
+
+    /// Hands on what the last turn has to tell.
+    fn tell(&mut self) {
+        let changes = self.prober.take_directory_changes();
+        if let Some(directory) = &self.directory {
+            for change in changes {
+                match change {
+                    DirectoryChange::Remove(identity) => directory.remove_service(identity),
+                    DirectoryChange::Insert(identity, row) => {
+                        if let Err(error) = directory.insert_service(identity, row) {
+                            // Its beats come up to the sockets then.
+                            tracing::warn!("cannot pass a service to the kernel: {error}");
+                        }
+                    }
+                }
+            }
+        }
+        if self.prober.take_link_check_request() {
+            self.live.observed.probers.link_checks.notify_one();
+        }
+        let reports = self.prober.take_reports();
+        if !reports.is_empty() {
+            // Its reader ends after this thread.
+            let _ = self.reports.send(PublisherMessage::Reports(reports));
+        }
+    }
+
+    /// Waits until the next turn is due, or until there is something to do before.
+    fn wait(&self, waker: &Waker) -> io::Result<()> {
+        let now = clock::monotonic();
+        let next = self.prober.next_turn(now);
+        let is_nap = next.since(now) < SHORT_WAIT;
+        wait(self.engines.watches().filter(|_| !is_nap), waker, next)
+    }
+}
+
+/// Binds this thread to the CPU that the transmitter is for, if it is for one alone.
+fn bind(transmitter: &Transmitter) -> Result<(), EngineError> {
+    match transmitter.bind() {
+        Err(TransmitError::Cpu { cpu, error }) => Err(EngineError::Cpu { cpu, error }),
+        _ => Ok(()),
+    }
+}
+
+/// Measures how busy the thread is.
+struct ThreadUsage {
+    /// When the measurement and the last turn began.
+    since: Moment,
+    turned: Moment,
+    /// For how long it has worked since, ns.
+    worked: u64,
+}
+
+impl ThreadUsage {
+    fn since(now: Moment) -> Self {
+        Self {
+            since: now,
+            turned: now,
+            worked: 0,
+        }
+    }
+
+    /// Ends a turn at `now`. Returns the share of its time that the thread worked, of 1, when that has been measured.
+    fn until(&mut self, now: Moment) -> Option<f64> {
+        self.worked += now - self.turned;
+        let passed = now - self.since;
+        (passed >= MEASURE).then(|| {
+            let share = self.worked as f64 / passed as f64;
+            *self = Self::since(now);
+            share
+        })
+    }
+
+    /// The next turn begins at `now`.
+    fn waited(&mut self, now: Moment) {
+        self.turned = now;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waiting_time_is_not_busy_time() {
+        let mut busy = ThreadUsage::since(Moment(0));
+        assert_eq!(busy.until(Moment(MEASURE / 4)), None);
+        busy.waited(Moment(MEASURE / 2));
+        assert_eq!(busy.until(Moment(MEASURE)), Some(0.75));
+        busy.waited(Moment(2 * MEASURE));
+        assert_eq!(busy.until(Moment(2 * MEASURE)), Some(0.0));
+    }
+}

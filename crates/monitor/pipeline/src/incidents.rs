@@ -1,0 +1,196 @@
+//! Drives the tracker of incidents, on a thread of its own: however large an outage is, pings and verdicts do not wait for it.
+//!
+//! It reads the verdicts and not the events, of which a large outage has more than any reader is guaranteed to get.
+
+mod gray;
+mod saved_paths;
+mod storage;
+mod view;
+
+use std::{
+    convert::Infallible,
+    io,
+    path::Path,
+    sync::{Arc, mpsc},
+    thread,
+    time::{Duration, Instant},
+};
+
+use heartprobe_incidents::{Changes, FleetView as _, Role, Severity, Step, Tracker, text::Locale};
+use heartprobe_live::{incidents::archive, snapshot::Live};
+use heartprobe_metrics::{MonitorMetrics, Unfit};
+use heartprobe_os::{clock, threads, threads::OwnedThread};
+
+use self::{gray::GrayFailures, storage::IncidentStorage, view::LiveView};
+use crate::cluster::ClusterView;
+
+/// The time between two steps while verdicts change, and while none does.
+const BUSY_INTERVAL: Duration = Duration::from_millis(200);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// During a large outage that does not change, the pause is so many times as long as a step.
+const IDLE_PAUSE: u32 = 19;
+
+/// The thread, which ends when this is dropped.
+pub struct IncidentThread {
+    _stop: mpsc::Sender<Infallible>,
+    thread: OwnedThread,
+}
+
+impl IncidentThread {
+    /// Publishes the incidents of the last run, and starts the thread.
+    pub async fn start(
+        live: Arc<Live>,
+        metrics: Arc<MonitorMetrics>,
+        cluster: Option<Arc<ClusterView>>,
+        storage: Option<&Path>,
+        locale: Locale,
+    ) -> io::Result<Self> {
+        let folder = storage.map(|storage| {
+            live.incidents
+                .folder
+                .get_or_init(|| storage.join(archive::FOLDER))
+                .clone()
+        });
+        let (saved, ended) = match &folder {
+            Some(folder) => storage::read(folder).await,
+            None => Default::default(),
+        };
+        let has_state = saved.is_some();
+        let (saved, paths) = saved.map(|saved| (saved.incidents, saved.paths)).unzip();
+        let ids = ended.iter().map(|incident| incident.headline.id.clone());
+        let tracker = Tracker::new(locale, saved, ids.collect());
+        live.incidents.publish(tracker.open(), ended);
+        let storage = folder
+            .map(|folder| IncidentStorage::start(folder, has_state.then(|| tracker.open())))
+            .transpose()?;
+        let gray = GrayFailures::new(paths.unwrap_or_default(), &live, clock::unix_millis());
+        let driver = IncidentDriver {
+            live,
+            metrics,
+            cluster,
+            tracker,
+            storage,
+            gray,
+            started: Instant::now(),
+            has_judged: false,
+        };
+        let (stop, stopped) = mpsc::channel();
+        let thread = thread::Builder::new()
+            .name("incidents".into())
+            .spawn(move || driver.run(&stopped))?;
+        Ok(Self {
+            _stop: stop,
+            thread: thread.into(),
+        })
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.thread.has_ended()
+    }
+}
+
+struct IncidentDriver {
+    live: Arc<Live>,
+    metrics: Arc<MonitorMetrics>,
+    cluster: Option<Arc<ClusterView>>,
+    tracker: Tracker,
+    storage: Option<IncidentStorage>,
+    gray: GrayFailures,
+    started: Instant,
+    has_judged: bool,
+}
+
+impl IncidentDriver {
+    fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
+        threads::lower_priority();
+        let (mut seen, mut idle_until) = (0, Instant::now());
+        while stopped.recv_timeout(BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+            let (sequence, began) = (self.live.whole_events().sequence(), Instant::now());
+            if std::mem::replace(&mut seen, sequence) != sequence
+                || self.tracker.is_waiting()
+                || self.gray.is_restoring()
+                || began >= idle_until
+            {
+                self.step();
+                idle_until =
+                    began + (began.elapsed() * IDLE_PAUSE).clamp(IDLE_INTERVAL, 4 * IDLE_INTERVAL);
+            }
+        }
+        if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {
+            storage.save_last(&self.tracker, &|| self.gray.save(&self.live));
+        }
+    }
+
+    fn role(&self) -> Role {
+        let probers = &self.live.observed.probers;
+        // A monitor that is only behind schedule judges later, but correctly.
+        let (_, reasons) = self.metrics.fitness.get();
+        let is_blind = reasons
+            .iter()
+            .any(|&reason| reason != Unfit::BehindSchedule);
+        if is_blind
+            || !probers.is_ready()
+            || probers.stall(Instant::now()).is_some()
+            || self.live.whole_fleet().groups.is_empty()
+        {
+            return Role::Unable;
+        }
+        self.cluster
+            .as_ref()
+            .map_or(Role::Alone, |cluster| cluster.role())
+    }
+
+    fn step(&mut self) {
+        // Before the fleet is read, which may be empty until the monitor is ready.
+        let role = self.role();
+        let (board, now, time) = (
+            &self.live.incidents,
+            clock::monotonic(),
+            clock::unix_millis(),
+        );
+        for extension in self.live.extensions.all().iter() {
+            extension.set_able_to_judge(time, role != Role::Unable);
+        }
+        let (overview, settings) = (self.live.overview(), board.settings.load_full());
+        self.gray.refresh(&self.live, &overview, &settings, time);
+        let view = LiveView::new(
+            overview,
+            &self.live,
+            &self.gray,
+            time,
+            self.started.elapsed(),
+        );
+        let mut changes = self.tracker.step(&Step {
+            view: &view,
+            settings: &settings,
+            now,
+            time,
+            role,
+            peers: &board.peers(now),
+        });
+        board.keep_domains_of(view.fleet());
+        board.add_missed(&self.tracker.open(), &mut changes.ended);
+        // The file tells the next run that the hosts have been judged.
+        self.has_judged |= role != Role::Unable;
+        if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {
+            storage.save(&self.tracker, &changes, &|| self.gray.save(&self.live));
+        }
+        log(&changes);
+        board.publish(self.tracker.open(), changes.ended);
+    }
+}
+
+fn log(changes: &Changes) {
+    for incident in &changes.opened {
+        let (id, summary) = (&incident.headline.id, &incident.summary);
+        if incident.headline.severity == Severity::Info {
+            tracing::info!(incident = %id, "incident opened: {summary}");
+        } else {
+            tracing::warn!(incident = %id, "incident opened: {summary}");
+        }
+    }
+    for incident in &changes.ended {
+        tracing::info!(incident = %incident.headline.id, "incident ended: {}", incident.summary);
+    }
+}

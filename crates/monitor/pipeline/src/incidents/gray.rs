@@ -1,0 +1,277 @@
+//! Finds gray failures, which change no verdict: loss, round-trip times far above the usual ones, and MTU black holes.
+
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use heartprobe_fleet::Fleet;
+use heartprobe_incidents::{
+    HostCondition, IncidentKind, IncidentSettings, Measurement, Symptom,
+    loss::{self, LossFinder},
+};
+use heartprobe_live::{overview::Overview, readings::TargetReading, snapshot::Live};
+use heartprobe_os::clock;
+use heartprobe_rows::path_quality::MtuStatus;
+use heartprobe_verdicts::{
+    baseline::{RttBaseline, Slowness},
+    verdict::State,
+};
+use probe_common::index::TargetIndex;
+
+use super::saved_paths::SavedPaths;
+
+/// The pause between two searches is so many times as long as the last one took, within these limits.
+const PAUSE: u32 = 200;
+const SHORTEST_PAUSE: Duration = Duration::from_millis(900);
+const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+
+/// A measurement looks at so many hosts at most.
+const MOST_MEASURED: usize = 2_000;
+
+/// The hosts with a gray failure, by their numbers in the whole fleet.
+#[derive(Debug, Default)]
+pub struct GrayFailures {
+    pub conditions: HashMap<TargetIndex, HostCondition>,
+    /// The hosts of each scope that loses pings.
+    pub lossy_scopes: Vec<Vec<TargetIndex>>,
+    finder: LossFinder,
+    /// The paths of the last run whose targets are not in the fleet yet.
+    earlier: SavedPaths,
+    fleet: Arc<Fleet>,
+    next_search: Option<Instant>,
+    last_sample: Option<Instant>,
+}
+
+impl GrayFailures {
+    /// Continues with the paths of the last run at `time`, ms since the Unix epoch.
+    pub fn new(mut earlier: SavedPaths, live: &Live, time: u64) -> Self {
+        earlier.restore(live, &live.fleet.load_full(), time);
+        Self {
+            earlier,
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether paths wait for the next fleet, which has to get them before its first replies.
+    pub const fn is_restoring(&self) -> bool {
+        !self.earlier.is_empty()
+    }
+
+    /// Returns what the next run needs.
+    pub fn save(&self, live: &Live) -> SavedPaths {
+        if self.conditions.is_empty() {
+            return self.earlier.clone();
+        }
+        let overview = live.overview();
+        let readings = self
+            .conditions
+            .keys()
+            .filter_map(|&host| overview.reading(host));
+        self.earlier
+            .with(&overview.own.fleet, readings, clock::unix_millis())
+    }
+
+    /// Searches again if that is due. `time` is in ms since the Unix epoch.
+    pub fn refresh(
+        &mut self,
+        live: &Live,
+        overview: &Overview<'_>,
+        settings: &IncidentSettings,
+        time: u64,
+    ) {
+        let began = Instant::now();
+        if self.next_search.is_some_and(|next| began < next)
+            && Arc::ptr_eq(&self.fleet, &overview.fleet)
+        {
+            return;
+        }
+        self.fleet = overview.fleet.clone();
+        self.earlier.restore(live, &overview.own.fleet, time);
+        let is_sample_due = self
+            .last_sample
+            .is_none_or(|last| began - last >= settings.slow.sample_interval());
+        if is_sample_due {
+            self.last_sample = Some(began);
+            sample_round_trips(live, overview, settings);
+        }
+        self.search(live, overview, settings, time);
+        self.next_search =
+            Some(began + (began.elapsed() * PAUSE).clamp(SHORTEST_PAUSE, LONGEST_PAUSE));
+    }
+
+    fn search(
+        &mut self,
+        live: &Live,
+        overview: &Overview<'_>,
+        settings: &IncidentSettings,
+        time: u64,
+    ) {
+        let (own, observed) = (&overview.own, &live.observed);
+        let symptom = |kind| {
+            HostCondition::Symptom(Symptom {
+                kind,
+                service: None,
+                since: time,
+            })
+        };
+        self.conditions.clear();
+        self.lossy_scopes.clear();
+        let mut losing = Vec::new();
+        for index in (0..own.fleet.targets.len() as u32).map(TargetIndex) {
+            let history = observed.target_states.loss(index);
+            let slowness = observed.quality.baseline(index).slowness();
+            let has_loss = history.is_lossy() || loss::has_recent_loss(history.pings());
+            if !has_loss
+                && slowness == Slowness::Usual
+                && observed.quality.mtu(index) == MtuStatus::Fine
+            {
+                continue;
+            }
+            let Some((reading, host)) = own
+                .reading(index)
+                .filter(is_evidence)
+                .zip(overview.in_whole(index))
+            else {
+                continue;
+            };
+            if loss::has_recent_loss(history.pings()) {
+                losing.push((host, history.pings()));
+            }
+            let condition =
+                loss::condition(history, false, time).or(match (reading.mtu(), slowness) {
+                    (MtuStatus::Limited(_), _) => Some(symptom(IncidentKind::Mtu)),
+                    (_, Slowness::Slow) => Some(symptom(IncidentKind::Slow)),
+                    (MtuStatus::Suspect, _) => Some(HostCondition::Suspect(IncidentKind::Mtu)),
+                    (_, Slowness::Rising) => Some(HostCondition::Suspect(IncidentKind::Slow)),
+                    (MtuStatus::Fine, Slowness::Usual) => None,
+                });
+            self.conditions
+                .extend(condition.map(|condition| (host, condition)));
+        }
+        if self.finder.is_needed(losing.len()) {
+            let domains = live.incidents.domains(&overview.fleet);
+            self.lossy_scopes = self.finder.find(
+                &domains,
+                &losing,
+                &without_evidence(overview),
+                settings.loss_threshold,
+            );
+            let found = self.lossy_scopes.iter().flatten();
+            self.conditions
+                .extend(found.map(|&host| (host, symptom(IncidentKind::Loss))));
+        }
+    }
+}
+
+/// Returns whether the pings of a host say something about its path.
+fn is_evidence(reading: &TargetReading<'_>) -> bool {
+    reading.class.pinged
+        && reading.missed() < reading.class.policy.dead_after
+        && !matches!(reading.opinion(), State::Dead | State::Unknown)
+        && reading.maintenance().is_none()
+}
+
+/// Returns the hosts of the whole fleet whose pings say nothing, or that only other monitors observe.
+fn without_evidence(overview: &Overview<'_>) -> Vec<TargetIndex> {
+    let mut has_evidence = vec![false; overview.fleet.targets.len()];
+    let own = overview.own.readings(None).filter(is_evidence);
+    for host in own.filter_map(|reading| overview.in_whole(reading.index)) {
+        has_evidence[host.get()] = true;
+    }
+    let hosts = overview.fleet.iter().map(|(host, _)| host);
+    hosts.filter(|host| !has_evidence[host.get()]).collect()
+}
+
+fn sample_round_trips(live: &Live, overview: &Overview<'_>, settings: &IncidentSettings) {
+    let rows = live.observed.table.rows();
+    for (index, _) in overview.own.fleet.iter() {
+        if let (seq @ 1.., rtt) = rows[index].pong() {
+            let rtt = Duration::from_nanos(rtt.into());
+            live.observed
+                .quality
+                .learn(index, |baseline| baseline.after(seq, rtt, &settings.slow));
+        }
+    }
+}
+
+/// Returns how much some hosts suffer from a gray failure.
+pub fn measure(
+    gray: &GrayFailures,
+    overview: &Overview<'_>,
+    kind: IncidentKind,
+    hosts: &[TargetIndex],
+) -> Option<Measurement> {
+    let sample = hosts
+        .iter()
+        .step_by(hosts.len().div_ceil(MOST_MEASURED).max(1));
+    let readings = || {
+        sample
+            .filter_map(|&host| overview.reading(host))
+            .filter(is_evidence)
+            .collect::<Vec<_>>()
+    };
+    match kind {
+        IncidentKind::Loss => {
+            // The last traces of loss that has ended are not its rate.
+            let is_lossy = |host: &&TargetIndex| {
+                matches!(gray.conditions.get(host), Some(HostCondition::Symptom(_)))
+            };
+            measure_loss(&readings())
+                .filter(|_| 2 * hosts.iter().filter(is_lossy).count() > hosts.len())
+        }
+        IncidentKind::Mtu => {
+            let limit = |reading: TargetReading<'_>| reading.mtu().limit().zip(reading.class.mtu);
+            let (passes, wanted) = median(readings().into_iter().filter_map(limit))?;
+            Some(Measurement::Mtu { passes, wanted })
+        }
+        IncidentKind::Slow => {
+            let readings = readings();
+            let slow = readings
+                .iter()
+                .map(TargetReading::baseline)
+                .filter(|baseline| baseline.high().is_some());
+            // The others are overloaded.
+            let is_majority = 2 * slow.clone().count() > readings.len();
+            is_majority.then_some(Measurement::Slow {
+                micros: median(slow.clone().filter_map(RttBaseline::high))?.as_micros() as u32,
+                usual_micros: median(slow.filter_map(RttBaseline::usual))?.as_micros() as u32,
+            })
+        }
+        _ => None,
+    }
+}
+
+fn measure_loss(readings: &[TargetReading<'_>]) -> Option<Measurement> {
+    let histories: Vec<_> = readings
+        .iter()
+        .map(|reading| reading.loss().pings())
+        .collect();
+    let rate = loss::episode_rate(&histories)?;
+    let broken_port = |reading: &TargetReading<'_>| {
+        let worst = reading.worst_path()?;
+        let port = reading.source_port(worst.path)?;
+        let others: f64 = reading
+            .paths()
+            .filter(|path| path.0 != port)
+            .map(|path| path.1)
+            .sum();
+        (others <= worst.loss / 4.0).then(|| (port, reading.paths().count() as u8))
+    };
+    let broken: Vec<_> = readings.iter().filter_map(broken_port).collect();
+    let one_path = broken.first().filter(|_| 2 * broken.len() > readings.len());
+    Some(Measurement::Loss {
+        permille: (rate * 1e3).round() as u32,
+        one_path_of: one_path.map(|&(_, paths)| paths),
+        source_port: one_path
+            .filter(|_| readings.len() == 1)
+            .map(|&(port, _)| port),
+    })
+}
+
+fn median<T: Ord + Copy>(values: impl Iterator<Item = T>) -> Option<T> {
+    let mut values: Vec<_> = values.collect();
+    values.sort_unstable();
+    values.get(values.len() / 2).copied()
+}

@@ -1,0 +1,75 @@
+//! Keeps what is known of lossy, slow and limited paths over a restart. Otherwise they would look recovered until it is learnt again.
+
+use heartprobe_fleet::Fleet;
+use heartprobe_live::{readings::TargetReading, snapshot::Live};
+use heartprobe_rows::path_quality::MtuStatus;
+use heartprobe_verdicts::{baseline::RttBaseline, loss::LossHistory};
+use serde::{Deserialize, Serialize};
+
+/// Older knowledge is not restored, ms.
+const MAX_AGE: u64 = 3_600_000;
+
+/// The paths with a gray failure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedPaths {
+    /// When they were read, ms since the Unix epoch.
+    time: u64,
+    paths: Vec<SavedPath>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct SavedPath {
+    /// The key of its target.
+    key: u64,
+    loss: u64,
+    baseline: u64,
+    mtu_limit: Option<u16>,
+}
+
+impl SavedPaths {
+    /// Returns the paths of these targets of a fleet at `time`, and those of `self` that still wait for their target.
+    pub fn with<'a>(
+        &self,
+        fleet: &Fleet,
+        readings: impl Iterator<Item = TargetReading<'a>>,
+        time: u64,
+    ) -> Self {
+        let paths = readings.map(|reading| SavedPath {
+            key: fleet.key_of(reading.target),
+            loss: reading.loss().0,
+            baseline: reading.baseline().to_bits(),
+            mtu_limit: reading.mtu().limit(),
+        });
+        Self {
+            time,
+            paths: paths.chain(self.paths.iter().copied()).collect(),
+        }
+    }
+
+    pub const fn is_empty(&self) -> bool {
+        self.paths.is_empty()
+    }
+
+    /// Gives the targets of a fleet their paths at `time`. Keeps the others as long as an unread list may have them.
+    pub fn restore(&mut self, live: &Live, fleet: &Fleet, time: u64) {
+        let is_fresh = time.abs_diff(self.time) < MAX_AGE;
+        let may_come = fleet.groups.is_empty() || !fleet.unread.is_empty();
+        self.paths.retain(|path| {
+            let Some(target) = fleet.find_key(path.key).filter(|_| is_fresh) else {
+                return is_fresh && may_come;
+            };
+            let observed = &live.observed;
+            observed
+                .target_states
+                .restore_loss(target, LossHistory(path.loss));
+            observed
+                .quality
+                .learn(target, |_| RttBaseline::from_bits(path.baseline));
+            observed.quality.set_mtu(
+                target,
+                path.mtu_limit.map_or(MtuStatus::Fine, MtuStatus::Limited),
+            );
+            false
+        });
+    }
+}

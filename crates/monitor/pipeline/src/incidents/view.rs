@@ -1,0 +1,275 @@
+//! Translates verdicts into the conditions that the tracker works with.
+
+use std::{
+    collections::HashSet,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use heartprobe_fleet::{Class, Fleet};
+use heartprobe_incidents::{
+    Domains, Finding, FleetView, HostCondition, IncidentKind, Measurement, MeshFindings, Symptom,
+};
+use heartprobe_live::{overview::Overview, snapshot::Live, verdicts::Verdict};
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+use probe_common::index::TargetIndex;
+
+use super::gray::{self, GrayFailures};
+
+/// Added to the detection time before a host that stays `critical` counts as kept alive by other evidence.
+const SLACK: Duration = Duration::from_secs(3);
+
+/// The same without such evidence: the verdict may only be waiting for that of a parent.
+const UNEXPLAINED_SLACK: Duration = Duration::from_mins(1);
+
+/// How long a dead service waits for another one of its host that is overdue: together they are one zombie.
+const SIBLING_WAIT: Duration = Duration::from_secs(5);
+
+/// The fleet at one step.
+pub struct LiveView<'a> {
+    overview: Overview<'a>,
+    live: &'a Live,
+    gray: &'a GrayFailures,
+    flapping: HashSet<TargetIndex>,
+    disputed: HashSet<TargetIndex>,
+    /// Ms since the Unix epoch.
+    time: u64,
+    /// A restored verdict is older than that, but was not confirmed meanwhile.
+    uptime: Duration,
+}
+
+/// Why a host cannot be reached through its parents.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Cut {
+    /// It can.
+    None,
+    Outage,
+    Maintenance,
+}
+
+impl<'a> LiveView<'a> {
+    pub fn new(
+        overview: Overview<'a>,
+        live: &'a Live,
+        gray: &'a GrayFailures,
+        time: u64,
+        uptime: Duration,
+    ) -> Self {
+        Self {
+            flapping: overview.flapping_targets(),
+            disputed: overview.disputed_targets(),
+            overview,
+            live,
+            gray,
+            time,
+            uptime,
+        }
+    }
+
+    fn symptom(&self, kind: IncidentKind, verdict: Option<Verdict>) -> Symptom {
+        let since = verdict.and_then(|verdict| {
+            self.overview
+                .time(verdict.since())
+                .duration_since(UNIX_EPOCH)
+                .ok()
+        });
+        Symptom {
+            kind,
+            service: None,
+            since: since.map_or(self.time, |since| since.as_millis() as u64),
+        }
+    }
+
+    fn cut(&self, host: TargetIndex) -> Cut {
+        let fleet = &self.overview.fleet;
+        let parents = fleet
+            .target(host)
+            .map_or(&[][..], |target| fleet.parents(target.class));
+        let cut_by = |parent: &Option<TargetIndex>| {
+            let Some(parent) = *parent else {
+                return Cut::None;
+            };
+            match self.overview.verdict(parent).state() {
+                State::Dead if self.overview.maintenance.contains_key(&parent) => Cut::Maintenance,
+                State::Dead => Cut::Outage,
+                State::Unknown => self.cut(parent),
+                _ => Cut::None,
+            }
+        };
+        parents.iter().map(cut_by).min().unwrap_or(Cut::None)
+    }
+
+    /// Returns the condition of a live host with dead services; `None` if it has none.
+    fn of_services(&self, host: TargetIndex) -> Option<HostCondition> {
+        let services = || {
+            self.overview
+                .fleet
+                .services_of(host)
+                .map(|(number, service)| (self.overview.service_verdict(number), service))
+        };
+        let mut dead = services().filter(|(verdict, _)| verdict.state() == State::Dead);
+        let (verdict, service) = dead.next()?;
+        let is_overdue = services().any(|(other, _)| other.bare_cause() == Cause::BeatsOverdue);
+        Some(if dead.next().is_some() {
+            HostCondition::Symptom(self.symptom(IncidentKind::Zombie, Some(verdict)))
+        } else if is_overdue && self.overview.own.age(verdict.since()) < SIBLING_WAIT {
+            HostCondition::Unknown
+        } else {
+            HostCondition::Symptom(Symptom {
+                service: Some(service.name.clone()),
+                ..self.symptom(IncidentKind::Service, Some(verdict))
+            })
+        })
+    }
+
+    /// Returns the condition of a host that answers, and whose services live: its worst symptom, or else what is suspected.
+    fn of_responsive(&self, host: TargetIndex, verdict: Verdict) -> HostCondition {
+        let own = if self.flapping.contains(&host) {
+            Some(self.symptom(IncidentKind::Flapping, None))
+        } else if verdict.state() == State::Overloaded {
+            Some(self.symptom(IncidentKind::Slow, Some(verdict)))
+        } else {
+            self.disputed
+                .contains(&host)
+                .then(|| self.symptom(IncidentKind::Disputed, None))
+        };
+        match (self.gray.conditions.get(&host), own) {
+            (Some(HostCondition::Symptom(gray)), Some(own)) if own.kind <= gray.kind => {
+                HostCondition::Symptom(own)
+            }
+            (None | Some(HostCondition::Suspect(_)), Some(own)) => HostCondition::Symptom(own),
+            (gray, _) => gray.cloned().unwrap_or(HostCondition::Well),
+        }
+    }
+
+    fn of_critical(&self, host: TargetIndex, class: &Class, verdict: Verdict) -> HostCondition {
+        let cause = verdict.bare_cause();
+        let mut services = self
+            .overview
+            .fleet
+            .services_of(host)
+            .map(|(number, _)| self.overview.service_verdict(number).bare_cause());
+        if cause == Cause::RestartAnnounced
+            || services.any(|cause| cause == Cause::RestartAnnounced)
+        {
+            return HostCondition::Unknown;
+        }
+        let is_alive = cause.proves_life() || cause == Cause::KnownAlive;
+        let slack = if is_alive || matches!(cause, Cause::ReachableFrom(1.., _)) {
+            SLACK
+        } else {
+            UNEXPLAINED_SLACK
+        };
+        let age = self.overview.own.age(verdict.since()).min(self.uptime);
+        if class.pinged && age > class.time_to_miss(class.policy.dead_after) + slack {
+            return self.of_services(host).unwrap_or_else(|| {
+                HostCondition::Symptom(self.symptom(IncidentKind::Disputed, Some(verdict)))
+            });
+        }
+        if is_alive {
+            HostCondition::Unknown
+        } else {
+            HostCondition::Silent
+        }
+    }
+}
+
+impl FleetView for LiveView<'_> {
+    fn fleet(&self) -> &Arc<Fleet> {
+        &self.overview.fleet
+    }
+
+    fn domains(&self) -> Arc<Domains> {
+        self.live.incidents.domains(&self.overview.fleet)
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        let extensions = self.live.extensions.all();
+        extensions
+            .iter()
+            .flat_map(|extension| extension.findings(self, self.time))
+            .collect()
+    }
+
+    fn mesh(&self) -> Option<Arc<MeshFindings>> {
+        self.live
+            .extensions
+            .all()
+            .iter()
+            .find_map(|extension| extension.paths())
+    }
+
+    fn unwell(&self) -> Vec<TargetIndex> {
+        let mut unwell = self.overview.not_up();
+        unwell.extend(
+            self.flapping
+                .iter()
+                .chain(&self.disputed)
+                .chain(self.gray.conditions.keys()),
+        );
+        unwell
+    }
+
+    fn new_hosts(&self) -> Option<Vec<TargetIndex>> {
+        let new = self.live.last_run.new_targets.get()?.iter();
+        Some(new.filter_map(|id| self.overview.fleet.find(id)).collect())
+    }
+
+    fn has_answered(&self, host: TargetIndex) -> bool {
+        let own = self.overview.reading(host);
+        own.is_none_or(|own| !own.class.pinged || own.opinion().is_up())
+    }
+
+    fn missed_by(&self, host: TargetIndex) -> Option<Arc<str>> {
+        let own = self.overview.reading(host)?;
+        self.live.published.disputes.missed_by(own.index)
+    }
+
+    fn lossy_scopes(&self) -> &[Vec<TargetIndex>] {
+        &self.gray.lossy_scopes
+    }
+
+    fn condition(&self, host: TargetIndex) -> HostCondition {
+        let fleet = &self.overview.fleet;
+        let Some(target) = fleet
+            .target(host)
+            .filter(|_| !self.overview.maintenance.contains_key(&host))
+        else {
+            return HostCondition::Maintenance;
+        };
+        let verdict = self.overview.verdict(host);
+        let of = |kind, verdict| HostCondition::Symptom(self.symptom(kind, verdict));
+        match verdict.state() {
+            State::Dead => of(IncidentKind::Down, Some(verdict)),
+            State::Unknown => match (self.cut(host), verdict.bare_cause()) {
+                (Cut::Maintenance, _) => HostCondition::Maintenance,
+                (Cut::Outage, _) | (_, Cause::MassFailure(_)) => {
+                    of(IncidentKind::Down, Some(verdict))
+                }
+                _ => HostCondition::Unknown,
+            },
+            State::Zombie => {
+                let services = self
+                    .of_services(host)
+                    .filter(|_| verdict.bare_cause() != Cause::PortClosed);
+                services.unwrap_or_else(|| of(IncidentKind::Zombie, Some(verdict)))
+            }
+            State::Critical => self.of_critical(host, fleet.class_of(target), verdict),
+            State::Pending if fleet.judges(host) => HostCondition::Unknown,
+            // It becomes a zombie with its next reply.
+            State::Up | State::Overloaded if self.of_services(host).is_some() => {
+                HostCondition::Unknown
+            }
+            State::Up | State::Overloaded => self.of_responsive(host, verdict),
+            State::Pending => HostCondition::Well,
+        }
+    }
+
+    fn measure(&self, kind: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement> {
+        gray::measure(self.gray, &self.overview, kind, hosts)
+    }
+
+    fn cause(&self, host: TargetIndex) -> Option<Cause> {
+        Some(self.overview.target(host)?.cause)
+    }
+}

@@ -1,0 +1,486 @@
+//! The threads of a running monitor, from pings to incidents: the probers, the publisher that turns their opinions into verdicts,
+//! and the trackers of incidents, paths and MTUs. It also saves verdicts and counters for the next run. It reads no configuration:
+//! `run` and `demo` each give it a fleet.
+
+#![forbid(unsafe_code)]
+
+mod cluster;
+mod cluster_verdicts;
+mod driver;
+mod incidents;
+mod known_dead;
+mod log;
+mod mtu;
+mod options;
+mod publisher;
+mod raw_frames;
+mod restored;
+mod saved;
+mod suspects;
+mod tracer;
+
+use std::{
+    path::Path,
+    sync::{Arc, mpsc},
+    thread::JoinHandle,
+};
+
+use anyhow::Context;
+use heartprobe_cluster::{Membership, leader::Candidacy, topic::Topic};
+use heartprobe_engine::{BeatSockets, ConnectionEngine, Engines, SocketEngine};
+use heartprobe_feature::MonitorHandle;
+use heartprobe_fleet::{Fleet, FleetChange, Stage};
+use heartprobe_incidents::text::Locale;
+use heartprobe_live::{
+    exposition::Exporter, leadership::Leadership, shared_fleet::SharedFleet, snapshot::Live,
+};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_net::network::{FrameLoss, Link, Network};
+use heartprobe_os::{clock, random};
+use heartprobe_prober::{Prober, ProberShare};
+use heartprobe_rows::{
+    outages::Interface,
+    received::{ReceiveCounters, Source},
+    table::Table,
+};
+use heartprobe_time::Moment;
+use heartprobe_web::api::cluster::ClusterReader;
+use probe_common::{index::InterfaceIndex, maps::Settings, ports::Ports, siphash::Key};
+use tokio::sync::watch;
+
+use self::{
+    cluster::ClusterView,
+    cluster_verdicts::ClusterVerdicts,
+    driver::{Driver, Handle, ProberCommand},
+    incidents::IncidentThread,
+    known_dead::KnownDeadThread,
+    mtu::MtuChecker,
+    publisher::{Publisher, PublisherMessage},
+    tracer::Tracer,
+};
+pub use self::{
+    cluster_verdicts::OwnShare,
+    log::log_changes,
+    options::{BeatOptions, PingOptions},
+    saved::{SavedCounters, SavedState, SavedVerdicts, StateSaver},
+};
+
+/// The probers' threads and what they share.
+pub struct Monitor {
+    /// Fleet, rows, verdicts.
+    pub live: Arc<Live>,
+    /// The engines' own health.
+    pub metrics: Arc<MonitorMetrics>,
+    /// What the sockets received.
+    pub counters: Arc<ReceiveCounters>,
+    /// What the kernel's receiver must know.
+    pub settings: Settings,
+    probers: Vec<Handle>,
+    traffic_class: u8,
+    /// As [`Monitor::set_links`] got them, for the next prober.
+    links: (Vec<Link>, Arc<[InterfaceIndex]>),
+    reports: mpsc::Sender<PublisherMessage>,
+    publisher: JoinHandle<()>,
+    cluster: Option<(Arc<ClusterView>, Candidacy)>,
+    tracer: Option<Tracer>,
+    mtu: MtuChecker,
+    known_dead: KnownDeadThread,
+    incidents: Option<IncidentThread>,
+}
+
+impl Monitor {
+    /// Starts the probers on this table, which probe nobody yet: the first `targets` rows are targets', the rest services'.
+    ///
+    /// # Errors
+    /// When the sockets cannot be opened.
+    pub fn start(
+        table: Arc<Table>,
+        targets: usize,
+        keys: [Key; 2],
+        metrics: Arc<MonitorMetrics>,
+        ping_options: &PingOptions,
+        beat_options: BeatOptions,
+    ) -> anyhow::Result<Self> {
+        let live = Arc::new(Live::new(table, targets, ping_options.paths));
+        let counters = Arc::new(ReceiveCounters::default());
+        let probers = ping_options.probers.max(1);
+        let mut sockets = SocketEngine::open(
+            ping_options.first_port,
+            probers,
+            counters.clone(),
+            metrics.clone(),
+        )
+        .context("opening the sockets that pings leave by")?;
+        let beats = beat_options.open(counters.clone(), metrics.clone())?;
+        let ports = Ports {
+            first: sockets.ports(),
+            paths: ping_options.paths,
+            probers,
+            beats: beats.as_ref().map(BeatSockets::port).transpose()?.flatten(),
+        };
+        let settings = Settings {
+            keys,
+            epoch: random::epoch().context("drawing an epoch")?,
+            ports,
+            rows: live.observed.target_states.capacity(),
+        };
+        sockets.settings = settings;
+        let _ = live.ports.set(ports);
+
+        let (reports, inbox) = mpsc::channel();
+        let publisher = Publisher::new(live.clone(), metrics.clone()).start(inbox)?;
+        let mtu = MtuChecker::start(live.clone(), settings)
+            .context("starting the thread that checks MTUs")?;
+        let known_dead = KnownDeadThread::start(live.clone())
+            .context("starting the thread that checks known dead hosts")?;
+        let mut monitor = Self {
+            live,
+            metrics,
+            counters,
+            settings,
+            probers: Vec::new(),
+            traffic_class: 0,
+            links: (Vec::new(), Arc::default()),
+            reports,
+            publisher,
+            cluster: None,
+            tracer: None,
+            mtu,
+            known_dead,
+            incidents: None,
+        };
+        let engines = monitor.engines(sockets, beats);
+        let mut cpus = ping_options.cpus.iter().copied();
+        monitor.start_prober(engines, beat_options, cpus.next())?;
+        for _ in 1..probers {
+            monitor.start_next(cpus.next())?;
+        }
+        Ok(monitor)
+    }
+
+    /// Starts one more prober, which has nothing to do before [`Monitor::share`]. The kernel's receiver has to know the new
+    /// `settings` before that.
+    ///
+    /// # Errors
+    /// When there are no ports for it, or no thread.
+    pub fn add_prober(&mut self) -> anyhow::Result<()> {
+        self.settings.ports.probers += 1;
+        let started = self.start_next(None);
+        if started.is_err() {
+            self.settings.ports.probers -= 1;
+        }
+        started
+    }
+
+    /// Joins a cluster: verdicts are made together with its other monitors from now on. To be called before there is a fleet.
+    /// Returns which targets this monitor is to observe.
+    ///
+    /// # Errors
+    /// When the others cannot be listened for.
+    pub fn join(
+        &mut self,
+        membership: &Membership,
+        topics: Vec<Arc<dyn Topic>>,
+    ) -> anyhow::Result<watch::Receiver<OwnShare>> {
+        if membership.first_share().is_some() {
+            // It is set only once.
+            let _ = self.live.shared.set(SharedFleet::default());
+        }
+        let reports = self.reports.clone();
+        // The publisher ends after the cluster's thread.
+        let on_message = move |message| drop(reports.send(PublisherMessage::Peer(message)));
+        // Only the first one receives beats.
+        let prober = self.probers.first();
+        let prober = prober.map(|prober| prober.commander.clone());
+        let command = move |command| {
+            if let Some(prober) = &prober {
+                prober.command(command);
+            }
+        };
+        let mut cluster = ClusterVerdicts::new(
+            membership.clone(),
+            &self.metrics,
+            &self.live,
+            topics,
+            on_message,
+            command,
+        )?;
+        let share = cluster.share();
+        let (metrics, live) = (&self.metrics, self.live.clone());
+        let (view, candidacy) = ClusterView::start(
+            membership,
+            cluster.members(),
+            metrics,
+            live,
+            self.reports.clone(),
+        )?;
+        cluster.follow_leader(candidacy.leadership());
+        self.cluster = Some((view.into(), candidacy));
+        // The task that waits for its end reports it.
+        let _ = self
+            .reports
+            .send(PublisherMessage::Cluster(Box::new(cluster)));
+        Ok(share)
+    }
+
+    /// Turns verdicts into incidents from now on, and keeps these in the `storage` folder. To be called after [`Monitor::join`].
+    ///
+    /// # Errors
+    /// When no thread can be started.
+    pub async fn track_incidents(
+        &mut self,
+        storage: Option<&Path>,
+        locale: Locale,
+    ) -> anyhow::Result<()> {
+        let cluster = self.cluster.as_ref().map(|(view, _)| view.clone());
+        let started = IncidentThread::start(
+            self.live.clone(),
+            self.metrics.clone(),
+            cluster,
+            storage,
+            locale,
+        );
+        self.incidents = Some(started.await.context("starting the thread of incidents")?);
+        Ok(())
+    }
+
+    /// Returns what is known of the cluster, if this monitor belongs to one.
+    pub fn cluster(&self) -> Option<Arc<dyn ClusterReader>> {
+        let (view, _) = self.cluster.as_ref()?;
+        Some(view.clone())
+    }
+
+    /// Returns the monitor as features see it.
+    pub fn handle(&self) -> MonitorHandle {
+        let alone = || watch::Sender::new(Leadership::alone()).subscribe();
+        let cluster = self.cluster.as_ref();
+        MonitorHandle {
+            live: self.live.clone(),
+            metrics: self.metrics.clone(),
+            leadership: cluster.map_or_else(alone, |(_, candidacy)| candidacy.leadership()),
+            members: cluster.map(|(view, _)| view.members.clone()),
+        }
+    }
+
+    /// Lets another monitor lead, because this one is about to stop.
+    pub async fn resign(&mut self) {
+        if let Some((_, candidacy)) = self.cluster.take() {
+            candidacy.resign().await;
+        }
+    }
+
+    fn start_next(&mut self, cpu: Option<u32>) -> anyhow::Result<()> {
+        let number = self.probers.len() as u8;
+        let (counters, metrics) = (self.counters.clone(), self.metrics.clone());
+        let sockets = SocketEngine::open_next(self.settings, number, counters, metrics);
+        let sockets = sockets.context("opening the sockets of another prober")?;
+        let engines = self.engines(sockets, None);
+        self.start_prober(engines, BeatOptions::default(), cpu)
+    }
+
+    fn engines(&self, sockets: SocketEngine, beats: Option<BeatSockets>) -> Engines {
+        let connections = ConnectionEngine::new(
+            self.live.observed.clone(),
+            self.metrics.clone(),
+            self.counters.clone(),
+        );
+        Engines::new(sockets, beats, connections)
+    }
+
+    fn start_prober(
+        &mut self,
+        mut engines: Engines,
+        beat_options: BeatOptions,
+        cpu: Option<u32>,
+    ) -> anyhow::Result<()> {
+        engines.set_traffic_class(self.traffic_class);
+        let number = self.probers.len() as u8;
+        let share = ProberShare {
+            prober: number,
+            of: self.settings.ports.probers,
+        };
+        let mut prober = Prober::new(
+            self.live.observed.clone(),
+            self.metrics.clone(),
+            self.settings.ports,
+            beat_options.unknown_services,
+            share,
+            clock::monotonic(),
+        );
+        let (links, interfaces) = self.links.clone();
+        prober.set_links(links, interfaces);
+        let driver = Driver {
+            number,
+            cpu,
+            prober,
+            engines,
+            directory: beat_options.kernel,
+            reports: self.reports.clone(),
+            live: self.live.clone(),
+            metrics: self.metrics.clone(),
+        };
+        let prober = driver.start().context("starting a prober's thread")?;
+        // From now on the next fleet waits for this prober, too.
+        self.live.observed.probers.set_settled(number, 0);
+        self.probers.push(prober);
+        Ok(())
+    }
+
+    /// Returns how many probers there are.
+    pub fn probers(&self) -> usize {
+        self.probers.len()
+    }
+
+    /// Shares this fleet, which is probed now, among all probers: the last was added since it was shared before.
+    pub fn share(&self, fleet: Arc<Fleet>) {
+        let all = fleet.iter().map(|(number, _)| FleetChange::Change(number));
+        let all = all.collect();
+        let of = self.probers.len() as u8;
+        let Some((last, others)) = self.probers.split_last() else {
+            return;
+        };
+        for (prober, other) in (0..).zip(others) {
+            other.command(ProberCommand::ProberShare(ProberShare { prober, of }));
+        }
+        last.command(ProberCommand::Fleet(fleet, all));
+    }
+
+    fn command(&self, command: impl Fn() -> ProberCommand) {
+        for prober in &self.probers {
+            prober.command(command());
+        }
+    }
+
+    /// Probes this fleet from now on in place of the one before. Readers see it as soon as a prober begins with it: who is new in
+    /// it is pending until the prober has come to that.
+    pub fn set_fleet(&self, Stage { fleet, changes }: Stage) {
+        self.command(|| ProberCommand::Fleet(fleet.clone(), changes.clone()));
+    }
+
+    /// Signs with the first key from now on, and accepts both.
+    pub fn set_keys(&self, keys: [Key; 2]) {
+        self.command(|| ProberCommand::Keys(keys));
+        let settings = Settings {
+            keys,
+            ..self.settings
+        };
+        self.mtu.set(settings);
+        if let Some(tracer) = &self.tracer {
+            tracer.set(settings);
+        }
+    }
+
+    /// Sets whether it finds out where the path to a dead host ends.
+    pub fn set_trace(&mut self, is_on: bool) {
+        if is_on == self.tracer.is_some() {
+            return;
+        }
+        let start = || Tracer::start(self.live.clone(), self.settings, self.reports.clone());
+        self.tracer = match is_on.then(start).transpose() {
+            Ok(tracer) => tracer,
+            Err(error) => {
+                tracing::warn!("cannot find out where paths end: {error}");
+                None
+            }
+        };
+    }
+
+    /// Sets the links that targets are reached through, see [`Prober::set_links`].
+    pub fn set_links(&mut self, links: Vec<Link>, interfaces: Arc<[InterfaceIndex]>) {
+        self.command(|| ProberCommand::Links(links.clone(), interfaces.clone()));
+        self.links = (links, interfaces);
+    }
+
+    /// Sets the network by which targets are reached, so that what silent ones share can be named.
+    pub fn set_network(&self, network: Arc<Network>) {
+        // Each monitor of a cluster has its own gateways, but all must agree on a scope.
+        if self.cluster.is_none() {
+            self.live.incidents.network.store(network.clone());
+        }
+        // Fails only if the publisher has stopped, which `Monitor::has_ended` reports.
+        let _ = self.reports.send(PublisherMessage::Network(network));
+    }
+
+    /// Sets all interfaces of the box: pongs and beats may come by any. They were read at `checked` or later.
+    pub fn set_interfaces(&self, interfaces: &[Interface], checked: Moment) {
+        self.command(|| ProberCommand::Interfaces(interfaces.to_vec(), checked));
+    }
+
+    /// Notes frames that an interface has dropped, which may have been pongs.
+    pub fn lose_frames(&self, loss: FrameLoss) {
+        self.command(|| ProberCommand::FrameLoss(loss));
+    }
+
+    /// Pings of the sockets bear this type of service or traffic class from now on.
+    pub fn set_traffic_class(&mut self, traffic_class: u8) {
+        self.traffic_class = traffic_class;
+        self.command(|| ProberCommand::TrafficClass(traffic_class));
+    }
+
+    /// Returns what scrapes read: of the sockets, and of the kernel where it receives.
+    pub fn exporter(&self, kernel: Option<Arc<dyn Source>>) -> Exporter {
+        let sockets: Arc<dyn Source> = self.counters.clone();
+        Exporter {
+            live: self.live.clone(),
+            metrics: self.metrics.clone(),
+            sources: [Some(sockets), kernel].into_iter().flatten().collect(),
+        }
+    }
+
+    /// Returns whether a prober, the publisher, or the thread of incidents or of known dead hosts has ended, which they do only when told to or when they cannot go on.
+    pub fn has_ended(&self) -> bool {
+        self.probers.iter().any(Handle::has_ended)
+            || self.publisher.is_finished()
+            || self.known_dead.has_ended()
+            || self
+                .incidents
+                .as_ref()
+                .is_some_and(IncidentThread::has_ended)
+    }
+
+    /// Ends the probers, and the publisher when it has told all, and waits for them.
+    ///
+    /// # Errors
+    /// With what ended one, if it had not been told to.
+    pub fn stop(self) -> anyhow::Result<()> {
+        drop(self.incidents);
+        let stopped: Vec<_> = self.probers.into_iter().map(Handle::stop).collect();
+        let _ = self.reports.send(PublisherMessage::End);
+        let published = self.publisher.join();
+        let stopped: anyhow::Result<()> = stopped.into_iter().collect();
+        stopped.context("the prober failed")?;
+        published.map_err(|_| anyhow::anyhow!("the publisher's thread panicked"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        thread,
+        time::{Duration, Instant},
+    };
+
+    use super::*;
+
+    /// Otherwise it would go on showing the last verdicts, and look healthy.
+    #[test]
+    fn monitor_ends_with_its_publisher() {
+        let monitor = Monitor::start(
+            Table::in_memory(1).unwrap().into(),
+            1,
+            Default::default(),
+            Arc::default(),
+            &PingOptions::default(),
+            BeatOptions::default(),
+        )
+        .unwrap();
+        assert!(!monitor.has_ended());
+        assert!(monitor.reports.send(PublisherMessage::End).is_ok());
+        let limit = Instant::now() + Duration::from_secs(30);
+        while !monitor.has_ended() {
+            assert!(Instant::now() < limit, "it goes on without verdicts");
+            thread::yield_now();
+        }
+        monitor.stop().unwrap();
+    }
+}

@@ -1,0 +1,447 @@
+//! The publisher: makes verdicts of opinions, stores them, counts them, and publishes each change as an event. A verdict is this
+//! monitor's own opinion, or in a [cluster](super::cluster_verdicts) what its monitors agree on.
+
+mod cluster;
+mod deferred;
+mod flapping;
+mod fleet;
+mod last_run;
+mod maintenance;
+mod number;
+mod shared;
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, mpsc},
+    thread::{self, JoinHandle},
+    time::Duration,
+};
+
+use anyhow::Context as _;
+use heartprobe_cluster::PeerMessage;
+use heartprobe_fleet::{Class, Fleet, TargetId};
+use heartprobe_live::{
+    events::{Event, Subject},
+    snapshot::Live,
+    verdicts::Verdict,
+};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_net::network::Network;
+use heartprobe_os::clock;
+use heartprobe_prober::Report;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    cause::Cause,
+    flapping::{FlapDamping, is_outage},
+    trace::PathEnd,
+    verdict::State,
+};
+use probe_common::index::TargetIndex;
+use tokio::sync::oneshot;
+
+use self::{
+    deferred::DeferredDeaths, last_run::LastRun, maintenance::MaintenanceEvents, number::Number,
+    shared::SharedVerdicts,
+};
+use super::{cluster_verdicts::ClusterVerdicts, restored::outweighs, suspects::Suspects};
+
+/// Messages for the publisher.
+pub enum PublisherMessage {
+    /// These were not well when the history of the last run ended.
+    UnwellBefore(HashMap<Subject, State>),
+    /// Which targets of the next fleet are not new, but continue from the last run after their list was read; by number.
+    Continued(Vec<bool>),
+    /// By a prober.
+    Reports(Vec<Report>),
+    /// By another monitor of the cluster.
+    Peer(PeerMessage),
+    /// Verdicts are made together with the other monitors of a cluster from now on.
+    Cluster(Box<ClusterVerdicts>),
+    /// Targets are reached by these links and routes from now on.
+    Network(Arc<Network>),
+    /// Somebody asks for the opinion of each monitor of the cluster on a target.
+    Votes(TargetId, oneshot::Sender<Vec<(usize, State)>>),
+    /// The path to a dead target ends there.
+    PathEnd(TargetId, PathEnd),
+    /// There is nothing more.
+    End,
+}
+
+/// How often is looked who has settled, and whose death was deferred for long enough.
+const SETTLE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The longest wait for a message: the loop shows that it runs.
+const TURN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How many disputed or flapping targets are logged in one look; of more it is logged how many they are.
+const LINES: usize = 10;
+
+/// What turns reports into verdicts.
+pub struct Publisher {
+    live: Arc<Live>,
+    metrics: Arc<MonitorMetrics>,
+    fleet: Arc<Fleet>,
+    cluster: Option<Box<ClusterVerdicts>>,
+    shared: SharedVerdicts,
+    last_run: LastRun,
+    suspects: Suspects,
+    deferred: DeferredDeaths,
+    damping: FlapDamping<Number>,
+    /// Who began to flap with the last reports.
+    new_flapping: Vec<Number>,
+    /// When that was looked at last.
+    settled: Moment,
+    /// When disputes are looked at next.
+    next_dispute_check: Moment,
+    /// What leads from the monotonic clock to the real-time one, see [`clock::offset`].
+    offset: u64,
+}
+
+impl Publisher {
+    /// Returns a publisher that knows no fleet yet.
+    pub fn new(live: Arc<Live>, metrics: Arc<MonitorMetrics>) -> Self {
+        Self {
+            live,
+            metrics,
+            fleet: Arc::default(),
+            cluster: None,
+            shared: SharedVerdicts::default(),
+            last_run: LastRun::default(),
+            suspects: Suspects::default(),
+            deferred: DeferredDeaths::default(),
+            damping: FlapDamping::default(),
+            new_flapping: Vec::new(),
+            settled: Moment(0),
+            next_dispute_check: Moment(0),
+            offset: 0,
+        }
+    }
+
+    /// Starts a thread that handles these messages until [`PublisherMessage::End`].
+    ///
+    /// # Errors
+    /// If no thread can be started.
+    pub fn start(
+        self,
+        messages: mpsc::Receiver<PublisherMessage>,
+    ) -> anyhow::Result<JoinHandle<()>> {
+        let thread = thread::Builder::new().name("publisher".into());
+        let started = thread.spawn(move || self.run(&messages));
+        started.context("starting the publisher's thread")
+    }
+
+    fn run(mut self, messages: &mpsc::Receiver<PublisherMessage>) {
+        let mut maintenance = MaintenanceEvents::new();
+        loop {
+            self.live.observed.probers.turn_publisher();
+            maintenance.publish(&self.live);
+            let patience = if self.shared.is_due() {
+                Duration::ZERO
+            } else {
+                TURN_INTERVAL
+            };
+            match messages.recv_timeout(patience) {
+                Ok(PublisherMessage::UnwellBefore(unwell)) => self.last_run.unwell = unwell,
+                Ok(PublisherMessage::Continued(targets)) => self.last_run.continued = targets,
+                Ok(PublisherMessage::Reports(reports)) => self.publish(reports),
+                Ok(PublisherMessage::Peer(message)) => self.receive(message),
+                Ok(PublisherMessage::Cluster(cluster)) => self.cluster = Some(cluster),
+                Ok(PublisherMessage::Network(network)) => self.suspects.set_network(network),
+                Ok(PublisherMessage::Votes(target, answer)) => {
+                    // The caller may be gone.
+                    let _ = answer.send(self.votes(&target));
+                }
+                Ok(PublisherMessage::PathEnd(target, end)) => self.add_path_end(&target, end),
+                Err(mpsc::RecvTimeoutError::Timeout) => self.update_shared(clock::monotonic()),
+                Ok(PublisherMessage::End) | Err(mpsc::RecvTimeoutError::Disconnected) => return,
+            }
+            let now = clock::monotonic();
+            if u128::from(now.since(self.settled)) >= SETTLE_INTERVAL.as_nanos() {
+                self.settled = now;
+                self.settle(now);
+                self.settle_shared(now);
+                self.end_restored(now);
+                self.judge_deferred(now);
+            }
+        }
+    }
+
+    /// Concludes from all verdicts that were made together.
+    fn finish(&mut self) {
+        self.suspects.update(&self.live, &self.fleet);
+        self.log_flapping();
+        if let Some(cluster) = &mut self.cluster {
+            cluster.announce();
+        }
+    }
+
+    fn publish(&mut self, reports: Vec<Report>) {
+        self.offset = clock::offset();
+        for report in reports {
+            match report {
+                // Each prober reports it.
+                Report::Fleet(fleet)
+                    if Arc::ptr_eq(&fleet, &self.fleet) || fleet.version < self.fleet.version => {}
+                Report::Fleet(fleet) => self.set_fleet(fleet, clock::monotonic()),
+                Report::Opinion {
+                    target,
+                    service,
+                    state,
+                    cause,
+                    at,
+                } => {
+                    let number = service.map_or(Number::Target(target), Number::Service);
+                    if self.cluster.is_some() {
+                        self.set_opinion(number, state, cause);
+                        self.update_from_cluster(number, at);
+                        if service.is_some() && self.is_no_longer_zombie(target) {
+                            let state = self.live.observed.target_states.opinion(target).state;
+                            self.set_opinion(Number::Target(target), state, Cause::Answers);
+                            self.update_from_cluster(Number::Target(target), at);
+                        }
+                    } else if !self.keeps_restored(number, state, &cause) {
+                        self.judge(number, state, cause, at);
+                        if service.is_some() {
+                            self.judge_restored_host(target, at);
+                        }
+                    }
+                }
+                Report::Alive { target, cause, at } => {
+                    self.set_opinion(Number::Target(target), State::Critical, cause.clone());
+                    self.update_from_cluster(Number::Target(target), at);
+                    // The mesh reaches a host only after it has become critical.
+                    let verdict = self.live.published.verdicts.get(target);
+                    if verdict.state() == State::Critical
+                        && matches!(verdict.bare_cause(), Cause::Missed(_))
+                    {
+                        self.set(
+                            Number::Target(target),
+                            State::Critical,
+                            &cause,
+                            verdict.since(),
+                        );
+                    }
+                }
+                Report::Beat { to, beat } => {
+                    if let Some(cluster) = &self.cluster {
+                        cluster.tell_beat(to, beat);
+                    }
+                }
+            }
+        }
+        self.finish();
+    }
+
+    /// Returns whether a verdict of the last run stays, although the prober has a first opinion now. A host that answers is still
+    /// a zombie while one of its services has not been heard since.
+    fn keeps_restored(&mut self, number: Number, opinion: State, cause: &Cause) -> bool {
+        let row = number.row(&self.live);
+        if !self.last_run.verdicts.has(row) {
+            return false;
+        }
+        let restored = self.state(number);
+        let stays = match number {
+            Number::Target(target) if opinion.is_up() => {
+                restored == State::Zombie && self.has_restored_service(target)
+            }
+            _ => outweighs(restored, opinion, cause),
+        };
+        if !stays {
+            self.last_run.verdicts.remove(row);
+        } else if opinion == State::Dead {
+            self.wait_for_end(number, cause.clone());
+        }
+        stays
+    }
+
+    fn has_restored_service(&self, target: TargetIndex) -> bool {
+        let mut services = self.fleet.services_of(target);
+        services.any(|(service, _)| {
+            self.last_run
+                .verdicts
+                .has(Number::Service(service).row(&self.live))
+        })
+    }
+
+    /// Judges a host at `at` that was only a zombie because of a service that has just been judged again.
+    fn judge_restored_host(&mut self, target: TargetIndex, at: Moment) {
+        let number = Number::Target(target);
+        let opinion = self.live.observed.target_states.opinion(target).state;
+        if self.last_run.verdicts.has(target.0)
+            && opinion.is_up()
+            && !self.keeps_restored(number, opinion, &Cause::Answers)
+        {
+            self.judge(number, opinion, Cause::Answers, at);
+        }
+    }
+
+    /// Notes this monitor's new opinion. A host that answers is still a zombie while one of its services is as dead as it was to
+    /// the monitor that observed it before, or to the last run of this one.
+    fn set_opinion(&mut self, number: Number, state: State, cause: Cause) {
+        let lost = match number {
+            Number::Target(target) if state.is_up() => self.lost_service(target),
+            _ => None,
+        };
+        let (state, cause) = match lost {
+            Some(service) => (State::Zombie, Cause::ServiceSilent(service)),
+            None => (state, cause),
+        };
+        if let Some(cluster) = &mut self.cluster {
+            cluster.set_opinion(number.row(&self.live), state, cause);
+        }
+    }
+
+    /// Returns a service of a target that was dead when this monitor began to observe it, and has not been heard since.
+    fn lost_service(&self, target: TargetIndex) -> Option<Arc<str>> {
+        let cluster = self.cluster.as_ref()?;
+        let mut services = self.fleet.services_of(target);
+        let (_, service) = services
+            .find(|&(service, _)| cluster.is_inherited(Number::Service(service).row(&self.live)))?;
+        Some(service.name.clone())
+    }
+
+    /// Returns whether a target that was held to be a zombie for such a service is none to the prober.
+    fn is_no_longer_zombie(&self, target: TargetIndex) -> bool {
+        let own = |cluster: &ClusterVerdicts| cluster.own_opinion(target.0);
+        self.cluster.as_deref().map(own) == Some(State::Zombie)
+            && self
+                .live
+                .observed
+                .target_states
+                .opinion(target)
+                .state
+                .is_up()
+            && self.lost_service(target).is_none()
+    }
+
+    fn class_of(&self, number: Number) -> Option<&Class> {
+        let target = number.target(&self.fleet)?;
+        Some(self.fleet.class_of(target))
+    }
+
+    /// Publishes a verdict that was made at `at`, if it is a new one.
+    fn judge(&mut self, number: Number, state: State, cause: Cause, at: Moment) {
+        // One that was removed may be probed for a moment yet.
+        let Some(&Class {
+            group, flapping, ..
+        }) = self.class_of(number)
+        else {
+            return;
+        };
+        let before = self.state(number);
+        if state == before {
+            return;
+        }
+        let (state, cause) = self.defer_death(number, state, cause);
+        if state == before {
+            return;
+        }
+        if let Number::Target(index) = number {
+            self.metrics.count_change(group, state);
+            let fleet = (&*self.live, &self.fleet);
+            self.suspects.note(fleet, index, (state, &cause), at);
+        }
+        self.set(number, state, &cause, at);
+        self.note_change(&self.fleet.clone(), number);
+        let is_outage = flapping
+            && is_outage([before, state], &cause)
+            && number
+                .target_index(&self.fleet)
+                .is_some_and(|target| !self.live.last_maintenance.load().contains_key(&target));
+        let states = [
+            Some(
+                self.last_run
+                    .state_before(|| number.subject(&self.fleet), [before, state]),
+            ),
+            Some(state),
+        ];
+        self.publish_event(&self.fleet, number, states, cause, at);
+        if is_outage {
+            self.note_outage(number, at);
+        }
+    }
+
+    /// Publishes where the path to a target ends, as a further cause of its death.
+    fn add_path_end(&mut self, target: &TargetId, end: PathEnd) {
+        let snapshot = self.live.snapshot_for_verdicts();
+        let Some(reading) = snapshot.target(target) else {
+            return;
+        };
+        // It may have come back.
+        if reading.verdict.state() != State::Dead {
+            return;
+        }
+        let cause = Cause::Traced(Arc::new((reading.cause(), end)));
+        self.live.published.causes.set(reading.index, &cause);
+        self.offset = clock::offset();
+        let number = Number::Target(reading.index);
+        let states = [Some(State::Dead); 2];
+        self.publish_event(&self.fleet, number, states, cause, clock::monotonic());
+    }
+
+    /// Publishes an event about the one that has this number in `fleet`, if there is one.
+    fn publish_event(
+        &self,
+        fleet: &Fleet,
+        number: Number,
+        states: [Option<State>; 2],
+        cause: Cause,
+        at: Moment,
+    ) {
+        if let Some(event) = self.event(fleet, number, states, cause, at) {
+            self.live.events.publish(Event {
+                is_flapping: self.damping.is_flapping(number),
+                ..event
+            });
+        }
+    }
+
+    /// Returns an event about the one that has this number in `fleet`, if there is one.
+    fn event(
+        &self,
+        fleet: &Fleet,
+        number: Number,
+        [from, to]: [Option<State>; 2],
+        cause: Cause,
+        at: Moment,
+    ) -> Option<Event> {
+        let target = number.target(fleet)?;
+        let own_labels = fleet.label_set(target).cloned().unwrap_or_default();
+        Some(Event {
+            sequence: 0,
+            at,
+            time: at.0.wrapping_add(self.offset),
+            subject: number.subject(fleet)?,
+            labels: [fleet.group_of(target).labels.clone(), own_labels],
+            from,
+            to,
+            cause,
+            is_flapping: false,
+        })
+    }
+
+    fn verdict(&self, number: Number) -> Verdict {
+        match number {
+            Number::Target(index) => self.live.published.verdicts.get(index),
+            Number::Service(index) => self.live.published.service_verdicts.get(index),
+        }
+    }
+
+    fn state(&self, number: Number) -> State {
+        self.verdict(number).state()
+    }
+
+    fn set(&self, number: Number, state: State, cause: &Cause, since: Moment) {
+        let verdict = Verdict::new(state, cause, since);
+        match number {
+            Number::Target(index) => {
+                self.live.published.causes.set(index, cause);
+                self.live.published.verdicts.set(index, verdict);
+            }
+            Number::Service(index) => self.live.published.service_verdicts.set(index, verdict),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,64 @@
+//! Who flaps: one line when it begins, one when it ends, and none between.
+
+use heartprobe_live::events::Subject;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+use probe_common::index::RowIndex;
+
+use super::{LINES, Number, Publisher};
+
+impl Publisher {
+    /// Notes that somebody went down at `at`.
+    pub(super) fn note_outage(&mut self, number: Number, at: Moment) {
+        if self.damping.note_outage(number, at) {
+            self.show_flapping(number, true);
+            self.new_flapping.push(number);
+        }
+    }
+
+    /// Forgets the outages of who had this number before.
+    pub(super) fn forget_outages(&mut self, number: Number) {
+        if self.damping.remove(number) {
+            self.show_flapping(number, false);
+        }
+    }
+
+    /// Logs who has begun to flap.
+    pub(super) fn log_flapping(&mut self) {
+        let new = std::mem::take(&mut self.new_flapping);
+        for (subject, _) in self.first_of(&new) {
+            tracing::warn!("{subject} is flapping: its changes are not logged until it settles");
+        }
+        if new.len() > LINES {
+            tracing::warn!("and {} more do", new.len() - LINES);
+        }
+    }
+
+    /// Looks who has settled by `now`.
+    pub(super) fn settle(&mut self, now: Moment) {
+        let mut damping = std::mem::take(&mut self.damping);
+        let may_flap = |number| self.class_of(number).is_some_and(|class| class.flapping);
+        let settled = damping.settle(now, may_flap);
+        self.damping = damping;
+        for &number in &settled {
+            self.show_flapping(number, false);
+        }
+        for (subject, state) in self.first_of(&settled) {
+            tracing::info!("{subject} has settled: it is {}", state.name());
+        }
+        if settled.len() > LINES {
+            tracing::info!("and {} more have", settled.len() - LINES);
+        }
+    }
+
+    /// Returns those that are logged, with their states.
+    fn first_of(&self, numbers: &[Number]) -> impl Iterator<Item = (Subject, State)> {
+        let first = numbers.iter().take(LINES);
+        first.filter_map(|&number| Some((number.subject(&self.fleet)?, self.state(number))))
+    }
+
+    fn show_flapping(&self, number: Number, is_flapping: bool) {
+        let row = RowIndex(number.row(&self.live));
+        self.live.published.flapping.set(row, is_flapping);
+    }
+}

@@ -1,0 +1,243 @@
+//! The verdicts on the whole fleet, where monitors share it: on what this one observes its own, and on the rest what follows from
+//! the votes of the others.
+//!
+//! They are brought up to date while there are no messages, a few at a time: however large the fleet is, this monitor's own
+//! verdicts do not wait for that.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use heartprobe_cluster::votes::{Changed, STAND_IN};
+use heartprobe_fleet::Fleet;
+use heartprobe_live::{
+    shared_fleet::{JudgedFleet, SharedFleet},
+    verdicts::Verdict,
+};
+use heartprobe_os::clock;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    flapping::{FlapDamping, is_outage},
+    verdict::State,
+};
+use probe_common::index::TargetIndex;
+
+use super::{Number, Publisher};
+
+/// How long some are brought up to date before it is looked for a message, ns.
+const AT_A_TIME: u64 = 1_000_000;
+
+/// If more wait than this, all are brought up to date.
+const MOST_WAITING: usize = 1 << 20;
+
+/// What is to be brought up to date, and who flaps.
+#[derive(Default)]
+pub(super) struct SharedVerdicts {
+    /// Targets and services, by the keys that all monitors know them by.
+    waiting: VecDeque<u64>,
+    /// The next target, while all are brought up to date.
+    next: Option<TargetIndex>,
+    /// When all are due once more: the last votes of a monitor that is gone count only for a while.
+    again: Option<Moment>,
+    damping: FlapDamping<u64>,
+}
+
+impl SharedVerdicts {
+    /// Returns whether something is to be brought up to date.
+    pub(super) fn is_due(&self) -> bool {
+        self.next.is_some() || !self.waiting.is_empty()
+    }
+
+    fn add(&mut self, keys: impl IntoIterator<Item = u64>) {
+        self.waiting.extend(keys);
+        if self.waiting.len() > MOST_WAITING {
+            self.add_all();
+        }
+    }
+
+    fn add_all(&mut self) {
+        self.waiting = VecDeque::new();
+        self.next = Some(TargetIndex(0));
+    }
+}
+
+impl Publisher {
+    /// Notes that this monitor has another verdict on one of its fleet, or begins or ceases to observe it.
+    pub(super) fn note_change(&mut self, fleet: &Fleet, number: Number) {
+        if self.live.shared.get().is_some() {
+            let target = number.target(fleet);
+            self.shared.add(target.map(|target| fleet.key_of(target)));
+        }
+    }
+
+    /// Notes at `now` what the votes of the other monitors have changed on.
+    pub(super) fn note_votes(&mut self, now: Moment) {
+        let changed = self
+            .cluster
+            .as_mut()
+            .map(|cluster| cluster.take_elsewhere());
+        match changed.filter(|_| self.live.shared.get().is_some()) {
+            Some(Changed::Some(keys)) => self.shared.add(keys),
+            Some(Changed::All(_)) => {
+                self.shared.add_all();
+                self.shared.again = Some(now + STAND_IN);
+            }
+            None => {}
+        }
+    }
+
+    /// Follows a new fleet at `now`. Who stays keeps its verdict, whichever monitors observe it.
+    pub(super) fn set_whole_fleet(&mut self, now: Moment) {
+        let live = self.live.clone();
+        let (Some(shared), Some(part)) = (live.shared.get(), self.fleet.part.clone()) else {
+            return;
+        };
+        let old = shared.judged.load_full();
+        if Arc::ptr_eq(&old.fleet, &part.whole) {
+            return;
+        }
+        let new = Arc::new(old.followed_by(part.whole.clone()));
+        shared.judged.store(new.clone());
+        if old.fleet.groups.is_empty() {
+            self.shared.add_all();
+            return;
+        }
+        for number in Number::all_of([&old.fleet, &new.fleet]) {
+            if number.name(&old.fleet) == number.name(&new.fleet) {
+                continue;
+            }
+            let [before, after] = [&old, &new].map(|judged| number.shared_verdict(judged));
+            if let Some(verdict) = before {
+                self.publish_shared(&old, number, [Some(verdict.state()), None], verdict.at(now));
+            }
+            if let Some(verdict) = after {
+                self.note_change(&new.fleet, number);
+                self.publish_shared(&new, number, [None, Some(verdict.state())], verdict.at(now));
+            }
+        }
+    }
+
+    /// Brings some verdicts up to date from `now` on.
+    pub(super) fn update_shared(&mut self, now: Moment) {
+        let live = self.live.clone();
+        let Some(shared) = live.shared.get().filter(|_| self.shared.is_due()) else {
+            return;
+        };
+        self.offset = clock::offset();
+        let judged = shared.judged.load_full();
+        while clock::monotonic().since(now) < AT_A_TIME {
+            if let Some(key) = self.shared.waiting.pop_front() {
+                for target in judged.fleet.alike(key) {
+                    self.judge_shared(shared, &judged, target, now);
+                }
+            } else if let Some(target) = self.shared.next {
+                let next = TargetIndex(target.0 + 1);
+                self.shared.next = (next.get() < judged.fleet.targets.len()).then_some(next);
+                self.judge_shared(shared, &judged, target, now);
+            } else {
+                return;
+            }
+        }
+    }
+
+    /// Notes at `now` who has settled, and that the last votes of others no longer count.
+    pub(super) fn settle_shared(&mut self, now: Moment) {
+        let Some(shared) = self.live.shared.get() else {
+            return;
+        };
+        for key in self.shared.damping.settle(now, |_| true) {
+            shared.flapping.set(key, false);
+        }
+        if self.shared.again.take_if(|at| now >= *at).is_some() {
+            self.shared.add_all();
+        }
+    }
+
+    /// Brings the verdicts on a target and its services up to date.
+    fn judge_shared(
+        &mut self,
+        shared: &SharedFleet,
+        judged: &JudgedFleet,
+        target: TargetIndex,
+        now: Moment,
+    ) {
+        let fleet = &judged.fleet;
+        let Some(host) = fleet.target(target) else {
+            return;
+        };
+        let services = fleet.services_of(target);
+        let services = services.filter_map(|(number, service)| {
+            Some((Number::Service(number), fleet.service_key(service)?))
+        });
+        let host = (Number::Target(target), fleet.key_of(host));
+        for (number, key) in services.chain([host]) {
+            let Some((before, verdict)) = self.new_shared_verdict(judged, number, key, now) else {
+                continue;
+            };
+            match number {
+                Number::Target(index) => judged.verdicts.set(index, verdict),
+                Number::Service(index) => judged.service_verdicts.set(index, verdict),
+            }
+            let states = [before.state(), verdict.state()];
+            let cause = verdict.cause(|_| "a service".into());
+            let in_maintenance = || {
+                let maintenance = self.live.last_whole_maintenance.load();
+                maintenance.contains_key(&target)
+            };
+            let may_flap = number
+                .target(fleet)
+                .is_some_and(|host| fleet.class_of(host).flapping);
+            if may_flap
+                && is_outage(states, &cause)
+                && !in_maintenance()
+                && self.shared.damping.note_outage(key, now)
+            {
+                shared.flapping.set(key, true);
+            }
+            self.publish_shared(judged, number, states.map(Some), verdict);
+        }
+    }
+
+    /// Returns the verdict on a target or a service before, and the one at `now` if its state is another one.
+    fn new_shared_verdict(
+        &self,
+        judged: &JudgedFleet,
+        number: Number,
+        key: u64,
+        now: Moment,
+    ) -> Option<(Verdict, Verdict)> {
+        let cluster = self.cluster.as_ref()?;
+        let before = number.shared_verdict(judged)?;
+        let verdict = if let Some(row) = cluster.find(key) {
+            self.verdict(Number::of_row(row, &self.live))
+        } else {
+            let is_service = matches!(number, Number::Service(_));
+            let (state, cause) = cluster.verdict_elsewhere(key, is_service, before.state(), now);
+            Verdict::new(state, &cause, now)
+        };
+        (verdict.state() != before.state()).then_some((before, verdict))
+    }
+
+    fn publish_shared(
+        &self,
+        judged: &JudgedFleet,
+        number: Number,
+        states: [Option<State>; 2],
+        verdict: Verdict,
+    ) {
+        let cause = number.cause(verdict, &judged.fleet, &judged.service_verdicts);
+        let event = self.event(&judged.fleet, number, states, cause, verdict.since());
+        if let (Some(event), Some(shared)) = (event, self.live.shared.get()) {
+            shared.events.publish(event);
+        }
+    }
+}
+
+impl Number {
+    /// Returns the verdict on who has this number in the whole fleet.
+    fn shared_verdict(self, judged: &JudgedFleet) -> Option<Verdict> {
+        self.name(&judged.fleet)?;
+        Some(match self {
+            Self::Target(index) => judged.verdicts.get(index),
+            Self::Service(index) => judged.service_verdicts.get(index),
+        })
+    }
+}

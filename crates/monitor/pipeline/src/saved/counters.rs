@@ -1,0 +1,498 @@
+//! Saves counters and histograms, so that Prometheus sees no reset, and what is known of the senders of beats: an attacker who has
+//! recorded a beat cannot use it after a restart either.
+//!
+//! Only counters that are complete are used again. Those of a monitor that was killed would go back by some seconds. Prometheus
+//! takes that for a reset and adds the whole counter once more, while it handles one that starts at 0 correctly.
+//!
+//! The file is a sequence of records (postcard), so it takes no memory for each target to write it.
+
+use std::{
+    collections::HashMap,
+    fmt::Write as _,
+    io::{self, Write},
+    iter,
+    path::Path,
+    sync::Arc,
+};
+
+use heartprobe_fleet::{Fleet, Service, TargetId};
+use heartprobe_live::{exposition::Exporter, snapshot::Live};
+use heartprobe_metrics::{
+    GroupCounters, GroupTotals, MonitorMetrics, SeriesId, SeriesTotal, totals,
+};
+use heartprobe_os::clock;
+use heartprobe_rows::{
+    histograms::RttHistogram,
+    outages,
+    received::{ReceiveCounters, Received},
+    sessions::{SavedSession, ServiceCounts},
+    targets::TargetCounts,
+};
+use heartprobe_storage::file::SavedFile;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    cause::Cause,
+    session::{CarriedSilence, PlannedRestart},
+};
+use probe_common::{
+    beat::BeatFates,
+    index::{ServiceIndex, TargetIndex},
+    maps::{Fates, Histogram, RTT_BOUNDS_NS},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{SavedState, by_this_clock};
+
+const FILE: SavedFile = SavedFile {
+    name: "counters.gz",
+    content: "counters",
+    loss: "they start at 0",
+    most_bytes: 1 << 30,
+};
+
+/// Increases when older files cannot be understood any more.
+const FORMAT: u32 = 3;
+
+/// Records are packed in portions of this size, bytes.
+const PORTION: usize = 1 << 16;
+
+/// The counters of an earlier run, as they were written.
+#[derive(Debug)]
+pub struct SavedCounters(Vec<u8>);
+
+#[derive(Debug, Serialize, Deserialize)]
+enum Record<'a> {
+    /// The first one.
+    Start {
+        /// See [`FORMAT`]. It must stay where it is.
+        format: u32,
+        /// When they were saved, ns since the Unix epoch.
+        time: u64,
+        /// What led from the monotonic clock to the real-time one, see [`clock::offset`].
+        offset: u64,
+        /// Whether nothing was counted after this.
+        is_complete: bool,
+    },
+    /// A metric of the monitor itself.
+    Series(SeriesId, SeriesTotal),
+    /// Pongs and beats by fate.
+    Received(Fates, BeatFates),
+    /// The next group, and the round-trip times of its pongs: by bucket, and their sum (ns).
+    Group(&'a str, GroupTotals, [u64; RTT_BOUNDS_NS.len() + 1], u64),
+    /// A target, in the group with this number.
+    Target(u32, &'a str, TargetCounts),
+    /// Round-trip times of the target before: the buckets that have any, and the sum (ns).
+    TargetRtt(Vec<(u8, u32)>, u64),
+    /// A service of the target before that has sent beats.
+    Service(&'a str, SavedSession),
+    /// A silent service of the target before, and its [`CarriedSilence`].
+    Silence(&'a str, u64),
+}
+
+/// Packs records into a file.
+struct RecordWriter<'a, W> {
+    file: &'a mut W,
+    portion: Vec<u8>,
+}
+
+impl<W: Write> RecordWriter<'_, W> {
+    fn write(&mut self, record: &Record<'_>) -> io::Result<()> {
+        let written = postcard::to_extend(record, std::mem::take(&mut self.portion));
+        self.portion = written.map_err(|error| io::Error::other(error.to_string()))?;
+        if self.portion.len() >= PORTION {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.write_all(&self.portion)?;
+        self.portion.clear();
+        Ok(())
+    }
+}
+
+impl SavedCounters {
+    /// Reads what an earlier run has saved in `folder`. A file that cannot be used is set aside.
+    pub async fn read(folder: &Path) -> Option<Self> {
+        FILE.read(folder, Self::parse).await
+    }
+
+    /// Reads the content of an unpacked file.
+    pub fn parse(content: Vec<u8>) -> anyhow::Result<Self> {
+        let saved = Self(content);
+        match saved.records().next() {
+            Some(Ok(Record::Start { format: FORMAT, .. })) => {}
+            Some(Ok(Record::Start { format, .. })) => {
+                anyhow::bail!("format {format}, expected {FORMAT}")
+            }
+            _ => anyhow::bail!("it has no beginning"),
+        }
+        let is_valid = saved.records().all(|record| record.is_ok());
+        anyhow::ensure!(is_valid, "invalid content");
+        Ok(saved)
+    }
+
+    fn records(&self) -> impl Iterator<Item = postcard::Result<Record<'_>>> {
+        let mut rest = &*self.0;
+        iter::from_fn(move || {
+            if rest.is_empty() {
+                return None;
+            }
+            let (record, after) = match postcard::take_from_bytes(rest) {
+                Ok((record, after)) => (Ok(record), after),
+                Err(error) => (Err(error), &[][..]),
+            };
+            rest = after;
+            Some(record)
+        })
+    }
+
+    /// Saves the counters in `folder` while the monitor runs, and the `earlier` ones of targets whose list is unread.
+    pub fn save(
+        exporter: &Exporter,
+        earlier: Option<&SavedState>,
+        folder: &Path,
+    ) -> io::Result<()> {
+        FILE.replace(folder, |file| write(exporter, earlier, false, file))
+    }
+
+    /// Saves them likewise when nothing is counted any more.
+    pub fn save_complete(
+        exporter: &Exporter,
+        earlier: Option<&SavedState>,
+        folder: &Path,
+    ) -> io::Result<()> {
+        FILE.replace(folder, |file| write(exporter, earlier, true, file))
+    }
+
+    /// Returns whether they were saved so long ago that beats may have been lost meanwhile.
+    pub fn follows_long_stop(&self) -> bool {
+        let Some(Record::Start { time, .. }) = self.records().flatten().next() else {
+            return false;
+        };
+        // If the clock was set back, nobody knows how long the stop was.
+        clock::realtime().abs_diff(time) > outages::SHORT
+    }
+
+    /// Has the monitor and its groups continue with their counters. To be called before the first fleet is probed.
+    pub fn restore_totals(
+        &self,
+        fleet: &Fleet,
+        metrics: &MonitorMetrics,
+        received: &ReceiveCounters,
+    ) {
+        let numbers = group_numbers(fleet);
+        let mut sum = Received {
+            rtt: vec![Histogram::default(); fleet.groups.len()],
+            ..Received::default()
+        };
+        let (mut series, mut groups) = (HashMap::new(), Vec::<(Arc<str>, _)>::new());
+        for record in self.records().flatten() {
+            match record {
+                Record::Start { is_complete, .. } => {
+                    if !is_complete {
+                        tracing::info!(
+                            "counters start at 0: the last run was killed, or could not save them"
+                        );
+                        return;
+                    }
+                }
+                Record::Series(id, total) => drop(series.insert(id, total)),
+                Record::Received(fates, beats) => (sum.fates, sum.beats) = (fates, beats),
+                Record::Group(name, totals, buckets, sum_ns) => {
+                    groups.push((name.into(), totals));
+                    if let Some(&number) = numbers.get(name) {
+                        sum.rtt[number as usize] = Histogram { buckets, sum_ns };
+                    }
+                }
+                Record::Target(..)
+                | Record::TargetRtt(..)
+                | Record::Service(..)
+                | Record::Silence(..) => break,
+            }
+        }
+        metrics.set_totals(groups.into_iter(), series);
+        received.add(&sum);
+    }
+
+    /// Has the wanted targets and their services continue, and returns which of them the last run had, by number. To be called
+    /// when their verdicts are restored, and before they are probed.
+    pub fn restore_targets(
+        &self,
+        live: &Live,
+        fleet: &Fleet,
+        has_verdicts: bool,
+        is_wanted: impl Fn(TargetIndex) -> bool,
+    ) -> Vec<bool> {
+        let mut targets = TargetFinder {
+            fleet,
+            next: TargetIndex(0),
+            label: String::new(),
+        };
+        let mut is_known = vec![false; fleet.targets.len()];
+        let (mut target, mut count) = (None, 0);
+        for (group, record) in self.target_records(has_verdicts) {
+            if let Record::Target(_, name, _) = record {
+                target = targets.find(&group, name).filter(|&index| is_wanted(index));
+            }
+            let Some(target) = target else { continue };
+            match record {
+                Record::Target(.., counts) => {
+                    is_known[target.get()] = true;
+                    if counts != TargetCounts::default() {
+                        live.observed.target_states.set_counts(
+                            live.observed.table.rows(),
+                            target,
+                            counts,
+                        );
+                        count += 1;
+                    }
+                }
+                Record::TargetRtt(buckets, sum_ns) => {
+                    live.observed
+                        .rtt_histograms
+                        .set(target, &unfold(&buckets, sum_ns));
+                }
+                Record::Service(name, session) => {
+                    let mut services = fleet.services_of(target);
+                    if let Some((index, service)) = services.find(|(_, known)| *known.name == *name)
+                    {
+                        restore_session(live, index, service, session);
+                    }
+                }
+                Record::Silence(name, silence) => {
+                    if let Some((index, _)) = fleet
+                        .services_of(target)
+                        .find(|(_, known)| *known.name == *name)
+                    {
+                        live.observed.sessions.set_silence(
+                            index,
+                            Some(CarriedSilence(silence)),
+                            clock::monotonic(),
+                        );
+                    }
+                }
+                _ => {}
+            }
+        }
+        if count > 0 {
+            tracing::info!("the counters of {count} targets continue");
+        }
+        is_known
+    }
+
+    /// Returns the records about targets and services as they count in this run, each with the name of its group. Without
+    /// verdicts nobody knows who was alive, and services are pending until their next beat.
+    fn target_records(&self, has_verdicts: bool) -> impl Iterator<Item = (Arc<str>, Record<'_>)> {
+        let (mut groups, mut group) = (Vec::<Arc<str>>::new(), None);
+        let (mut is_complete, mut convert) = (false, None);
+        self.records().flatten().filter_map(move |mut record| {
+            match &mut record {
+                Record::Start {
+                    time,
+                    offset,
+                    is_complete: all,
+                    ..
+                } => {
+                    (is_complete, convert) =
+                        (*all, has_verdicts.then(|| by_this_clock(*time, *offset)));
+                    return None;
+                }
+                Record::Group(name, ..) => {
+                    groups.push((*name).into());
+                    return None;
+                }
+                Record::Series(..) | Record::Received(..) => return None,
+                Record::Target(number, _, counts) => {
+                    group = groups.get(*number as usize).cloned();
+                    if !is_complete {
+                        *counts = TargetCounts::default();
+                    }
+                }
+                Record::TargetRtt(..) if !is_complete => return None,
+                Record::TargetRtt(..) | Record::Silence(..) => {}
+                Record::Service(
+                    _,
+                    SavedSession {
+                        counts, at, memory, ..
+                    },
+                ) => {
+                    if !is_complete {
+                        *counts = ServiceCounts::default();
+                    }
+                    (*at, memory.restart) = match &convert {
+                        Some(convert) => (
+                            convert(*at).min(clock::monotonic()),
+                            memory.restart.by_clock(convert),
+                        ),
+                        None => (Moment(0), PlannedRestart::default()),
+                    };
+                }
+            }
+            Some((group.clone()?, record))
+        })
+    }
+
+    /// Returns the records of the targets that a fleet may only lack because a list is unread.
+    fn missing_in<'a>(
+        &'a self,
+        fleet: &Fleet,
+        has_verdicts: bool,
+    ) -> impl Iterator<Item = Record<'a>> {
+        let numbers = group_numbers(fleet);
+        let mut is_missing = false;
+        self.target_records(has_verdicts)
+            .filter_map(move |(group, mut record)| {
+                if let Record::Target(number, name, _) = &mut record {
+                    let id = TargetId {
+                        group,
+                        target: (*name).into(),
+                    };
+                    is_missing = fleet.is_incomplete(&id.group) && fleet.find(&id).is_none();
+                    *number = numbers.get(&*id.group).copied().unwrap_or(u32::MAX);
+                }
+                is_missing.then_some(record)
+            })
+    }
+}
+
+fn group_numbers(fleet: &Fleet) -> HashMap<&str, u32> {
+    fleet
+        .groups
+        .iter()
+        .map(|group| &*group.name)
+        .zip(0..)
+        .collect()
+}
+
+/// Finds targets of the last run. Most follow one another as they did then, and to search for each of a million takes a second.
+struct TargetFinder<'a> {
+    fleet: &'a Fleet,
+    /// The one after the last that was found.
+    next: TargetIndex,
+    /// A buffer for its name.
+    label: String,
+}
+
+impl TargetFinder<'_> {
+    fn find(&mut self, group: &Arc<str>, name: &str) -> Option<TargetIndex> {
+        let is_next = self.fleet.target(self.next).is_some_and(|target| {
+            self.label.clear();
+            // Writing to a string cannot fail.
+            let _ = write!(self.label, "{}", target.label());
+            self.label == name && self.fleet.group_of(target).name == *group
+        });
+        let found = if is_next {
+            self.next
+        } else {
+            let (group, target) = (group.clone(), name.into());
+            self.fleet.find(&TargetId { group, target })?
+        };
+        self.next = TargetIndex(found.0 + 1);
+        Some(found)
+    }
+}
+
+/// Has a service continue.
+fn restore_session(live: &Live, index: ServiceIndex, service: &Service, mut session: SavedSession) {
+    // The verdict is newer than this: what it tells of a failure counts.
+    let cause = live.published.service_verdicts.get(index).bare_cause();
+    let has_failed = matches!(cause, Cause::FailureReported(_));
+    session.memory.failed = if has_failed { session.seq } else { 0 };
+    let rows = live.observed.table.rows();
+    live.observed
+        .sessions
+        .restore(rows, index, service.identity, &session);
+}
+
+fn write(
+    exporter: &Exporter,
+    earlier: Option<&SavedState>,
+    is_complete: bool,
+    file: &mut impl Write,
+) -> io::Result<()> {
+    let mut records = RecordWriter {
+        file,
+        portion: Vec::new(),
+    };
+    records.write(&Record::Start {
+        format: FORMAT,
+        time: clock::realtime(),
+        offset: clock::offset(),
+        is_complete,
+    })?;
+    for (series, total) in totals(&exporter.metrics.gather()) {
+        records.write(&Record::Series(series, total))?;
+    }
+    let received = exporter.received();
+    records.write(&Record::Received(received.fates, received.beats))?;
+    let live = &exporter.live;
+    let fleet = live.fleet.load_full();
+    let counters = exporter.metrics.group_counters();
+    for (number, group) in fleet.groups.iter().enumerate() {
+        // Another fleet may just have taken its place.
+        let counters = counters.get(number).filter(|own| own.name == group.name);
+        let totals = counters.map(GroupCounters::totals).unwrap_or_default();
+        let rtt = received.rtt.get(number).copied().unwrap_or_default();
+        let group = Record::Group(&group.name, totals, rtt.buckets, rtt.sum_ns);
+        records.write(&group)?;
+    }
+    let rows = live.observed.table.rows();
+    let mut name = String::new();
+    for (index, target) in fleet.iter() {
+        let class = fleet.class_of(target);
+        name.clear();
+        // Writing to a string cannot fail.
+        let _ = write!(name, "{}", target.label());
+        let counts = live.observed.target_states.counts(rows, index);
+        records.write(&Record::Target(class.group, &name, counts))?;
+        if class.own_histogram {
+            let rtt = live.observed.rtt_histograms.get(index);
+            records.write(&Record::TargetRtt(fold(&rtt), rtt.sum_ns))?;
+        }
+        for (service, known) in fleet.services_of(index) {
+            if let Some(session) = live.observed.sessions.save(rows, service) {
+                records.write(&Record::Service(&known.name, session))?;
+            }
+            if let Some(silence) = live
+                .observed
+                .sessions
+                .silence(rows, service, clock::monotonic())
+            {
+                records.write(&Record::Silence(&known.name, silence.0))?;
+            }
+        }
+    }
+    if let Some(SavedState {
+        counters: Some(counters),
+        verdicts,
+        ..
+    }) = earlier
+    {
+        for record in counters.missing_in(&fleet, verdicts.is_some()) {
+            records.write(&record)?;
+        }
+    }
+    records.flush()
+}
+
+/// Returns the buckets that are not empty, with their numbers.
+fn fold(rtt: &RttHistogram) -> Vec<(u8, u32)> {
+    let buckets = (0..).zip(rtt.buckets);
+    buckets.filter(|&(_, pongs)| pongs > 0).collect()
+}
+
+/// Returns the histogram that [`fold`] returned the buckets of.
+fn unfold(buckets: &[(u8, u32)], sum_ns: u64) -> RttHistogram {
+    let mut rtt = RttHistogram {
+        sum_ns,
+        ..RttHistogram::EMPTY
+    };
+    for &(bucket, pongs) in buckets {
+        if let Some(count) = rtt.buckets.get_mut(usize::from(bucket)) {
+            *count = pongs;
+        }
+    }
+    rtt
+}

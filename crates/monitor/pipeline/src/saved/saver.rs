@@ -1,0 +1,119 @@
+//! Decides when the state is saved.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::{Arc, Weak},
+    time::{Duration, Instant},
+};
+
+use heartprobe_live::exposition::Exporter;
+use heartprobe_os::threads;
+use heartprobe_storage::file::DISK_TIMEOUT;
+use tokio::time::{sleep, timeout};
+
+use super::{SavedCounters, SavedState, SavedVerdicts};
+
+/// How often it is looked whether verdicts have changed.
+const VERDICTS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often verdicts are saved without a change: the time of the file shows until when the monitor ran.
+const REFRESH_INTERVAL: Duration = Duration::from_mins(5);
+
+/// How often the changes by beats are saved.
+const COUNTERS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// To save the state of a large fleet takes a while. The pause after it is so many times as long: for verdicts, and for counters,
+/// which are more.
+const PAUSES: [u32; 2] = [9, 19];
+
+/// Writes one of the files.
+type Save = fn(&Exporter, Option<&SavedState>, &Path) -> io::Result<()>;
+
+/// Saves the state of a monitor.
+#[derive(Clone)]
+pub struct StateSaver {
+    /// What is saved.
+    pub exporter: Arc<Exporter>,
+    /// Where it is saved.
+    pub folder: PathBuf,
+    /// What the last run has left. Its part about the targets of unread lists is saved again.
+    pub earlier: Weak<SavedState>,
+}
+
+impl StateSaver {
+    /// Saves the state until it is dropped.
+    pub async fn run(self) {
+        tokio::join!(self.save_verdicts(), self.save_counters());
+    }
+
+    async fn save_verdicts(&self) {
+        let live = &self.exporter.live;
+        let mut saved = (0, Instant::now());
+        let mut is_logged = false;
+        loop {
+            sleep(VERDICTS_INTERVAL).await;
+            let (sequence, started) = (live.events.sequence(), Instant::now());
+            // Before the first fleet is probed, the file has what the last run knew.
+            if !live.observed.probers.is_ready()
+                || saved.0 == sequence && saved.1.elapsed() < REFRESH_INTERVAL
+            {
+                continue;
+            }
+            let written = self.save(SavedVerdicts::save).await;
+            if written.is_ok() {
+                saved = (sequence, started);
+            }
+            if let Err(error) = &written
+                && !is_logged
+            {
+                tracing::warn!(
+                    "cannot save verdicts in {}: {error}; after a restart all targets are pending until they are judged again, and \
+                 counters start at 0. Choose another folder with --storage.path",
+                    self.folder.display()
+                );
+            }
+            is_logged = written.is_err();
+            sleep(started.elapsed() * PAUSES[0]).await;
+        }
+    }
+
+    async fn save_counters(&self) {
+        let live = &self.exporter.live;
+        // Soon, because the counters of the last run are not complete any more.
+        let mut pause = VERDICTS_INTERVAL;
+        let mut saved = None;
+        loop {
+            sleep(pause).await;
+            let started = Instant::now();
+            let fleet = live.fleet.load_full();
+            // A monitor that is killed leaves nothing but the names of its targets and what beats have changed.
+            let is_changed = saved != Some(fleet.version) || !fleet.services.is_empty();
+            if live.observed.probers.is_ready() && is_changed {
+                // If this fails, verdicts cannot be saved either, and that is logged.
+                let written = self.save(SavedCounters::save).await;
+                saved = written.is_ok().then_some(fleet.version);
+            }
+            pause = COUNTERS_INTERVAL.max(started.elapsed() * PAUSES[1]);
+        }
+    }
+
+    /// Saves the last state when the monitor ends. A disk that hangs does not keep it from that.
+    pub async fn save_last(&self) {
+        if self.exporter.live.observed.probers.is_ready() {
+            let verdicts = self.save(SavedVerdicts::save);
+            let counters = self.save(SavedCounters::save_complete);
+            // A failure was logged before.
+            let _ = timeout(DISK_TIMEOUT, async { tokio::join!(verdicts, counters) }).await;
+        }
+    }
+
+    async fn save(&self, save: Save) -> io::Result<()> {
+        let own = self.clone();
+        threads::run(move || {
+            threads::lower_priority();
+            save(&own.exporter, own.earlier.upgrade().as_deref(), &own.folder)
+        })
+        .await?
+    }
+}

@@ -1,0 +1,251 @@
+//! Saves the verdicts on targets and services that are not up, so that they outlive a restart: their alerts go on, in place of
+//! ending and firing again.
+
+use std::{
+    collections::HashMap,
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use anyhow::Context as _;
+use heartprobe_fleet::{Fleet, ServiceId, TargetId};
+use heartprobe_history as history;
+use heartprobe_history::PastEvent;
+use heartprobe_live::{
+    events::Subject,
+    exposition::Exporter,
+    mass_failures::MassFailure,
+    snapshot::{Live, Snapshot},
+    verdicts::Verdict,
+};
+use heartprobe_os::{clock, threads};
+use heartprobe_storage::file::{DISK_TIMEOUT, SavedFile};
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use super::{SavedState, by_this_clock};
+
+const FILE: SavedFile = SavedFile {
+    name: "verdicts.json.gz",
+    content: "verdicts",
+    loss: "all targets are pending until they are judged again",
+    most_bytes: 256 << 20,
+};
+
+/// Increases when older files cannot be understood any more, for example if a cause gets another number.
+const FORMAT: u32 = 1;
+
+/// Older files are ignored: who knows what has happened since.
+const MAX_AGE: Duration = Duration::from_hours(1);
+
+/// The verdicts of an earlier run.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SavedVerdicts {
+    format: u32,
+    /// When they were saved, ns since the Unix epoch.
+    time: u64,
+    /// What led from the monotonic clock to the real-time one, see [`clock::offset`].
+    offset: u64,
+    targets: Vec<SavedTarget>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    mass_failures: Vec<MassFailure>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct SavedTarget {
+    #[serde(flatten)]
+    id: TargetId,
+    verdict: Verdict,
+    /// By name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    services: Vec<(String, Verdict)>,
+}
+
+impl SavedVerdicts {
+    /// Reads what an earlier run has saved in `folder`, if that is not too long ago. A file that cannot be used is set aside.
+    pub async fn read(folder: &Path) -> Option<Self> {
+        let mut saved = FILE.read(folder, |content| Self::parse(&content)).await?;
+        // The clock may have been set back.
+        let age = Duration::from_nanos(clock::realtime().abs_diff(saved.time));
+        if age >= MAX_AGE {
+            tracing::info!(
+                "the verdicts of the last run are too old: all targets are pending until they are judged again"
+            );
+            return None;
+        }
+        saved.add_history(folder.join(history::FOLDER)).await;
+        Some(saved)
+    }
+
+    /// Forgets the verdicts that changed after they were saved. A monitor that was killed could not save them again, but its
+    /// history has every change.
+    async fn add_history(&mut self, folder: PathBuf) {
+        let time = self.time / 1_000_000..u64::MAX;
+        let find = move || history::find(&folder, u64::MAX, time, usize::MAX, |_| true);
+        let changes = threads::run(find);
+        // If it cannot be read, hosts that recovered keep their verdicts until they answer again.
+        if let Ok(Ok(Ok(changes))) = timeout(DISK_TIMEOUT, changes).await {
+            self.forget_changed(&changes.events);
+        }
+    }
+
+    /// Takes the changes since the verdicts were saved, newest first.
+    fn forget_changed(&mut self, changes: &[PastEvent]) {
+        let newest: HashMap<_, _> = changes
+            .iter()
+            .rev()
+            .map(|change| (change.subject(), change.to))
+            .collect();
+        let has_changed = |subject: Subject, verdict: Verdict| {
+            let to = newest.get(&subject);
+            to.is_some_and(|&to| to != Some(verdict.state()))
+        };
+        for SavedTarget {
+            id,
+            verdict,
+            services,
+        } in &mut self.targets
+        {
+            if has_changed(Subject::Target(id.clone()), *verdict) {
+                *verdict = Verdict::default();
+            }
+            services.retain(|(service, verdict)| {
+                let id = ServiceId {
+                    target: id.clone(),
+                    service: (**service).into(),
+                };
+                !has_changed(Subject::Service(id), *verdict)
+            });
+        }
+    }
+
+    /// Reads the content of an unpacked file.
+    pub fn parse(text: &[u8]) -> anyhow::Result<Self> {
+        let saved: Self = serde_json::from_slice(text).context("invalid content")?;
+        let format = saved.format;
+        anyhow::ensure!(format == FORMAT, "format {format}, expected {FORMAT}");
+        Ok(saved)
+    }
+
+    /// Returns the verdicts of now.
+    fn of(snapshot: &Snapshot<'_>) -> Self {
+        let fleet = &snapshot.fleet;
+        let targets = fleet.iter().filter_map(|(index, target)| {
+            let services = fleet.services_of(index).filter_map(|(service, known)| {
+                let verdict = snapshot.service_verdict(service);
+                is_down(verdict).then(|| (known.name.to_string(), verdict))
+            });
+            let services: Vec<_> = services.collect();
+            let verdict = snapshot.verdict(index);
+            (is_down(verdict) || !services.is_empty()).then(|| SavedTarget {
+                id: fleet.id_of(target),
+                verdict,
+                services,
+            })
+        });
+        Self {
+            format: FORMAT,
+            time: clock::realtime(),
+            offset: clock::offset(),
+            targets: targets.collect(),
+            mass_failures: snapshot.mass_failures().to_vec(),
+        }
+    }
+
+    /// Saves the verdicts of now in `folder`, and the `earlier` ones of targets whose list is unread.
+    pub fn save(
+        exporter: &Exporter,
+        earlier: Option<&SavedState>,
+        folder: &Path,
+    ) -> io::Result<()> {
+        let snapshot = exporter.live.snapshot();
+        let mut saved = Self::of(&snapshot);
+        if let Some(earlier) = earlier.and_then(|earlier| earlier.verdicts.as_ref()) {
+            saved.targets.extend(earlier.missing_in(&snapshot.fleet));
+        }
+        let content = serde_json::to_vec(&saved)?;
+        FILE.replace(folder, |file| file.write_all(&content))
+    }
+
+    /// Returns the targets that a fleet may only lack because a list is unread, by this run's clock.
+    fn missing_in(&self, fleet: &Fleet) -> impl Iterator<Item = SavedTarget> {
+        let convert = by_this_clock(self.time, self.offset);
+        let is_missing = |target: &&SavedTarget| {
+            fleet.is_incomplete(&target.id.group) && fleet.find(&target.id).is_none()
+        };
+        self.targets.iter().filter(is_missing).map(move |target| {
+            let mut target = target.clone();
+            let services = target.services.iter_mut().map(|(_, verdict)| verdict);
+            for verdict in services.chain([&mut target.verdict]) {
+                *verdict = verdict.at(convert(verdict.since()));
+            }
+            target
+        })
+    }
+
+    /// Continues the mass failures. To be called before the first fleet is probed.
+    pub fn restore_mass_failures(&self, live: &Live) {
+        let convert = by_this_clock(self.time, self.offset);
+        let failures = self.mass_failures.iter().map(|failure| MassFailure {
+            since: convert(failure.since),
+            ..failure.clone()
+        });
+        live.published
+            .mass_failures
+            .store(Arc::new(failures.collect()));
+    }
+
+    /// Gives the wanted targets and their services their verdicts. To be called before they are probed.
+    pub fn restore(&self, live: &Live, fleet: &Fleet, is_wanted: impl Fn(TargetIndex) -> bool) {
+        let convert = by_this_clock(self.time, self.offset);
+        // After the clock was set back, the beginning can seem to be in the future. It was before this run.
+        let started =
+            clock::monotonic().saturating_sub(live.observed.probers.age().as_nanos() as u64);
+        let moved = |verdict: Verdict| verdict.at(convert(verdict.since()).min(started));
+        let mut count = 0;
+        for SavedTarget {
+            id,
+            verdict,
+            services,
+        } in &self.targets
+        {
+            let Some(index) = fleet.find(id) else {
+                continue;
+            };
+            if !fleet.judges(index) || !is_wanted(index) {
+                continue;
+            }
+            count += 1;
+            if is_down(*verdict) {
+                live.published.verdicts.set(index, moved(*verdict));
+            }
+            for (service, known) in fleet.services_of(index) {
+                let verdict = services.iter().find(|(name, _)| **name == *known.name);
+                if let Some(&(_, verdict)) = verdict {
+                    live.published.service_verdicts.set(service, moved(verdict));
+                    if verdict.state() == State::Dead {
+                        // Only a beat changes that, however long ago the last one was.
+                        live.observed.sessions.set_state(service, State::Dead);
+                    }
+                }
+            }
+        }
+        if count > 0 {
+            tracing::info!("{count} targets keep their verdicts of the last run");
+        }
+    }
+}
+
+/// Returns whether such a verdict is worth keeping: all others are found again with the first answer.
+fn is_down(verdict: Verdict) -> bool {
+    match verdict.state() {
+        State::Up | State::Pending => false,
+        // A death that waits for the end of a mass failure.
+        State::Unknown => matches!(verdict.bare_cause(), Cause::MassFailure(_)),
+        _ => true,
+    }
+}

@@ -1,0 +1,206 @@
+//! Finds out where the path to a dead host ends: a thread of its own that sweeps one path at a time. It is a reader of the
+//! events, so pings and verdicts never wait for it.
+
+use std::{
+    collections::VecDeque,
+    io,
+    sync::{Arc, mpsc},
+    thread,
+    time::Duration,
+};
+
+use heartprobe_engine::TraceSocket;
+use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_live::{
+    events::{Event, Subject},
+    snapshot::Live,
+};
+use heartprobe_os::{clock, threads};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    trace::{KnownPaths, PathEnd, Routers, Sweep, SweepEnd},
+    verdict::State,
+};
+use probe_common::{index::TargetIndex, maps::Settings};
+use tokio::sync::broadcast::{Receiver, error::TryRecvError};
+
+use super::publisher::PublisherMessage;
+
+/// So many dead hosts wait for their sweep at most.
+const MOST_DEAD: usize = 20;
+
+/// The time between two pings: there are at most 50 a second.
+const PACE: Duration = Duration::from_millis(20);
+
+/// How often new deaths are looked for.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How often a path to a host that answers is looked up, ns. The first routers are on most paths, and limit how many errors they
+/// send.
+const LOOKUP_INTERVAL: u64 = 2_000_000_000;
+
+/// So many targets are looked at then, to find one whose path is due.
+const SEARCHED: usize = 10_000;
+
+/// The running thread, which ends when this is dropped.
+#[derive(Debug)]
+pub struct Tracer(mpsc::Sender<Settings>);
+
+impl Tracer {
+    /// Starts the thread. Its pings are signed as these settings have it.
+    ///
+    /// # Errors
+    /// If the system gives none.
+    pub fn start(
+        live: Arc<Live>,
+        settings: Settings,
+        reports: mpsc::Sender<PublisherMessage>,
+    ) -> io::Result<Self> {
+        let (handle, news) = mpsc::channel();
+        let tracing = Tracing {
+            events: live.events.subscribe(),
+            live,
+            settings,
+            reports,
+            dead: VecDeque::new(),
+            known: KnownPaths::default(),
+            next_lookup: Moment(0),
+            searched: 0,
+        };
+        thread::Builder::new()
+            .name("tracer".into())
+            .spawn(move || {
+                threads::lower_priority();
+                tracing.run(&news);
+            })?;
+        Ok(Self(handle))
+    }
+
+    /// Signs pings as these settings have it from now on.
+    pub fn set(&self, settings: Settings) {
+        // It ends only when this is dropped.
+        let _ = self.0.send(settings);
+    }
+}
+
+struct Tracing {
+    live: Arc<Live>,
+    settings: Settings,
+    reports: mpsc::Sender<PublisherMessage>,
+    events: Receiver<Arc<Event>>,
+    /// Who died and has not been traced yet.
+    dead: VecDeque<TargetId>,
+    known: KnownPaths,
+    /// When the path to a host that answers is looked up next.
+    next_lookup: Moment,
+    /// The last target that was looked at for that.
+    searched: usize,
+}
+
+impl Tracing {
+    fn run(mut self, news: &mpsc::Receiver<Settings>) {
+        loop {
+            match news.try_recv() {
+                Ok(settings) => self.settings = settings,
+                Err(mpsc::TryRecvError::Disconnected) => return,
+                Err(mpsc::TryRecvError::Empty) => {}
+            }
+            self.follow_events();
+            let fleet = self.live.fleet.load_full();
+            if let Some(id) = self.dead.pop_front() {
+                self.trace_dead(&fleet, id);
+            } else if let Some(target) = self.find_due(&fleet, clock::monotonic()) {
+                self.trace_known(&fleet, target);
+            } else {
+                thread::sleep(CHECK_INTERVAL);
+            }
+        }
+    }
+
+    fn follow_events(&mut self) {
+        loop {
+            match self.events.try_recv() {
+                Ok(event) if event.to == Some(State::Dead) && event.from != event.to => {
+                    if let Subject::Target(id) = &event.subject
+                        && self.dead.len() < MOST_DEAD
+                    {
+                        self.dead.push_back(id.clone());
+                    }
+                }
+                Ok(_) | Err(TryRecvError::Lagged(_)) => {}
+                Err(TryRecvError::Empty | TryRecvError::Closed) => return,
+            }
+        }
+    }
+
+    /// Reports where the path to a dead host ends.
+    fn trace_dead(&self, fleet: &Fleet, id: TargetId) {
+        let Some(target) = fleet.find(&id) else {
+            return;
+        };
+        if self.live.published.verdicts.get(target).state() != State::Dead {
+            return;
+        }
+        let Some((routers, end)) = self.sweep(fleet, target) else {
+            return;
+        };
+        let address = fleet.target(target).and_then(|target| target.address);
+        let before = address.and_then(|address| self.known.get(address.ip()));
+        if let Some(end) = PathEnd::new(&routers, end, before) {
+            // The publisher may have ended.
+            let _ = self.reports.send(PublisherMessage::PathEnd(id, end));
+        }
+    }
+
+    /// Returns a target that answers and whose path is to be looked up, if it is time for one.
+    fn find_due(&mut self, fleet: &Fleet, now: Moment) -> Option<TargetIndex> {
+        if now < self.next_lookup {
+            return None;
+        }
+        self.next_lookup = now + LOOKUP_INTERVAL;
+        let count = fleet.targets.len();
+        for _ in 0..count.min(SEARCHED) {
+            self.searched = (self.searched + 1) % count;
+            let index = TargetIndex(self.searched as u32);
+            let address = fleet.target(index).and_then(|target| target.address);
+            if self.live.published.verdicts.get(index).state() == State::Up
+                && address.is_some_and(|address| self.known.is_due(address.ip(), now))
+            {
+                return Some(index);
+            }
+        }
+        None
+    }
+
+    /// Notes the path to a host that answers.
+    fn trace_known(&mut self, fleet: &Fleet, target: TargetIndex) {
+        let found = self.sweep(fleet, target);
+        let found = found.filter(|(_, end)| *end == SweepEnd::Host);
+        let routers = found.map(|(routers, _)| routers);
+        if let Some(address) = fleet.target(target).and_then(|target| target.address) {
+            self.known.set(address.ip(), routers, clock::monotonic());
+        }
+    }
+
+    /// Sweeps the path to a target; `None` if it cannot be pinged.
+    fn sweep(&self, fleet: &Fleet, index: TargetIndex) -> Option<(Routers, SweepEnd)> {
+        let target = fleet.target(index)?;
+        let class = fleet.class_of(target);
+        let address = target.address.filter(|_| class.pinged)?.into();
+        let mut socket = TraceSocket::open(index, class, address, self.settings).ok()?;
+        let mut sweep = Sweep::default();
+        loop {
+            if let Some((routers, end)) = sweep.result() {
+                return Some((routers.clone(), end));
+            }
+            if let Some(ttl) = sweep.next_ttl(clock::monotonic()) {
+                // What did not leave gets no answer.
+                let _ = socket.ping(ttl);
+            }
+            thread::sleep(PACE);
+            if let Some(reply) = socket.reply() {
+                sweep.hear(reply);
+            }
+        }
+    }
+}

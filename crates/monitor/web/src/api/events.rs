@@ -1,0 +1,217 @@
+//! The events of the past, in pages.
+
+use std::{fmt, io, path::Path, sync::Arc};
+
+use axum::{
+    Router,
+    extract::{Query, State as Shared},
+    response::Response,
+    routing::get,
+};
+use futures_util::{StreamExt as _, stream};
+use heartprobe_history as history;
+use heartprobe_history::PastEvent;
+use heartprobe_http::problem::Problem;
+use heartprobe_verdicts::verdict::State;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    answer,
+    csv::{self, AnswerFormat},
+    event_stream::EventFilter,
+    parameters::{PageSize, StateList, TimeParameter},
+    read_history,
+};
+use crate::WebState;
+
+/// How many events are read at once for CSV: about those of one file.
+const CSV_PART: usize = 50_000;
+
+/// The names of the columns of [`csv_row`].
+pub const CSV_HEAD: [&str; 7] = ["time", "group", "target", "service", "from", "to", "cause"];
+
+/// Some of the events, newest first.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct EventPage {
+    /// The events.
+    pub events: Vec<PastEvent>,
+    /// Where the next page begins, for `after`; `null`: this is the last one.
+    pub next: Option<String>,
+    /// Why events of other targets are missing; `null`: none are.
+    #[serde(default)]
+    pub missing: Option<String>,
+}
+
+/// Which events of the past are asked for.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct PastQuery {
+    /// From this time on.
+    since: Option<TimeParameter>,
+    /// Until this time.
+    until: Option<TimeParameter>,
+    /// About targets of this group.
+    group: Option<String>,
+    /// About this target, or `GROUP/TARGET`, and its services.
+    target: Option<String>,
+    /// With one of these new states.
+    state: Option<StateList>,
+    /// Also the beginning and the end of maintenance.
+    #[serde(default)]
+    maintenance: bool,
+    /// At most this many; as CSV usually all.
+    limit: Option<PageSize>,
+    /// As JSON or CSV.
+    #[serde(default)]
+    format: AnswerFormat,
+    /// The next page: `next` of the answer before.
+    after: Option<EventCursor>,
+}
+
+/// Where a page begins.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+struct EventCursor {
+    /// After the event with this number.
+    id: u64,
+    /// In this file of the history, see [`history::find`], or in memory.
+    file: Option<u64>,
+}
+
+impl TryFrom<String> for EventCursor {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let (id, file) = match text.split_once('-') {
+            Some((id, file)) => (id.parse(), file.parse().map(Some)),
+            None => (text.parse(), Ok(None)),
+        };
+        match (id, file) {
+            (Ok(id), Ok(file)) => Ok(Self { id, file }),
+            _ => Err("expected next of the answer before"),
+        }
+    }
+}
+
+impl fmt::Display for EventCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.id)?;
+        self.file.map_or(Ok(()), |file| write!(f, "-{file}"))
+    }
+}
+
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/events", get(list_events))
+}
+
+/// Lists changes of verdicts, newest first.
+async fn list_events(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(query): Query<PastQuery>,
+) -> Response {
+    let missing = shared.web.exporter.live.describe_share();
+    if query.format == AnswerFormat::Json {
+        let PageSize(limit) = query.limit.unwrap_or_default();
+        // While the disk fails, those in memory are better than none.
+        let (events, next) = find(&shared, query, limit).await;
+        return answer(&EventPage {
+            events,
+            next: next.ok().flatten().map(|next| next.to_string()),
+            missing,
+        });
+    }
+    let parts = stream::try_unfold(Some((shared, query)), async |asked| {
+        let Some((shared, query)) = asked else {
+            return Ok(None);
+        };
+        let (events, next) = find(
+            &shared,
+            query.clone(),
+            query.limit.map_or(CSV_PART, |limit| limit.0),
+        )
+        .await;
+        let after = next
+            .map_err(|problem| io::Error::other(problem.1))?
+            .filter(|_| query.limit.is_none());
+        let rows: Vec<_> = events.iter().map(csv_row).collect();
+        Ok(Some((
+            csv::csv(&rows),
+            after.map(|_| (shared, PastQuery { after, ..query })),
+        )))
+    });
+    let head = csv::csv(&[CSV_HEAD.map(str::to_owned)]);
+    csv::stream(stream::iter([Ok(head)]).chain(parts), missing.as_deref())
+}
+
+/// Returns the cells of an event.
+pub fn csv_row(event: &PastEvent) -> [String; 7] {
+    let name = |state: Option<State>| state.map_or("", State::name).to_owned();
+    [
+        humantime::format_rfc3339_millis(event.happened()).to_string(),
+        event.group.to_string(),
+        event.target.to_string(),
+        event.service.as_deref().unwrap_or_default().to_owned(),
+        name(event.from),
+        name(event.to),
+        event.cause.to_string(),
+    ]
+}
+
+/// Returns up to `limit` events, and where the next ones begin, or why only those in memory could be read.
+async fn find(
+    shared: &WebState,
+    query: PastQuery,
+    limit: usize,
+) -> (Vec<PastEvent>, Result<Option<EventCursor>, Problem>) {
+    let since = query.since.map_or(0, |since| since.0);
+    let until = query.until.map_or(u64::MAX, |until| until.0);
+    let filter = EventFilter {
+        group: query.group,
+        target: query.target,
+        state: query.state,
+        maintenance: query.maintenance,
+    };
+    let is_wanted = move |event: &PastEvent| {
+        (since..until).contains(&event.time)
+            && query.after.is_none_or(|after| event.id < after.id)
+            && event.is_news()
+            && filter.has(event)
+    };
+    let live = &shared.web.exporter.live;
+    let recent = live.events.recent();
+    let oldest = recent.first().map_or(u64::MAX, |event| event.sequence);
+    let is_in_memory = recent.first().is_some_and(|event| {
+        event.time / 1_000_000 < since
+            && live
+                .extensions
+                .board::<heartprobe_history::HistoryBoard>()
+                .is_in_order_since(since)
+    });
+    let recent = recent.iter().rev().map(|event| PastEvent::from(&**event));
+    let mut events: Vec<_> = recent.filter(&is_wanted).take(limit + 1).collect();
+    let mut file = None;
+    if let missing @ 1.. = limit + 1 - events.len()
+        && !is_in_memory
+        && shared.web.history.is_some()
+    {
+        let newest_file = query.after.and_then(|after| after.file);
+        let newest_file = newest_file.unwrap_or(u64::MAX);
+        let is_older = move |event: &PastEvent| event.id < oldest && is_wanted(event);
+        let find = move |folder: &Path| {
+            history::find(folder, newest_file, since..until, missing, is_older)
+        };
+        let found = match read_history(shared, find).await {
+            Ok(found) => found,
+            Err(problem) => return (events, Err(problem)),
+        };
+        file = found.file;
+        events.extend(found.events);
+    }
+    let has_more = events.len() > limit;
+    events.truncate(limit);
+    let next = events
+        .last()
+        .filter(|_| has_more)
+        .map(|&PastEvent { id, .. }| EventCursor { id, file });
+    (events, Ok(next))
+}

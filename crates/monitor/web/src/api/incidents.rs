@@ -1,0 +1,351 @@
+//! Open and past incidents.
+
+mod first_step;
+
+use std::{cmp::Reverse, sync::Arc};
+
+use axum::{
+    Router,
+    extract::{Path, Query, State as Shared},
+    http::StatusCode,
+    response::Response,
+    routing::get,
+};
+use heartprobe_fleet::TargetId;
+use heartprobe_http::problem::Problem;
+use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Measurement};
+use heartprobe_live::{
+    incidents::{
+        RECENT, archive,
+        report::{IncidentReport, rfc3339},
+    },
+    readings::TargetReading,
+};
+use heartprobe_os::clock;
+use heartprobe_verdicts::verdict::State;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    answer,
+    parameters::{PageSize, Position, TimeParameter},
+    read_history,
+};
+use crate::WebState;
+
+/// For how long after it opened an incident is new, ms.
+const NEW_FOR: u64 = 3_600_000;
+
+/// Some incidents: the new ones, the other open ones, then the ended ones, the last to end first.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct IncidentPage {
+    /// The incidents.
+    pub incidents: Vec<IncidentReport>,
+    /// How many of the first incidents are new: they opened within the last hour, and have not recovered.
+    #[serde(default)]
+    pub new_incidents: usize,
+    /// Where the next page begins, for `after`; `null`: this is the last one.
+    pub next: Option<String>,
+}
+
+/// An incident with its members and its course.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct IncidentDetail {
+    /// The incident.
+    #[serde(flatten)]
+    pub report: IncidentReport,
+    /// Its first 200 members, the worst first.
+    pub members: Vec<IncidentMember>,
+    /// How many hosts were affected, the oldest entry first.
+    pub timeline: Vec<IncidentMilestone>,
+    /// The labels that select its scope, if labels do.
+    pub selector: Vec<[String; 2]>,
+    /// What to check or do first; `null` once it has recovered.
+    #[serde(default)]
+    pub first_step: Option<String>,
+}
+
+/// A host of an incident.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct IncidentMember {
+    /// Its group and its name.
+    #[serde(flatten)]
+    pub id: TargetId,
+    /// Its state now; `null`: it is no longer configured.
+    pub state: Option<State>,
+    /// Whether it is `unknown` behind a dead parent.
+    #[serde(default)]
+    pub behind: bool,
+    /// The cause of that state; for a host that is `up`, its loss, delay or MTU limit.
+    pub cause: Option<String>,
+}
+
+/// The size of an incident from a time on.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct IncidentMilestone {
+    /// The time.
+    pub time: String,
+    /// How many hosts were affected.
+    pub affected: u32,
+}
+
+/// Which incidents are asked for.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct IncidentFilter {
+    /// Also those that ended after this time; without it, only open ones.
+    since: Option<TimeParameter>,
+    /// Only those that began before this time.
+    until: Option<TimeParameter>,
+    /// With a member in this group.
+    group: Option<String>,
+    /// Of this kind.
+    kind: Option<IncidentKind>,
+    /// At most this many.
+    #[serde(default)]
+    limit: PageSize,
+    /// The next page: `next` of the answer before.
+    #[serde(default)]
+    after: Position,
+}
+
+impl IncidentFilter {
+    fn matches(&self, incident: &Incident) -> bool {
+        let headline = &incident.headline;
+        headline
+            .ended
+            .is_none_or(|ended| self.since.is_some_and(|since| ended >= since.0))
+            && self.until.is_none_or(|until| headline.since < until.0)
+            && self
+                .group
+                .as_ref()
+                .is_none_or(|group| incident.groups.contains(group))
+            && self.kind.is_none_or(|kind| kind == headline.kind)
+    }
+}
+
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new()
+        .route("/incidents", get(list_incidents))
+        .route("/incidents/{id}", get(get_incident))
+}
+
+/// Sorts incidents as people need them at `now`, and returns how many are new. The new ones lead, and older, recovered and ended ones
+/// follow. Open ones of the same rank are sorted by severity, and then the latest first. Ended ones keep their order.
+pub(super) fn new_first(incidents: &mut [Arc<Incident>], now: u64) -> usize {
+    let is_new = |incident: &Incident| {
+        let headline = &incident.headline;
+        now.saturating_sub(headline.opened) < NEW_FOR
+            && incident.recovered.is_none()
+            && headline.ended.is_none()
+    };
+    incidents.sort_by_key(|incident| {
+        let headline = &incident.headline;
+        Reverse(headline.ended.is_none().then(|| {
+            let lasts = incident.recovered.is_none();
+            (is_new(incident), lasts, headline.severity, headline.opened)
+        }))
+    });
+    incidents.partition_point(|incident| is_new(incident))
+}
+
+/// Searches the archive, if it has incidents that memory lacks.
+async fn older(
+    shared: &WebState,
+    most: usize,
+    is_wanted: impl Fn(&Incident) -> bool + Send + 'static,
+) -> Result<Vec<Arc<Incident>>, Problem> {
+    let board = &shared.web.exporter.live.incidents;
+    let (current, folder) = (board.current(), board.folder.get().cloned());
+    let Some(folder) = folder.filter(|_| current.ended().count() >= RECENT) else {
+        return Ok(Vec::new());
+    };
+    let is_older = move |incident: &Incident| {
+        is_wanted(incident) && current.find(&incident.headline.id).is_none()
+    };
+    read_history(shared, move |_| archive::find(&folder, most, is_older)).await
+}
+
+/// Returns the wanted incidents, at least `enough` if there are so many. None is wanted that ended before `since`.
+pub async fn find(
+    shared: &WebState,
+    since: Option<u64>,
+    enough: usize,
+    is_wanted: impl Fn(&Incident) -> bool + Send + 'static,
+) -> Result<Vec<Arc<Incident>>, Problem> {
+    let current = shared.web.exporter.live.incidents.current();
+    let known = current.open.iter().chain(current.ended());
+    let mut found: Vec<_> = known
+        .filter(|incident| is_wanted(incident))
+        .cloned()
+        .collect();
+    let oldest = current
+        .ended()
+        .last()
+        .and_then(|oldest| oldest.headline.ended);
+    if let missing @ 1.. = enough.saturating_sub(found.len())
+        && since.is_some_and(|since| Some(since) <= oldest)
+    {
+        found.extend(older(shared, missing, is_wanted).await?);
+    }
+    Ok(found)
+}
+
+/// Lists incidents.
+async fn list_incidents(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(filter): Query<IncidentFilter>,
+) -> Result<Response, Problem> {
+    let (first, PageSize(limit)) = (filter.after.0 as usize, filter.limit);
+    let since = filter.since.map(|since| since.0);
+    // All open ones are among them, whatever the limit.
+    let mut found = find(&shared, since, first + limit + 1, move |incident| {
+        filter.matches(incident)
+    })
+    .await?;
+    let new = new_first(&mut found, clock::unix_millis());
+    Ok(answer(&IncidentPage {
+        new_incidents: new.saturating_sub(first).min(limit),
+        next: (found.len() > first + limit).then(|| (first + limit).to_string()),
+        incidents: found
+            .iter()
+            .skip(first)
+            .take(limit)
+            .map(|incident| (&**incident).into())
+            .collect(),
+    }))
+}
+
+/// Returns what is wrong with a host that is `up`, since the cause of its verdict does not say it.
+fn gray_failure(reading: &TargetReading<'_>) -> Option<String> {
+    let loss = reading
+        .loss()
+        .ratio()
+        .filter(|&loss| loss > 0.0)
+        .map(|loss| Measurement::Loss {
+            permille: (loss * 1e3) as u32,
+            one_path_of: None,
+            source_port: None,
+        });
+    let mtu = reading
+        .mtu()
+        .limit()
+        .zip(reading.class.mtu)
+        .map(|(passes, wanted)| Measurement::Mtu { passes, wanted });
+    let baseline = reading.baseline();
+    let slow = baseline
+        .high()
+        .zip(baseline.usual())
+        .map(|(high, usual)| Measurement::Slow {
+            micros: high.as_micros() as u32,
+            usual_micros: usual.as_micros() as u32,
+        });
+    let texts: Vec<_> = [loss, mtu, slow]
+        .iter()
+        .flatten()
+        .map(ToString::to_string)
+        .collect();
+    (reading.verdict.state() == State::Up && !texts.is_empty()).then(|| texts.join("; "))
+}
+
+/// Describes one incident.
+async fn get_incident(
+    Shared(shared): Shared<Arc<WebState>>,
+    Path(id): Path<String>,
+) -> Result<Response, Problem> {
+    let live = &shared.web.exporter.live;
+    let missing = Problem(
+        StatusCode::NOT_FOUND,
+        format!("there is no incident {id:?}"),
+    );
+    let incident = match live.incidents.current().find(&id).cloned() {
+        Some(incident) => incident,
+        None => older(&shared, 1, move |incident| incident.headline.id == id)
+            .await?
+            .pop()
+            .ok_or(missing)?,
+    };
+    let overview = live.overview();
+    let members = incident.members.iter().map(|id| {
+        let known = overview
+            .fleet
+            .find(id)
+            .and_then(|index| overview.target(index));
+        IncidentMember {
+            id: id.clone(),
+            state: known.as_ref().map(|known| known.verdict.state()),
+            behind: known
+                .as_ref()
+                .is_some_and(|known| overview.is_behind_dead_parent(known.index)),
+            cause: known.map(|known| {
+                overview
+                    .reading(known.index)
+                    .and_then(|reading| gray_failure(&reading))
+                    .unwrap_or_else(|| known.cause.to_string())
+            }),
+        }
+    });
+    let mut members: Vec<_> = members.collect();
+    members.sort_by_key(|member| Reverse(member.state.map(State::severity)));
+    let timeline = incident.timeline.iter().map(|milestone| IncidentMilestone {
+        time: rfc3339(milestone.time),
+        affected: milestone.affected,
+    });
+    let selector = match &incident.headline.scope {
+        IncidentScope::Labels(labels) => labels.iter().map(|label| label.clone().into()).collect(),
+        _ => Vec::new(),
+    };
+    // The verdicts of the listed members stand for those of all.
+    let shown = members.iter().filter_map(|member| {
+        let known = overview.target(overview.fleet.find(&member.id)?)?;
+        let probe = overview.fleet.class_of(known.target).probe;
+        (!known.verdict.state().is_up()).then_some((probe, known.cause))
+    });
+    let is_lasting = incident.recovered.is_none() && incident.headline.ended.is_none();
+    Ok(answer(&IncidentDetail {
+        first_step: is_lasting.then(|| first_step::choose(&incident, shown)),
+        report: (&*incident).into(),
+        members,
+        timeline: timeline.collect(),
+        selector,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_incidents::Severity;
+    use heartprobe_live::testing::incident;
+
+    use super::*;
+
+    #[test]
+    fn new_incidents_lead_however_large_the_old_ones_are() {
+        let now = 100 * NEW_FOR;
+        let make = |(id, minutes, severity): (&str, u64, Severity)| {
+            let mut incident = incident(id);
+            incident.headline.opened = now - minutes * 60_000;
+            incident.headline.severity = severity;
+            incident.affected = minutes as u32;
+            incident.recovered = id.starts_with("recovered").then_some(now);
+            incident.headline.ended = id.starts_with("ended").then_some(now);
+            Arc::new(incident)
+        };
+        let mut incidents = [
+            ("last week", 5_000, Severity::Critical),
+            ("this morning", 61, Severity::Critical),
+            ("recovered", 2, Severity::Critical),
+            ("rack", 30, Severity::Critical),
+            ("ticket", 1, Severity::Warning),
+            ("host", 5, Severity::Critical),
+            ("ended last", 9, Severity::Warning),
+            ("ended first", 3, Severity::Critical),
+        ]
+        .map(make);
+        assert_eq!(new_first(&mut incidents, now), 3);
+        assert_eq!(
+            incidents
+                .map(|incident| incident.headline.id.clone())
+                .join(", "),
+            "host, rack, ticket, this morning, last week, recovered, ended last, ended first"
+        );
+    }
+}

@@ -1,0 +1,392 @@
+//! Maintenance: who is in it, and how it begins and ends.
+
+mod list;
+mod request;
+
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+
+use axum::{
+    Router,
+    body::Bytes,
+    extract::{Path, Query, State},
+    http::{HeaderMap, StatusCode},
+    middleware::from_fn,
+    response::Response,
+    routing::{delete, get, post},
+};
+use heartprobe_fleet::{Fleet, TargetId, TargetSearch, TargetSet};
+use heartprobe_http::{is_json, problem::Problem};
+use heartprobe_live::maintenance::{
+    Hosts, MOST_WINDOWS, Maintenance, MaintenanceWindow, SelectorDoubt,
+};
+use heartprobe_time::calendar::zone_name;
+use humantime::format_rfc3339_seconds;
+use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+pub use self::request::MaintenanceRequest;
+use super::{answer, change, search};
+use crate::WebState;
+
+/// How long an answer waits for the disk.
+const DISK_TIMEOUT: Duration = Duration::from_secs(2);
+/// How many of its targets are named.
+const NAMED: usize = 10;
+
+/// Which windows are meant.
+#[derive(Debug, Deserialize)]
+struct PlannedQuery {
+    /// Also windows that have not begun. A recurring one is listed with its next occurrence, and is ended for good.
+    #[serde(default)]
+    planned: bool,
+}
+
+/// A window, or one occurrence of it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct MaintenanceReport {
+    /// By which it can be ended.
+    pub id: String,
+    /// Its targets: `GROUP/TARGET`, or their labels.
+    pub hosts: String,
+    /// How many these are now.
+    pub targets: usize,
+    /// The first ten of them.
+    #[serde(default)]
+    pub first: Vec<TargetId>,
+    /// When it begins.
+    pub since: String,
+    /// When it ends by itself; the end of the year 9999 with `until_up`.
+    pub until: String,
+    /// Whether it lasts for each of its targets until that is up.
+    #[serde(default)]
+    pub until_up: bool,
+    /// Why, for people.
+    pub reason: String,
+    /// Whether it has not begun yet.
+    #[serde(default)]
+    pub planned: bool,
+    /// When it recurs; `null`: it does not.
+    #[serde(default)]
+    pub cron: Option<String>,
+    /// The zone of `cron`.
+    #[serde(default)]
+    pub time_zone: Option<String>,
+    /// Set if the change holds now, but could not be saved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// What may differ from what the request intended, a sentence each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<String>,
+}
+
+impl MaintenanceReport {
+    fn new(window: &MaintenanceWindow, targets: &TargetSet, fleet: &Fleet) -> Self {
+        let first = targets.iter().take(NAMED);
+        let cron = window.repeat().map(|repeat| &repeat.cron);
+        Self {
+            id: window.series().to_owned(),
+            hosts: window.to_string(),
+            targets: targets.len() as usize,
+            first: first
+                .filter_map(|index| Some(fleet.id_of(fleet.target(TargetIndex(index))?)))
+                .collect(),
+            planned: !window.has_begun(SystemTime::now()),
+            cron: cron.map(|cron| cron.expression().to_owned()),
+            time_zone: cron.map(|cron| zone_name(cron.zone())),
+            since: format_rfc3339_seconds(window.since).to_string(),
+            until: format_rfc3339_seconds(window.until).to_string(),
+            reason: window.reason.clone(),
+            until_up: window.is_until_up(),
+            warning: None,
+            notices: Vec::new(),
+        }
+    }
+}
+
+/// Returns each window with its targets. The parts of a list are joined.
+fn with_targets<'a>(
+    windows: impl IntoIterator<Item = &'a MaintenanceWindow>,
+    search: &mut TargetSearch<'_>,
+) -> Vec<(&'a MaintenanceWindow, TargetSet)> {
+    let mut found: Vec<(&MaintenanceWindow, TargetSet)> = Vec::new();
+    for window in windows {
+        let targets = window.targets(search);
+        let is_same = |known: &MaintenanceWindow| known.whole_id() == window.whole_id();
+        match found.iter_mut().find(|(known, _)| is_same(known)) {
+            Some((_, all)) => all.merge(&targets),
+            None => found.push((window, targets)),
+        }
+    }
+    found
+}
+
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new()
+        .route("/maintenance", get(list_maintenance).layer(from_fn(search)))
+        .route(
+            "/maintenance",
+            post(begin_maintenance).layer(from_fn(change)),
+        )
+        .route(
+            "/maintenance/{which}",
+            delete(end_maintenance).layer(from_fn(change)),
+        )
+}
+
+/// Lists who is in maintenance.
+async fn list_maintenance(
+    State(shared): State<Arc<WebState>>,
+    Query(query): Query<PlannedQuery>,
+) -> Response {
+    let live = &shared.web.exporter.live;
+    let (windows, fleet) = (query.windows(&live.maintenance), live.whole_fleet());
+    let windows = with_targets(&windows, &mut TargetSearch::new(&fleet)).into_iter();
+    let reports = windows.map(|(window, targets)| MaintenanceReport::new(window, &targets, &fleet));
+    answer(&reports.collect::<Vec<_>>())
+}
+
+impl PlannedQuery {
+    fn windows(&self, maintenance: &Maintenance) -> Vec<MaintenanceWindow> {
+        let now = SystemTime::now();
+        let mut windows = maintenance.upcoming(now);
+        windows.retain(|window| self.planned || window.has_begun(now));
+        windows
+    }
+}
+
+/// Begins or plans maintenance.
+async fn begin_maintenance(
+    State(shared): State<Arc<WebState>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    // A browser sends this type to another site only if that allows it, so no page of others can silence alerts.
+    if !is_json(&headers) {
+        let detail = "expected Content-Type: application/json";
+        return Err(Problem(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            detail.to_owned(),
+        ));
+    }
+    let request: MaintenanceRequest = serde_json::from_slice(&body).map_err(|error| {
+        Problem::bad_request(format!(
+            r#"{error}; expected {{"hosts": "web-3", "for": "2h", "reason": "a new disk"}}"#
+        ))
+    })?;
+    let live = &shared.web.exporter.live;
+    let fleet = live.whole_fleet();
+    let now = SystemTime::now();
+    request.check().map_err(Problem::bad_request)?;
+    let doubt = check_selector(&request.hosts, &fleet)?;
+    let (windows, left_out) = if request.is_for_a_list() {
+        list::windows(&request, live, now)
+    } else {
+        request
+            .window(&fleet, now)
+            .map(|window| (vec![window], None))
+    }
+    .map_err(Problem::bad_request)?;
+    let first: Vec<_> = windows
+        .iter()
+        .filter_map(|one| one.occurrence(now))
+        .collect();
+    let mut search = TargetSearch::new(&fleet);
+    let (first, targets) = with_targets(&first, &mut search)
+        .pop()
+        .ok_or_else(|| Problem::bad_request("it would be over already; choose a later start"))?;
+    if let Some(error) = search.errors().first() {
+        return Err(Problem::bad_request(format!("hosts: {error}")));
+    }
+    if targets.is_empty() {
+        return Err(Problem::bad_request(no_target(&first.to_string())));
+    }
+    if !live.maintenance.add_all(windows) {
+        let detail =
+            format!("there are {MOST_WINDOWS} already; end one, or name a group or a label");
+        return Err(Problem(StatusCode::CONFLICT, detail));
+    }
+    // Verdicts know of the window once a reader has found its targets.
+    live.overview();
+    Ok(answer(&MaintenanceReport {
+        warning: save_warning(&live.maintenance).await,
+        notices: doubt.into_iter().chain(left_out).collect(),
+        ..MaintenanceReport::new(first, &targets, &fleet)
+    }))
+}
+
+/// Refuses a selector with a label that no target has: negated, it would silence all hosts. Returns a lesser doubt as a notice.
+fn check_selector(hosts: &str, fleet: &Fleet) -> Result<Option<String>, Problem> {
+    let plan = Hosts::parse(hosts, fleet).and_then(|hosts| hosts.plan(None));
+    let doubt = plan
+        .ok()
+        .and_then(|plan| SelectorDoubt::find(&plan.selector, fleet));
+    match doubt {
+        Some(doubt @ SelectorDoubt::UnknownLabel { .. }) => {
+            Err(Problem::bad_request(doubt.to_string()))
+        }
+        doubt => Ok(doubt.map(|doubt| doubt.to_string())),
+    }
+}
+
+fn no_target(selector: &str) -> String {
+    format!("no target has the labels {selector}; for either of two values write NAME=~A|B")
+}
+
+/// Waits until a change is on disk, and returns what the operator has to know if it is not.
+async fn save_warning(maintenance: &Maintenance) -> Option<String> {
+    let error = timeout(DISK_TIMEOUT, maintenance.save_error()).await;
+    let error =
+        error.unwrap_or_else(|_| Some("the disk of --storage.path does not answer".to_owned()))?;
+    Some(format!(
+        "the change holds now, but a restart undoes it until it can be saved: {error}"
+    ))
+}
+
+/// Ends the maintenance with this id, or of these hosts
+///
+/// Of a recurring window only the current occurrence ends, unless `planned` is set.
+async fn end_maintenance(
+    State(shared): State<Arc<WebState>>,
+    Path(which): Path<String>,
+    Query(query): Query<PlannedQuery>,
+) -> Result<Response, Problem> {
+    let live = &shared.web.exporter.live;
+    let fleet = live.whole_fleet();
+    let mut search = TargetSearch::new(&fleet);
+    let candidates = query.windows(&live.maintenance);
+    let windows = meant(&which, &candidates, &fleet, &mut search);
+    if windows.is_empty() {
+        let maintained = live.maintenance.targets(&fleet);
+        let all = live.maintenance.upcoming(SystemTime::now());
+        let planned = meant(&which, &all, &fleet, &mut search)
+            .first()
+            .map(|window| window.series());
+        let detail = match (
+            fleet
+                .named(&which)
+                .iter()
+                .find_map(|target| maintained.get(target)),
+            planned,
+        ) {
+            (Some(window), _) => format!(
+                "{which} is in maintenance together with others; end that of all by its id: {}",
+                window.series()
+            ),
+            (None, Some(id)) if live.maintenance.is_configured(id) => {
+                format!("{id} does not hold now; to remove it, change the configuration")
+            }
+            (None, Some(id)) => format!(
+                "that maintenance has not begun; to remove it, run: heartprobe maintenance cancel {id}"
+            ),
+            (None, None) => format!("no maintenance with this id or these hosts: {which:?}"),
+        };
+        return Err(Problem(StatusCode::NOT_FOUND, detail));
+    }
+    if let Some(window) = windows
+        .iter()
+        .find(|window| query.planned && live.maintenance.is_configured(window.series()))
+    {
+        let detail = format!(
+            "{} is in the configuration; remove it there and reload",
+            window.series()
+        );
+        return Err(Problem(StatusCode::CONFLICT, detail));
+    }
+    let (added, now) = (live.maintenance.windows(), SystemTime::now());
+    for &window in &windows {
+        let series = added
+            .iter()
+            .find(|series| query.planned && series.id == window.series());
+        // Older monitors understand only the first entry.
+        live.maintenance
+            .add(series.map_or(window, |series| series).ended_at(now));
+        if let Some(end) = window.end_of_overlapping(now).filter(|_| series.is_none()) {
+            live.maintenance.add(end);
+        }
+        let goes_on = |current: &Arc<MaintenanceWindow>| {
+            current.id == window.id
+                || window.repeat().is_some()
+                    && current.series() == window.series()
+                    && current.since <= now
+        };
+        if live.maintenance.current().iter().any(goes_on) {
+            return Err(Problem(
+                StatusCode::CONFLICT,
+                format!(
+                    "there are {MOST_WINDOWS} entries already, and ending one occurrence takes another"
+                ),
+            ));
+        }
+    }
+    let warning = save_warning(&live.maintenance).await;
+    let ended = with_targets(windows, &mut search).into_iter();
+    let reports = ended.map(|(window, targets)| MaintenanceReport {
+        warning: warning.clone(),
+        notices: what_remains(window, &targets, &live.maintenance, &fleet),
+        ..MaintenanceReport::new(window, &targets, &fleet)
+    });
+    Ok(answer(&reports.collect::<Vec<_>>()))
+}
+
+/// Says how the `targets` of a window that was ended are still in maintenance, or will be again.
+fn what_remains(
+    ended: &MaintenanceWindow,
+    targets: &TargetSet,
+    maintenance: &Maintenance,
+    fleet: &Arc<Fleet>,
+) -> Vec<String> {
+    let maintained = maintenance.targets(fleet);
+    let mut others = targets
+        .iter()
+        .filter_map(|target| maintained.get(&TargetIndex(target)));
+    let covered = others.next().map(|other| {
+        let (count, all, id) = (1 + others.count(), targets.len(), other.series());
+        format!("still in other maintenance, such as {id}: {count} of {all} hosts")
+    });
+    let upcoming = ended
+        .repeat()
+        .map(|_| maintenance.upcoming(SystemTime::now()));
+    let next = upcoming
+        .into_iter()
+        .flatten()
+        .find(|next| next.series() == ended.series());
+    let next = next.map(|next| {
+        let since = format_rfc3339_seconds(next.since);
+        format!("{} begins again at {since}", next.series())
+    });
+    covered.into_iter().chain(next).collect()
+}
+
+/// Returns the windows that people mean by an id or by hosts.
+fn meant<'a>(
+    which: &str,
+    windows: &'a [MaintenanceWindow],
+    fleet: &Fleet,
+    search: &mut TargetSearch<'_>,
+) -> Vec<&'a MaintenanceWindow> {
+    let plan = Hosts::parse(which, fleet).and_then(|hosts| hosts.plan(None));
+    let names = [Some(which), plan.as_ref().ok().map(|plan| &*plan.hosts)];
+    let is_named = |window: &&MaintenanceWindow| {
+        window.series() == which
+            || window.is_called(which)
+            || names.contains(&Some(&window.to_string()))
+    };
+    if windows.iter().any(|window| is_named(&window)) {
+        return windows.iter().filter(is_named).collect();
+    }
+    // It may have been added by a group or by labels that only this host has.
+    let named: TargetSet = fleet.named(which).iter().map(|index| index.0).collect();
+    let candidates = with_targets(windows.iter().filter(|_| !named.is_empty()), search);
+    let is_only = |window: &&MaintenanceWindow| {
+        candidates.iter().any(|(whole, targets)| {
+            !targets.is_empty()
+                && targets.difference(&named).is_empty()
+                && whole.whole_id() == window.whole_id()
+        })
+    };
+    windows.iter().filter(is_only).collect()
+}

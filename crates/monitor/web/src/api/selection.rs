@@ -1,0 +1,224 @@
+//! Which targets are asked for, and in which order.
+
+use std::{cmp::Reverse, net::IpAddr, ops::Range};
+
+use axum::http::StatusCode;
+use heartprobe_fleet::{Fleet, Target, matchers::LabelMatchers};
+use heartprobe_http::problem::Problem;
+use heartprobe_live::overview::Overview;
+use heartprobe_os::threads;
+use probe_common::index::TargetIndex;
+use regex::{Regex, RegexBuilder};
+use serde::Deserialize;
+
+use super::parameters::StateList;
+
+/// What wanted targets have.
+#[derive(Default)]
+pub struct TargetMatcher<'a> {
+    /// The number of their group.
+    pub group: Option<u32>,
+    /// Their states.
+    pub states: Option<&'a StateList>,
+    /// Their labels.
+    pub labels: Option<&'a LabelMatchers>,
+    /// A part of their names or addresses.
+    pub text: Option<TextMatcher>,
+    /// Whether they are in maintenance.
+    pub maintenance: Option<bool>,
+    /// Whether they are behind a dead parent.
+    pub behind: Option<bool>,
+}
+
+impl TargetMatcher<'_> {
+    /// Returns the wanted ones of these targets. It ends early if the client has left; call [`Self::check`] afterwards.
+    pub fn filter<'b>(
+        &self,
+        overview: &Overview<'_>,
+        targets: impl Iterator<Item = (TargetIndex, &'b Target)>,
+    ) -> impl Iterator<Item = TargetIndex> {
+        let targets = targets.take_while(|_| !threads::is_abandoned());
+        let wanted = targets.filter(|&(index, target)| self.matches(overview, index, target));
+        wanted.map(|(index, _)| index)
+    }
+
+    /// Fails if the selector took too much work, so that wanted targets were left out.
+    pub fn check(&self) -> Result<(), Problem> {
+        self.labels.map_or(Ok(()), check_work)
+    }
+
+    /// Returns whether a target of the overview is wanted.
+    pub fn matches(&self, overview: &Overview<'_>, index: TargetIndex, target: &Target) -> bool {
+        let fleet = &overview.fleet;
+        let is_group = |group: u32| fleet.class_of(target).group == group;
+        let is_state = |states: &StateList| {
+            states.contains(overview.verdict(index).state())
+                || states.has_lossy
+                    && overview
+                        .reading(index)
+                        .is_some_and(|reading| reading.is_lossy())
+        };
+        let is_maintained = |wanted| overview.maintenance.contains_key(&index) == wanted;
+        let has_labels = |labels: &LabelMatchers| labels.matches_target(fleet, target);
+        self.group.is_none_or(is_group)
+            && self.states.is_none_or(is_state)
+            && self.maintenance.is_none_or(is_maintained)
+            && self
+                .behind
+                .is_none_or(|wanted| overview.is_behind_dead_parent(index) == wanted)
+            && self.labels.is_none_or(has_labels)
+            && self
+                .text
+                .as_ref()
+                .is_none_or(|text| text.is_in_target(target))
+    }
+}
+
+/// Fails if the parameter `label` took too much work.
+pub fn check_work(selector: &LabelMatchers) -> Result<(), Problem> {
+    let checked = selector.check();
+    checked.map_err(|error| Problem::bad_request(format!("label: {error}")))
+}
+
+/// Returns the number of the group with this name.
+pub fn find_group(fleet: &Fleet, name: &str) -> Result<u32, Problem> {
+    let mut groups = fleet.groups.iter();
+    let group = groups.position(|known| !known.gone && *known.name == *name);
+    let missing = || Problem(StatusCode::NOT_FOUND, format!("there is no group {name:?}"));
+    group.map(|group| group as u32).ok_or_else(missing)
+}
+
+/// A part of a name, in any case.
+pub struct TextMatcher {
+    pattern: Regex,
+    /// Whether an address can have that part.
+    fits_address: bool,
+    /// What stands between two dots of it, which an IPv4 address has in a row; `None`: none has it.
+    octets: Option<Vec<u8>>,
+}
+
+impl TextMatcher {
+    /// Creates it for this part.
+    pub fn new(text: &str) -> Result<Self, Problem> {
+        let pattern = RegexBuilder::new(&regex::escape(text))
+            .case_insensitive(true)
+            .build();
+        let is_address = |byte: u8| byte.is_ascii_hexdigit() || b".:[]".contains(&byte);
+        let parts: Vec<_> = text.split('.').collect();
+        let between_dots = parts.get(1..parts.len() - 1).unwrap_or_default();
+        Ok(Self {
+            pattern: pattern.map_err(|_| Problem::bad_request("text: too long"))?,
+            fits_address: text.bytes().all(is_address),
+            octets: between_dots.iter().map(|part| part.parse().ok()).collect(),
+        })
+    }
+
+    /// Returns whether a name has it.
+    pub fn is_in(&self, name: &str) -> bool {
+        self.pattern.is_match(name)
+    }
+
+    /// Returns `false` for most addresses that do not have it. To write a million addresses as text takes longer.
+    fn may_be_in(&self, address: IpAddr) -> bool {
+        let has_octets = |octets: &[u8]| match (address, octets.len()) {
+            (IpAddr::V6(_), _) | (_, 0) => true,
+            (IpAddr::V4(ip), count) => ip.octets().windows(count).any(|part| part == octets),
+        };
+        let is_ipv6 = address.is_ipv6();
+        self.fits_address && self.octets.as_deref().map_or(is_ipv6, has_octets)
+    }
+
+    /// Returns whether the name or the address of a target has it.
+    pub fn is_in_target(&self, target: &Target) -> bool {
+        let address = target.address.filter(|at| self.may_be_in(at.ip()));
+        target.name.text().is_some_and(|name| self.is_in(name))
+            || address.is_some_and(|address| self.is_in(&address.to_string()))
+    }
+}
+
+/// Which targets come first, other than in the order of the configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Order {
+    /// Those whose state has changed last.
+    Newest,
+    /// Those in the worst state, and of these the newest.
+    Worst,
+    /// Those whose last round trip took longest.
+    Slowest,
+    /// By name.
+    Name,
+}
+
+impl Order {
+    /// Returns this part of the targets in this order.
+    pub fn arrange(
+        self,
+        overview: &Overview<'_>,
+        targets: impl Iterator<Item = TargetIndex>,
+        part: Range<usize>,
+    ) -> Vec<TargetIndex> {
+        let since = |index| Reverse(overview.verdict(index).since());
+        let severity = |index| Reverse(overview.verdict(index).state().severity());
+        let rtt = |index| Reverse(overview.reading(index).and_then(|reading| reading.rtt()));
+        let name = |index| {
+            overview
+                .fleet
+                .target(index)
+                .map(|target| target.label().to_string())
+        };
+        match self {
+            Self::Newest => first(targets.map(|index| (since(index), index)), part),
+            Self::Worst => {
+                let worst = targets.map(|index| ((severity(index), since(index)), index));
+                first(worst, part)
+            }
+            Self::Slowest => first(targets.map(|index| (rtt(index), index)), part),
+            Self::Name => first(targets.map(|index| (name(index), index)), part),
+        }
+    }
+}
+
+/// Returns this part of the targets by their keys. Only those up to its end are sorted.
+fn first<K: Ord>(
+    targets: impl Iterator<Item = (K, TargetIndex)>,
+    part: Range<usize>,
+) -> Vec<TargetIndex> {
+    let mut targets: Vec<_> = targets.collect();
+    if part.end < targets.len() {
+        targets.select_nth_unstable(part.end);
+        targets.truncate(part.end);
+    }
+    targets.sort_unstable();
+    let wanted = targets.into_iter().skip(part.start);
+    wanted.map(|(_, index)| index).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_part_of_an_address_is_found() {
+        for address in [
+            "10.15.255.7:4862",
+            "[2001:db8::1]:4862",
+            "[::ffff:192.0.2.1]:4862",
+        ] {
+            let target = Target {
+                address: address.parse().ok(),
+                ..Target::default()
+            };
+            let has =
+                |text: &str| TextMatcher::new(text).is_ok_and(|text| text.is_in_target(&target));
+            for start in 0..address.len() {
+                for end in start + 1..=address.len() {
+                    assert!(has(&address[start..end]), "{address}[{start}..{end}]");
+                }
+            }
+            for other in ["15.15.", ".256.", "10.15.7.", "..", "5.255.7.8."] {
+                assert!(!has(other), "{other} in {address}");
+            }
+        }
+    }
+}

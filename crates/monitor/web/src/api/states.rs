@@ -1,0 +1,171 @@
+//! The state of every target in one answer, one character each: what the map of the page shows.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use axum::{
+    Router,
+    extract::{Query, State as Shared},
+    http::{HeaderMap, HeaderValue, StatusCode, header},
+    response::Response,
+    routing::get,
+};
+use heartprobe_http::problem::Problem;
+use heartprobe_live::{overview::Overview, snapshot::Live};
+use heartprobe_verdicts::verdict::State;
+use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize};
+
+use crate::{WebState, representation::Representation};
+
+/// How long an answer also serves others, so that a hundred open pages cost no more than a few. The page asks later than this
+/// after a change, so that the answer has it.
+const SHARED_FOR: Duration = Duration::from_millis(250);
+
+/// The first character of the states of targets in maintenance, and that of all others.
+const MAINTENANCE: u8 = b'a';
+const USUAL: u8 = b'0';
+
+/// Follows the numbers of the states: `unknown` behind a dead parent.
+const BEHIND: u8 = 7;
+
+/// The last answers, each with when it was written.
+#[derive(Default)]
+pub struct LastStates(Mutex<HashMap<StatesKind, (Instant, Arc<Representation>)>>);
+
+/// What an answer depends on, apart from the fleet.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct StatesKind {
+    /// By how many levels of the topology the targets are arranged; `None`: by group.
+    pub levels: Option<usize>,
+    /// Whether targets behind a dead parent have their own character.
+    pub behind: bool,
+}
+
+/// Which characters are used.
+#[derive(Debug, Deserialize)]
+struct StatesQuery {
+    /// Write `7`, or `h` in maintenance, for targets that are `unknown` behind a dead parent.
+    #[serde(default)]
+    behind: bool,
+}
+
+/// The states of all targets.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FleetStates {
+    /// Changes with the fleet, as in `/api/v1/targets`.
+    pub fleet: u64,
+    /// All groups, in the order of the configuration.
+    pub groups: Vec<GroupStates>,
+}
+
+/// The states of a group's targets.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupStates {
+    /// The name of the group.
+    pub group: String,
+    /// A character for each target: `0` to `6` for its state, or `a` to `g` in maintenance.
+    pub states: String,
+    /// How many of its targets are in maintenance until they are up.
+    #[serde(default)]
+    pub known_dead: u64,
+}
+
+/// Returns the state in which people see the target with this character: one behind a dead parent looks dead.
+pub fn state(character: u8) -> State {
+    let first = if character >= MAINTENANCE {
+        MAINTENANCE
+    } else {
+        USUAL
+    };
+    match character.wrapping_sub(first) {
+        BEHIND => State::Dead,
+        number => State::from_number(number),
+    }
+}
+
+/// Returns the character for a target. With `behind`, one behind a dead parent has its own.
+pub(super) fn character(overview: &Overview<'_>, index: TargetIndex, behind: bool) -> char {
+    let first = if overview.maintenance.contains_key(&index) {
+        MAINTENANCE
+    } else {
+        USUAL
+    };
+    let state = overview.verdict(index).state();
+    if behind && state == State::Unknown && overview.is_behind_dead_parent(index) {
+        return (first + BEHIND).into();
+    }
+    (first + state as u8).into()
+}
+
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/states", get(get_states))
+}
+
+/// Returns the state of every target, one character each.
+async fn get_states(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(StatesQuery { behind }): Query<StatesQuery>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let kind = StatesKind {
+        levels: None,
+        behind,
+    };
+    let states = shared
+        .states
+        .get(kind, || read(&shared.web.exporter.live, behind))?;
+    Ok(states.answer(&headers))
+}
+
+impl LastStates {
+    /// Returns the last answer of this kind, or a new one.
+    pub(super) fn get<T: Serialize>(
+        &self,
+        kind: StatesKind,
+        read: impl FnOnce() -> T,
+    ) -> Result<Arc<Representation>, Problem> {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        last.retain(|_, (at, _)| at.elapsed() < SHARED_FOR);
+        if let Some((_, states)) = last.get(&kind) {
+            return Ok(states.clone());
+        }
+        let states = serde_json::to_vec(&read())
+            .map_err(|error| Problem(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+        let json = (
+            header::CONTENT_TYPE,
+            HeaderValue::from_static("application/json"),
+        );
+        let states = Arc::new(Representation::new(
+            HeaderMap::from_iter([json]),
+            states.into(),
+        ));
+        last.insert(kind, (Instant::now(), states.clone()));
+        Ok(states)
+    }
+}
+
+fn read(live: &Live, behind: bool) -> FleetStates {
+    let overview = live.overview();
+    let fleet = &overview.fleet;
+    let mut states = vec![String::new(); fleet.groups.len()];
+    for (index, target) in fleet.iter() {
+        states[fleet.class_of(target).group as usize].push(character(&overview, index, behind));
+    }
+    let known_dead = overview.count_by_group(overview.known_dead().map(|(index, _)| index));
+    let groups = fleet.groups.iter().zip(states).zip(known_dead);
+    let groups = groups.filter(|((group, _), _)| !group.gone);
+    FleetStates {
+        fleet: fleet.version,
+        groups: groups
+            .map(|((group, states), known_dead)| GroupStates {
+                known_dead,
+                group: group.name.to_string(),
+                states,
+            })
+            .collect(),
+    }
+}

@@ -1,0 +1,270 @@
+//! The fleet in numbers by group.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{
+    Router,
+    extract::{Query, State as Shared},
+    response::Response,
+    routing::get,
+};
+use heartprobe_fleet::Group;
+use heartprobe_http::problem::Problem;
+use heartprobe_incidents::Incident;
+use heartprobe_live::{
+    incidents::report::IncidentReport,
+    overview::{CountsByState, Overview},
+};
+use heartprobe_os::clock;
+use heartprobe_verdicts::verdict::State;
+use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    answer,
+    incidents::new_first,
+    monitor::mass_failures,
+    parameters::Selector,
+    selection::{TargetMatcher, find_group},
+};
+use crate::WebState;
+
+/// The whole fleet in numbers.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FleetSummary {
+    /// Whether the monitor can judge.
+    pub fit: bool,
+    /// Whether it hears most monitors of its cluster; `null` without a cluster.
+    pub quorum: Option<bool>,
+    /// The mass failures that last, in the words of the log.
+    #[serde(default)]
+    pub mass_failures: Vec<String>,
+    /// The open incidents of these targets, in the order of `/api/v1/incidents`.
+    #[serde(default)]
+    pub incidents: Vec<IncidentReport>,
+    /// How many of the first incidents are new.
+    #[serde(default)]
+    pub new_incidents: usize,
+    /// Whether an operator holds all actions.
+    #[serde(default)]
+    pub actions_held: bool,
+    /// Why lists of targets could not be read, a sentence for each.
+    #[serde(default)]
+    pub failed_lists: Vec<String>,
+    /// All groups, in the order of the configuration.
+    pub groups: Vec<GroupSummary>,
+    /// The fields of features, such as `jobs`.
+    #[serde(flatten)]
+    pub features: serde_json::Map<String, serde_json::Value>,
+}
+
+impl FleetSummary {
+    /// Returns how many targets of all groups are in a state. The monitor may be another program, so its numbers can be any.
+    pub fn targets(&self, state: State) -> u64 {
+        let groups = self.groups.iter();
+        let counts = groups.filter_map(|group| group.targets.get(state.name()));
+        counts.copied().fold(0, u64::saturating_add)
+    }
+
+    /// Returns the sum of a number over all groups.
+    pub fn sum(&self, of: fn(&GroupSummary) -> u64) -> u64 {
+        self.groups.iter().map(of).fold(0, u64::saturating_add)
+    }
+}
+
+/// A group in numbers.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupSummary {
+    /// Its name.
+    pub group: String,
+    /// How many of its targets are in each state.
+    pub targets: BTreeMap<String, u64>,
+    /// How many of them are lossy, without those in maintenance.
+    #[serde(default)]
+    pub lossy: u64,
+    /// How many of their services are in each state.
+    pub services: BTreeMap<String, u64>,
+    /// How many of its targets in each state are in maintenance.
+    #[serde(default)]
+    pub maintenance: BTreeMap<String, u64>,
+    /// How many services of targets in maintenance are in each state.
+    #[serde(default)]
+    pub service_maintenance: BTreeMap<String, u64>,
+    /// How many of its `unknown` targets are behind a dead parent, without those in maintenance.
+    #[serde(default)]
+    pub behind: u64,
+    /// How many of its targets are in maintenance until they are up.
+    #[serde(default)]
+    pub known_dead: u64,
+}
+
+impl GroupSummary {
+    /// Returns how many of its targets, and how many of their services, are in a state, without those in maintenance.
+    pub fn without_maintenance(&self, state: State) -> [u64; 2] {
+        let of = |counts: &BTreeMap<String, u64>| counts.get(state.name()).copied().unwrap_or(0);
+        let targets = of(&self.targets).saturating_sub(of(&self.maintenance));
+        let services = of(&self.services).saturating_sub(of(&self.service_maintenance));
+        [targets, services]
+    }
+}
+
+/// Which targets are counted.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SummaryFilter {
+    /// Of this group.
+    group: Option<String>,
+    /// With these labels, as for `/api/v1/targets`.
+    label: Option<Selector>,
+}
+
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/summary", get(get_summary))
+}
+
+impl SummaryFilter {
+    /// Returns whether an incident is about the `wanted` targets, as far as the members that it names tell.
+    fn concerns(
+        &self,
+        overview: &Overview<'_>,
+        wanted: Option<&[TargetIndex]>,
+        incident: &Incident,
+    ) -> bool {
+        let Some(wanted) = wanted.filter(|_| self.label.is_some()) else {
+            return self
+                .group
+                .as_ref()
+                .is_none_or(|group| incident.groups.contains(group));
+        };
+        let mut members = incident
+            .members
+            .iter()
+            .filter_map(|id| overview.fleet.find(id));
+        members.any(|member| wanted.binary_search(&member).is_ok())
+    }
+
+    /// Returns the wanted targets in the order of their numbers; `None`: all of them.
+    fn find(&self, overview: &Overview<'_>) -> Result<Option<Vec<TargetIndex>>, Problem> {
+        if self.group.is_none() && self.label.is_none() {
+            return Ok(None);
+        }
+        let fleet = &overview.fleet;
+        let group = self.group.as_deref().map(|name| find_group(fleet, name));
+        let labels = self.label.as_ref().map(|label| label.read(fleet));
+        let labels = labels.transpose()?;
+        let matcher = TargetMatcher {
+            group: group.transpose()?,
+            labels: labels.as_ref(),
+            ..TargetMatcher::default()
+        };
+        let wanted = matcher.filter(overview, fleet.iter()).collect();
+        matcher.check()?;
+        Ok(Some(wanted))
+    }
+}
+
+/// Counts these targets, and their services.
+fn count(overview: &Overview<'_>, wanted: &[TargetIndex]) -> [CountsByState; 2] {
+    let targets = wanted.iter();
+    let targets = targets.map(|&index| (index, overview.verdict(index)));
+    let services = wanted.iter().flat_map(|&index| {
+        let services = overview.fleet.services_of(index);
+        services.map(move |(number, _)| (index, overview.service_verdict(number)))
+    });
+    [overview.count(targets), overview.count(services)]
+}
+
+/// Returns the number of each group, and the group in numbers. Of the `wanted` targets only groups are left that have some.
+pub fn summarize(
+    overview: &Overview<'_>,
+    wanted: Option<&[TargetIndex]>,
+) -> Vec<(usize, GroupSummary)> {
+    let [targets, services] = match wanted {
+        Some(wanted) => count(overview, wanted),
+        None => [overview.targets_by_state(), overview.services_by_state()],
+    };
+    let is_wanted =
+        |index: &TargetIndex| wanted.is_none_or(|wanted| wanted.binary_search(index).is_ok());
+    let in_maintenance = overview.maintenance.keys().copied();
+    let in_maintenance: Vec<_> = in_maintenance.filter(is_wanted).collect();
+    let [maintenance, service_maintenance] = count(overview, &in_maintenance);
+    let is_counted =
+        |index: &TargetIndex| !overview.maintenance.contains_key(index) && is_wanted(index);
+    let lossy = overview.count_by_group(overview.lossy_targets().into_iter().filter(is_counted));
+    let behind = overview.not_up().into_iter().filter(is_counted);
+    let behind =
+        overview.count_by_group(behind.filter(|&index| overview.is_behind_dead_parent(index)));
+    let known_dead = overview.known_dead().map(|(index, _)| index);
+    let known_dead = overview.count_by_group(known_dead.filter(is_wanted));
+    let groups = overview.fleet.groups.iter().enumerate();
+    let groups = groups.filter(|(number, group)| {
+        !group.gone && (wanted.is_none() || targets[*number].iter().any(|&count| count > 0))
+    });
+    let summary = |(number, group): (usize, &Group)| {
+        let summary = GroupSummary {
+            group: group.name.to_string(),
+            targets: by_state(&targets[number]),
+            lossy: lossy[number],
+            behind: behind[number],
+            known_dead: known_dead[number],
+            services: by_state(&services[number]),
+            maintenance: by_state(&maintenance[number]),
+            service_maintenance: by_state(&service_maintenance[number]),
+        };
+        (number, summary)
+    };
+    groups.map(summary).collect()
+}
+
+/// Counts the targets and services of each group by state.
+async fn get_summary(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(filter): Query<SummaryFilter>,
+) -> Result<Response, Problem> {
+    let exporter = &shared.web.exporter;
+    let overview = exporter.live.overview();
+    let wanted = filter.find(&overview)?;
+    let groups = summarize(&overview, wanted.as_deref()).into_iter();
+    let lists = exporter.metrics.files.all().into_iter();
+    let failed_lists = lists.filter_map(|((group, _), result)| {
+        let error = result.error?;
+        let is_wanted = filter.group.as_ref().is_none_or(|name| *name == group);
+        // The first error is enough to find the others.
+        let error = error.lines().next().unwrap_or_default();
+        is_wanted.then(|| format!("targets of group {group}: {error}"))
+    });
+    let incidents = exporter.live.incidents.current();
+    let incidents = incidents
+        .open
+        .iter()
+        .filter(|incident| filter.concerns(&overview, wanted.as_deref(), incident));
+    let mut incidents: Vec<_> = incidents.cloned().collect();
+    let new_incidents = new_first(&mut incidents, clock::unix_millis());
+    let cluster = shared.web.cluster.as_deref();
+    let mut features = serde_json::Map::new();
+    for extension in exporter.live.extensions.all().iter() {
+        extension.add_to_summary(&mut features, wanted.is_none());
+    }
+    Ok(answer(&FleetSummary {
+        features,
+        fit: exporter.metrics.fitness.is_fit(),
+        quorum: cluster.map(|cluster| cluster.report().quorum),
+        mass_failures: mass_failures(&exporter.live),
+        incidents: incidents
+            .iter()
+            .map(|incident| (&**incident).into())
+            .collect(),
+        new_incidents,
+        actions_held: exporter.live.maintenance.hold().is_held,
+        failed_lists: failed_lists.collect(),
+        groups: groups.map(|(_, group)| group).collect(),
+    }))
+}
+
+/// Returns how many there are by the names of their states, without those that are 0.
+fn by_state(counts: &[u64; State::ALL.len()]) -> BTreeMap<String, u64> {
+    let counts = State::ALL.into_iter().zip(counts);
+    let some = counts.filter(|(_, count)| **count > 0);
+    some.map(|(state, &count)| (state.name().to_owned(), count))
+        .collect()
+}

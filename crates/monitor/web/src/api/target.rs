@@ -1,0 +1,140 @@
+//! All that is known of one target.
+
+use std::sync::Arc;
+
+use axum::{
+    Router,
+    extract::{Path, State as Shared},
+    http::StatusCode,
+    response::Response,
+    routing::get,
+};
+use heartprobe_fleet::TargetId;
+use heartprobe_history::PastEvent;
+use heartprobe_http::problem::Problem;
+use heartprobe_live::{overview::Overview, readings::TargetReading};
+use heartprobe_verdicts::verdict::State;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    answer,
+    cluster::VoteReport,
+    targets::{PathReport, TargetSummary},
+};
+use crate::WebState;
+
+/// The most events in an answer.
+const EVENTS: usize = 20;
+
+/// A target with all that is known of it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TargetDetail {
+    /// What a list of targets has, too.
+    #[serde(flatten)]
+    pub summary: TargetSummary,
+    /// The time between two pings, s.
+    pub interval_seconds: f64,
+    /// Longer round-trip times are late, s.
+    pub late_after_seconds: f64,
+    /// The round-trip times of the last 90 pings (s) to 6 %, oldest first; `null`: missed. Fleets of more than 200,000 targets keep
+    /// none.
+    pub recent_rtt_seconds: Vec<Option<f64>>,
+    /// What this monitor alone thinks of it. In a cluster the verdict can be another one. `unknown` if only others observe it.
+    #[serde(default)]
+    pub opinion: String,
+    /// What each monitor of the cluster thinks of it; empty without a cluster.
+    #[serde(default)]
+    pub votes: Vec<VoteReport>,
+    /// The loss on each path, if there are several.
+    #[serde(default)]
+    pub paths: Vec<PathReport>,
+    /// Where the path to it ends, if it is dead and this was found out.
+    pub path_end: Option<String>,
+    /// How often its host has restarted, if it reports that.
+    pub boots: Option<u32>,
+    /// How far the clock of its host is ahead of the monitor's, s, if it reports its time.
+    pub clock_offset_seconds: Option<f64>,
+    /// The newest events about it and its services, newest first. `/api/v1/events` also has older ones.
+    #[serde(default)]
+    pub events: Vec<PastEvent>,
+}
+
+impl TargetDetail {
+    /// Describes a target, whichever monitors observe it; `None` if there is none with this id.
+    fn of(overview: &Overview<'_>, id: &TargetId) -> Option<Self> {
+        let index = overview.fleet.find(id)?;
+        if let Some(reading) = overview.reading(index) {
+            return Some(Self::new(overview, &reading));
+        }
+        let known = overview.target(index)?;
+        let class = overview.fleet.class_of(known.target);
+        Some(Self {
+            summary: TargetSummary::elsewhere(overview, &known),
+            interval_seconds: class.interval.as_secs_f64(),
+            late_after_seconds: class.late_after.as_secs_f64(),
+            recent_rtt_seconds: Vec::new(),
+            opinion: State::Unknown.name().to_owned(),
+            votes: Vec::new(),
+            paths: Vec::new(),
+            path_end: None,
+            boots: None,
+            clock_offset_seconds: None,
+            events: Vec::new(),
+        })
+    }
+
+    fn new(overview: &Overview<'_>, reading: &TargetReading<'_>) -> Self {
+        let recent = reading.recent_rtts().into_iter();
+        let path = |(source_port, loss)| PathReport { source_port, loss };
+        Self {
+            summary: TargetSummary::new(overview, reading),
+            interval_seconds: reading.class.interval.as_secs_f64(),
+            late_after_seconds: reading.class.late_after.as_secs_f64(),
+            recent_rtt_seconds: recent.map(|rtt| rtt.map(|rtt| rtt.as_secs_f64())).collect(),
+            opinion: reading.opinion().name().to_owned(),
+            votes: Vec::new(),
+            paths: reading.paths().map(path).collect(),
+            path_end: reading.cause().path_end().map(ToString::to_string),
+            boots: reading.boots(),
+            clock_offset_seconds: reading.clock_offset().map(|nanos| nanos as f64 / 1e9),
+            events: Vec::new(),
+        }
+    }
+}
+
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/targets/{group}/{target}", get(get_target))
+}
+
+/// Returns all that is known of a target.
+async fn get_target(
+    Shared(shared): Shared<Arc<WebState>>,
+    Path([group, target]): Path<[String; 2]>,
+) -> Result<Response, Problem> {
+    let id = TargetId {
+        group: group.into(),
+        target: target.into(),
+    };
+    let live = &shared.web.exporter.live;
+    let detail = TargetDetail::of(&live.overview(), &id);
+    let mut detail = detail.ok_or_else(|| {
+        let detail = format!("there is no target {:?} in group {:?}", id.target, id.group);
+        Problem(StatusCode::NOT_FOUND, detail)
+    })?;
+    let events = if detail.summary.elsewhere {
+        live.whole_events()
+    } else {
+        &live.events
+    };
+    let events = events.recent();
+    let events = events
+        .iter()
+        .rev()
+        .filter(|event| *event.subject.target() == id);
+    let events = events.map(|event| PastEvent::from(&**event));
+    detail.events = events.filter(PastEvent::is_news).take(EVENTS).collect();
+    if let Some(cluster) = &shared.web.cluster {
+        detail.votes = cluster.votes(&id).await.unwrap_or_default();
+    }
+    Ok(answer(&detail))
+}

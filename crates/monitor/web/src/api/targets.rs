@@ -1,0 +1,372 @@
+//! The list of targets with their verdicts.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{
+    Router,
+    extract::{Query, State as Shared},
+    response::Response,
+    routing::get,
+};
+use heartprobe_fleet::{Fleet, Probe, Target, TargetId, label_texts};
+use heartprobe_http::problem::Problem;
+use heartprobe_live::{
+    overview::{Overview, SubjectReading},
+    readings::{ServiceReading, TargetReading},
+    snapshot::Snapshot,
+    verdicts::Verdict,
+};
+use heartprobe_verdicts::cause::Cause;
+use probe_common::index::{ServiceIndex, TargetIndex};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    answer,
+    parameters::{PageSize, Position, Selector, StateList},
+    selection::{Order, TargetMatcher, TextMatcher, find_group},
+};
+use crate::WebState;
+
+/// Some of the targets.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TargetPage {
+    /// Changes with the fleet: as long as it is the same as in `/api/v1/states`, positions there are those here.
+    #[serde(default)]
+    pub fleet: u64,
+    /// The targets.
+    pub targets: Vec<TargetSummary>,
+    /// Where the next page begins, for `after`; `null`: this is the last one.
+    pub next: Option<String>,
+}
+
+/// A target and its verdict.
+#[derive(Debug, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the API")]
+pub struct TargetSummary {
+    /// Its group and its name.
+    #[serde(flatten)]
+    pub id: TargetId,
+    /// Its other labels.
+    pub labels: BTreeMap<String, String>,
+    /// Its address, with the port unless it is probed by ICMP; `null` until its name is resolved.
+    pub address: Option<String>,
+    /// The verdict.
+    #[serde(flatten)]
+    pub verdict: VerdictReport,
+    /// Why it is in maintenance, if it is.
+    pub maintenance: Option<String>,
+    /// Whether it is `unknown` behind a dead parent.
+    #[serde(default)]
+    pub behind: bool,
+    /// Whether it is flapping.
+    #[serde(default)]
+    pub flapping: bool,
+    /// Whether it lives, but loses too many pings.
+    #[serde(default)]
+    pub lossy: bool,
+    /// The fraction of its last 60 pings that it lost while it lived; `null` if it does not answer.
+    pub loss: Option<f64>,
+    /// The largest IP packet that reaches it, if that is less than its `mtu`.
+    pub mtu_limit: Option<u16>,
+    /// Its usual round-trip time, s; `null` until that is learnt.
+    pub usual_rtt_seconds: Option<f64>,
+    /// Whether only other monitors observe it. This one knows their verdict, and no more.
+    #[serde(default)]
+    pub elsewhere: bool,
+    /// Pings missed in a row.
+    pub missed: u32,
+    /// All its pings; `null` if it is not pinged.
+    pub pings: Option<PingReport>,
+    /// The last round-trip time, s; `null` if it does not answer.
+    pub rtt_seconds: Option<f64>,
+    /// The round-trip times (s) that these shares of its pings did not exceed since the start, if it has a histogram.
+    pub rtt_quantiles: Option<BTreeMap<String, f64>>,
+    /// The path that loses more of its pings than others, if there is one.
+    pub worst_path: Option<PathReport>,
+    /// The load of its CPUs, of 1, if it answers and reports that.
+    pub cpu_load: Option<f64>,
+    /// The used part of its memory, likewise.
+    pub memory_used: Option<f64>,
+    /// Its services.
+    pub services: Vec<ServiceReport>,
+}
+
+/// What became of pings.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PingReport {
+    /// How many were sent.
+    pub sent: u32,
+    /// How many of these were answered.
+    pub answered: u32,
+    /// How many of these answers were late.
+    pub late: u32,
+}
+
+/// One of several network paths to a target.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PathReport {
+    /// The port from which pings take it.
+    pub source_port: u16,
+    /// The part of them that is lost, of 1.
+    pub loss: f64,
+}
+
+/// A service and its verdict.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ServiceReport {
+    /// Its name.
+    pub service: String,
+    /// The verdict.
+    #[serde(flatten)]
+    pub verdict: VerdictReport,
+    /// Whether it is flapping.
+    #[serde(default)]
+    pub flapping: bool,
+    /// The age of its last heartbeat, s.
+    pub beat_age_seconds: Option<f64>,
+}
+
+/// What a target or a service is found to be.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct VerdictReport {
+    /// The state.
+    pub state: String,
+    /// Since when.
+    pub since: String,
+    /// The same as an age, s.
+    pub age_seconds: f64,
+    /// Why.
+    pub cause: String,
+}
+
+/// Which targets are asked for.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TargetFilter {
+    /// Of this group.
+    group: Option<String>,
+    /// In one of these states.
+    state: Option<StateList>,
+    /// With these labels: `rack=r7,dc!=ams`, also with `=~` and `!~` for regular expressions.
+    label: Option<Selector>,
+    /// Whose name or address contains this.
+    text: Option<String>,
+    /// In maintenance, or not.
+    maintenance: Option<bool>,
+    /// Behind a dead parent, or not.
+    behind: Option<bool>,
+    /// At most this many.
+    #[serde(default)]
+    limit: PageSize,
+    /// The next page: `next` of the answer before.
+    after: Option<Position>,
+    /// All but the first of them.
+    #[serde(default)]
+    skip: Position,
+    /// Which come first; usually they are in the order of the configuration.
+    order: Option<Order>,
+}
+
+pub(super) fn router() -> Router<Arc<WebState>> {
+    Router::new().route("/targets", get(list_targets))
+}
+
+impl VerdictReport {
+    fn new(snapshot: &Snapshot<'_>, verdict: Verdict, cause: &Cause) -> Self {
+        let since = snapshot.time(verdict.since());
+        Self {
+            state: verdict.state().name().to_owned(),
+            since: humantime::format_rfc3339_millis(since).to_string(),
+            age_seconds: snapshot.age(verdict.since()).as_secs_f64(),
+            cause: cause.to_string(),
+        }
+    }
+}
+
+impl ServiceReport {
+    fn new(snapshot: &Snapshot<'_>, reading: &ServiceReading<'_>) -> Self {
+        Self {
+            service: reading.service.name.to_string(),
+            verdict: VerdictReport::new(snapshot, reading.verdict, &reading.cause()),
+            flapping: reading.is_flapping,
+            beat_age_seconds: reading.beat_age().map(|age| age.as_secs_f64()),
+        }
+    }
+
+    /// Describes the service with this number, whichever monitors observe it.
+    pub(super) fn of(overview: &Overview<'_>, number: ServiceIndex) -> Option<Self> {
+        let service = overview.fleet.service(number)?;
+        if let Some(reading) = overview.service_reading(service) {
+            return Some(Self::new(&overview.own, &reading));
+        }
+        let known = overview.service(number)?;
+        Some(Self {
+            service: service.name.to_string(),
+            verdict: VerdictReport::new(&overview.own, known.verdict, &known.cause),
+            flapping: known.is_flapping,
+            beat_age_seconds: None,
+        })
+    }
+}
+
+impl TargetSummary {
+    /// Describes the target with this number, whichever monitors observe it.
+    fn of(overview: &Overview<'_>, index: TargetIndex) -> Option<Self> {
+        match overview.reading(index) {
+            Some(reading) => Some(Self::new(overview, &reading)),
+            None => Some(Self::elsewhere(overview, &overview.target(index)?)),
+        }
+    }
+
+    /// Describes a target that only other monitors observe.
+    pub(super) fn elsewhere(overview: &Overview<'_>, known: &SubjectReading<'_>) -> Self {
+        let fleet = &overview.fleet;
+        let services = fleet.services_of(known.index);
+        Self {
+            id: fleet.id_of(known.target),
+            labels: label_texts(fleet.all_labels_of(known.target)),
+            address: address(fleet, known.target),
+            verdict: VerdictReport::new(&overview.own, known.verdict, &known.cause),
+            maintenance: known.maintenance.map(|window| window.reason.clone()),
+            behind: overview.is_behind_dead_parent(known.index),
+            flapping: known.is_flapping,
+            lossy: false,
+            loss: None,
+            mtu_limit: None,
+            usual_rtt_seconds: None,
+            elsewhere: true,
+            missed: 0,
+            pings: None,
+            rtt_seconds: None,
+            rtt_quantiles: None,
+            worst_path: None,
+            cpu_load: None,
+            memory_used: None,
+            services: services
+                .filter_map(|(number, _)| ServiceReport::of(overview, number))
+                .collect(),
+        }
+    }
+
+    pub(super) fn new(overview: &Overview<'_>, reading: &TargetReading<'_>) -> Self {
+        let snapshot = &overview.own;
+        let fleet = &snapshot.fleet;
+        let services = reading.services();
+        // Afterwards they would look like the present.
+        let answers = reading.answers();
+        let [cpu_load, memory_used] = reading.health().map(|share| share.filter(|_| answers));
+        let rtt = reading.rtt().filter(|_| answers);
+        let pings = PingReport {
+            sent: reading.pings(),
+            answered: reading.pongs(),
+            late: reading.late(),
+        };
+        let rtt_quantiles = reading.rtt_histogram().map(|histogram| {
+            let quantiles = [0.5, 0.9, 0.99].into_iter();
+            let quantiles = quantiles.filter_map(|share| {
+                Some((share.to_string(), histogram.quantile(share)?.as_secs_f64()))
+            });
+            quantiles.collect()
+        });
+        let worst_path = reading.worst_path().and_then(|worst| {
+            Some(PathReport {
+                source_port: reading.source_port(worst.path)?,
+                loss: worst.loss,
+            })
+        });
+        Self {
+            id: fleet.id_of(reading.target),
+            labels: label_texts(fleet.all_labels_of(reading.target)),
+            address: address(fleet, reading.target),
+            verdict: VerdictReport::new(snapshot, reading.verdict, &reading.cause()),
+            maintenance: reading.maintenance().map(|window| window.reason.clone()),
+            behind: overview
+                .in_whole(reading.index)
+                .is_some_and(|index| overview.is_behind_dead_parent(index)),
+            flapping: reading.is_flapping(),
+            lossy: reading.is_lossy(),
+            loss: reading
+                .loss()
+                .ratio()
+                .filter(|_| answers || reading.is_lossy()),
+            mtu_limit: reading.mtu().limit(),
+            usual_rtt_seconds: reading.baseline().usual().map(|usual| usual.as_secs_f64()),
+            elsewhere: false,
+            missed: reading.missed(),
+            pings: reading.class.pinged.then_some(pings),
+            rtt_seconds: rtt.map(|rtt| rtt.as_secs_f64()),
+            rtt_quantiles,
+            worst_path,
+            cpu_load,
+            memory_used,
+            services: services
+                .map(|service| ServiceReport::new(snapshot, &service))
+                .collect(),
+        }
+    }
+}
+
+/// Returns the address of a target. ICMP has no ports: the one in its row is a placeholder.
+fn address(fleet: &Fleet, target: &Target) -> Option<String> {
+    let address = target.address?;
+    Some(match fleet.class_of(target).probe {
+        Probe::Icmp => address.ip().to_string(),
+        _ => address.to_string(),
+    })
+}
+
+/// Lists targets with their verdicts.
+async fn list_targets(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(filter): Query<TargetFilter>,
+) -> Result<Response, Problem> {
+    let overview = shared.web.exporter.live.overview();
+    Ok(answer(&find(&overview, &filter)?))
+}
+
+fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Problem> {
+    let PageSize(limit) = filter.limit;
+    let group = filter.group.as_deref();
+    let group = group.map(|name| find_group(&overview.fleet, name));
+    let text = filter.text.as_deref().map(TextMatcher::new);
+    let labels = filter
+        .label
+        .as_ref()
+        .map(|label| label.read(&overview.fleet));
+    let labels = labels.transpose()?;
+    let matcher = TargetMatcher {
+        group: group.transpose()?,
+        states: filter.state.as_ref(),
+        labels: labels.as_ref(),
+        text: text.transpose()?,
+        maintenance: filter.maintenance,
+        behind: filter.behind,
+    };
+    let after = filter.after.map(|after| after.0);
+    let skip = filter.skip.0 as usize;
+    // In an order of its own, a page begins after so many targets; otherwise after the one with this number.
+    let first = after.filter(|_| filter.order.is_none());
+    let targets = overview.fleet.iter();
+    let targets = targets.filter(|(index, _)| first.is_none_or(|first| index.0 > first));
+    let wanted = matcher.filter(overview, targets);
+    let (mut found, next) = if let Some(order) = filter.order {
+        let first = skip + after.unwrap_or(0) as usize;
+        let found = order.arrange(overview, wanted, first..first + limit + 1);
+        (found, u32::try_from(first + limit).ok())
+    } else {
+        let found: Vec<_> = wanted.skip(skip).take(limit + 1).collect();
+        let last = found.get(limit - 1).map(|last| last.0);
+        (found, last)
+    };
+    matcher.check()?;
+    let has_more = found.len() > limit;
+    found.truncate(limit);
+    let targets = found.into_iter();
+    Ok(TargetPage {
+        fleet: overview.fleet.version,
+        next: next.filter(|_| has_more).map(|next| next.to_string()),
+        targets: targets
+            .filter_map(|index| TargetSummary::of(overview, index))
+            .collect(),
+    })
+}

@@ -1,0 +1,192 @@
+//! The page for people: files that a browser runs as they are. What they show comes from the [API](super::api).
+
+use std::{
+    collections::HashMap,
+    fmt::Write as _,
+    sync::{Arc, LazyLock},
+};
+
+use axum::{
+    Router,
+    body::Bytes,
+    extract::{Path, State},
+    http::{HeaderName, StatusCode, header},
+    middleware::from_fn,
+    response::{Html, IntoResponse, Response},
+    routing::get,
+};
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use ring::digest::{SHA256, digest};
+
+use super::representation::represent;
+
+/// Nothing comes from elsewhere, and nothing that a host or a person has named runs as a script: the only one within the page is
+/// known by its digest.
+static POLICY: LazyLock<String> = LazyLock::new(|| {
+    let script = INDEX.split_once("<script>").map_or("", |(_, rest)| rest);
+    let script = script
+        .split_once("</script>")
+        .map_or("", |(script, _)| script);
+    let digest = BASE64_STANDARD.encode(digest(&SHA256, script.as_bytes()));
+    format!(
+        "default-src 'none'; script-src 'self' 'sha256-{digest}'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+         base-uri 'self'; form-action 'none'; frame-ancestors 'self'; require-trusted-types-for 'script'"
+    )
+});
+
+const INDEX: &str = include_str!("page/index.html");
+
+macro_rules! files {
+    ($($name:literal),* $(,)?) => { &[$(($name, include_str!(concat!("page/", $name)))),*] };
+}
+
+/// What `index.html` needs.
+const FILES: &[(&str, &str)] = files![
+    "address.js",
+    "api.js",
+    "banners.js",
+    "changes.js",
+    "chart.js",
+    "cluster.js",
+    "common.js",
+    "counts.js",
+    "events.js",
+    "fleet.js",
+    "hosts.js",
+    "icon.svg",
+    "incident.js",
+    "incidents.js",
+    "layout.js",
+    "main.js",
+    "maintenance.js",
+    "map.js",
+    "monitor.js",
+    "navigation.js",
+    "overview.js",
+    "page.css",
+    "paint.js",
+    "pings.js",
+    "refresh.js",
+    "services.js",
+    "smoke.js",
+    "smoke-plot.js",
+    "states.js",
+    "table.js",
+    "target.js",
+    "text.js",
+    "timeline.js",
+    "zones.js",
+];
+
+/// Returns the headers of all files. A browser asks for them each time, so that those of two versions never meet.
+fn headers() -> [(HeaderName, &'static str); 4] {
+    [
+        (header::CONTENT_SECURITY_POLICY, &POLICY),
+        (header::CACHE_CONTROL, "no-cache"),
+        (header::REFERRER_POLICY, "no-referrer"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ]
+}
+
+/// A view that a feature adds to the page.
+#[derive(Clone, Copy, Debug)]
+pub struct View {
+    /// Its path. The module `NAME.js` exports its functions `load` and `show`.
+    pub name: &'static str,
+    /// The text of its tab.
+    pub title: &'static str,
+    /// Whether its tab is hidden until `/api/v1/monitor` has answered, because the feature may be off.
+    pub is_optional: bool,
+    /// The names and the content of its modules.
+    pub files: &'static [(&'static str, &'static str)],
+}
+
+/// The page with the views of features.
+struct Page {
+    index: String,
+    files: HashMap<&'static str, Bytes>,
+}
+
+impl Page {
+    fn new(views: &[View]) -> Self {
+        let files = FILES.iter().chain(views.iter().flat_map(|view| view.files));
+        let mut files: HashMap<_, _> = files
+            .map(|&(name, content)| (name, content.into()))
+            .collect();
+        let (mut tabs, mut exports) = (String::new(), String::new());
+        for View {
+            name,
+            title,
+            is_optional,
+            ..
+        } in views
+        {
+            let hidden = if *is_optional { " hidden" } else { "" };
+            // Writing to a string does not fail.
+            let _ = write!(
+                tabs,
+                r#"<a href="{name}" data-page="{name}"{hidden}>{title}</a> "#
+            );
+            let _ = writeln!(exports, "export * as {name} from './{name}.js';");
+        }
+        files.insert("features.js", exports.into());
+        Self {
+            index: INDEX.replace("FEATURES", &tabs),
+            files,
+        }
+    }
+
+    /// Returns the page for a view. Its links begin at `root`: it also works behind a proxy that puts it into a folder.
+    fn index(&self, view: &str, root: &str) -> Response {
+        let page = self.index.replace("VIEW", view).replace("ROOT", root);
+        (headers(), Html(page)).into_response()
+    }
+
+    fn file(&self, name: &str) -> Response {
+        let Some(content) = self.files.get(name) else {
+            return StatusCode::NOT_FOUND.into_response();
+        };
+        let kind = match name.rsplit_once('.') {
+            Some((_, "js")) => "text/javascript; charset=utf-8",
+            Some((_, "css")) => "text/css; charset=utf-8",
+            _ => "image/svg+xml",
+        };
+        (headers(), [(header::CONTENT_TYPE, kind)], content.clone()).into_response()
+    }
+}
+
+pub(super) fn router<S: Clone + Send + Sync + 'static>(views: &[View]) -> Router<S> {
+    let index = |view: &'static str, root: &'static str| {
+        get(async move |State(page): State<Arc<Page>>| page.index(view, root))
+    };
+    let file = async |State(page): State<Arc<Page>>, Path(name): Path<String>| page.file(&name);
+    let mut router = Router::new()
+        .route("/", index("fleet", "./"))
+        .route("/incidents/{id}", index("incident", "../"))
+        .route("/targets/{group}/{target}", index("targets", "../../"))
+        .route("/page/{file}", get(file));
+    let own = ["services", "incidents", "maintenance", "monitor", "cluster"];
+    for view in own.into_iter().chain(views.iter().map(|view| view.name)) {
+        router = router.route(&format!("/{view}"), index(view, "./"));
+    }
+    router
+        .route_layer(from_fn(represent))
+        .with_state(Page::new(views).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{collections::BTreeSet, fs, path::Path};
+
+    use super::*;
+
+    #[test]
+    fn every_file_of_the_page_is_served() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/page");
+        let written = fs::read_dir(folder).unwrap();
+        let written = written.map(|file| file.unwrap().file_name().into_string().unwrap());
+        let served = FILES.iter().map(|(name, _)| (*name).to_owned());
+        let served: BTreeSet<_> = served.chain(["index.html".to_owned()]).collect();
+        assert_eq!(written.collect::<BTreeSet<_>>(), served);
+    }
+}

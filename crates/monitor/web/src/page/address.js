@@ -1,0 +1,77 @@
+// The address bar holds the view, so that it can be sent to a colleague.
+
+const ROOT = new URL(document.baseURI);
+
+/** The pages beside that of the fleet, by the first part of their paths. */
+const PAGES = ['targets', ...Array.from(document.querySelectorAll('#views a'), (link) => link.dataset.page)].filter((page) => page !== 'fleet');
+
+/** Returns what the address asks for: a page, and what it shows, in the words of the API's parameters. */
+export function currentView() {
+    const [page, group, target] = location.pathname.slice(ROOT.pathname.length).split('/').map(decoded);
+    const parameters = new URLSearchParams(location.search);
+    if (page === 'targets') {
+        return { page, group, target, since: parameters.get('since') ?? '', until: parameters.get('until') ?? '' };
+    }
+    if (page === 'incidents' && group) {
+        return { page: 'incident', incident: group };
+    }
+    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since', 'until', 'job', 'month', 'zone', 'objective', 'from', 'to'];
+    const filters = Object.fromEntries(names.map((name) => [name, parameters.get(name) ?? '']));
+    return { page: page || 'fleet', ...filters, isWall: parameters.has('wall') };
+}
+
+/** Returns the text of a part of the path, which somebody may have written without encoding it, such as `100%`. */
+function decoded(part) {
+    try {
+        return decodeURIComponent(part);
+    } catch {
+        return part;
+    }
+}
+
+/** Returns the address of a view; that of the whole fleet without further properties. */
+export function addressOf({ page = 'fleet', group, target, label, state, text, maintenance, by, since, until, job, from, to, incident, isWall }) {
+    if (incident) {
+        return new URL(`incidents/${encodeURIComponent(incident)}`, ROOT);
+    }
+    if (target) {
+        return new URL(['targets', group, target].map(encodeURIComponent).join('/'), ROOT);
+    }
+    const address = new URL(page === 'fleet' ? '' : page, ROOT);
+    for (const [name, value] of Object.entries({ group, label, state, text, maintenance, by, since, until, job, from, to, wall: isWall && 'on' })) {
+        if (value) {
+            address.searchParams.set(name, value);
+        }
+    }
+    return address;
+}
+
+/** Returns the selector for a label, with quotes where the value could be read as something else. */
+export function selectorOf(name, value) {
+    return `${name}=${/[,="']|^[\s~]|\s$/.test(value) ? JSON.stringify(value) : value}`;
+}
+
+/** Goes to an address of this page. `replace`: the browser's back button skips the current one. */
+export function go(address, replace = false) {
+    history[replace ? 'replaceState' : 'pushState'](null, '', address);
+    dispatchEvent(new Event('popstate'));
+}
+
+/** Calls `show` whenever the view changes. Links within the page do not load it again. */
+export function followAddress(show) {
+    addEventListener('popstate', show);
+    document.addEventListener('click', (event) => {
+        const link = event.target.closest?.('a[href]');
+        const isPlain = !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey || event.button);
+        if (link && isPlain && isOurs(new URL(link.href))) {
+            event.preventDefault();
+            go(link.href);
+            scrollTo(0, 0);
+        }
+    });
+}
+
+function isOurs({ origin, pathname }) {
+    const [page] = pathname.slice(ROOT.pathname.length).split('/');
+    return origin === ROOT.origin && pathname.startsWith(ROOT.pathname) && (page === '' || PAGES.includes(page));
+}

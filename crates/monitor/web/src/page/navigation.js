@@ -1,0 +1,27 @@
+// The line at the top: which monitor this is, its views, and links to other programs.
+
+import { element, update } from './text.js';
+
+const [name, links] = ['#monitor', '#links'].map((selector) => document.querySelector(selector));
+
+/** Marks the link to this view, and shows the links of `--web.external-links` that fit it. */
+export function showNavigation(report, view) {
+    name.textContent = report.name ?? location.host;
+    for (const link of document.querySelectorAll('#views a')) {
+        const { page } = link.dataset;
+        link.hidden = (page === 'cluster' && report.quorum === null) || report[page] === false;
+        link.ariaCurrent = page === view.page ? 'page' : null;
+    }
+    const shown = report.links.map((link) => ({ name: link.name, url: filled(link.url, view) })).filter(({ url }) => url);
+    update(
+        links,
+        shown.map(({ name, url }) => [name + url, () => element('a', { href: url, rel: 'noreferrer' }, name)]),
+    );
+}
+
+/** Puts the names of the view into a URL; returns `null` if the view has no such name. */
+function filled(url, names) {
+    const known = ['group', 'target'].filter((name) => names[name]);
+    const whole = known.reduce((part, name) => part.replaceAll(`{${name}}`, encodeURIComponent(names[name])), url);
+    return /\{(group|target)\}/.test(whole) ? null : whole;
+}

@@ -1,0 +1,170 @@
+//! The sockets for beats: the kernel leaves some of them to user space, such as all that ask for an ack.
+
+use std::{
+    io,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    num::NonZeroU16,
+    sync::Arc,
+};
+
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_net::udp::{Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions, Watch};
+use heartprobe_os::{clock, log_limit::LogLimit};
+use heartprobe_rows::{
+    engine::{Arrival, BeatHandler},
+    received::ReceiveCounters,
+};
+use probe_common::{
+    beat::{Beat, BeatFate},
+    siphash::Key,
+    wire::{Kind, Packet},
+};
+
+use super::reading::{ReadProgress, read};
+
+/// How many beats one call reads.
+const BATCH: usize = 64;
+
+/// Buffer for beats that wait for the daemon, bytes.
+const RECEIVE_BUFFER: usize = 8 << 20;
+const SEND_BUFFER: usize = 1 << 20;
+
+/// One socket for each address family of this machine.
+pub struct BeatSockets {
+    channels: Vec<BeatChannel>,
+    watch: Watch,
+    inbox: Inbox,
+    counters: Arc<ReceiveCounters>,
+    metrics: Arc<MonitorMetrics>,
+    forged: LogLimit<()>,
+}
+
+struct BeatChannel {
+    socket: Socket,
+    answers: Outbox,
+}
+
+impl BeatSockets {
+    /// Opens them at a port; 0: any free one.
+    ///
+    /// # Errors
+    /// If the port is in use, or this machine has neither IPv4 nor IPv6.
+    pub fn open(
+        port: u16,
+        counters: Arc<ReceiveCounters>,
+        metrics: Arc<MonitorMetrics>,
+    ) -> io::Result<Self> {
+        let v4 = socket((Ipv4Addr::UNSPECIFIED, port).into())?;
+        let port = v4.local_addr()?.port();
+        let v6 = match socket((Ipv6Addr::UNSPECIFIED, port).into()) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
+            // A machine without IPv6 has no such socket.
+            v6 => v6.ok(),
+        };
+        let channel = |socket| BeatChannel {
+            socket,
+            answers: Outbox::new(),
+        };
+        let channels: Vec<_> = [Some(v4), v6].into_iter().flatten().map(channel).collect();
+        Ok(Self {
+            watch: Watch::new(channels.iter().map(|channel| &channel.socket))?,
+            channels,
+            inbox: Inbox::new(BATCH),
+            counters,
+            metrics,
+            forged: LogLimit::default(),
+        })
+    }
+
+    /// Returns their port.
+    pub fn port(&self) -> io::Result<Option<NonZeroU16>> {
+        let first = self.channels.first();
+        let address = first.map(|channel| channel.socket.local_addr());
+        Ok(address
+            .transpose()?
+            .and_then(|at| NonZeroU16::new(at.port())))
+    }
+
+    /// Returns what becomes readable when a beat arrives.
+    pub fn watch(&self) -> &Watch {
+        &self.watch
+    }
+
+    /// Reads waiting beats, as many as one turn has time for. Calls `on_beat` with those that have a valid tag, and sends the
+    /// answers that it returns.
+    ///
+    /// # Errors
+    /// If the sockets cannot be read.
+    pub fn receive(
+        &mut self,
+        keys: &[Key; 2],
+        on_beat: &mut BeatHandler<'_>,
+    ) -> io::Result<ReadProgress> {
+        let mut progress = ReadProgress {
+            until: clock::monotonic(),
+            overflows: Vec::new(),
+        };
+        for ready in self.watch.ready()? {
+            let BeatChannel { socket, answers } = &mut self.channels[ready.position];
+            let (counters, metrics, forged) = (&self.counters, &self.metrics, &mut self.forged);
+            let (until, lost) = read(socket, &mut self.inbox, BATCH, 0, |datagram| {
+                let fate = match verify(datagram, keys) {
+                    Err(fate) => fate,
+                    Ok((packet, beat)) => {
+                        let arrival = Arrival {
+                            source: datagram.source,
+                            interface: datagram.interface,
+                            at: datagram.received,
+                        };
+                        let (fate, answer) = on_beat(&beat, arrival);
+                        if let Some(answer) = answer
+                            && let Some(key) = packet.signer(keys)
+                        {
+                            if answers.len() >= BATCH {
+                                socket.flush(answers);
+                            }
+                            let bytes = answer.encode(key).to_bytes();
+                            answers.push(datagram.source, datagram.local, bytes);
+                            metrics
+                                .pings
+                                .acks
+                                .inc_by(u64::from(answer.kind == Kind::Ack));
+                        }
+                        fate
+                    }
+                };
+                if fate == BeatFate::Forged && forged.count((), datagram.received).is_some() {
+                    tracing::warn!(
+                        "beats from {} have an invalid signature: the key there is neither the current nor the previous one of this monitor",
+                        datagram.source.ip().to_canonical()
+                    );
+                }
+                counters.count_beat(fate);
+            })?;
+            socket.flush(answers);
+            progress.until = progress.until.min(until);
+            if lost > 0 {
+                self.metrics.pings.overflows.inc_by(lost.into());
+                progress.overflows.push(socket.local_addr()?.into());
+            }
+        }
+        Ok(progress)
+    }
+}
+
+/// Returns the beat of a datagram, if its tag is valid.
+fn verify(datagram: &ReceivedDatagram<'_>, keys: &[Key; 2]) -> Result<(Packet, Beat), BeatFate> {
+    let packet = Packet::from_bytes(datagram.bytes).map_err(|_| BeatFate::Malformed)?;
+    let beat = Beat::verify(&packet, keys)?;
+    Ok((packet, beat))
+}
+
+fn socket(address: SocketAddr) -> io::Result<Socket> {
+    let options = SocketOptions {
+        receive_buffer: RECEIVE_BUFFER,
+        send_buffer: SEND_BUFFER,
+        local_address: true,
+        rejections: false,
+    };
+    Socket::bind(address, &options)
+}

@@ -1,0 +1,338 @@
+//! The thread that makes a prober's connections of one kind, and records their answers.
+
+use std::{
+    io,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        mpsc::{self, TryRecvError},
+    },
+    thread,
+};
+
+use heartprobe_fleet::{Fleet, Probe, Target};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_net::{network::Conntrack, udp::Waker};
+use heartprobe_os::{clock, log_limit::LogLimit, threads};
+use heartprobe_rows::{Observed, engine::EndedConnection, received::ReceiveCounters};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    connection::ConnectionResult,
+    verdict::{PingState, State},
+};
+use probe_common::{
+    index::{ClassIndex, TargetIndex},
+    maps::{Fate, ProbePolicy},
+    wire::HEALTH_UNKNOWN,
+};
+
+use super::{ConnectionRequest, Dialer, Finding, dialer::Priority};
+use crate::socket::log::log_connect_error;
+
+/// Ended connections are collected for this long, ns: each report wakes the prober.
+const REPORT_DELAY: u64 = 25_000_000;
+
+/// After answers to TCP probes, the next ones wait for this long, ns. The kernel has taken their time, and reading many at once is
+/// cheaper than waking for each.
+const NAP: u64 = 4_000_000;
+
+/// So many HTTP probes are begun before answers are read: their time runs meanwhile. The same holds for TCP probes while
+/// descriptors are short, so that none is cut short with an unread answer.
+const BURST: usize = 8;
+
+/// For how long a full conntrack table excuses silence, and how long one look at it is valid, ns.
+const CONNTRACK_EXCUSE: u64 = 5_000_000_000;
+const CONNTRACK_INTERVAL: u64 = 250_000_000;
+
+/// A probe that is due.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Order {
+    pub(super) target: TargetIndex,
+    pub(super) seq: u32,
+    pub(super) at: Moment,
+    pub(super) to: SocketAddr,
+    pub(super) class: ClassIndex,
+}
+
+/// The probes that are due together.
+pub(super) struct Batch {
+    pub(super) fleet: Arc<Fleet>,
+    pub(super) traffic_class: u8,
+    pub(super) orders: Vec<Order>,
+}
+
+/// Where results are written.
+#[derive(Clone)]
+pub(super) struct Recorder {
+    pub(super) observed: Arc<Observed>,
+    pub(super) metrics: Arc<MonitorMetrics>,
+    pub(super) counters: Arc<ReceiveCounters>,
+}
+
+/// The running thread. It ends when this is dropped.
+pub(super) struct Worker {
+    batches: Option<mpsc::Sender<Batch>>,
+    reports: mpsc::Receiver<io::Result<Vec<EndedConnection>>>,
+    waker: Waker,
+}
+
+/// What the thread owns.
+struct WorkerThread {
+    probe: Probe,
+    dialer: Dialer<(Order, ProbePolicy)>,
+    recorder: Recorder,
+    ended: Vec<EndedConnection>,
+    /// When to look at the conntrack table again, and until when it excuses silence.
+    conntrack: (Moment, Moment),
+    log_limit: LogLimit<i32>,
+}
+
+impl Worker {
+    pub(super) fn start(
+        probe: Probe,
+        recorder: Recorder,
+        prober: Option<Waker>,
+    ) -> io::Result<Self> {
+        let (batches, inbox) = mpsc::channel();
+        let (outbox, reports) = mpsc::channel();
+        let waker = Waker::new()?;
+        let mut own = WorkerThread {
+            probe,
+            dialer: Dialer::new()?,
+            recorder,
+            ended: Vec::new(),
+            conntrack: (Moment(0), Moment(0)),
+            log_limit: LogLimit::default(),
+        };
+        let name = if probe == Probe::Http {
+            "http-probes"
+        } else {
+            "tcp-probes"
+        };
+        let woken = waker.clone();
+        thread::Builder::new().name(name.into()).spawn(move || {
+            // The prober may be bound to one CPU. If this fails, they share it.
+            let _ = threads::unbind();
+            let report = |ended| {
+                // The prober may have ended.
+                let _ = outbox.send(ended);
+                prober.iter().for_each(Waker::wake);
+            };
+            if let Err(error) = own.run(&inbox, &woken, |ended| report(Ok(ended))) {
+                report(Err(error));
+            }
+        })?;
+        Ok(Self {
+            batches: Some(batches),
+            reports,
+            waker,
+        })
+    }
+
+    pub(super) fn order(&self, batch: Batch) {
+        // `collect` notices that the thread has ended.
+        if self
+            .batches
+            .as_ref()
+            .is_some_and(|batches| batches.send(batch).is_ok())
+        {
+            self.waker.wake();
+        }
+    }
+
+    /// Adds what the thread has reported.
+    pub(super) fn collect(&self, ended: &mut Vec<EndedConnection>) -> io::Result<()> {
+        loop {
+            match self.reports.try_recv() {
+                Ok(report) => ended.extend(report?),
+                Err(TryRecvError::Empty) => return Ok(()),
+                Err(TryRecvError::Disconnected) => {
+                    return Err(io::Error::other(
+                        "the thread for TCP or HTTP probes has ended",
+                    ));
+                }
+            }
+        }
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        self.batches = None;
+        self.waker.wake();
+    }
+}
+
+impl WorkerThread {
+    fn run(
+        &mut self,
+        batches: &mpsc::Receiver<Batch>,
+        waker: &Waker,
+        report: impl Fn(Vec<EndedConnection>),
+    ) -> io::Result<()> {
+        loop {
+            let is_busy = match batches.try_recv() {
+                Ok(batch) => self.begin(&batch).map(|()| true)?,
+                Err(TryRecvError::Empty) => false,
+                Err(TryRecvError::Disconnected) => return Ok(()),
+            };
+            let has_answers = self.advance()?;
+            let now = clock::monotonic();
+            if self.next_report().is_some_and(|next| next <= now) {
+                self.end(now);
+            }
+            if !self.ended.is_empty() {
+                report(std::mem::take(&mut self.ended));
+            }
+            let until = self.next_report().unwrap_or(now + u64::from(u32::MAX));
+            if is_busy {
+                continue;
+            }
+            if has_answers && self.probe == Probe::Tcp {
+                self.dialer.nap(waker, until.min(now + NAP))?;
+            } else {
+                self.dialer.wait(waker, until)?;
+            }
+        }
+    }
+
+    fn next_report(&self) -> Option<Moment> {
+        Some(self.dialer.next_end()? + REPORT_DELAY)
+    }
+
+    fn begin(&mut self, batch: &Batch) -> io::Result<()> {
+        let mut reads_often = self.probe == Probe::Http;
+        for (number, order) in (1_usize..).zip(&batch.orders) {
+            let class = &batch.fleet.classes[order.class.get()];
+            let request = ConnectionRequest {
+                to: order.to,
+                name: batch.fleet.target(order.target).and_then(Target::host_name),
+                http: class.http.as_ref(),
+                egress: &class.egress,
+                traffic_class: batch.traffic_class,
+                timeout: class.timeout,
+            };
+            // A thread that cannot keep up skips probes, so that its backlog is bounded.
+            let waited = clock::monotonic().since(order.at);
+            let begun = if u128::from(waited) > class.timeout.as_nanos() {
+                Err(io::Error::from_raw_os_error(libc::ETIME))
+            } else {
+                let state = self.recorder.observed.target_states.get(order.target);
+                let tag = (*order, class.probe_policy());
+                self.dialer.begin_with(priority(state), tag, &request)
+            };
+            match begun {
+                Ok(()) => self.recorder.count(order),
+                Err(error) => {
+                    self.note_error(&error, order.to);
+                    self.ended.push(order.ended(ConnectionResult::Unsent));
+                }
+            }
+            for _ in 0..self.dialer.take_cut_short() {
+                self.note_error(&io::Error::from_raw_os_error(libc::EMFILE), order.to);
+                reads_often = true;
+            }
+            if reads_often && number.is_multiple_of(BURST) {
+                self.advance()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self) -> io::Result<bool> {
+        let recorder = &self.recorder;
+        self.dialer
+            .advance(|(order, policy), finding| recorder.record(order, policy, finding))
+    }
+
+    /// Takes the connections whose timeout has ended.
+    fn end(&mut self, now: Moment) {
+        while let Some(((order, _), mut result)) = self.dialer.pop_ended() {
+            if result == ConnectionResult::Silent && self.is_conntrack_full(now) {
+                self.note_error(&io::Error::from_raw_os_error(libc::EPERM), order.to);
+                result = ConnectionResult::Unsent;
+            }
+            self.ended.push(order.ended(result));
+        }
+    }
+
+    /// Returns whether this machine may have dropped SYNs lately. Unlike `sendmsg`, `connect` does not report that.
+    fn is_conntrack_full(&mut self, now: Moment) -> bool {
+        let (next_look, excused_until) = &mut self.conntrack;
+        if now >= *next_look {
+            *next_look = now + CONNTRACK_INTERVAL;
+            if Conntrack::read().is_some_and(Conntrack::is_full) {
+                *excused_until = now + CONNTRACK_EXCUSE;
+            }
+        }
+        now < *excused_until
+    }
+
+    fn note_error(&mut self, error: &io::Error, to: SocketAddr) {
+        let errno = error.raw_os_error().unwrap_or(0);
+        self.recorder.metrics.pings.send_error(errno);
+        if let Some(times) = self.log_limit.count(errno, clock::monotonic()) {
+            log_connect_error(errno, error, to, times);
+        }
+    }
+}
+
+/// Returns how much a target's verdict depends on a probe that waits for its whole timeout.
+fn priority(pings: PingState) -> Priority {
+    match pings.state {
+        State::Dead => Priority::Low,
+        _ if pings.is_blind() => Priority::Normal,
+        _ if pings.missed > 0 => Priority::High,
+        State::Up | State::Overloaded => Priority::Highest,
+        _ => Priority::Normal,
+    }
+}
+
+impl Order {
+    const fn ended(&self, result: ConnectionResult) -> EndedConnection {
+        EndedConnection {
+            target: self.target,
+            seq: self.seq,
+            at: self.at,
+            result,
+        }
+    }
+}
+
+impl Recorder {
+    /// Returns whether the number of an order's target still means that target.
+    fn is_current(&self, order: &Order) -> bool {
+        let row = &self.observed.table.rows()[order.target];
+        row.is_open(order.seq) && row.address().is_some()
+    }
+
+    fn count(&self, order: &Order) {
+        if self.is_current(order) {
+            self.observed.target_states.count_ping(order.target);
+        }
+    }
+
+    /// Records a result as soon as it is known, as the receivers of pongs do.
+    fn record(&self, order: &Order, policy: &ProbePolicy, finding: Finding) {
+        if !self.is_current(order) {
+            return;
+        }
+        if let Some(expiry) = finding.certificate_expiry {
+            self.observed
+                .connections
+                .set_certificate_expiry(order.target, expiry);
+        }
+        match finding.result {
+            ConnectionResult::Answered { rtt, .. } => {
+                let is_late = rtt > policy.late_after_ns;
+                let row = &self.observed.table.rows()[order.target];
+                row.record(order.seq, rtt, is_late, HEALTH_UNKNOWN, 0);
+                self.counters
+                    .count(if is_late { Fate::Late } else { Fate::Ok });
+                self.counters.observe(policy.group, rtt);
+            }
+            ConnectionResult::Rejected(reason, _) => self.metrics.pings.rejected(reason),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Reads waiting datagrams of a socket, as many as one turn has time for.
+
+use std::io;
+
+use heartprobe_net::{
+    udp,
+    udp::{Inbox, ReceivedDatagram, Socket},
+};
+use heartprobe_os::clock;
+use heartprobe_rows::outages::Port;
+use heartprobe_time::Moment;
+
+/// How many batches are read, beside those that are expected, before the daemon looks at its schedule again.
+const MOST_READS: usize = 64;
+
+/// How far the sockets have been read.
+#[derive(Clone, Debug)]
+pub struct ReadProgress {
+    /// Everything that the kernel received before this time has been read.
+    pub until: Moment,
+    /// Ports at which the kernel dropped datagrams, because the buffer was full.
+    pub overflows: Vec<Port>,
+}
+
+/// Calls a function with each waiting datagram of a socket. `inbox` has room for `size` of them, and `expected` were asked for
+/// since the last call. Returns until when all have been read, and how many the kernel has dropped since the last call.
+///
+/// # Errors
+/// If the socket cannot be read: continuing would make every host dead.
+pub(super) fn read(
+    socket: &Socket,
+    inbox: &mut Inbox,
+    size: usize,
+    expected: usize,
+    mut take: impl FnMut(&ReceivedDatagram<'_>),
+) -> io::Result<(Moment, u32)> {
+    let mut until = clock::monotonic();
+    for _ in 0..MOST_READS + expected.div_ceil(size) {
+        let begin = clock::monotonic();
+        // A pending ICMP error is also returned to the next reader; the queue of rejections has it, too.
+        let count = match socket.receive(inbox) {
+            Err(error) if udp::is_permanent(&error) => {
+                let text = format!("cannot read UDP messages: {error}");
+                return Err(io::Error::new(error.kind(), text));
+            }
+            count => count.unwrap_or(0),
+        };
+        for datagram in inbox.datagrams() {
+            take(&datagram);
+            until = datagram.received;
+        }
+        if count < size {
+            until = begin;
+            break;
+        }
+    }
+    Ok((until, socket.take_dropped()))
+}

@@ -1,0 +1,142 @@
+//! The engines of a running monitor as one: those for raw frames first, then sockets for the remaining targets.
+
+use std::net::SocketAddr;
+
+use heartprobe_net::udp::Watch;
+use heartprobe_os::clock;
+use heartprobe_rows::{
+    engine::{BeatHandler, EndedConnection, Engine, EngineError, EngineProgress, WitnessReport},
+    in_flight::Departure,
+    table::Table,
+};
+use probe_common::{index::TargetIndex, maps::ProbePolicy, siphash::Key, witness::WitnessRequest};
+
+use super::{
+    AfXdpEngine, BeatSockets, ConnectionEngine, KernelEngine, SocketEngine, WitnessSockets,
+    af_xdp::FrameSources, socket_checks::SocketChecks,
+};
+
+/// The engines of a running monitor.
+pub struct Engines {
+    /// Set if the kernel has live frames, once its programs are loaded.
+    pub kernel: Option<KernelEngine>,
+    /// Set while an interface uses AF_XDP.
+    pub af_xdp: Option<AfXdpEngine>,
+    /// Decides which pings do not use raw frames.
+    pub checks: SocketChecks,
+    /// The sockets for pings.
+    pub sockets: SocketEngine,
+    /// For TCP and HTTP probes.
+    pub connections: ConnectionEngine,
+    /// The sockets for beats.
+    pub beats: Option<BeatSockets>,
+    /// The sockets by which other hosts are asked.
+    pub witnesses: WitnessSockets,
+}
+
+impl Engines {
+    /// Creates engines that use only these sockets.
+    pub fn new(
+        sockets: SocketEngine,
+        beats: Option<BeatSockets>,
+        connections: ConnectionEngine,
+    ) -> Self {
+        Self {
+            kernel: None,
+            af_xdp: None,
+            checks: SocketChecks::default(),
+            sockets,
+            connections,
+            beats,
+            witnesses: WitnessSockets::new(),
+        }
+    }
+
+    /// Sets the type of service or traffic class of probes whose class has none.
+    pub fn set_traffic_class(&mut self, traffic_class: u8) {
+        self.sockets.set_traffic_class(traffic_class);
+        self.connections.traffic_class = traffic_class;
+    }
+
+    /// Signs with the first key from now on, and accepts both.
+    pub fn set_keys(&mut self, keys: [Key; 2]) {
+        self.sockets.settings.keys = keys;
+    }
+
+    /// Returns what becomes readable when there is something to receive.
+    pub fn watches(&self) -> impl Iterator<Item = &Watch> {
+        let beats = self.beats.iter().map(BeatSockets::watch);
+        [self.sockets.watch()].into_iter().chain(beats)
+    }
+}
+
+impl Engine for Engines {
+    fn send(
+        &mut self,
+        table: &Table,
+        classes: &[ProbePolicy],
+        targets: &mut Vec<TargetIndex>,
+        departures: &mut Vec<Departure>,
+    ) -> Result<(), EngineError> {
+        let mut unreached = self.connections.send(targets, departures);
+        let rows = table.rows();
+        let kernel = self.kernel.as_mut().filter(|kernel| kernel.is_open());
+        let mut checked = Vec::new();
+        if kernel.is_some() || self.af_xdp.is_some() {
+            let egresses = &self.sockets.egresses;
+            if !egresses.is_empty() {
+                checked
+                    .extend(targets.extract_if(.., |target| egresses.has(rows[*target].class())));
+            }
+            let now = clock::monotonic();
+            let is_due =
+                |target: &mut TargetIndex| self.checks.is_due(*target, &rows[*target], now);
+            checked.extend(targets.extract_if(.., is_due));
+        }
+        if let Some(kernel) = kernel {
+            kernel.send(rows, targets, |departure| departures.push(departure))?;
+        }
+        if let Some(af_xdp) = &mut self.af_xdp {
+            let sources = FrameSources {
+                rows,
+                classes,
+                settings: &self.sockets.settings,
+            };
+            af_xdp.send(sources, targets, departures);
+        }
+        targets.append(&mut checked);
+        self.sockets.send(rows, classes, targets, departures);
+        targets.append(&mut unreached);
+        Ok(())
+    }
+
+    fn receive(
+        &mut self,
+        table: &Table,
+        classes: &[ProbePolicy],
+        on_beat: &mut BeatHandler<'_>,
+    ) -> Result<EngineProgress, EngineError> {
+        let pongs = self.sockets.receive(table, classes)?;
+        let mut progress = EngineProgress {
+            pongs_until: pongs.until,
+            beats_until: pongs.until,
+            overflows: pongs.overflows,
+            rejected: std::mem::take(&mut self.sockets.rejected),
+        };
+        if let Some(sockets) = &mut self.beats {
+            let beats = sockets.receive(&self.sockets.settings.keys, on_beat)?;
+            progress.beats_until = beats.until;
+            progress.overflows.extend(beats.overflows);
+        }
+        Ok(progress)
+    }
+
+    fn ended_connections(&mut self) -> Result<Vec<EndedConnection>, EngineError> {
+        Ok(self.connections.ended()?)
+    }
+
+    fn ask_witnesses(&mut self, requests: &[(SocketAddr, WitnessRequest)]) -> Vec<WitnessReport> {
+        self.witnesses
+            .ask_witnesses(requests, &self.sockets.settings)
+    }
+}

@@ -1,0 +1,313 @@
+//! Changes of the fleet. Each turn makes a part of them, so that no ping waits for a million targets.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use heartprobe_fleet::{Class, Fleet, FleetChange};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{cause::Cause, verdict::PingState};
+use probe_common::{
+    address::Address,
+    index::{ClassIndex, ServiceIndex, TargetIndex},
+    row::Row,
+};
+
+use super::{
+    Prober, Report,
+    share::{BeatTargets, ProberShare},
+};
+
+/// Changes for one turn of the loop: less than a millisecond.
+const STEPS: usize = 2048;
+
+/// A change for which the prober still has to take steps.
+pub(super) enum Transition {
+    /// A new fleet, and the steps to it from the one before.
+    Fleet(Arc<Fleet>, VecDeque<FleetChange>),
+    /// A new share of the fleet.
+    ProberShare(ProberShare),
+}
+
+impl Prober {
+    /// Probes its share of a new fleet; these steps lead to it from the one before.
+    pub fn set_fleet(&mut self, fleet: Arc<Fleet>, steps: Vec<FleetChange>) {
+        let transition = Transition::Fleet(fleet, steps.into());
+        self.transitions.push_back(transition);
+    }
+
+    /// Takes another share of the fleet.
+    pub fn set_share(&mut self, share: ProberShare) {
+        self.transitions.push_back(Transition::ProberShare(share));
+    }
+
+    /// Returns whether all steps to the newest fleet are taken.
+    pub(super) fn has_settled(&self) -> bool {
+        self.steps.is_empty() && self.transitions.is_empty()
+    }
+
+    /// Takes the next steps to the newest fleet, as many as one turn has time for.
+    pub(super) fn change(&mut self, now: Moment) {
+        let mut taken = 0;
+        while taken < STEPS {
+            if let Some(step) = self.steps.pop_front() {
+                taken += self.apply(step, now);
+            } else if self.awaits_targets() {
+                break;
+            } else if let Some(transition) = self.transitions.pop_front() {
+                self.begin(transition);
+            } else {
+                break;
+            }
+        }
+        if self.has_settled() {
+            // The first fleet has a step for each target.
+            self.steps.shrink_to_fit();
+            let ProberShare { prober, of } = self.share;
+            self.observed.probers.set_shared(prober, of);
+        }
+    }
+
+    /// Returns whether this prober is new, and others still have its targets. Two must never judge the same one: they would count its
+    /// missed pings together, and the older verdict could be published last.
+    pub(super) fn awaits_targets(&self) -> bool {
+        let ProberShare { prober, of } = self.share;
+        self.fleet.groups.is_empty() && !self.observed.probers.have_shared(prober, of)
+    }
+
+    /// Starts a transition. The old classes keep their numbers, so a target is pinged as before until its step is taken.
+    fn begin(&mut self, transition: Transition) {
+        match transition {
+            Transition::Fleet(fleet, steps) => {
+                self.classes = fleet.classes.iter().map(Class::probe_policy).collect();
+                self.confirmations.set_classes(&fleet.classes);
+                self.services.part = fleet.part.clone();
+                self.rejections.forget_addresses();
+                self.steps = steps;
+                // The reader of the reports frees the old fleet. With a million targets that would delay pings.
+                self.reports.push(Report::Fleet(fleet.clone()));
+                self.fleet = fleet;
+            }
+            Transition::ProberShare(share) => {
+                self.share = share;
+                let all = self.fleet.iter();
+                self.steps = all.map(|(number, _)| FleetChange::Change(number)).collect();
+            }
+        }
+        let beating = BeatTargets::of(&self.fleet, self.share);
+        self.beating_before = std::mem::replace(&mut self.beating, beating);
+    }
+
+    /// Returns whether a target belongs to this prober.
+    fn is_own(&self, index: TargetIndex) -> bool {
+        self.fleet.target(index).is_some_and(|target| {
+            let beats = !self.fleet.class_of(target).pinged || self.beating.has(index);
+            self.share.has(index, beats)
+        })
+    }
+
+    /// Returns whether a removed target belonged to this prober.
+    fn was_own(&self, target: TargetIndex) -> bool {
+        let beats = !self.is_pinged(target) || self.beating_before.has(target);
+        self.share.has(target, beats)
+    }
+
+    /// Updates row, state and schedule of one target, and its services, and then judges it. All other targets keep theirs.
+    /// Returns how many steps that took.
+    fn apply(&mut self, step: FleetChange, now: Moment) -> usize {
+        let mut taken = 1;
+        let is_own = match step {
+            FleetChange::Add(target) => {
+                let is_own = self.is_own(target);
+                if is_own {
+                    self.place(target, now, Row::assign);
+                }
+                is_own
+            }
+            FleetChange::Change(target) => {
+                let is_own = self.is_own(target);
+                if is_own {
+                    self.move_target(target, now);
+                } else {
+                    self.schedule.remove(target);
+                }
+                is_own
+            }
+            FleetChange::Remove(target) => {
+                self.schedule.remove(target);
+                if self.was_own(target) {
+                    self.observed.target_states.clear(target);
+                    self.observed.paths.clear(target);
+                    self.observed.quality.clear(target);
+                    self.observed.connections.clear(target);
+                    self.observed.rtt_histograms.clear(target);
+                    self.observed.recent_pings.clear(target);
+                    self.observed.table.clocks()[target].clear();
+                    self.observed.table.rows()[target].clear();
+                }
+                false
+            }
+            FleetChange::Service(service) => {
+                self.place_service(service, now);
+                false
+            }
+        };
+        while let Some(&FleetChange::Service(service)) = self.steps.front() {
+            self.steps.pop_front();
+            self.place_service(service, now);
+            taken += 1;
+        }
+        if let FleetChange::Add(target)
+        | FleetChange::Change(target)
+        | FleetChange::Remove(target) = step
+        {
+            self.confirmations.forget(target);
+            self.witnesses.forget(target);
+            if !matches!(step, FleetChange::Change(_)) {
+                self.rejections.forget(target);
+            }
+            if is_own {
+                self.conclude(target, self.observed.target_states.get(target), now);
+            }
+        }
+        taken
+    }
+
+    /// Gives a target that stays its new address and class.
+    fn move_target(&mut self, target: TargetIndex, now: Moment) {
+        let before = self.is_pinged(target);
+        self.place(target, now, |row, address, class| {
+            row.set_class(class);
+            if row.address() != address {
+                row.set_address(address);
+            }
+        });
+        if !before && self.is_pinged(target) {
+            // The state by beats holds until pings show another one.
+            let opinion = self.observed.target_states.opinion(target);
+            let ping_state = PingState::in_state(opinion.state);
+            self.observed.target_states.set(target, ping_state, opinion);
+        }
+    }
+
+    fn is_pinged(&self, target: TargetIndex) -> bool {
+        let class = self.observed.table.rows()[target].class();
+        self.fleet.classes[class.get()].pinged
+    }
+
+    /// Writes address and class into the row of a target, and schedules it.
+    fn place(
+        &mut self,
+        index: TargetIndex,
+        now: Moment,
+        write: impl FnOnce(&Row, Option<(Address, u16)>, ClassIndex),
+    ) {
+        let Some(target) = self.fleet.target(index) else {
+            return;
+        };
+        let address = target.address.map(|at| (at.ip().into(), at.port()));
+        let row = &self.observed.table.rows()[index];
+        write(row, address, target.class);
+        if !self.ports.is_round_of(self.share.prober, row.round()) {
+            row.set_round(self.ports.first_round(self.share.prober));
+        }
+        let class = self.fleet.class_of(target);
+        if class.pinged {
+            let interval = class.interval.as_nanos() as u64;
+            self.schedule.set(index, interval, now);
+        } else {
+            self.schedule.remove(index);
+        }
+    }
+
+    fn place_service(&mut self, index: ServiceIndex, now: Moment) {
+        if self.share.prober != 0 {
+            return;
+        }
+        let service = self.fleet.service(index).and_then(|service| {
+            let host = self.fleet.host_of(service)?;
+            Some((service, host.address.map(|at| at.ip()), host.class))
+        });
+        let observed = &self.observed;
+        let before = observed.sessions.state(index);
+        self.services.set(
+            index,
+            service,
+            now,
+            observed.table.rows(),
+            &observed.sessions,
+        );
+        let state = observed.sessions.state(index);
+        // A service that is found by another identity starts again.
+        if let Some((service, ..)) = service
+            && state != before
+        {
+            self.reports.push(Report::Opinion {
+                target: service.target,
+                service: Some(index),
+                state,
+                cause: Cause::NoResult,
+                at: now,
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_fleet::{Group, Name, Target, UnknownServices, difference};
+    use heartprobe_metrics::MonitorMetrics;
+    use heartprobe_rows::{Observed, table::Table};
+    use probe_common::ports::Ports;
+
+    use super::*;
+
+    #[test]
+    fn no_target_has_two_probers_while_one_is_added() {
+        let target = |number: u8| Target {
+            name: Name::Given(number.to_string().into()),
+            address: Some(([192, 0, 2, number], 4862).into()),
+            ..Target::default()
+        };
+        let group = Group {
+            name: "g".into(),
+            labels: Arc::default(),
+            gone: false,
+        };
+        let desired = Fleet {
+            groups: vec![group],
+            classes: vec![Class::default()],
+            targets: (0..200).map(|number| Some(target(number))).collect(),
+            ..Fleet::default()
+        };
+        let fleet = Arc::new(desired.succeed(&Fleet::default(), &[]));
+        let observed = Observed::new(Arc::new(Table::in_memory(200).unwrap()), 200, 1);
+        let observed = Arc::new(observed);
+        let [mut old, mut new] = [(0, 1), (1, 2)].map(|(prober, of)| {
+            Prober::new(
+                observed.clone(),
+                Arc::new(MonitorMetrics::new()),
+                Ports::default(),
+                UnknownServices::default(),
+                ProberShare { prober, of },
+                Moment(0),
+            )
+        });
+        let targets = |prober: &Prober| {
+            let all = (0..200).map(TargetIndex);
+            all.filter(|&target| prober.schedule.has(target)).count()
+        };
+        old.set_fleet(fleet.clone(), difference(&Fleet::default(), &fleet));
+        old.change(Moment(0));
+        let all = fleet.iter().map(|(target, _)| FleetChange::Change(target));
+        new.set_fleet(fleet.clone(), all.collect());
+        new.change(Moment(0));
+        assert_eq!([targets(&old), targets(&new)], [200, 0]);
+
+        old.set_share(ProberShare { prober: 0, of: 2 });
+        new.change(Moment(0));
+        assert_eq!(targets(&new), 0);
+        old.change(Moment(0));
+        new.change(Moment(0));
+        assert_eq!([targets(&old), targets(&new)], [128, 72]);
+        assert_eq!([old, new].map(|prober| prober.steps.capacity()), [0, 0]);
+    }
+}

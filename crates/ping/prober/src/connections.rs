@@ -1,0 +1,74 @@
+//! Judges TCP and HTTP probes. Their engine keeps their timeouts, so one that lags behind delays no other verdict.
+
+use std::net::SocketAddr;
+
+use heartprobe_rows::{engine::EndedConnection, in_flight::PingInFlight, rejections::RejectedPing};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{connection::ConnectionResult, rejection::RejectionReason};
+use probe_common::row::Row;
+
+use super::{Prober, address, send::PingReason};
+
+impl Prober {
+    /// Judges a connection like a ping. One that failed is missed, and shows that the host lives.
+    pub(super) fn end_connection(&mut self, ended: EndedConnection, now: Moment) {
+        let EndedConnection {
+            target,
+            seq,
+            at,
+            result,
+        } = ended;
+        let is_retry = self.retried_connections.remove(&(target, seq));
+        let observed = self.observed.clone();
+        let row = &observed.table.rows()[target];
+        // The number may belong to another target now.
+        if !row.is_open(seq) || !self.has_target(target) {
+            return;
+        }
+        let host = address(row).map(|at| at.ip());
+        let is_icmp_error = matches!(result, ConnectionResult::Rejected(..));
+        let result = host.map_or(result, |host| result.for_host(host));
+        let (reason, by, failure) = match result {
+            ConnectionResult::Unsent if is_retry => {
+                return self.unsent(target, PingReason::Retry, now);
+            }
+            ConnectionResult::Unsent => return self.unsent(target, PingReason::Schedule, now),
+            ConnectionResult::Answered { .. } | ConnectionResult::Silent => (None, None, None),
+            ConnectionResult::Rejected(reason, by) => (Some(reason), by, None),
+            ConnectionResult::Failed(failure) => (Some(RejectionReason::Port), host, Some(failure)),
+        };
+        if let Some(failure) = failure {
+            observed.connections.set_failure(target, failure);
+        }
+        if let Some(reason) = reason {
+            let proves_life = failure.is_some();
+            let rejected = RejectedPing {
+                target,
+                by,
+                reason,
+                proves_life,
+                failure,
+            };
+            // Other failures are not rate-limited, and another target there may ask for another path.
+            let shared = self.rejection_key(row).filter(|_| is_icmp_error);
+            self.rejections.add(rejected, shared, at);
+        }
+        let flight = PingInFlight {
+            target,
+            seq,
+            at,
+            is_retry,
+        };
+        self.end(flight, row, failure.is_some(), now);
+    }
+
+    /// Returns what the targets have in common that share an ICMP error. For connections that is the host without a port: its
+    /// firewall sends about one error a second for all ports together.
+    pub(super) fn rejection_key(&self, row: &Row) -> Option<SocketAddr> {
+        let mut key = address(row)?;
+        if self.fleet.classes[row.class().get()].probe.is_connection() {
+            key.set_port(0);
+        }
+        Some(key)
+    }
+}

@@ -1,0 +1,107 @@
+//! Decides whether the monitor itself can judge.
+
+use heartprobe_metrics::Unfit;
+use heartprobe_os::log_limit::LogLimit;
+use heartprobe_rows::outages::Port;
+use heartprobe_time::Moment;
+use probe_common::{index::InterfaceIndex, row::Row};
+
+use super::Prober;
+
+/// How long the monitor stays unfit after a socket or an interface lost messages, ns: long enough for a scrape to see it.
+const LOSSY: u64 = 15_000_000_000;
+
+/// What prevents the monitor from judging.
+#[derive(Debug, Default)]
+pub(super) struct Fitness {
+    /// Until when lost messages make it unfit.
+    lossy_until: Moment,
+    /// Interfaces that are down and would receive pongs or beats, whether or not pings leave by them.
+    needed: Vec<InterfaceIndex>,
+    log_limit: LogLimit<Lost>,
+}
+
+impl Fitness {
+    /// Notes that pongs or beats may have been lost until `now`.
+    pub(super) fn lose(&mut self, now: Moment) {
+        self.lossy_until = now + LOSSY;
+    }
+
+    /// Notes that pongs or beats cannot arrive because this interface is down.
+    pub(super) fn need(&mut self, interface: InterfaceIndex) {
+        if !self.needed.contains(&interface) {
+            self.needed.push(interface);
+        }
+    }
+}
+
+#[derive(Debug, PartialEq)]
+enum Lost {
+    Beats,
+    Pongs,
+    Junk,
+}
+
+impl Prober {
+    /// Notes ports whose sockets have lost messages until `now`, because their buffers were full.
+    pub(super) fn overflow(&mut self, ports: &[Port], now: Moment) {
+        for &port in ports {
+            self.outages.overflow(port, now);
+            let mut links = self.links.iter();
+            let lost = if self.ports.is_for_beats(port.number) {
+                Lost::Beats
+            } else if links.any(|link| !self.outages.has_xdp(link.index)) {
+                Lost::Pongs
+            } else {
+                Lost::Junk
+            };
+            if lost != Lost::Junk {
+                self.fitness.lose(now);
+            }
+            let what = match lost {
+                Lost::Beats => {
+                    "beats may have been lost, and services whose beats may have been among them are unknown, not dead. Check who \
+                     sends to this port, and raise net.core.rmem_max"
+                }
+                Lost::Pongs => {
+                    "pongs may have been lost, and pings from this port count as unsent, not as missed. Check who sends to it, and \
+                     raise net.core.rmem_max or let eBPF receive the pongs"
+                }
+                Lost::Junk => {
+                    "no pong was lost, since XDP receives them. Check who sends to this port"
+                }
+            };
+            if self.fitness.log_limit.count(lost, now).is_some() {
+                let number = port.number;
+                tracing::warn!(
+                    "UDP port {number} receives more messages than the monitor can read: {what}"
+                );
+            }
+        }
+    }
+
+    /// Notes that pongs of this target can be lost by the interface that they return by, if its pings leave by another one.
+    pub(super) fn need_return_link(&mut self, row: &Row) {
+        let interface = self.interface(row);
+        let back = self.outages.return_interface(interface, row.ingress());
+        if back != interface {
+            self.fitness.need(back);
+        }
+    }
+
+    /// Updates the monitor's fitness at `now`.
+    pub(super) fn check_fitness(&mut self, now: Moment) {
+        // A monitor that sends no pings needs no link for them.
+        let has_links = !self.links.is_empty() || self.schedule.next_due().is_none();
+        let all_work = self.links.iter().all(|link| link.works);
+        let needed = &mut self.fitness.needed;
+        needed.retain(|&interface| self.outages.receives_since(interface, None).is_none());
+        self.check_pace(now);
+        let prober = self.share.prober;
+        self.metrics.fitness.set(prober, |reason| match reason {
+            Unfit::LinkDown => !has_links || !all_work || !self.fitness.needed.is_empty(),
+            Unfit::ReceiveOverflow => now < self.fitness.lossy_until,
+            Unfit::BehindSchedule => self.pace.is_behind(),
+        });
+    }
+}

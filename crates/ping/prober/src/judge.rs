@@ -1,0 +1,237 @@
+//! Judges each ping once, at its timeout, by its row.
+
+use std::hint::black_box;
+
+use heartprobe_rows::{engine::BATCH, in_flight::PingInFlight, outages::Port};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    confirm::SuspicionReason,
+    verdict::{Outcome, PingState, State},
+};
+use probe_common::{
+    index::{ClassIndex, InterfaceIndex, TargetIndex},
+    row::{PingAnswer, Row},
+};
+
+use super::{GRACE, Prober, deaths::Silent, prefetch};
+
+impl Prober {
+    /// Judges every ping whose timeout ended before `read_until`: until then all pongs have been read. If more pongs wait than
+    /// one turn reads, their pings are judged later. Returns whether there were any.
+    pub(super) fn evaluate(&mut self, read_until: Moment, now: Moment) -> bool {
+        let read_until = read_until.saturating_sub(GRACE);
+        if self.flights.next_end().is_none_or(|end| end > read_until) {
+            return false;
+        }
+        let observed = self.observed.clone();
+        let rows = observed.table.rows();
+        let mut ended = Vec::with_capacity(BATCH);
+        loop {
+            ended.extend(std::iter::from_fn(|| self.flights.pop_ended(read_until)).take(BATCH));
+            if ended.is_empty() {
+                return true;
+            }
+            prefetch(&observed, ended.iter().map(|flight| flight.target));
+            for flight in &ended {
+                // With several probers, each target's place in the schedule is another cache miss.
+                black_box(self.has_target(flight.target));
+            }
+            for flight in ended.drain(..) {
+                self.end(flight, &rows[flight.target], false, now);
+            }
+        }
+    }
+
+    /// Judges a ping whose timeout has ended. `has_failed`: the host answered it with a failure, so nothing else is to blame.
+    pub(super) fn end(&mut self, flight: PingInFlight, row: &Row, has_failed: bool, now: Moment) {
+        // The number may belong to another target now.
+        if !row.is_open(flight.seq) || !self.has_target(flight.target) {
+            return;
+        }
+        let before = self.observed.target_states.get(flight.target);
+        let outcome = match row.answer(flight.seq) {
+            PingAnswer::Good if self.is_overloaded(row) => Outcome::Loaded,
+            PingAnswer::Good => Outcome::Good,
+            PingAnswer::Late => Outcome::Late,
+            PingAnswer::None if flight.is_retry || self.was_overtaken(row, flight, before) => {
+                return self.count_without_verdict(row, flight, before);
+            }
+            PingAnswer::None if has_failed => Outcome::Missed,
+            PingAnswer::None if self.claim_lost_frame(row, flight) => {
+                self.metrics.pings.unsent.inc();
+                Outcome::Unsent
+            }
+            PingAnswer::None if self.may_have_lost(row, flight) => {
+                self.need_return_link(row);
+                Outcome::Unsent
+            }
+            PingAnswer::None => match self.judge_silence(flight.target, row.class(), now) {
+                Some(outcome) => outcome,
+                None => return,
+            },
+        };
+        match outcome {
+            Outcome::Missed => self.record_miss(row, flight, before),
+            Outcome::Unsent => {}
+            _ => self.record_answer(row, flight, before, now),
+        }
+        // Only the first answered retry counts, or they would make a slow host overloaded at once.
+        if flight.is_retry && before.missed == 0 {
+            return;
+        }
+        self.judge(flight.target, row.class(), outcome, now);
+        if outcome == Outcome::Missed {
+            self.suspect(SuspicionReason::Missed, flight, now);
+            let class = &self.fleet.classes[row.class().get()];
+            if before.missed == 0 && class.confirm_interval.is_none() {
+                self.begin_retries(flight, now);
+            }
+        }
+    }
+
+    /// Returns whether a silent target has answered a later ping, which ends its run of missed pings when it is judged.
+    fn was_overtaken(&self, row: &Row, flight: PingInFlight, before: PingState) -> bool {
+        before.missed > 0
+            && row.pong().0 > flight.seq
+            && self.fleet.classes[row.class().get()].retries
+    }
+
+    /// Counts an unanswered ping that says nothing about its target's state.
+    fn count_without_verdict(&self, row: &Row, flight: PingInFlight, before: PingState) {
+        if !self.may_have_lost(row, flight) {
+            let group = self.fleet.classes[row.class().get()].group;
+            self.metrics.count_missed(group, before.state);
+            let path = self.ports.path(flight.seq);
+            self.observed.paths.record_miss(flight.target, path);
+        }
+    }
+
+    fn record_miss(&mut self, row: &Row, flight: PingInFlight, before: PingState) {
+        let (target, observed) = (flight.target, &self.observed);
+        if let Some(host) = self
+            .services
+            .hosts
+            .get_mut(target)
+            .filter(|_| before.missed == 0)
+        {
+            host.missed = flight.at;
+        }
+        observed.recent_pings.add(target, None);
+        observed
+            .paths
+            .record_miss(target, self.ports.path(flight.seq));
+        self.rejections.miss(flight, self.rejection_key(row));
+        self.tell_witnesses(flight);
+    }
+
+    fn record_answer(&mut self, row: &Row, flight: PingInFlight, before: PingState, now: Moment) {
+        let (target, observed) = (flight.target, &self.observed);
+        let class = &self.fleet.classes[row.class().get()];
+        if let Some(host) = self.services.hosts.get_mut(target) {
+            host.answered = flight.at;
+        }
+        // A retry leaves together with the requests to witnesses, and outdates their reports.
+        self.witnesses
+            .answer(target, flight.seq + u32::from(flight.is_retry), now);
+        self.rejections.forget(target);
+        observed
+            .paths
+            .record_answer(target, self.ports.path(flight.seq));
+        observed.target_states.see_boot(target, row.boot());
+        // A host that was dead or is still booting has had an outage, not loss.
+        let was_alive = before.missed < class.policy.dead_after
+            && !matches!(before.state, State::Dead | State::Pending | State::Unknown);
+        let lost = if was_alive { before.missed } else { 0 };
+        observed
+            .target_states
+            .record_loss(target, lost, !flight.is_retry, class.loss);
+        if !flight.is_retry {
+            observed.recent_pings.add(target, Some(row.pong().1));
+        }
+        if class.own_histogram {
+            observed.rtt_histograms.observe(target, row.pong());
+        }
+    }
+
+    /// Returns whether this prober still has a target. If not, another prober judges it.
+    pub(super) fn has_target(&self, target: TargetIndex) -> bool {
+        self.share.of == 1 || self.schedule.has(target)
+    }
+
+    /// Returns whether this machine may have lost a ping or its pong.
+    pub(super) fn may_have_lost(&self, row: &Row, flight: PingInFlight) -> bool {
+        let interface = self.interface(row);
+        let is_ipv6 = row.address().is_some_and(|(ip, _)| ip.v4().is_none());
+        let ports = &self.ports;
+        // The target may use other ports since then.
+        [row.round(), ports.previous_round(row.round())]
+            .into_iter()
+            .filter_map(|round| ports.port(usize::from(is_ipv6), round, flight.seq))
+            .any(|number| {
+                let port = Port { is_ipv6, number };
+                self.outages
+                    .may_have_lost(interface, row.ingress(), port, flight.at)
+            })
+    }
+
+    /// Returns whether a frame that this machine dropped explains a missing pong. That counts only for the first ping in a row
+    /// without a pong: otherwise a NIC that always drops a few frames would hide a dead host.
+    fn claim_lost_frame(&mut self, row: &Row, flight: PingInFlight) -> bool {
+        let state = self.observed.target_states.get(flight.target);
+        let end = flight.at + u64::from(self.classes[row.class()].timeout_ns);
+        let interface = self.interface(row);
+        state.missed == 0
+            && !state.is_blind()
+            && (self.outages).claim_lost_frame(interface, row.ingress(), (flight.at, end))
+    }
+
+    /// Returns the interface that the target's pings leave by.
+    pub(super) fn interface(&self, row: &Row) -> InterfaceIndex {
+        let interface = self.interfaces.get(row.hop().get());
+        interface.copied().unwrap_or_default()
+    }
+
+    /// Returns whether the host's newest pong reported more load than its policy allows.
+    fn is_overloaded(&self, row: &Row) -> bool {
+        let class = &self.fleet.classes[row.class().get()];
+        class.policy.overload.shows(row.health())
+    }
+
+    /// Applies the outcome of a ping. The class is that of the target's row, which is already at hand.
+    pub(super) fn judge(
+        &mut self,
+        target: TargetIndex,
+        class: ClassIndex,
+        outcome: Outcome,
+        now: Moment,
+    ) {
+        let class = &self.fleet.classes[class.get()];
+        let target_states = &self.observed.target_states;
+        let before = target_states.get(target);
+        match outcome {
+            Outcome::Late => target_states.count_late(target),
+            Outcome::Missed => self.metrics.count_missed(class.group, before.state),
+            Outcome::Good | Outcome::Loaded | Outcome::Unsent => {}
+        }
+        let mut after = before.after(outcome, class.policy);
+        let dead_after = class.policy.dead_after;
+        if after.state == State::Dead && self.witnesses.prove_life(target, dead_after) {
+            after.state = State::Critical;
+        }
+        let dies = after.state == State::Dead && before.state != State::Dead;
+        if dies && self.deaths.defer(Silent::Target(target), now) {
+            after.state = before.state;
+        }
+        // With services, an answered ping can change the opinion even if the ping state stays the same.
+        if after == before && self.services.hosts.get(target).is_none() {
+            return;
+        }
+        let paths = u32::from(self.ports.paths).max(1);
+        if after.missed > before.missed && after.missed.is_multiple_of(paths) {
+            // Every path was tried. A firewall may have stale sessions, so the target gets other ports.
+            let row = &self.observed.table.rows()[target];
+            row.set_round(self.ports.next_round(row.round()));
+        }
+        self.conclude(target, after, now);
+    }
+}

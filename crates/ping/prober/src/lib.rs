@@ -1,0 +1,319 @@
+//! The prober: sends the scheduled pings, and forms this monitor's opinions from the answers. It does no I/O: an [`Engine`] sends
+//! and receives, a [`Clock`] gives the time, and a driver calls [`Prober::turn`].
+//!
+//! Each turn reads what was received, sends the pings that are due, and judges the pings whose timeout has ended and the services
+//! that are due; silent targets then get their confirming pings and retries. The order matters: after a stall, pongs that waited in the sockets,
+//! with the kernel's time, are read before their pings are judged. So a stalled monitor raises no false alarm.
+
+#![forbid(unsafe_code)]
+
+mod changes;
+mod confirm;
+mod connections;
+mod deaths;
+mod fitness;
+mod hosts;
+mod judge;
+mod opinion;
+mod pace;
+mod parents;
+mod retries;
+pub mod schedule;
+mod send;
+mod services;
+mod sessions;
+mod share;
+mod warnings;
+mod witnesses;
+
+use std::{
+    collections::{HashSet, VecDeque},
+    hint::black_box,
+    net::SocketAddr,
+    sync::Arc,
+};
+
+use heartprobe_fleet::{Fleet, FleetChange, UnknownServices};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_net::network::{FrameLoss, Link};
+use heartprobe_os::clock::Clock;
+use heartprobe_rows::{
+    Observed,
+    engine::{Engine, EngineError},
+    in_flight::{Departure, PingsInFlight},
+    outages::{Interface, LocalOutages},
+    rejections::Rejections,
+};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{cause::Cause, heard_beat::HeardBeat, verdict::State};
+use probe_common::{
+    index::{InterfaceIndex, ServiceIndex, TargetIndex},
+    maps,
+    ports::Ports,
+    row::Row,
+};
+
+use self::{
+    changes::Transition, confirm::Confirmations, deaths::PendingDeaths, fitness::Fitness,
+    pace::Pace, retries::Retries, services::Services, share::BeatTargets, witnesses::Witnesses,
+};
+pub use self::{services::DirectoryChange, share::ProberShare};
+use crate::schedule::Schedule;
+
+/// How long after its timeout a ping is judged, ns: its pong may have arrived in time and still be on its way through this
+/// machine.
+const GRACE: u64 = 5_000_000;
+
+/// How long verdicts can wait for a turn that also sends pings, ns. Otherwise each slot of the schedule would wake the loop
+/// twice: for its pings, and a timeout later for their verdicts.
+const JUDGE_DELAY: u64 = 32_000_000;
+
+/// The longest time between two turns, ns: the loop shows that it is alive, even if there is nothing to do.
+const IDLE: u64 = 200_000_000;
+
+/// How often a new prober looks whether the others have given up its targets, ns.
+const SHARE_INTERVAL: u64 = 1_000_000;
+
+/// Reports of the prober, in order.
+#[derive(Clone, Debug)]
+pub enum Report {
+    /// From now on, the numbers of targets, services and groups are those of this fleet. Targets in both fleets keep their
+    /// number; a removed one can still be reported for a moment.
+    Fleet(Arc<Fleet>),
+    /// This monitor's opinion of a target or of a service has changed.
+    Opinion {
+        /// The target.
+        target: TargetIndex,
+        /// The service, if the opinion is about one.
+        service: Option<ServiceIndex>,
+        /// The new state.
+        state: State,
+        /// The reason.
+        cause: Cause,
+        /// When it changed.
+        at: Moment,
+    },
+    /// A target that stays critical is known to be alive from now on. Other monitors have to know that.
+    Alive {
+        /// The target.
+        target: TargetIndex,
+        /// How it is known.
+        cause: Cause,
+        /// Since when.
+        at: Moment,
+    },
+    /// Another monitor of the cluster has to know this beat.
+    Beat {
+        /// Its number.
+        to: usize,
+        /// The beat.
+        beat: HeardBeat,
+    },
+}
+
+/// A prober.
+pub struct Prober {
+    observed: Arc<Observed>,
+    metrics: Arc<MonitorMetrics>,
+    ports: Ports,
+    fleet: Arc<Fleet>,
+    schedule: Schedule,
+    flights: PingsInFlight,
+    /// The connections in flight that are retries, by target and sequence number.
+    retried_connections: HashSet<(TargetIndex, u32)>,
+    confirmations: Confirmations,
+    retries: Retries,
+    witnesses: Witnesses,
+    rejections: Rejections,
+    outages: LocalOutages,
+    deaths: PendingDeaths,
+    fitness: Fitness,
+    pace: Pace,
+    services: Services,
+    classes: Arc<[maps::ProbePolicy]>,
+    links: Vec<Link>,
+    /// The remaining steps to the current fleet, and the transitions that follow.
+    steps: VecDeque<FleetChange>,
+    transitions: VecDeque<Transition>,
+    share: ProberShare,
+    /// The targets with services, in this fleet and in the previous one.
+    beating: BeatTargets,
+    beating_before: BeatTargets,
+    /// The interface of each next hop.
+    interfaces: Arc<[InterfaceIndex]>,
+    reports: Vec<Report>,
+    /// Buffers for the pings of one turn and their departures.
+    targets: Vec<TargetIndex>,
+    departures: Vec<Departure>,
+}
+
+impl Prober {
+    /// Creates a prober without targets, which sends from these ports. It starts at `now`. `unknown_services` gets the senders of
+    /// beats that have a valid tag but are not known.
+    pub fn new(
+        observed: Arc<Observed>,
+        metrics: Arc<MonitorMetrics>,
+        ports: Ports,
+        unknown_services: UnknownServices,
+        share: ProberShare,
+        now: Moment,
+    ) -> Self {
+        Self {
+            observed,
+            metrics,
+            ports,
+            fleet: Arc::default(),
+            schedule: Schedule::new(),
+            flights: PingsInFlight::default(),
+            retried_connections: HashSet::new(),
+            confirmations: Confirmations::default(),
+            retries: Retries::default(),
+            witnesses: Witnesses::default(),
+            rejections: Rejections::default(),
+            outages: LocalOutages::default(),
+            deaths: PendingDeaths::default(),
+            fitness: Fitness::default(),
+            pace: Pace::new(now),
+            services: Services::new(unknown_services),
+            classes: Arc::default(),
+            links: Vec::new(),
+            steps: VecDeque::new(),
+            transitions: VecDeque::new(),
+            share,
+            beating: BeatTargets::default(),
+            beating_before: BeatTargets::default(),
+            interfaces: Arc::default(),
+            reports: Vec::new(),
+            targets: Vec::new(),
+            departures: Vec::new(),
+        }
+    }
+
+    /// Sets the links that targets are reached through, and the interface of each next hop.
+    pub fn set_links(&mut self, links: Vec<Link>, interfaces: Arc<[InterfaceIndex]>) {
+        (self.links, self.interfaces) = (links, interfaces);
+    }
+
+    /// Sets all interfaces of this machine at `now`: pongs and beats can arrive by any of them.
+    pub fn set_interfaces(&mut self, interfaces: &[Interface], now: Moment) {
+        self.outages.set_interfaces(interfaces, now);
+        if interfaces.iter().any(|interface| interface.is_lossy) {
+            self.fitness.lose(now);
+        }
+    }
+
+    /// Notes frames that an interface of this machine has dropped.
+    pub fn lose_frames(&mut self, loss: FrameLoss) {
+        self.outages.lose_frames(loss);
+    }
+
+    /// Does everything that is due.
+    ///
+    /// # Errors
+    /// If the engine cannot continue.
+    pub fn turn(
+        &mut self,
+        engine: &mut impl Engine,
+        clock: &impl Clock,
+    ) -> Result<(), EngineError> {
+        let now = clock.monotonic();
+        self.outages.turn(now, clock.boot_time());
+        self.change(now);
+        // The fleet before the first one has no group.
+        if self.has_settled() && !self.fleet.groups.is_empty() {
+            let prober = self.share.prober;
+            self.observed
+                .probers
+                .set_settled(prober, self.fleet.version);
+        }
+
+        let observed = self.observed.clone();
+        let (rows, classes) = (observed.table.rows(), self.classes.clone());
+        let progress = engine.receive(&observed.table, &classes, &mut |beat, arrival| {
+            if let Some(receiver) = observed.beat_receiver.get()
+                && let Some(answer) = receiver.receive_beat(beat)
+            {
+                return answer;
+            }
+            self.services
+                .receive(beat, arrival, rows, &observed.sessions)
+        })?;
+        let now = clock.monotonic();
+        self.overflow(&progress.overflows, now);
+        for ping in progress.rejected {
+            self.rejections.add(ping, address(&rows[ping.target]), now);
+        }
+        // Before all judgements, which can take longer than the schedule allows.
+        self.ping(engine, clock)?;
+        let now = clock.monotonic();
+        self.judge_opened(progress.beats_until);
+        self.ask_witnesses(engine, now);
+        if self.evaluate(progress.pongs_until, now) {
+            let took = clock.monotonic() - now;
+            self.metrics.pings.evaluation.observe(seconds(took));
+        }
+        for ended in engine.ended_connections()? {
+            self.end_connection(ended, now);
+        }
+        self.judge_sessions(progress.beats_until);
+        self.judge_deaths(progress.beats_until, now);
+
+        self.confirm(progress.pongs_until, engine, clock)?;
+        self.retry(engine, clock)?;
+        self.check_fitness(now);
+        Ok(())
+    }
+
+    /// Returns when the next turn is due at the latest, after a turn at `now`.
+    pub fn next_turn(&self, now: Moment) -> Moment {
+        if !self.has_settled() {
+            return if self.awaits_targets() {
+                now + SHARE_INTERVAL
+            } else {
+                now
+            };
+        }
+        let evaluation = self.flights.next_end().map(|end| end + GRACE + JUDGE_DELAY);
+        let turns = [
+            self.schedule.next_due(),
+            evaluation,
+            self.confirmations.next_turn(),
+            self.retries.next_turn(),
+            self.services.next_check(),
+            self.witnesses.next_turn(now),
+        ];
+        turns.into_iter().flatten().fold(now + IDLE, Moment::min)
+    }
+
+    /// Takes the reports since the last call.
+    pub fn take_reports(&mut self) -> Vec<Report> {
+        std::mem::take(&mut self.reports)
+    }
+
+    /// Takes the changes of the kernel's directory of services since the last call.
+    pub fn take_directory_changes(&mut self) -> Vec<DirectoryChange> {
+        std::mem::take(&mut self.services.directory)
+    }
+}
+
+/// Loads rows and states into the CPU's cache side by side, which is faster than one after the other.
+fn prefetch(observed: &Observed, targets: impl Iterator<Item = TargetIndex>) {
+    let rows = observed.table.rows();
+    for target in targets {
+        black_box(rows[target].sent());
+        black_box(observed.target_states.get(target));
+    }
+}
+
+/// Returns where the pings of a target go.
+fn address(row: &Row) -> Option<SocketAddr> {
+    let (address, port) = row.address()?;
+    Some(SocketAddr::new(address.ip(), port))
+}
+
+fn seconds(nanos: u64) -> f64 {
+    nanos as f64 / 1e9
+}
+
+#[cfg(test)]
+mod tests;

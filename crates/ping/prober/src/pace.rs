@@ -1,0 +1,95 @@
+//! Measures whether the monitor keeps its schedule: an overloaded one pings its targets less often than configured.
+
+use heartprobe_os::log_limit::LogLimit;
+use heartprobe_time::Moment;
+
+use super::Prober;
+
+/// Duration of one measurement, ns.
+const MEASURE: u64 = 5_000_000_000;
+
+/// How far the schedule must have advanced in that time, ns: a stall alone gives no ratio.
+const PROGRESS: u64 = MEASURE / 10;
+
+/// The monitor is behind its schedule if the time between two pings, divided by the interval, exceeds this ratio.
+const BEHIND: f64 = 1.1;
+
+/// How well the monitor keeps its schedule.
+#[derive(Debug)]
+pub(super) struct Pace {
+    /// When the measurement began, and the delay of the schedule at that time, ns.
+    since: Moment,
+    delay: u64,
+    /// The time between two pings of a target, in intervals, by the last measurement.
+    ratio: f64,
+    log_limit: LogLimit<()>,
+}
+
+impl Pace {
+    /// Starts to measure at `now`.
+    pub(super) fn new(now: Moment) -> Self {
+        Self {
+            since: now,
+            delay: 0,
+            ratio: 1.0,
+            log_limit: LogLimit::default(),
+        }
+    }
+
+    /// Returns whether pings are sent less often than configured.
+    pub(super) fn is_behind(&self) -> bool {
+        self.ratio > BEHIND
+    }
+
+    /// Takes the delay of the schedule at `now`, and returns the ratio when a measurement ends.
+    fn measure(&mut self, now: Moment, delay: u64) -> Option<f64> {
+        let passed = now - self.since;
+        let scheduled = passed.saturating_sub(delay - self.delay);
+        if passed < MEASURE || scheduled < PROGRESS {
+            return None;
+        }
+        self.ratio = passed as f64 / scheduled as f64;
+        (self.since, self.delay) = (now, delay);
+        Some(self.ratio)
+    }
+}
+
+impl Prober {
+    /// Measures the pace at `now`, and updates the metric.
+    pub(super) fn check_pace(&mut self, now: Moment) {
+        let Some(ratio) = self.pace.measure(now, self.schedule.delay()) else {
+            return;
+        };
+        let prober = self.share.prober;
+        self.metrics.set_interval_ratio(prober, ratio);
+        if self.pace.is_behind() && self.pace.log_limit.count((), now).is_some() {
+            tracing::warn!(
+                "behind schedule: each target is pinged every {ratio:.1} intervals, and it takes as much longer to detect that one is \
+                 dead. If this goes on, use longer intervals or more probers"
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_schedule_is_behind() {
+        let mut pace = Pace::new(Moment(MEASURE));
+        assert_eq!(pace.measure(Moment(MEASURE + 1), 0), None, "too soon");
+        assert_eq!(pace.measure(Moment(2 * MEASURE), MEASURE / 5), Some(1.25));
+        assert!(pace.is_behind());
+        assert_eq!(pace.measure(Moment(3 * MEASURE), MEASURE / 5), Some(1.0));
+        assert!(!pace.is_behind());
+    }
+
+    #[test]
+    fn stall_is_averaged_with_what_follows() {
+        let mut pace = Pace::new(Moment(0));
+        assert_eq!(pace.measure(Moment(2 * MEASURE), 2 * MEASURE), None);
+        let now = 2 * MEASURE + PROGRESS;
+        assert_eq!(pace.measure(Moment(now), 2 * MEASURE), Some(21.0));
+    }
+}

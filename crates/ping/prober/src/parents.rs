@@ -1,0 +1,182 @@
+//! Parents: the silence of a target that is reached only through something dead proves nothing, nor does that of its services.
+
+use std::sync::Arc;
+
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    session::{Silence, SilenceLimits},
+    verdict::{Outcome, PingState, State},
+};
+use probe_common::index::{ClassIndex, TargetIndex};
+
+use super::{GRACE, IDLE, JUDGE_DELAY, Prober};
+
+/// So many parents of parents are looked at.
+const MOST_LEVELS: u32 = 16;
+
+/// How silent a parent is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum ParentSilence {
+    /// It answers.
+    None,
+    /// It has missed pings or beats. The next ones show whether it is dead.
+    Missed,
+    /// It is dead, or itself behind something dead.
+    Dead,
+}
+
+impl Prober {
+    /// Returns the outcome of a ping that a target has not answered. `None`: the target would be dead, but all of its parents are
+    /// silent, too, and have to be judged first.
+    pub(super) fn judge_silence(
+        &mut self,
+        target: TargetIndex,
+        class: ClassIndex,
+        now: Moment,
+    ) -> Option<Outcome> {
+        let before = self.observed.target_states.get(target);
+        let dead_after = self.fleet.classes[class.get()].policy.dead_after;
+        match self.silence_of_parents(class, MOST_LEVELS) {
+            ParentSilence::Missed if before.missed + 1 >= dead_after => None,
+            ParentSilence::None | ParentSilence::Missed => Some(Outcome::Missed),
+            ParentSilence::Dead => {
+                // It may be held alive for its beats, or because others reach it. That ends, too.
+                let is_held_dead = self.observed.target_states.opinion(target).state == State::Dead;
+                if before.state == State::Dead
+                    && (!is_held_dead || self.may_have_died_with_parents(before, class))
+                {
+                    self.conclude(target, PingState::in_state(State::Unknown), now);
+                }
+                Some(Outcome::Unsent)
+            }
+        }
+    }
+
+    /// Returns whether a dead target may have fallen silent together with its parents, which were pinged later. A parent that is
+    /// alive answers within two of its intervals, and only while one answers, further missed pings are counted.
+    fn may_have_died_with_parents(&self, dead: PingState, class: ClassIndex) -> bool {
+        let own = &self.fleet.classes[class.get()];
+        let further = dead.missed.saturating_sub(own.policy.dead_after);
+        let dead_for = own.interval.saturating_mul(further);
+        let mut parents = self.fleet.parents(class).iter().flatten();
+        parents.any(|&parent| {
+            let class = self.observed.table.rows()[parent].class();
+            dead_for <= 2 * self.fleet.classes[class.get()].interval
+        })
+    }
+
+    /// Returns the name of the dead target that hides those of this class, if all of their parents are dead or hidden.
+    pub(super) fn dead_parent(&self, mut class: ClassIndex) -> Option<Arc<str>> {
+        let mut dead = None;
+        for _ in 0..MOST_LEVELS {
+            if self.silence_of_parents(class, MOST_LEVELS) != ParentSilence::Dead {
+                break;
+            }
+            let parent = self.fleet.parents(class).first().copied().flatten()?;
+            dead = Some(parent);
+            if self.observed.target_states.opinion(parent).state == State::Dead {
+                break;
+            }
+            class = self.observed.table.rows()[parent].class();
+        }
+        let dead = self.fleet.target(dead?)?;
+        Some(self.fleet.id_of(dead).target)
+    }
+
+    /// Returns for how long a service of this host must be silent at `now` until it is dead, ns; `None` while its silence proves
+    /// nothing, because all parents of the host are dead.
+    ///
+    /// Host and parents may have fallen silent together with it. So it is dead once a parent is known to live, or if the host has
+    /// answered when beats were overdue already.
+    pub(super) fn fatal_silence(
+        &self,
+        host: TargetIndex,
+        silence: Silence,
+        limits: SilenceLimits,
+        now: Moment,
+    ) -> Option<u64> {
+        let class = self.observed.table.rows()[host].class();
+        let parents = self.fleet.parents(class);
+        let times = self.services.hosts.get(host);
+        let answered = times.map_or(Moment(0), |host| host.answered);
+        let is_overdue = silence.beat.is_none_or(|age| age >= limits.overdue);
+        let outlived = answered + silence.counted >= now + limits.overdue;
+        if !is_overdue || parents.is_empty() || outlived {
+            return Some(limits.timeout);
+        }
+        let known = match self.silence_of_parents(class, MOST_LEVELS) {
+            ParentSilence::Dead => return None,
+            ParentSilence::Missed => silence.counted + IDLE,
+            ParentSilence::None => {
+                let parents = parents.iter().flatten();
+                let noticed = parents.map(|&parent| self.time_to_notice(parent)).max();
+                limits.interval + noticed.unwrap_or(0)
+            }
+        };
+        Some(limits.timeout.max(known))
+    }
+
+    /// Returns the longest time until the silence of a parent is noticed, ns.
+    fn time_to_notice(&self, parent: TargetIndex) -> u64 {
+        let class = self.observed.table.rows()[parent].class();
+        let class = &self.fleet.classes[class.get()];
+        let first = if class.pinged {
+            (class.interval + class.timeout).as_nanos() as u64
+        } else {
+            let services = class.services.iter();
+            let overdue = services.map(|service| service.policy.limits(0).overdue);
+            overdue.min().unwrap_or(0)
+        };
+        // A ping can leave that much later, and be judged that much later.
+        first + 2 * JUDGE_DELAY + GRACE
+    }
+
+    /// Returns the silence of the parent that is the least silent.
+    fn silence_of_parents(&self, class: ClassIndex, levels: u32) -> ParentSilence {
+        let parents = self.fleet.parents(class).iter();
+        let silences = parents.map(|parent| match parent {
+            Some(parent) => self.silence_of(*parent, levels),
+            None => ParentSilence::None,
+        });
+        silences.min().unwrap_or(ParentSilence::None)
+    }
+
+    fn silence_of(&self, parent: TargetIndex, levels: u32) -> ParentSilence {
+        let class_index = self.observed.table.rows()[parent].class();
+        let class = &self.fleet.classes[class_index.get()];
+        let dead_after = class.policy.dead_after;
+        let states = &self.observed.target_states;
+        let (pings, opinion) = (states.get(parent), states.opinion(parent));
+        if opinion.state == State::Dead {
+            return ParentSilence::Dead;
+        }
+        let is_silent = if class.pinged {
+            pings.missed > 0
+        } else {
+            opinion.state == State::Critical
+        };
+        let rejects_pings = opinion.state == State::Zombie && pings.state == State::Dead;
+        let is_alive = rejects_pings
+            || opinion.beats == Some(true)
+            || self.witnesses.prove_life(parent, dead_after);
+        if is_alive || !is_silent && opinion.state != State::Unknown {
+            return ParentSilence::None;
+        }
+        // It is not dead only because its restart was announced.
+        if pings.missed >= dead_after {
+            return ParentSilence::Dead;
+        }
+        let own = if is_silent {
+            ParentSilence::Missed
+        } else {
+            ParentSilence::None
+        };
+        match levels.checked_sub(1) {
+            Some(levels) => own.max(self.silence_of_parents(class_index, levels)),
+            None => own,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,126 @@
+//! Sends the pings that are due, and records which of them left.
+
+use heartprobe_os::clock::Clock;
+use heartprobe_rows::{
+    engine::{Engine, EngineError},
+    in_flight::{Departure, PingInFlight},
+};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::Outcome;
+use probe_common::index::TargetIndex;
+
+use super::{Prober, prefetch, seconds};
+
+/// Pings for one call of the engine: few enough that one timestamp is right for all.
+const BATCH: usize = 1024;
+
+/// Why pings are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PingReason {
+    /// They are due.
+    Schedule,
+    /// Their targets seem silent.
+    Confirmation,
+    /// Loss may explain the silence of their targets.
+    Retry,
+}
+
+impl Prober {
+    /// Sends every ping that is due.
+    pub(super) fn ping(
+        &mut self,
+        engine: &mut impl Engine,
+        clock: &impl Clock,
+    ) -> Result<(), EngineError> {
+        let now = clock.monotonic();
+        let mut due = std::mem::take(&mut self.targets);
+        let mut first = None;
+        self.schedule.due(now, |target, at| {
+            first.get_or_insert(at);
+            due.push(target);
+        });
+        if let Some(first) = first {
+            self.metrics.pings.lag.observe(seconds(now.since(first)));
+        }
+        for batch in due.chunks(BATCH) {
+            self.send(batch, PingReason::Schedule, engine, clock)?;
+        }
+        due.clear();
+        self.targets = due;
+        Ok(())
+    }
+
+    /// Sends a ping to each of these targets.
+    pub(super) fn send(
+        &mut self,
+        targets: &[TargetIndex],
+        reason: PingReason,
+        engine: &mut impl Engine,
+        clock: &impl Clock,
+    ) -> Result<(), EngineError> {
+        prefetch(&self.observed, targets.iter().copied());
+        let mut departures = std::mem::take(&mut self.departures);
+        let mut unreached = targets.to_vec();
+        engine.send(
+            &self.observed.table,
+            &self.classes,
+            &mut unreached,
+            &mut departures,
+        )?;
+        let now = clock.monotonic();
+        for departure in departures.drain(..) {
+            self.record_departure(departure, reason, now);
+        }
+        self.departures = departures;
+        for target in unreached {
+            self.unsent(target, reason, now);
+        }
+        Ok(())
+    }
+
+    /// Records a ping in flight, or cancels one that did not leave.
+    fn record_departure(&mut self, departure: Departure, reason: PingReason, now: Moment) {
+        let Departure {
+            target,
+            seq,
+            at,
+            left,
+        } = departure;
+        let row = &self.observed.table.rows()[target];
+        if !left {
+            row.cancel(seq);
+            self.unsent(target, reason, now);
+            return;
+        }
+        let is_retry = reason == PingReason::Retry;
+        let flight = PingInFlight {
+            target,
+            seq,
+            at,
+            is_retry,
+        };
+        // The engine counts a connection once it is made, and reports its end.
+        if !self.fleet.classes[row.class().get()].probe.is_connection() {
+            self.observed.target_states.count_ping(target);
+            self.flights
+                .push(self.classes[row.class()].timeout_ns.into(), flight);
+        } else if is_retry {
+            self.retried_connections.insert((target, seq));
+        }
+        match reason {
+            PingReason::Schedule => self.confirmations.watch(row.class(), flight),
+            PingReason::Confirmation => {}
+            PingReason::Retry => self.metrics.pings.retries.inc(),
+        }
+    }
+
+    /// Counts a ping that did not leave.
+    pub(super) fn unsent(&mut self, target: TargetIndex, reason: PingReason, now: Moment) {
+        if reason == PingReason::Retry {
+            return self.metrics.pings.retries_skipped.inc();
+        }
+        self.metrics.pings.unsent.inc();
+        let class = self.observed.table.rows()[target].class();
+        self.judge(target, class, Outcome::Unsent, now);
+    }
+}

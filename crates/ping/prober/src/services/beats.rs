@@ -1,0 +1,274 @@
+//! Beats that arrive at the sockets: which service each belongs to, whether it counts, and the answer to its sender.
+
+use std::{net::IpAddr, sync::Arc};
+
+use heartprobe_fleet::{Adopted, Part};
+use heartprobe_rows::{engine::Arrival, sessions::Sessions};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+use probe_common::{
+    beat::{Beat, BeatFate},
+    index::{ServiceIndex, TargetIndex},
+    row::{
+        Row,
+        session::{sender_nanos, sender_time},
+    },
+    wire::Message,
+};
+
+use super::Services;
+use crate::warnings::BeatWarning;
+
+/// How many interfaces are remembered by which beats have arrived: containers add and remove them often.
+const INTERFACES: usize = 64;
+
+impl Services {
+    /// Judges a beat that arrived at a socket with a valid tag, and records it if it counts. Also returns the answer, if its
+    /// sender asked for one.
+    pub(crate) fn receive(
+        &mut self,
+        beat: &Beat,
+        arrival: Arrival,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) -> (BeatFate, Option<Message>) {
+        let source = arrival.source.ip().to_canonical();
+        let number = self.find(beat, source, rows, sessions);
+        let is_query = beat.message().seq == 0;
+        let is_elsewhere = |part: &Arc<Part>| part.is_elsewhere(beat.identity()[0], source);
+        let fate = match number {
+            _ if !is_query && self.is_copy(beat, number, arrival.at, rows, sessions) => {
+                BeatFate::Rival
+            }
+            // Senders beat to all monitors. Another one judges it.
+            None if self.part.as_ref().is_some_and(is_elsewhere) => BeatFate::Ok,
+            None if !is_query => {
+                self.report_unknown(beat, source, arrival.at);
+                BeatFate::Stranger
+            }
+            // A sender that is not configured would be adopted.
+            None if !self.unknown.are_adopted() => BeatFate::Stranger,
+            Some(number) if !is_query => self.record(number, beat, arrival, rows, sessions),
+            _ => BeatFate::Duplicate,
+        };
+        if let Some(number) = number
+            && let Some(known) = self.get(number)
+        {
+            sessions.remember(number, &known.memory);
+        }
+        let row = number.map(|number| sessions.row(rows, number));
+        (fate, self.answer(beat.message(), fate, number.zip(row)))
+    }
+
+    /// Returns the answer to a beat, if its sender asked for one.
+    fn answer(
+        &mut self,
+        beat: &Message,
+        fate: BeatFate,
+        service: Option<(ServiceIndex, &Row)>,
+    ) -> Option<Message> {
+        if !beat.wants_ack() {
+            return None;
+        }
+        if !beat.wants_details() {
+            return fate.is_recorded().then(|| beat.ack());
+        }
+        let adopts = self.unknown.are_adopted();
+        let known =
+            service.and_then(|(number, row)| Some((self.get_mut(number)?, row.newest_beat(), row)));
+        match (fate, known) {
+            (fate, Some((known, newest, _))) if fate.is_recorded() => {
+                let limits = known.policy.limits(newest.session);
+                let [interval, session] = [limits.interval, limits.timeout]
+                    .map(|time| u32::try_from(time / 1_000_000).unwrap_or(0));
+                Some(beat.ack_expecting(interval, session))
+            }
+            (BeatFate::Stale, Some((known, _, row))) => Some(Message {
+                time: sender_nanos(known.senders(row).latest(beat.boot)),
+                ..beat.refusal(fate)
+            }),
+            (BeatFate::Ok, _) => Some(beat.ack_elsewhere()),
+            (fate, _) if fate.is_recorded() => Some(beat.ack()),
+            // It may be adopted in a moment.
+            (BeatFate::Stranger, _) if adopts => None,
+            (fate, _) => Some(beat.refusal(fate)),
+        }
+    }
+
+    fn record(
+        &mut self,
+        number: ServiceIndex,
+        beat: &Beat,
+        arrival: Arrival,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) -> BeatFate {
+        let row = sessions.row(rows, number);
+        let message = beat.message();
+        if message.announces_restart()
+            && let Some(known) = self.get_mut(number)
+        {
+            let is_others = match row.session() {
+                0 => sessions.state(number) == State::Dead,
+                epoch => epoch != message.epoch && !known.memory.senders.is_retired(message.epoch),
+            };
+            if is_others {
+                return known.announce(message, row, arrival.at);
+            }
+        }
+        if self.names.contains_key(&beat.identity()) {
+            self.drop_alias(number, rows, sessions);
+        } else if row.identity() != beat.identity() {
+            self.set_alias(number, beat.identity(), rows, sessions);
+        }
+        let applied = beat.apply(row, arrival.at.0);
+        let fate = applied.unwrap_or_else(|_| self.open(number, beat, arrival, row, sessions));
+        if fate.is_recorded() && !self.interfaces.contains(&arrival.interface) {
+            self.interfaces.truncate(INTERFACES - 1);
+            self.interfaces.insert(0, arrival.interface);
+        }
+        if fate.is_recorded()
+            && let Some(known) = self.get_mut(number)
+        {
+            known.arrival = Some(arrival);
+            let is_newest = row.newest_beat().seq == message.seq;
+            let restarts = message.announces_restart() && fate == BeatFate::Ok;
+            if restarts && is_newest {
+                let restart = &mut Arc::make_mut(&mut known.memory).restart;
+                restart.announce(message.target, message.seq, arrival.at);
+            }
+            if message.reports_failure() && is_newest {
+                Arc::make_mut(&mut known.memory).failed = message.seq;
+            }
+            let is_news = (restarts || message.reports_failure()) && is_newest;
+            if is_news && self.opened.last() != Some(&number) {
+                self.opened.push(number);
+            }
+        }
+        fate
+    }
+
+    /// Returns the target that has services under this host's identity.
+    fn target_of(&self, host: u64) -> Option<TargetIndex> {
+        let mut names = self.names.range([host, 0]..=[host, u64::MAX]);
+        let (_, &number) = names.next()?;
+        Some(self.get(number)?.target)
+    }
+
+    /// Finds the service of a beat: the one with its identity; otherwise one of the host at its source address, if that host is
+    /// not known under another name and no other sender beats for the service. If several hosts have the same address, the choice
+    /// is the same after every reload.
+    fn find(
+        &self,
+        beat: &Beat,
+        source: IpAddr,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) -> Option<ServiceIndex> {
+        if let Some(&number) = self.names.get(&beat.identity()) {
+            return Some(number);
+        }
+        let [host, service] = beat.identity();
+        let target = self.target_of(host);
+        let rank = |number: ServiceIndex| {
+            let row = sessions.row(rows, number);
+            let is_known =
+                row.identity() == beat.identity() || row.session() == beat.message().epoch;
+            let known = self.get(number)?;
+            let is_free = is_known || row.session() == 0;
+            let is_meant = is_free && target.is_none_or(|target| target == known.target);
+            is_meant.then_some((!is_known, known.name, number))
+        };
+        let (.., number) = self.at(source, service).filter_map(rank).min()?;
+        Some(number)
+    }
+
+    /// Returns whether a beat, which would be this service's by its source address, is a copy: its sender was found at another
+    /// address, and still beats there, or the beat is no newer than those from there. Other hosts may have the same name.
+    fn is_copy(
+        &mut self,
+        beat: &Beat,
+        number: Option<ServiceIndex>,
+        now: Moment,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) -> bool {
+        let Some(&other) = self.aliases.get(&beat.identity()) else {
+            return false;
+        };
+        let row = sessions.row(rows, other);
+        let Some(known) = self.get_mut(other).filter(|_| number != Some(other)) else {
+            return false;
+        };
+        let Message {
+            boot, epoch, time, ..
+        } = *beat.message();
+        let beats_there = row.session() == epoch && known.is_running(row.newest_beat(), now);
+        beats_there || !known.senders(row).admit(boot, sender_time(time))
+    }
+
+    /// Opens the session of a new sender, unless its beat is a replay.
+    fn open(
+        &mut self,
+        number: ServiceIndex,
+        beat: &Beat,
+        arrival: Arrival,
+        row: &Row,
+        sessions: &Sessions,
+    ) -> BeatFate {
+        let message = beat.message();
+        let source = arrival.source.ip().to_canonical();
+        let Some(Some(known)) = self.known.get_mut(number.get()) else {
+            return BeatFate::Stranger;
+        };
+        let newest = row.newest_beat();
+        let is_same = known.memory.epoch == message.epoch;
+        let resumes = is_same && message.seq.wrapping_sub(newest.seq).cast_signed() > 0;
+        if is_same && !resumes && known.has_failed(newest) {
+            // Its session ended by that report, not by silence: earlier beats may still arrive.
+            return row.record_beat(message, arrival.at.0);
+        }
+        let senders = known.senders(row);
+        if is_same && !resumes || !senders.admit(message.boot, sender_time(message.time)) {
+            let service = number;
+            self.warnings
+                .add(BeatWarning::Stale { service, source }, arrival.at);
+            return BeatFate::Stale;
+        }
+        let is_back = !is_same && senders.is_retired(message.epoch);
+        // A host has one boot at a time. One that began before the last beat of another is a second machine, or a recording.
+        let is_second = !is_same
+            && ![0, row.boot()].contains(&message.boot)
+            && message.time > arrival.at.since(Moment(newest.at));
+        if (is_back || is_second) && row.session() != 0 && known.is_running(newest, arrival.at) {
+            let senders = known.senders(row);
+            senders.remember(message.boot, sender_time(message.time));
+            let timeout = known.policy.limits(newest.session).timeout;
+            if let Some(sources) = known.record_rival(source, timeout, arrival.at) {
+                let service = number;
+                self.warnings
+                    .add(BeatWarning::Rivals { service, sources }, arrival.at);
+            }
+            return BeatFate::Rival;
+        }
+        if known.begin(message, is_back, row, arrival.at) {
+            sessions.count_restart(number);
+        }
+        sessions.set_lost(number, known.lost_before);
+        self.opened.push(number);
+        BeatFate::Ok
+    }
+
+    fn report_unknown(&mut self, beat: &Beat, source: IpAddr, now: Moment) {
+        if self.unknown.are_adopted() {
+            self.unknown.report(Adopted {
+                identity: beat.identity(),
+                source,
+            });
+        } else {
+            let knows_host = self.target_of(beat.identity()[0]).is_some();
+            let warning = BeatWarning::Stranger { source, knows_host };
+            self.warnings.add(warning, now);
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! One service: its terms, its sender, and how many of its beats are lost.
+
+use std::{net::IpAddr, sync::Arc};
+
+use heartprobe_fleet::Service;
+use heartprobe_rows::engine::Arrival;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    session::{CarriedSilence, SETTLED, Senders, SessionMemory, SessionPolicy, SilenceLimits},
+    verdict::State,
+};
+use probe_common::{
+    beat::BeatFate,
+    index::TargetIndex,
+    row::{
+        Row, WINDOW,
+        session::{NewestBeat, sender_time},
+    },
+    wire::Message,
+};
+
+/// One service.
+pub(crate) struct ServiceSession {
+    pub(crate) target: TargetIndex,
+    pub(crate) policy: SessionPolicy,
+    /// Since when it is configured.
+    pub(crate) begun: Moment,
+    /// When its terms became stricter than those of an earlier configuration.
+    pub(crate) stricter_since: Moment,
+    /// Until when its beats may have been missed: no monitor ran, or all parents of its host were dead while it was silent.
+    pub(crate) hidden: Moment,
+    /// The silence of earlier runs, and the time of the beat that it followed.
+    pub(crate) carried: (CarriedSilence, Moment),
+    /// When the last beat arrived that was looked at.
+    pub(crate) checked: Moment,
+    /// How the last beat arrived that came to a socket.
+    pub(crate) arrival: Option<Arrival>,
+    pub(super) name: [u64; 2],
+    pub(super) address: Option<(IpAddr, u64)>,
+    /// When to look at it next; 0: never.
+    pub(super) next_check: Moment,
+    /// Others read it, too, see [`Sessions::remember`](heartprobe_rows::sessions::Sessions::remember).
+    pub(crate) memory: Arc<SessionMemory>,
+    /// Whether its newest beat was told by another monitor, and it was not judged since.
+    pub(crate) is_told: bool,
+    /// Whether the first beat of its session asked for an ack.
+    pub(crate) wants_acks: bool,
+    /// Since when its current sender has beaten; 0: it had beaten before another one took its place for a while.
+    since: Moment,
+    /// A second sender, if there is one.
+    pub(super) rival: Option<Box<Rival>>,
+    /// The first beat of the current sender that counts.
+    pub(super) first_seq: u32,
+    /// Missing beats up to this one are lost. Then the newest one at an earlier time.
+    pub(super) settled: u32,
+    pub(super) newest: (u32, Moment),
+    /// The newest beat at the last look, and how many in a row have been late since.
+    pub(super) checked_seq: u32,
+    pub(super) slow: u8,
+    /// The row's count before the first beat, and how many beats were lost until then.
+    pub(super) beats_before: u32,
+    pub(super) lost_before: u32,
+}
+
+/// A second sender with the identity of a service. Its beats are refused.
+pub(super) struct Rival {
+    pub(super) source: IpAddr,
+    /// When its first and its last beat arrived.
+    pub(super) since: Moment,
+    pub(super) last: Moment,
+    /// Whether the log has reported it.
+    pub(super) reported: bool,
+}
+
+impl ServiceSession {
+    pub(super) fn new(service: &Service, now: Moment) -> Self {
+        Self {
+            target: service.target,
+            policy: service.policy,
+            begun: now,
+            stricter_since: now,
+            hidden: Moment(0),
+            carried: Default::default(),
+            checked: Moment(0),
+            arrival: None,
+            name: service.identity,
+            address: None,
+            next_check: Moment(0),
+            memory: Arc::default(),
+            is_told: false,
+            wants_acks: false,
+            since: now,
+            rival: None,
+            first_seq: 0,
+            settled: 0,
+            newest: (0, Moment(0)),
+            checked_seq: 0,
+            slow: 0,
+            beats_before: 0,
+            lost_before: 0,
+        }
+    }
+
+    /// Continues the session that an earlier run of the monitor knew, at `now`. Its newest beat is in the row; so many were lost.
+    pub(super) fn resume(&mut self, memory: Arc<SessionMemory>, row: &Row, lost: u32, now: Moment) {
+        let newest = row.newest_beat();
+        self.memory = memory;
+        self.first_seq = newest.seq;
+        self.settled = newest.seq;
+        self.newest = (newest.seq, now);
+        self.checked_seq = newest.seq;
+        self.lost_before = lost;
+        // The newest one has been counted.
+        self.beats_before = row.received().wrapping_sub(1);
+        if newest.at != 0 {
+            let last = Moment(newest.at);
+            (self.begun, self.stricter_since, self.checked) = (last, last, last);
+            self.since = last;
+            self.hidden = now;
+        }
+    }
+
+    /// Sets its terms at `now`; its sender asks for a session timeout of `asked` ms.
+    pub(super) fn set_policy(&mut self, policy: SessionPolicy, asked: u32, now: Moment) {
+        let (before, after) = (self.policy.limits(asked), policy.limits(asked));
+        if after.timeout < before.timeout || after.overdue < before.overdue {
+            self.stricter_since = now;
+        }
+        self.policy = policy;
+    }
+
+    /// Returns the limits of silence after this newest beat. Silence that earlier terms allowed, or that was announced, is not
+    /// held against the service.
+    pub(crate) fn limits(&self, newest: NewestBeat, state: State) -> SilenceLimits {
+        let mut limits = self.policy.limits(newest.session);
+        let last = Moment(newest.at).max(self.begun);
+        let allowed = self.stricter_since.since(last);
+        limits.timeout += allowed;
+        limits.announced = self.memory.restart.until(newest.seq).since(last);
+        if state == State::Up {
+            limits.overdue += allowed;
+        }
+        limits
+    }
+
+    /// Returns its senders. The newest beat in its `row` counts: the kernel takes in most of them silently.
+    pub(super) fn senders(&mut self, row: &Row) -> &mut Senders {
+        let senders = &mut Arc::make_mut(&mut self.memory).senders;
+        senders.remember(row.boot(), row.newest_beat().time);
+        senders
+    }
+
+    /// Returns whether the sender of the newest beat certainly runs at `now`: it has beaten for longer than the time between two
+    /// beats, and none is missing. The last run of a job has not.
+    pub(super) fn is_running(&self, newest: NewestBeat, now: Moment) -> bool {
+        let last = Moment(newest.at);
+        let next = self.policy.limits(newest.session).interval * 5 / 4;
+        last.since(self.since) >= next && now.since(last) < next
+    }
+
+    /// Notes a beat of a second sender, which came from this source at `now`. Returns the sources of both if they have sent
+    /// beats side by side for longer than a session: a service that is replaced while it runs has two for a moment.
+    pub(super) fn record_rival(
+        &mut self,
+        source: IpAddr,
+        timeout: u64,
+        now: Moment,
+    ) -> Option<[IpAddr; 2]> {
+        let rival = self.rival.get_or_insert_with(|| {
+            Box::new(Rival {
+                source,
+                since: now,
+                last: now,
+                reported: false,
+            })
+        });
+        (rival.source, rival.last) = (source, now);
+        rival.reported |= now.since(rival.since) >= timeout;
+        let current = self.arrival?.source.ip().to_canonical();
+        rival.reported.then_some([current, source])
+    }
+
+    /// Takes a beat of somebody else, who announces a restart of this service at `now`. Its sender may go on until then; `row`
+    /// has its newest beat.
+    pub(super) fn announce(&mut self, beat: &Message, row: &Row, now: Moment) -> BeatFate {
+        // One that is older was recorded before the last restart.
+        let senders = self.senders(row);
+        let time = sender_time(beat.time);
+        if !senders.admit(beat.boot, time) {
+            return BeatFate::Stale;
+        }
+        senders.remember(beat.boot, time);
+        // Nobody is back because a restart is announced.
+        if row.session() != 0 {
+            let restart = &mut Arc::make_mut(&mut self.memory).restart;
+            restart.announce_for_other(beat.target, now);
+        }
+        BeatFate::Ok
+    }
+
+    /// Begins the session of a sender, whose first beat arrived at `now`. `is_back`: it has sent beats before. Returns whether
+    /// the service has restarted.
+    pub(super) fn begin(&mut self, first: &Message, is_back: bool, row: &Row, now: Moment) -> bool {
+        let epoch = self.memory.epoch;
+        let is_same = epoch == first.epoch;
+        let is_another = !is_same && epoch != 0;
+        let mut lost = self.missing(row, 0);
+        if is_same {
+            lost += first.seq.wrapping_sub(row.newest_beat().seq) - 1;
+        } else if is_another && !is_back {
+            // A sender begins with number 1. If the first beat has a much higher one, the earlier beats went to another monitor.
+            let before = Some(first.seq - 1).filter(|&before| before < WINDOW);
+            lost = lost.saturating_add(before.unwrap_or(0));
+        }
+        let memory = Arc::make_mut(&mut self.memory);
+        if is_another {
+            memory.senders.retire(epoch);
+        }
+        if !is_same {
+            self.since = if is_back { Moment(0) } else { now };
+        }
+        *memory = SessionMemory {
+            epoch: first.epoch,
+            senders: std::mem::take(&mut memory.senders),
+            ..SessionMemory::default()
+        };
+        self.wants_acks = first.wants_ack();
+        self.first_seq = first.seq;
+        self.settled = first.seq;
+        self.newest = (first.seq, now);
+        self.beats_before = row.received();
+        self.lost_before = lost;
+        if is_same || is_back {
+            row.resume_session(first, now.0);
+        } else {
+            row.open_session(first, now.0);
+        }
+        is_another && !is_back
+    }
+
+    /// Returns whether its newest beat reported a failure.
+    pub(crate) fn has_failed(&self, newest: NewestBeat) -> bool {
+        let failed = self.memory.failed;
+        failed != 0 && failed == newest.seq
+    }
+
+    /// Forgets a restart that others have announced, if that is over at `now` or the service `is_back` after a silence.
+    pub(crate) fn forget_restart(&mut self, is_back: bool, now: Moment) {
+        let mut restart = self.memory.restart;
+        restart.forget(is_back, now);
+        if restart != self.memory.restart {
+            Arc::make_mut(&mut self.memory).restart = restart;
+        }
+    }
+
+    /// Marks gaps as final if later beats arrived long enough before `now`.
+    pub(crate) fn settle(&mut self, last: NewestBeat, now: Moment) {
+        let (seq, since) = self.newest;
+        if now.since(Moment(last.at)) >= SETTLED {
+            self.settled = last.seq;
+        } else if now.since(since) >= SETTLED {
+            self.settled = seq;
+            self.newest = (last.seq, now);
+        }
+    }
+
+    /// Returns how many of its beats are lost: missing, and too old to arrive.
+    pub(crate) fn lost(&self, row: &Row) -> u32 {
+        self.missing(row, row.gaps(self.settled))
+    }
+
+    /// Returns how many of its beats are missing, except for so many that may still arrive.
+    pub(super) fn missing(&self, row: &Row, may_arrive: u32) -> u32 {
+        if self.memory.epoch == 0 {
+            return 0;
+        }
+        let sent = row
+            .newest_beat()
+            .seq
+            .wrapping_sub(self.first_seq)
+            .wrapping_add(1);
+        let came = row.received().wrapping_sub(self.beats_before);
+        let missing = sent.saturating_sub(came).saturating_sub(may_arrive);
+        self.lost_before.saturating_add(missing)
+    }
+}

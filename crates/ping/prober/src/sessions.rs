@@ -1,0 +1,252 @@
+//! Judges services by their beats: each when its session could have changed, by one look at its row.
+
+use std::time::Duration;
+
+use heartprobe_rows::outages::Port;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    cause::Cause,
+    heard_beat::HeardBeat,
+    session::{CarriedSilence, Silence, SilenceLimits, judge},
+    verdict::{Outcome, State},
+};
+use probe_common::index::{InterfaceIndex, ServiceIndex, TargetIndex};
+
+use super::{Prober, Report, deaths::Silent, services::ServiceSession};
+
+impl Prober {
+    /// Judges the services that have just opened a session or reported a failure. All beats until `read_until` have been read.
+    pub(super) fn judge_opened(&mut self, read_until: Moment) {
+        self.services.warnings.log(&self.fleet);
+        for service in std::mem::take(&mut self.services.opened) {
+            self.judge_service(service, read_until, false);
+        }
+    }
+
+    /// Judges every service that is due at `read_until`, until when all beats have been read.
+    pub(super) fn judge_sessions(&mut self, read_until: Moment) {
+        while let Some(service) = self.services.due(read_until) {
+            self.judge_service(service, read_until, false);
+        }
+    }
+
+    /// Tells another monitor of the cluster the newest beat of a service at `now`: the two disagree on whether it has failed.
+    pub fn tell_beat(&mut self, to: usize, service: ServiceIndex, now: Moment) {
+        let (rows, sessions) = (self.observed.table.rows(), &self.observed.sessions);
+        let beat = self.services.newest_beat(service, rows, sessions, now);
+        self.reports
+            .extend(beat.map(|beat| Report::Beat { to, beat }));
+    }
+
+    /// Hears at `now` the newest beat that another monitor knows of a service, for the same reason.
+    pub fn hear_beat(&mut self, from: usize, beat: &HeardBeat, now: Moment) {
+        let (rows, sessions) = (self.observed.table.rows(), &self.observed.sessions);
+        let newer = self.services.compare_beat(beat, rows, sessions, now);
+        self.reports
+            .extend(newer.map(|beat| Report::Beat { to: from, beat }));
+    }
+
+    /// Judges one service, and its host with it. `is_checked`: the links were read after its session had run out.
+    pub(super) fn judge_service(&mut self, service: ServiceIndex, now: Moment, is_checked: bool) {
+        let observed = self.observed.clone();
+        let row = observed.sessions.row(observed.table.rows(), service);
+        let (before, newest) = (observed.sessions.state(service), row.newest_beat());
+        let Some(known) = self.services.get(service) else {
+            return;
+        };
+        let (target, is_new) = (known.target, Moment(newest.at) > known.checked);
+        let mut limits = known.limits(newest, before);
+        limits.timeout += self.allowance_for_loss(known, limits);
+        let has_failed = known.has_failed(newest);
+        let is_planned = known.memory.restart.until(newest.seq) > now;
+        let interface = self.beat_interface(known);
+        let (mut silence, carried) = self.silence(known, interface, Moment(newest.at), limits, now);
+        silence.restarts = known.memory.restart.is_announced_by(newest.seq);
+        if silence.outage {
+            self.fitness.need(interface);
+        }
+        let timeout = self.fatal_silence(target, silence, limits, now);
+        let is_hidden = timeout.is_none();
+        observed
+            .sessions
+            .set_silence(service, carried.filter(|_| !is_hidden), now);
+        let (mut after, again) = if has_failed {
+            (State::Dead, None)
+        } else {
+            let outage = silence.outage || is_hidden;
+            let timeout = timeout.unwrap_or(limits.timeout);
+            judge(
+                before,
+                Silence { outage, ..silence },
+                SilenceLimits { timeout, ..limits },
+            )
+        };
+        let is_silent = after == State::Dead && before != State::Dead && !has_failed;
+        if is_silent && !is_checked && self.deaths.defer(Silent::Service(service), now) {
+            after = before;
+        }
+        self.services
+            .watch(service, row, before, limits, &observed.sessions, now);
+        if is_new {
+            self.set_health(target, row.health(), row.boot());
+        }
+        if let Some(again) = again {
+            self.services.schedule_check(service, now + again);
+        }
+        if after == State::Dead {
+            row.close_session();
+        }
+        let is_back = before == State::Critical && after == State::Up;
+        let mut is_told = false;
+        if let Some(known) = self.services.get_mut(service) {
+            is_told = std::mem::take(&mut known.is_told);
+            known.forget_restart(is_back, now);
+            observed.sessions.remember(service, &known.memory);
+            if is_hidden {
+                known.hidden = now;
+            }
+        }
+        if after != before || is_told {
+            observed.sessions.set_state(service, after);
+            let cause = match after {
+                State::Critical if is_planned => Cause::RestartAnnounced,
+                State::Dead if has_failed => Cause::FailureReported(self.service_name(service)),
+                _ => self.cause_by_beats(target, after),
+            };
+            self.reports.push(Report::Opinion {
+                target,
+                service: Some(service),
+                state: after,
+                cause,
+                at: now,
+            });
+        }
+        self.conclude(target, observed.target_states.get(target), now);
+    }
+
+    /// Returns how much longer a session lasts because the path from its host loses packets, ns. A sender that asks for acks needs
+    /// none: it repeats a lost heartbeat.
+    fn allowance_for_loss(&self, known: &ServiceSession, limits: SilenceLimits) -> u64 {
+        let states = &self.observed.target_states;
+        let class = &self.fleet.classes[self.observed.table.rows()[known.target].class().get()];
+        if known.wants_acks
+            || limits.is_job()
+            || !class.retries
+            || !class.pinged
+            || states.get(known.target).state == State::Dead
+        {
+            return 0;
+        }
+        let interval = Duration::from_nanos(limits.interval);
+        states
+            .loss(known.target)
+            .session_extension(interval)
+            .as_nanos() as u64
+    }
+
+    /// Returns why a service of this target is in a state, if its beats alone decided.
+    fn cause_by_beats(&self, target: TargetIndex, state: State) -> Cause {
+        match state {
+            State::Up => Cause::Beats,
+            State::Critical => Cause::BeatsOverdue,
+            State::Dead => Cause::SessionEnded,
+            State::Unknown => {
+                let parent = self.dead_parent(self.observed.table.rows()[target].class());
+                parent.map_or(Cause::BeatsUnheard, Cause::Behind)
+            }
+            State::Pending | State::Overloaded | State::Zombie => Cause::NoResult,
+        }
+    }
+
+    /// Returns how long a service has been silent at `now`, whose last beat came at `last_beat`, and for how much of that time
+    /// the monitor could have received a beat by this interface. Also returns what the next run has to carry.
+    fn silence(
+        &self,
+        known: &ServiceSession,
+        interface: InterfaceIndex,
+        last_beat: Moment,
+        limits: SilenceLimits,
+        now: Moment,
+    ) -> (Silence, Option<CarriedSilence>) {
+        let host = &self.observed.table.rows()[known.target];
+        // XDP receives later beats, except those that ask for acks.
+        let needs_socket = known.arrival.is_none_or(|arrival| arrival.at >= last_beat);
+        let is_ipv6 = match known.arrival {
+            Some(arrival) => arrival.source.is_ipv6(),
+            None => host.address().is_some_and(|(ip, _)| ip.v4().is_none()),
+        };
+        let beats = self.ports.beats.filter(|_| needs_socket);
+        let port = beats.map(|beats| Port {
+            is_ipv6,
+            number: beats.get(),
+        });
+        let receives_since = self.outages.receives_since(interface, port);
+        let last = last_beat.max(known.begun);
+        let outage = receives_since.unwrap_or_default().max(known.hidden);
+        let stopped = self.observed.long_stop.get().copied().unwrap_or_default();
+        let hidden = if last_beat == Moment(0) {
+            outage
+        } else {
+            limits.hidden_until(last, outage, self.outages.last_long().max(stopped))
+        };
+        // The limits already contain what earlier terms allowed.
+        let hidden = hidden.since(last.max(known.stricter_since));
+        // A beat may have waited in a socket while its service was configured.
+        let age = (last_beat != Moment(0)).then(|| now.since(last));
+        let (carried, after) = known.carried;
+        let carried = if after == last_beat {
+            carried
+        } else {
+            CarriedSilence::default()
+        };
+        // A beat from before this machine was started has the time 1.
+        let (counted, carried) = carried.add_to(
+            now.since(last + hidden),
+            age.filter(|_| last_beat > Moment(1)),
+            limits,
+        );
+        let silence = Silence {
+            beat: age.map(|age| age.max(counted)),
+            counted,
+            outage: receives_since.is_none(),
+            restarts: false,
+        };
+        (silence, carried)
+    }
+
+    /// Returns the interface by which the beats of a service arrive. A pong shows by which interface messages of its host return;
+    /// without pongs, a beat that arrived at a socket does. Before the first beat, it can be any by which beats of others arrive,
+    /// so one that is down counts.
+    fn beat_interface(&self, known: &ServiceSession) -> InterfaceIndex {
+        let host = &self.observed.table.rows()[known.target];
+        let (outgoing, ingress) = (self.interface(host), host.ingress());
+        match known.arrival {
+            Some(arrival) if !outgoing.is_known() || !ingress.is_known() => arrival.interface,
+            None if !ingress.is_known() => {
+                let others = self.services.interfaces.iter().copied();
+                let last = self.outages.last_to_work(others.chain([outgoing]));
+                last.unwrap_or(outgoing)
+            }
+            _ => self.outages.return_interface(outgoing, ingress),
+        }
+    }
+
+    /// Stores the health that beats report where that of pongs would be, if the host is not pinged.
+    fn set_health(&mut self, target: TargetIndex, health: u32, boot: u32) {
+        let row = &self.observed.table.rows()[target];
+        let class = &self.fleet.classes[row.class().get()];
+        if class.pinged {
+            return;
+        }
+        row.set_health(health, boot);
+        let target_states = &self.observed.target_states;
+        target_states.see_boot(target, boot);
+        let outcome = if class.policy.overload.shows(health) {
+            Outcome::Loaded
+        } else {
+            Outcome::Good
+        };
+        let ping_state = target_states.get(target).after(outcome, class.policy);
+        target_states.set(target, ping_state, target_states.opinion(target));
+    }
+}

@@ -1,0 +1,69 @@
+//! Divides the targets among several probers.
+
+use heartprobe_fleet::Fleet;
+use probe_common::index::TargetIndex;
+
+/// Targets with consecutive numbers have the same prober: their rows and states share cache lines.
+const BLOCK: u32 = 64;
+
+/// One prober's part of a fleet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProberShare {
+    /// The prober's number.
+    pub prober: u8,
+    /// How many probers there are.
+    pub of: u8,
+}
+
+impl ProberShare {
+    /// Returns whether a target belongs to it; `beats` tells whether the target has services. The first prober hears all beats.
+    pub(super) fn has(self, target: TargetIndex, beats: bool) -> bool {
+        let owner = if beats {
+            0
+        } else {
+            target.0 / BLOCK % u32::from(self.of)
+        };
+        owner == u32::from(self.prober)
+    }
+}
+
+/// The targets with services: one bit for each target.
+#[derive(Debug, Default)]
+pub(super) struct BeatTargets(Vec<u64>);
+
+impl BeatTargets {
+    /// Finds those of a fleet. A single prober does not need them.
+    pub(super) fn of(fleet: &Fleet, share: ProberShare) -> Self {
+        if share.of == 1 {
+            return Self::default();
+        }
+        let mut bits = vec![0; fleet.targets.len().div_ceil(64)];
+        for (_, service) in fleet.services() {
+            bits[service.target.get() / 64] |= 1 << (service.target.0 % 64);
+        }
+        Self(bits)
+    }
+
+    pub(super) fn has(&self, target: TargetIndex) -> bool {
+        let bits = self.0.get(target.get() / 64);
+        bits.is_some_and(|bits| bits >> (target.0 % 64) & 1 != 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use probe_common::ports::MOST_PROBERS;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn each_target_has_one_prober(target: u32, beats: bool, of in 1..=MOST_PROBERS) {
+            let shares = (0..of).map(|prober| ProberShare { prober, of });
+            let owners: Vec<_> = shares.filter(|share| share.has(TargetIndex(target), beats)).collect();
+            prop_assert_eq!(owners.len(), 1);
+            prop_assert!(!beats || owners[0].prober == 0);
+        }
+    }
+}

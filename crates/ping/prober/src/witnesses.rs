@@ -1,0 +1,379 @@
+//! Witnesses: other hosts that are asked to ping a target that this monitor misses. [`core::witness`](heartprobe_verdicts::witness)
+//! decides what their reports prove.
+
+use std::{
+    collections::{HashMap, HashSet, VecDeque, hash_map::Entry},
+    net::SocketAddr,
+    sync::Arc,
+};
+
+use heartprobe_rows::{
+    engine::{Engine, WitnessReport},
+    in_flight::PingInFlight,
+};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{cause::Cause, verdict::State, witness::WitnessReports};
+use probe_common::{
+    address::Address,
+    index::TargetIndex,
+    limit::Limit,
+    siphash::{Key, siphash24},
+    witness::WitnessRequest,
+};
+
+use super::{Prober, Report};
+
+/// So many hosts are looked at for a round: in a large fleet a choice must not take longer than a ping.
+const CANDIDATES: usize = 32;
+
+/// Leads from one of them to the next: a prime above the number of any target, so that none comes twice.
+const STEP: usize = (1 << 31) - 1;
+
+/// So many targets a second others are asked about by one prober.
+const RATE: u64 = 4_000;
+
+/// About a dead target others are asked once in so many missed pings: that it lives again its own pongs tell, mostly.
+const DEAD: u32 = 8;
+
+/// How often reports are looked for while some are to come, ns.
+const REPORT_INTERVAL: u64 = 20_000_000;
+
+/// A request without a report for so long is given up, ns: twice the longest timeout, and some more.
+const REQUEST_TIMEOUT: u64 = 10_000_000_000;
+
+/// A host that answers pings and sent no report is not asked again for so long, ns.
+const PAUSE_AFTER_SILENCE: u64 = 600_000_000_000;
+
+/// For how many targets memory is kept after an outage.
+const KEPT: usize = 64;
+
+/// Targets that are missed, and who was asked about them. As long as all answer there is nothing in it.
+#[derive(Debug, Default)]
+pub(super) struct Witnesses {
+    missed: HashMap<TargetIndex, WitnessReports>,
+    /// Targets that others are to be asked about.
+    due: Vec<TargetIndex>,
+    /// The number of the first of the requests.
+    first: u32,
+    /// Those without a report, and some that have one.
+    requests: VecDeque<OpenRequest>,
+    /// Until when hosts are not asked that do not report.
+    resting: HashMap<TargetIndex, Moment>,
+    limit: Limit<RATE>,
+}
+
+#[derive(Debug)]
+struct OpenRequest {
+    target: TargetIndex,
+    round: u32,
+    witness: TargetIndex,
+    to: SocketAddr,
+    at: Moment,
+    is_open: bool,
+}
+
+impl Witnesses {
+    /// Has others asked about a target with the next turn.
+    pub(super) fn ask_about(&mut self, target: TargetIndex) {
+        self.due.push(target);
+    }
+
+    /// Notes at `now` that a target answered ping `seq`.
+    pub(super) fn answer(&mut self, target: TargetIndex, seq: u32, now: Moment) {
+        if !self.missed.is_empty()
+            && let Entry::Occupied(mut known) = self.missed.entry(target)
+            && known.get_mut().answer(seq, now)
+        {
+            known.remove();
+            if self.missed.is_empty() {
+                self.missed.shrink_to(KEPT);
+            }
+        }
+    }
+
+    /// Forgets a target: its number means another one, or it is judged by another policy.
+    pub(super) fn forget(&mut self, target: TargetIndex) {
+        self.missed.remove(&target);
+    }
+
+    /// Returns whether a target was reached so lately that it is not dead by this policy.
+    pub(super) fn prove_life(&self, target: TargetIndex, dead_after: u32) -> bool {
+        let testimony = self.missed.get(&target);
+        testimony.is_some_and(|testimony| testimony.proves_life(dead_after))
+    }
+
+    /// Returns the hosts that reached a target last, if any did.
+    pub(super) fn names(&self, target: TargetIndex) -> Option<Arc<[Arc<str>]>> {
+        let names = self.missed.get(&target)?.names();
+        (!names.is_empty()).then(|| names.into())
+    }
+
+    /// Returns when there is something to do, if it is `now`.
+    pub(super) fn next_turn(&self, now: Moment) -> Option<Moment> {
+        if self.due.is_empty() {
+            (!self.requests.is_empty()).then_some(now + REPORT_INTERVAL)
+        } else {
+            Some(now)
+        }
+    }
+}
+
+impl Prober {
+    /// Notes a missed ping: witnesses are asked, and what the mesh has seen counts like their reports.
+    pub(super) fn tell_witnesses(&mut self, flight: PingInFlight) {
+        let target = flight.target;
+        let class = &self.fleet.classes[self.observed.table.rows()[target].class().get()];
+        let sightings = self.observed.sightings.load();
+        if class.witnesses > 0 {
+            self.witnesses.ask_about(target);
+        } else if sightings.is_none() {
+            return;
+        }
+        let testimony = self.witnesses.missed.entry(target).or_default();
+        testimony.miss(flight.seq);
+        let Some(sightings) = &*sightings else {
+            return;
+        };
+        let own = self.fleet.target(target).filter(|_| !sightings.is_empty());
+        let was_reached = !testimony.names().is_empty();
+        testimony.hear_mesh(
+            flight.seq,
+            flight.at,
+            own.and_then(|own| sightings.get(&self.fleet.key_of(own))),
+        );
+        if !was_reached {
+            self.announce_reach(target, flight.at + class.timeout.as_nanos() as u64);
+        }
+    }
+
+    /// Gives a `critical` target the cause that others reach it, if they do.
+    fn announce_reach(&mut self, target: TargetIndex, at: Moment) {
+        let state = self.observed.target_states.opinion(target).state;
+        if let Some(names) = self
+            .witnesses
+            .names(target)
+            .filter(|_| state == State::Critical)
+        {
+            let cause = Cause::ReachedFrom(names);
+            self.reports.push(Report::Alive { target, cause, at });
+        }
+    }
+
+    /// Asks others about the targets that were missed, and takes in what they report. It is `now`.
+    pub(super) fn ask_witnesses(&mut self, engine: &mut impl Engine, now: Moment) {
+        if self.witnesses.next_turn(now).is_none() {
+            return;
+        }
+        let mut requests = Vec::new();
+        for target in std::mem::take(&mut self.witnesses.due) {
+            self.ask(target, now, &mut requests);
+        }
+        for report in engine.ask_witnesses(&requests) {
+            self.take_report(report, now);
+        }
+        self.give_up(now);
+    }
+
+    /// Begins a round of requests about a target, unless one is under way.
+    fn ask(
+        &mut self,
+        target: TargetIndex,
+        now: Moment,
+        requests: &mut Vec<(SocketAddr, WitnessRequest)>,
+    ) {
+        let observed = self.observed.clone();
+        let row = &observed.table.rows()[target];
+        let class = &self.fleet.classes[row.class().get()];
+        let testimony = self.witnesses.missed.get(&target);
+        if testimony.is_some_and(|testimony| !testimony.may_ask(now)) {
+            return;
+        }
+        let ping_state = observed.target_states.get(target);
+        let most = match ping_state.state {
+            State::Dead if !ping_state.missed.is_multiple_of(DEAD) => return,
+            State::Dead => 1,
+            _ => class.witnesses.into(),
+        };
+        if !self.witnesses.limit.allows(now.0) {
+            return self.metrics.count_witness("unsent");
+        }
+        let timeout = class.timeout;
+
+        let round = self
+            .witnesses
+            .first
+            .wrapping_add(self.witnesses.requests.len() as u32);
+        let mut asked = 0;
+        for witness in self.choose(target, round, most, now) {
+            let Some((to, request)) =
+                self.request(target, witness, timeout.as_millis() as u32, now)
+            else {
+                continue;
+            };
+            self.witnesses.requests.push_back(OpenRequest {
+                target,
+                round,
+                witness,
+                to,
+                at: now,
+                is_open: true,
+            });
+            requests.push((to, request));
+            asked += 1;
+        }
+        if asked > 0 {
+            let end = now + 2 * timeout.as_nanos() as u64;
+            let testimony = self.witnesses.missed.entry(target).or_default();
+            testimony.ask(round, row.sent(), asked, end);
+        }
+    }
+
+    /// Makes the next request, and returns it with the address of the witness.
+    fn request(
+        &self,
+        target: TargetIndex,
+        witness: TargetIndex,
+        timeout: u32,
+        now: Moment,
+    ) -> Option<(SocketAddr, WitnessRequest)> {
+        let table = &self.observed.table;
+        let (address, port) = table.rows()[target].address()?;
+        let row = &table.rows()[witness];
+        let (ip, witness_port) = row.address()?;
+        let request = WitnessRequest {
+            number: self
+                .witnesses
+                .first
+                .wrapping_add(self.witnesses.requests.len() as u32),
+            time: now.0.wrapping_add(table.clocks()[witness].get()?.there),
+            boot: row.boot(),
+            address,
+            port: port.try_into().ok()?,
+            timeout: timeout.max(1),
+        };
+        Some((SocketAddr::new(ip.ip(), witness_port), request))
+    }
+
+    /// Chooses up to `count` hosts to ask about a target: others in each round, and first such as are in another group or behind
+    /// another next hop.
+    fn choose(
+        &self,
+        target: TargetIndex,
+        round: u32,
+        count: usize,
+        now: Moment,
+    ) -> Vec<TargetIndex> {
+        let rows = self.observed.table.rows();
+        let Some((address, _)) = rows[target].address() else {
+            return Vec::new();
+        };
+        let place = |index: TargetIndex| {
+            let row = &rows[index];
+            (self.fleet.classes[row.class().get()].group, row.hop())
+        };
+        let own = place(target);
+        let all = self.fleet.targets.len();
+        let seed = siphash24(
+            &Key::default(),
+            [target.0.into(), round.into(), 0, 0, 0, 0, 0],
+        );
+        let begin = seed as usize % all;
+        let candidates =
+            (0..all.min(CANDIDATES)).map(|step| TargetIndex(((begin + step * STEP) % all) as u32));
+        let mut candidates: Vec<_> = candidates
+            .filter(|&index| self.can_witness(index, address, now))
+            .collect();
+        candidates.sort_by_key(|&index| place(index) == own);
+        // A host can be in several groups, and is still only one witness.
+        let mut chosen = HashSet::new();
+        candidates.retain(|&index| {
+            let address = rows[index].address();
+            address.is_some_and(|(address, _)| chosen.insert(address.ip()))
+        });
+        candidates.truncate(count);
+        candidates
+    }
+
+    /// Returns whether a host can be asked to ping this address: it answers pings, tells its boot and its clock, and is not the
+    /// same host.
+    fn can_witness(&self, index: TargetIndex, address: Address, now: Moment) -> bool {
+        let (observed, fleet) = (&self.observed, &self.fleet);
+        let row = &observed.table.rows()[index];
+        let is_other = |(other, _): (Address, u16)| {
+            let [own, other] = [address, other].map(Address::ip);
+            own != other
+                && own.is_ipv4() == other.is_ipv4()
+                && own.is_loopback() == other.is_loopback()
+        };
+        let is_pinged = fleet
+            .target(index)
+            .is_some_and(|target| fleet.class_of(target).pinged);
+        let has_clock = || observed.table.clocks()[index].get().is_some();
+        let rests = || {
+            self.witnesses
+                .resting
+                .get(&index)
+                .is_some_and(|&until| now < until)
+        };
+        is_pinged
+            && observed.target_states.get(index).is_well()
+            && row.boot() != 0
+            && row.address().is_some_and(is_other)
+            && has_clock()
+            && !rests()
+    }
+
+    fn take_report(&mut self, report: WitnessReport, now: Moment) {
+        let witnesses = &mut self.witnesses;
+        let at = report.number.wrapping_sub(witnesses.first) as usize;
+        let request = witnesses.requests.get_mut(at);
+        let Some(request) = request.filter(|known| known.is_open && known.to == report.witness)
+        else {
+            return;
+        };
+        request.is_open = false;
+        self.metrics.count_witness(report.result.name());
+        let (target, witness) = (request.target, request.witness);
+        // One that has answered since needs no witness.
+        let Some(testimony) = witnesses.missed.get_mut(&target) else {
+            return;
+        };
+        let fleet = &self.fleet;
+        let was_reached = !testimony.names().is_empty();
+        testimony.report(request.round, report.result, || {
+            let witness = fleet.target(witness);
+            witness.map_or_else(Arc::default, |witness| witness.label().to_string().into())
+        });
+        if !was_reached {
+            self.announce_reach(target, now);
+        }
+        let class = self.observed.table.rows()[target].class();
+        let dead_after = self.fleet.classes[class.get()].policy.dead_after;
+        let mut ping_state = self.observed.target_states.get(target);
+        if ping_state.state == State::Dead && self.witnesses.prove_life(target, dead_after) {
+            ping_state.state = State::Critical;
+            self.conclude(target, ping_state, now);
+        }
+    }
+
+    /// Gives up requests without a report. A host that answers pings but no requests has an older reflector.
+    fn give_up(&mut self, now: Moment) {
+        let witnesses = &mut self.witnesses;
+        let is_over =
+            |request: &mut OpenRequest| !request.is_open || request.at + REQUEST_TIMEOUT <= now;
+        while let Some(request) = witnesses.requests.pop_front_if(is_over) {
+            witnesses.first = witnesses.first.wrapping_add(1);
+            if request.is_open {
+                self.metrics.count_witness("unanswered");
+                if self.observed.target_states.get(request.witness).is_well() {
+                    witnesses
+                        .resting
+                        .insert(request.witness, now + PAUSE_AFTER_SILENCE);
+                }
+            }
+        }
+        if witnesses.requests.is_empty() {
+            witnesses.requests.shrink_to(KEPT);
+        }
+    }
+}

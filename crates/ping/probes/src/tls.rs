@@ -1,0 +1,132 @@
+//! TLS for `probe: http`, whose connections the engine drives itself.
+
+use std::{
+    net::IpAddr,
+    sync::{Arc, LazyLock},
+};
+
+use heartprobe_fleet::TlsHandle;
+use heartprobe_http::{
+    TlsOptions,
+    tls::{OutdatedCertificate, Verifier},
+};
+use heartprobe_verdicts::connection::Failure;
+use tokio_rustls::rustls::{
+    AlertDescription, CertificateError, ClientConfig, PeerIncompatible, client::Resumption,
+    pki_types::ServerName,
+};
+pub use tokio_rustls::rustls::{ClientConnection, Error as TlsError};
+
+/// For probes without `tls_config`.
+static SYSTEM: LazyLock<Result<TlsHandle, String>> =
+    LazyLock::new(|| load(&TlsOptions::default()).map_err(|error| format!("{error:#}")));
+
+/// What a [`TlsHandle`] holds.
+struct ProbeTls {
+    config: Arc<ClientConfig>,
+    verifier: Arc<Verifier>,
+    server_name: Option<String>,
+}
+
+/// Reads the files of a `tls_config`.
+///
+/// # Errors
+/// If a file cannot be read, or does not hold what it should.
+pub fn load(options: &TlsOptions) -> anyhow::Result<TlsHandle> {
+    let verifier = options.verifier()?;
+    let mut config = options.config(verifier.clone())?;
+    // A resumed session shows no certificate, so it would outlast its renewal and its expiry.
+    config.resumption = Resumption::disabled();
+    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    Ok(TlsHandle(Arc::new(ProbeTls {
+        config: Arc::new(config),
+        verifier,
+        server_name: options.server_name.clone(),
+    })))
+}
+
+/// Returns the settings that trust the authorities of the system.
+///
+/// # Errors
+/// If TLS cannot be set up.
+pub fn system() -> Result<TlsHandle, String> {
+    SYSTEM.clone()
+}
+
+/// Begins a session with the server at `ip`. Its certificate must have the configured `server_name`, else `name`, else the address.
+///
+/// # Errors
+/// If the system has no random numbers.
+pub fn begin(
+    tls: &TlsHandle,
+    name: Option<&str>,
+    ip: IpAddr,
+) -> Result<ClientConnection, TlsError> {
+    let tls = tls.0.downcast_ref::<ProbeTls>();
+    let tls = tls.ok_or_else(|| TlsError::General("not the settings of a probe".into()))?;
+    let name = tls.server_name.as_deref().or(name);
+    let name =
+        name.and_then(|name| ServerName::try_from(name.trim_end_matches('.').to_owned()).ok());
+    ClientConnection::new(tls.config.clone(), name.unwrap_or(ip.into()))
+}
+
+/// Returns what an error says of the server.
+pub fn failure(session: &ClientConnection, error: &TlsError) -> Failure {
+    use CertificateError as C;
+    match error {
+        TlsError::InvalidCertificate(error) => match error {
+            C::Expired
+            | C::ExpiredContext { .. }
+            | C::NotValidYet
+            | C::NotValidYetContext { .. } => Failure::CertificateExpired,
+            C::UnknownIssuer => Failure::CertificateUntrusted,
+            C::NotValidForName | C::NotValidForNameContext { .. } => Failure::CertificateName,
+            C::Other(reason) if reason.0.is::<OutdatedCertificate>() => {
+                Failure::CertificateUnsupported
+            }
+            // rustls checks this before the issuer, and has no variant for it. It is what `openssl req -x509` makes.
+            C::Other(reason) if reason.to_string() == "CaUsedAsEndEntity" => {
+                Failure::CertificateUntrusted
+            }
+            C::UnsupportedSignatureAlgorithmContext { .. }
+            | C::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                Failure::CertificateUnsupported
+            }
+            _ => Failure::CertificateInvalid,
+        },
+        TlsError::AlertReceived(
+            AlertDescription::CertificateRequired
+            | AlertDescription::BadCertificate
+            | AlertDescription::CertificateExpired
+            | AlertDescription::CertificateUnknown
+            | AlertDescription::UnknownCA,
+        ) => Failure::ClientCertificate,
+        // The alert does not say what the server has missed in the client's offer.
+        TlsError::AlertReceived(
+            AlertDescription::HandshakeFailure | AlertDescription::InsufficientSecurity,
+        ) if session.negotiated_cipher_suite().is_none() => Failure::NoCommonAlgorithm,
+        TlsError::AlertReceived(AlertDescription::ProtocolVersion)
+        | TlsError::PeerIncompatible(PeerIncompatible::ServerDoesNotSupportTls12Or13) => {
+            Failure::TlsVersion
+        }
+        TlsError::InvalidMessage(_) => Failure::NotTls,
+        _ => Failure::Handshake,
+    }
+}
+
+/// Returns when the server's chain of certificates expires, s since the Unix epoch. Of those that were refused with `error`, it is
+/// known only if they have expired.
+pub fn expiry(
+    tls: &TlsHandle,
+    session: &ClientConnection,
+    error: Option<&TlsError>,
+) -> Option<u64> {
+    if let Some(TlsError::InvalidCertificate(CertificateError::ExpiredContext {
+        not_after, ..
+    })) = error
+    {
+        return Some(not_after.as_secs());
+    }
+    let verifier = &tls.0.downcast_ref::<ProbeTls>()?.verifier;
+    verifier.expiry(session.peer_certificates()?)
+}

@@ -1,0 +1,128 @@
+//! What a prober needs of an engine. It stands below both, so that the prober builds without eBPF.
+
+use std::{io, net::SocketAddr};
+
+use heartprobe_time::Moment;
+use heartprobe_verdicts::connection::ConnectionResult;
+use probe_common::{
+    beat::{Beat, BeatFate},
+    index::{InterfaceIndex, TargetIndex},
+    maps::ProbePolicy,
+    wire::Message,
+    witness::{WitnessRequest, WitnessResult},
+};
+
+use crate::{in_flight::Departure, outages::Port, rejections::RejectedPing, table::Table};
+
+/// Pings for one system call. With more, the first one would wait for the last, which shows in times that no program stamps.
+pub const BATCH: usize = 64;
+
+/// Sends pings, and receives pongs and beats.
+pub trait Engine {
+    /// Sends the next ping to each of `targets` that it reaches, of the kind that its class selects, and adds each with its
+    /// result to `departures`. The others stay in `targets`.
+    ///
+    /// # Errors
+    /// If it cannot continue.
+    fn send(
+        &mut self,
+        table: &Table,
+        classes: &[ProbePolicy],
+        targets: &mut Vec<TargetIndex>,
+        departures: &mut Vec<Departure>,
+    ) -> Result<(), EngineError>;
+
+    /// Reads waiting messages, as many as one turn has time for: records pongs in their rows, by these classes, and calls
+    /// `on_beat` with beats that have a valid tag.
+    ///
+    /// # Errors
+    /// If nothing can be received any more: continuing would make every host dead.
+    fn receive(
+        &mut self,
+        table: &Table,
+        classes: &[ProbePolicy],
+        on_beat: &mut BeatHandler<'_>,
+    ) -> Result<EngineProgress, EngineError>;
+
+    /// Returns the TCP and HTTP probes whose timeout has ended since the last call, in the order of their ends. By default there are
+    /// none.
+    ///
+    /// # Errors
+    /// If no more will end.
+    fn ended_connections(&mut self) -> Result<Vec<EndedConnection>, EngineError> {
+        Ok(Vec::new())
+    }
+
+    /// Sends requests to other hosts, each to its address, to ping a target that this monitor misses, and returns the reports
+    /// that have come. By default there are none.
+    fn ask_witnesses(&mut self, _requests: &[(SocketAddr, WitnessRequest)]) -> Vec<WitnessReport> {
+        Vec::new()
+    }
+}
+
+/// A TCP or HTTP probe that is ready to be judged. An answer is already in its row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EndedConnection {
+    /// Its target.
+    pub target: TargetIndex,
+    /// Its sequence number.
+    pub seq: u32,
+    /// When it was due.
+    pub at: Moment,
+    /// What became of it.
+    pub result: ConnectionResult,
+}
+
+/// What a witness reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WitnessReport {
+    /// Who reports.
+    pub witness: SocketAddr,
+    /// The number of the request.
+    pub number: u32,
+    /// What became of it.
+    pub result: WitnessResult,
+}
+
+/// Judges a beat, and returns the answer to send, if there is one.
+pub type BeatHandler<'a> = dyn FnMut(&Beat, Arrival) -> (BeatFate, Option<Message>) + 'a;
+
+/// How far an engine has read.
+#[derive(Clone, Debug)]
+pub struct EngineProgress {
+    /// All pongs that arrived before this time have been read.
+    pub pongs_until: Moment,
+    /// The same for beats.
+    pub beats_until: Moment,
+    /// Ports that lost messages, because the buffer of their socket was full.
+    pub overflows: Vec<Port>,
+    /// Pings that came back within ICMP errors.
+    pub rejected: Vec<RejectedPing>,
+}
+
+/// Why an engine cannot continue.
+#[derive(Debug, thiserror::Error)]
+pub enum EngineError {
+    /// The sockets cannot be read.
+    #[error(transparent)]
+    Sockets(#[from] io::Error),
+    /// The process may no longer use the CPU that a prober is bound to.
+    #[error("CPU {cpu} is no longer allowed: {error}")]
+    Cpu {
+        /// Its number.
+        cpu: u32,
+        /// What the system call returned.
+        error: io::Error,
+    },
+}
+
+/// Where and when a beat arrived.
+#[derive(Clone, Copy, Debug)]
+pub struct Arrival {
+    /// Its source.
+    pub source: SocketAddr,
+    /// The interface by which it arrived.
+    pub interface: InterfaceIndex,
+    /// When it arrived.
+    pub at: Moment,
+}

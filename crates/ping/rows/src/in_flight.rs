@@ -1,0 +1,110 @@
+//! Pings in flight: sent, and not yet at their timeout.
+
+use std::collections::VecDeque;
+
+use heartprobe_time::Moment;
+use probe_common::index::TargetIndex;
+
+/// A ping that was opened, and whether it left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Departure {
+    /// Its target.
+    pub target: TargetIndex,
+    /// Its sequence number.
+    pub seq: u32,
+    /// When: before it left, and not before earlier pings of its batch.
+    pub at: Moment,
+    /// Whether it left.
+    pub left: bool,
+}
+
+/// One ping in flight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PingInFlight {
+    /// Its target.
+    pub target: TargetIndex,
+    /// Its sequence number.
+    pub seq: u32,
+    /// When it was sent.
+    pub at: Moment,
+    /// Whether it is a [retry](heartprobe_fleet::retry).
+    pub is_retry: bool,
+}
+
+impl PingInFlight {
+    /// Returns a scheduled or confirming ping.
+    pub const fn new(target: TargetIndex, seq: u32, at: Moment) -> Self {
+        Self {
+            target,
+            seq,
+            at,
+            is_retry: false,
+        }
+    }
+}
+
+/// One queue for each timeout: its pings end in the order in which they were sent.
+#[derive(Debug, Default)]
+pub struct PingsInFlight {
+    queues: Vec<(u64, VecDeque<PingInFlight>)>,
+}
+
+impl PingsInFlight {
+    /// Adds a ping that ends `timeout` (ns) after it was sent.
+    pub fn push(&mut self, timeout: u64, flight: PingInFlight) {
+        let at = self
+            .queues
+            .iter()
+            .position(|(t, _)| *t == timeout)
+            .unwrap_or_else(|| {
+                self.queues.push((timeout, VecDeque::new()));
+                self.queues.len() - 1
+            });
+        self.queues[at].1.push_back(flight);
+    }
+
+    /// Removes and returns the next ping whose timeout has ended at `now`.
+    pub fn pop_ended(&mut self, now: Moment) -> Option<PingInFlight> {
+        self.queues
+            .iter_mut()
+            .find_map(|(timeout, queue)| queue.pop_front_if(|flight| flight.at + *timeout <= now))
+    }
+
+    /// Returns when the next ping ends.
+    pub fn next_end(&self) -> Option<Moment> {
+        self.queues
+            .iter()
+            .filter_map(|(timeout, queue)| queue.front().map(|flight| flight.at + *timeout))
+            .min()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        /// Each ping ends once, and not before its timeout.
+        #[test]
+        fn each_ping_ends_at_its_timeout(sent in proptest::collection::vec((0..3u64, 0..20u64), 1..200)) {
+            let mut flights = PingsInFlight::default();
+            let mut now = Moment(0);
+            let mut open = Vec::new();
+            for (seq, (timeout, step)) in sent.into_iter().enumerate() {
+                now = now + step;
+                let timeout = timeout * 30 + 10;
+                flights.push(timeout, PingInFlight::new(TargetIndex(0), seq as u32, now));
+                open.push((seq as u32, now + timeout));
+                let next = open.iter().map(|&(_, end)| end).min();
+                prop_assert_eq!(flights.next_end(), next);
+                while let Some(flight) = flights.pop_ended(now) {
+                    let at = open.iter().position(|&(seq, _)| seq == flight.seq).unwrap();
+                    prop_assert!(open.swap_remove(at).1 <= now);
+                }
+                prop_assert!(open.iter().all(|&(_, end)| end > now));
+            }
+        }
+    }
+}

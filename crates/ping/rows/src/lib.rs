@@ -1,0 +1,28 @@
+//! What probers and engines share with the rest of the monitor: one row for each target, what the probers have
+//! [observed](Observed), and the trait [`engine::Engine`].
+//!
+//! Each entry has one writer, and is read without a lock.
+
+pub mod engine;
+pub mod findings;
+pub mod histograms;
+pub mod in_flight;
+mod observed;
+pub mod outages;
+pub mod path_quality;
+pub mod paths;
+pub mod probers;
+pub mod received;
+pub mod recent_pings;
+pub mod rejections;
+pub mod sessions;
+pub mod table;
+pub mod targets;
+pub mod zeroed;
+
+pub use self::observed::{BeatReceiver, Observed, Sightings};
+
+/// The first digits of the digest of the eBPF sources. The build of the kernel's crate fails if it is outdated.
+pub const EBPF_DIGEST: &str = include_str!("../../../../probe-ebpf/heartprobe.bpf.sha256")
+    .split_at(12)
+    .0;

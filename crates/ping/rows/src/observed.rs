@@ -1,0 +1,78 @@
+//! All that a prober shares with other threads.
+
+use std::{
+    collections::HashMap,
+    fmt::Debug,
+    sync::{Arc, OnceLock},
+};
+
+use arc_swap::ArcSwapOption;
+use heartprobe_time::Moment;
+use probe_common::{
+    beat::{Beat, BeatFate},
+    wire::Message,
+};
+
+use crate::{
+    findings::ConnectionFindings, histograms::RttHistograms, path_quality::PathQuality,
+    paths::Paths, probers::ProberHealth, recent_pings::RecentPings, sessions::Sessions,
+    table::Table, targets::TargetStates,
+};
+
+/// For targets that are not `up`, by their keys: when other hosts last reached them, and the name of one such host.
+pub type Sightings = HashMap<u64, (Moment, Arc<str>)>;
+
+/// Receives the beats that belong to a feature and not to a service. It runs on the thread of a prober, so it must not block.
+pub trait BeatReceiver: Debug + Send + Sync {
+    /// Returns the fate of a beat and its answer, if any; `None` if the beat is not for this receiver.
+    fn receive_beat(&self, beat: &Beat) -> Option<(BeatFate, Option<Message>)>;
+}
+
+/// What the probers have seen. Each entry is written by the prober of its target.
+#[derive(Debug)]
+pub struct Observed {
+    /// One row for each target and each service.
+    pub table: Arc<Table>,
+    /// The health of the probers.
+    pub probers: ProberHealth,
+    /// The prober's state of each target.
+    pub target_states: TargetStates,
+    /// The prober's state of each service.
+    pub sessions: Sessions,
+    /// The outcomes of pings by path.
+    pub paths: Paths,
+    /// The round-trip times of targets that have a histogram.
+    pub rtt_histograms: RttHistograms,
+    /// How the last pings of each target went.
+    pub recent_pings: RecentPings,
+    /// Usual round-trip times and MTUs, which threads beside the probers find.
+    pub quality: PathQuality,
+    /// The last failures and certificates of TCP and HTTP targets.
+    pub connections: ConnectionFindings,
+    /// Which silent targets other hosts reach; `None` unless a feature finds that out.
+    pub sightings: ArcSwapOption<Sightings>,
+    /// When this run continued the sessions of the last one, if no monitor had run for long.
+    pub long_stop: OnceLock<Moment>,
+    /// Gets each beat before the services do.
+    pub beat_receiver: OnceLock<Arc<dyn BeatReceiver>>,
+}
+
+impl Observed {
+    /// Creates the state for `targets` targets with `paths` paths each. The other rows of the table are for services.
+    pub fn new(table: Arc<Table>, targets: usize, paths: u8) -> Self {
+        Self {
+            probers: ProberHealth::default(),
+            target_states: TargetStates::new(targets as u32),
+            sessions: Sessions::new(table.rows().len() - targets, targets),
+            paths: Paths::new(targets, paths),
+            rtt_histograms: RttHistograms::new(targets),
+            recent_pings: RecentPings::new(targets),
+            quality: PathQuality::new(targets),
+            connections: ConnectionFindings::new(targets),
+            sightings: ArcSwapOption::empty(),
+            beat_receiver: OnceLock::new(),
+            long_stop: OnceLock::new(),
+            table,
+        }
+    }
+}

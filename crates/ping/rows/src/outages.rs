@@ -1,0 +1,272 @@
+//! Receive outages: times in which this monitor could not receive, so that silence proves nothing.
+//!
+//! Pings, beats and confirmation ask the same question: since when has the monitor been able to receive without a break? Messages
+//! sent before that may have been lost on this machine. So only the end of the last outage is stored, for each cause:
+//!
+//! | cause | what it hides |
+//! | --- | --- |
+//! | an interface was down, lost many frames, or has just recovered | what comes in by that interface |
+//! | the buffer of a socket was full | what comes in at the port of that socket |
+//! | the monitor was stopped, or its machine suspended | everything |
+//!
+//! A few lost frames do not make an outage. Each of them explains one missing pong, see [`LocalOutages::claim_lost_frame`].
+
+mod lost_frames;
+
+use std::{net::SocketAddr, time::Duration};
+
+use heartprobe_net::network::FrameLoss;
+use heartprobe_time::{BootTime, Moment};
+use probe_common::{index::InterfaceIndex, row::Ingress};
+
+use self::lost_frames::LostFrames;
+
+/// How long an interface is not relied on after it came up, ns. Its neighbours are resolved again, with one request a second,
+/// while pings wait in the kernel.
+const SETTLE: u64 = 2_000_000_000;
+
+/// The longest time between two turns of the monitor's loop that is not an outage. It turns at least five times a second.
+const MAX_TURN: Duration = Duration::from_secs(1);
+
+/// The longest outage that counts as short, ns: it hides a beat of a job only if one is due just then.
+pub const SHORT: u64 = 300_000_000_000;
+
+/// How many removed interfaces are remembered: containers add and remove them often.
+const REMOVED: usize = 64;
+
+/// An interface of this machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Interface {
+    /// Its index.
+    pub index: InterfaceIndex,
+    /// The interface by which its frames arrive: a VLAN's parent, or itself.
+    pub parent: InterfaceIndex,
+    /// Whether it is up and has a carrier.
+    pub works: bool,
+    /// How often its carrier has changed, which shows short outages.
+    pub carrier_changes: u32,
+    /// Whether eBPF receives its pongs, so that they need no room in a socket.
+    pub has_xdp: bool,
+    /// Whether it loses many frames, because this machine does not fetch them in time.
+    pub is_lossy: bool,
+}
+
+/// A UDP port of this machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Port {
+    /// Whether it is an IPv6 port.
+    pub is_ipv6: bool,
+    /// Its number.
+    pub number: u16,
+}
+
+impl From<SocketAddr> for Port {
+    fn from(address: SocketAddr) -> Self {
+        Self {
+            is_ipv6: address.is_ipv6(),
+            number: address.port(),
+        }
+    }
+}
+
+/// The receive outages of this monitor.
+#[derive(Debug, Default)]
+pub struct LocalOutages {
+    interfaces: Vec<TrackedInterface>,
+    /// Removed interfaces, and when they were removed.
+    removed: Vec<(InterfaceIndex, Moment)>,
+    /// When each socket last lost messages.
+    overflows: Vec<(Port, Moment)>,
+    lost_frames: LostFrames,
+    /// When the last pause of the monitor ended.
+    paused: Moment,
+    /// When the last outage ended that was not short.
+    long: Moment,
+    /// When the loop turned last.
+    turned: Option<BootTime>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct TrackedInterface {
+    interface: Interface,
+    /// Since when it can be relied on; `None`: it does not work.
+    since: Option<Moment>,
+    /// Since when it has not worked, if so.
+    down: Moment,
+}
+
+impl LocalOutages {
+    /// Sets the interfaces of this machine at `now`.
+    pub fn set_interfaces(&mut self, interfaces: &[Interface], now: Moment) {
+        let is_first = self.interfaces.is_empty();
+        let old = std::mem::take(&mut self.interfaces);
+        self.interfaces.extend(interfaces.iter().map(|&interface| {
+            let interface = Interface {
+                works: interface.works && !interface.is_lossy,
+                ..interface
+            };
+            let known = old.iter().find(|known| {
+                let old = known.interface;
+                (old.index, old.works, old.carrier_changes)
+                    == (interface.index, interface.works, interface.carrier_changes)
+            });
+            let settled = if is_first { now } else { now + SETTLE };
+            let since = known.map_or(interface.works.then_some(settled), |known| known.since);
+            let mut broken = old.iter().filter(|known| !known.interface.works);
+            let broken = broken.find(|known| known.interface.index == interface.index);
+            let down = broken.map_or(now, |known| known.down);
+            if interface.works && now.since(down) > SHORT {
+                self.long = settled;
+            }
+            TrackedInterface {
+                interface,
+                since,
+                down,
+            }
+        }));
+        let is_removed = |index| interfaces.iter().all(|new| new.index != index);
+        let removed = old.iter().map(|known| known.interface.index);
+        self.removed.extend(
+            removed
+                .filter(|&index| is_removed(index))
+                .map(|index| (index, now)),
+        );
+        let excess = self.removed.len().saturating_sub(REMOVED);
+        self.removed.drain(..excess);
+    }
+
+    /// Notes that the socket at `port` lost messages until `now`, because its buffer was full.
+    pub fn overflow(&mut self, port: Port, now: Moment) {
+        match self.overflows.iter_mut().find(|(known, _)| *known == port) {
+            Some((_, until)) => *until = now,
+            None => self.overflows.push((port, now)),
+        }
+    }
+
+    /// Notes frames that an interface has dropped.
+    pub fn lose_frames(&mut self, loss: FrameLoss) {
+        self.lost_frames.add(loss);
+    }
+
+    /// Returns whether a dropped frame may have been the pong of a ping that was in flight from `sent` to `end`. That frame then
+    /// explains no other ping. `interface` and `ingress` as for [`Self::may_have_lost`].
+    pub fn claim_lost_frame(
+        &mut self,
+        interface: InterfaceIndex,
+        ingress: Ingress,
+        (sent, end): (Moment, Moment),
+    ) -> bool {
+        let back = self.return_interface(interface, ingress);
+        let parent = self
+            .known(back)
+            .map_or(back, |known| known.interface.parent);
+        self.lost_frames.claim(parent, sent, end)
+    }
+
+    /// Notes a turn of the monitor's loop at `now`. `boot_time` is the same moment by the clock that continues during suspend.
+    pub fn turn(&mut self, now: Moment, boot_time: BootTime) {
+        let before = self.turned.replace(boot_time).unwrap_or(boot_time);
+        let pause = boot_time.since(before);
+        if pause > MAX_TURN {
+            self.paused = now;
+        }
+        if pause > Duration::from_nanos(SHORT) {
+            self.long = now;
+        }
+    }
+
+    /// Returns when the last outage ended that was not short, of whatever cause.
+    pub const fn last_long(&self) -> Moment {
+        self.long
+    }
+
+    /// Returns since when the monitor receives without a break by `interface` and at `port` (`None`: XDP receives instead of a
+    /// socket). `None` if it cannot receive now.
+    pub fn receives_since(&self, interface: InterfaceIndex, port: Option<Port>) -> Option<Moment> {
+        let mut overflows = self.overflows.iter();
+        let overflow = overflows.find(|(known, _)| Some(*known) == port);
+        let lost = overflow.map_or(Moment(0), |&(_, until)| until);
+        Some(self.relied_on_since(interface)?.max(lost).max(self.paused))
+    }
+
+    /// Returns whether this machine may have lost the ping that was sent at `sent` by `interface` from `port`, or its pong.
+    /// `ingress` is the interface of the target's last pong.
+    pub fn may_have_lost(
+        &self,
+        interface: InterfaceIndex,
+        ingress: Ingress,
+        port: Port,
+        sent: Moment,
+    ) -> bool {
+        let back = self.return_interface(interface, ingress);
+        let port = (!self.has_xdp(back)).then_some(port);
+        [interface, back].into_iter().any(|interface| {
+            self.receives_since(interface, port)
+                .is_none_or(|since| since >= sent)
+        })
+    }
+
+    /// Returns the interface by which messages of a target arrive that is reached by `interface`, and whose last pong came by
+    /// `ingress`.
+    pub fn return_interface(&self, interface: InterfaceIndex, ingress: Ingress) -> InterfaceIndex {
+        let is_ingress = |index| Ingress::of(index) == ingress;
+        let is_same = |known: &TrackedInterface| {
+            is_ingress(known.interface.index) || is_ingress(known.interface.parent)
+        };
+        if !ingress.is_known() || self.known(interface).is_none_or(is_same) {
+            return interface;
+        }
+        let others = self
+            .interfaces
+            .iter()
+            .map(|known| (known.since, known.interface.index));
+        // An inlet has only some bits of an index. If several interfaces match, the one that works best is taken.
+        let others = others.filter(|&(_, index)| is_ingress(index));
+        let other = others
+            .min_by_key(|(since, _)| since.unwrap_or(Moment(u64::MAX)))
+            .map(|(_, index)| index);
+        let mut removed = self.removed.iter().rev().map(|&(index, _)| index);
+        other
+            .or_else(|| removed.find(|&index| is_ingress(index)))
+            .unwrap_or(interface)
+    }
+
+    /// Returns the interface of these that is down or came up last, ignoring removed ones.
+    pub fn last_to_work(
+        &self,
+        interfaces: impl Iterator<Item = InterfaceIndex>,
+    ) -> Option<InterfaceIndex> {
+        let known = interfaces.filter_map(|index| self.known(index));
+        let last = known.max_by_key(|known| known.since.unwrap_or(Moment(u64::MAX)));
+        last.map(|known| known.interface.index)
+    }
+
+    /// Returns whether XDP receives the pongs that arrive by an interface.
+    pub fn has_xdp(&self, interface: InterfaceIndex) -> bool {
+        self.known(interface)
+            .is_some_and(|known| known.interface.has_xdp)
+    }
+
+    fn known(&self, interface: InterfaceIndex) -> Option<&TrackedInterface> {
+        let mut known = self.interfaces.iter();
+        known.find(|known| known.interface.index == interface)
+    }
+
+    fn relied_on_since(&self, interface: InterfaceIndex) -> Option<Moment> {
+        if let Some(known) = self.known(interface) {
+            return known.since;
+        }
+        let working = self.interfaces.iter().filter_map(|known| known.since);
+        let removed = self.removed.iter().find(|(index, _)| *index == interface);
+        match removed {
+            // An adapter that was plugged in again is a new interface.
+            Some(&(_, at)) => working.filter(|&since| since >= at).min(),
+            None if self.interfaces.is_empty() => Some(Moment(0)),
+            // It can be any interface, so the one that has worked for longest counts.
+            None => working.min(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

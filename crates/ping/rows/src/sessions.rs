@@ -1,0 +1,262 @@
+//! The state of each service in addition to its row. Written by the prober.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed},
+};
+
+use arc_swap::ArcSwapOption;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    session::{CarriedSilence, SessionMemory},
+    verdict::State,
+};
+use probe_common::{
+    index::{RowIndex, ServiceIndex},
+    row::{
+        Row,
+        session::{NewestBeat, sender_nanos},
+    },
+    wire::Message,
+};
+use serde::{Deserialize, Serialize};
+use zerocopy::FromZeros;
+
+use super::zeroed::{Chunked, Zeroed};
+
+/// The state of all services.
+#[derive(Debug)]
+pub struct Sessions {
+    entries: Zeroed<SessionEntry>,
+    memories: Chunked<ArcSwapOption<SessionMemory>>,
+    /// The row of the first service; those before it belong to targets.
+    first_row: u32,
+}
+
+#[derive(Debug, FromZeros)]
+struct SessionEntry {
+    state: AtomicU8,
+    /// Lost beats, known by gaps in their sequence.
+    lost: AtomicU32,
+    /// How often its sender has restarted.
+    restarts: AtomicU32,
+    /// The silence that the next run has to carry, ns, and when it was counted; 0: never.
+    silence: AtomicU64,
+    silence_at: AtomicU64,
+}
+
+/// What outlives the monitor of a service that has sent beats.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SavedSession {
+    /// What was counted of it.
+    pub counts: ServiceCounts,
+    /// When the newest beat came; 0: whether the service still lives is not known.
+    pub at: Moment,
+    /// The number of the newest beat.
+    pub seq: u32,
+    /// What else it said, as in [`NewestBeat`] and [`Message`].
+    session: u32,
+    time: u64,
+    boot: u32,
+    /// What the prober remembers.
+    pub memory: SessionMemory,
+}
+
+/// What is counted of a service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceCounts {
+    /// Beats received.
+    pub beats: u32,
+    /// Beats lost.
+    pub lost: u32,
+    /// Restarts of its sender.
+    pub restarts: u32,
+}
+
+impl Sessions {
+    /// Creates it for `services` services, whose rows start at `first_row`.
+    pub fn new(services: usize, first_row: usize) -> Self {
+        Self {
+            entries: Zeroed::new(services),
+            memories: Chunked::new(services),
+            first_row: first_row as u32,
+        }
+    }
+
+    /// Returns the index of a service's row.
+    pub fn row_index(&self, service: ServiceIndex) -> RowIndex {
+        RowIndex(self.first_row + service.0)
+    }
+
+    /// Returns the row of a service.
+    pub fn row<'a>(&self, rows: &'a [Row], service: ServiceIndex) -> &'a Row {
+        &rows[self.row_index(service)]
+    }
+
+    /// Returns the state of a service as this monitor sees it.
+    pub fn state(&self, service: ServiceIndex) -> State {
+        State::from_number(self.entries[service].state.load(Relaxed))
+    }
+
+    /// Returns what is counted of a service.
+    pub fn counts(&self, rows: &[Row], service: ServiceIndex) -> ServiceCounts {
+        ServiceCounts {
+            beats: self.row(rows, service).received(),
+            lost: self.lost(service),
+            restarts: self.restarts(service),
+        }
+    }
+
+    /// Returns what is to outlive the monitor of a service; `None` if it has not sent a beat.
+    pub fn save(&self, rows: &[Row], service: ServiceIndex) -> Option<SavedSession> {
+        let memory = self.memory(service)?;
+        let row = self.row(rows, service);
+        let NewestBeat {
+            at,
+            seq,
+            session,
+            time,
+        } = row.newest_beat();
+        Some(SavedSession {
+            counts: self.counts(rows, service),
+            at: Moment(at),
+            seq,
+            session,
+            time,
+            boot: row.boot(),
+            memory: (*memory).clone(),
+        })
+    }
+
+    /// Has a service continue with what an earlier run has saved. To be called before it is probed. Its session is closed, so the
+    /// prober judges the next beat.
+    pub fn restore(
+        &self,
+        rows: &[Row],
+        service: ServiceIndex,
+        identity: [u64; 2],
+        saved: &SavedSession,
+    ) {
+        let SavedSession { counts, seq, .. } = *saved;
+        let mut memory = saved.memory.clone();
+        memory.senders.remember(saved.boot, saved.time);
+        let [host, name] = identity;
+        let newest = Message {
+            boot: saved.boot,
+            session: saved.session,
+            ..Message::beat(host, name, seq, memory.epoch, sender_nanos(saved.time))
+        };
+        let row = self.row(rows, service);
+        row.assign_service(identity);
+        row.resume_session(&newest, saved.at.0);
+        row.close_session();
+        row.set_received(counts.beats);
+        let entry = &self.entries[service];
+        entry.lost.store(counts.lost, Relaxed);
+        entry.restarts.store(counts.restarts, Relaxed);
+        self.remember(service, &Arc::new(memory));
+    }
+
+    /// Notes the silence that the next run has to carry, as counted at `now`; or before the first look, what this run carries.
+    pub fn set_silence(&self, service: ServiceIndex, silence: Option<CarriedSilence>, now: Moment) {
+        let entry = &self.entries[service];
+        entry.silence.store(silence.unwrap_or_default().0, Relaxed);
+        entry
+            .silence_at
+            .store(silence.map_or(0, |_| now.0), Relaxed);
+    }
+
+    /// Returns that silence at `now`, unless a beat has ended it.
+    pub fn silence(
+        &self,
+        rows: &[Row],
+        service: ServiceIndex,
+        now: Moment,
+    ) -> Option<CarriedSilence> {
+        let entry = &self.entries[service];
+        let at = entry.silence_at.load(Relaxed);
+        (at > self.row(rows, service).newest_beat().at)
+            .then(|| CarriedSilence(entry.silence.load(Relaxed) + now.since(Moment(at))))
+    }
+
+    /// Returns what the prober remembers of a service; `None` before its first beat.
+    pub fn memory(&self, service: ServiceIndex) -> Option<Arc<SessionMemory>> {
+        self.memories.get(service.get())?.load_full()
+    }
+
+    /// Shows what is remembered of a service. Usually nothing is new, and nothing is written.
+    pub fn remember(&self, service: ServiceIndex, memory: &Arc<SessionMemory>) {
+        let shown = self.memories.get_or_create(service.get());
+        let is_shown = |shown: &Arc<_>| Arc::ptr_eq(shown, memory);
+        if memory.epoch != 0 && !shown.load().as_ref().is_some_and(is_shown) {
+            shown.store(Some(memory.clone()));
+        }
+    }
+
+    /// Returns how often the sender of a service has restarted.
+    pub fn restarts(&self, service: ServiceIndex) -> u32 {
+        self.entries[service].restarts.load(Relaxed)
+    }
+
+    /// Returns how many beats of a service are lost.
+    pub fn lost(&self, service: ServiceIndex) -> u32 {
+        self.entries[service].lost.load(Relaxed)
+    }
+
+    /// Stores the new state of a service. Only for the prober.
+    pub fn set_state(&self, service: ServiceIndex, state: State) {
+        self.entries[service].state.store(state as u8, Relaxed);
+    }
+
+    /// Stores how many beats of a service are lost; the count never decreases. Only for the prober.
+    pub fn set_lost(&self, service: ServiceIndex, lost: u32) {
+        self.entries[service].lost.fetch_max(lost, Relaxed);
+    }
+
+    /// Counts a restart of a sender. Only for the prober.
+    pub fn count_restart(&self, service: ServiceIndex) {
+        self.entries[service].restarts.fetch_add(1, Relaxed);
+    }
+
+    /// Forgets a service, because its number may be reused. Only for the prober.
+    pub fn clear(&self, service: ServiceIndex) {
+        let entry = &self.entries[service];
+        entry.state.store(State::Pending as u8, Relaxed);
+        self.set_silence(service, None, Moment(0));
+        for count in [&entry.lost, &entry.restarts] {
+            count.store(0, Relaxed);
+        }
+        if let Some(memory) = self.memories.get(service.get()) {
+            memory.store(None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_rows_follow_those_of_targets() {
+        let sessions = Sessions::new(2, 5);
+        let rows: Vec<Row> = (0..7).map(|_| Row::default()).collect();
+        let service = ServiceIndex(1);
+        sessions.row(&rows, service).assign_service([1, 2]);
+        assert_eq!(rows[6].identity(), [1, 2]);
+        assert_eq!(sessions.row_index(service), RowIndex(6));
+        sessions.set_state(service, State::Dead);
+        sessions.set_lost(service, 5);
+        sessions.set_lost(service, 4);
+        sessions.count_restart(service);
+        let told = |service| {
+            (
+                sessions.state(service),
+                sessions.lost(service),
+                sessions.restarts(service),
+            )
+        };
+        assert_eq!(told(service), (State::Dead, 5, 1));
+        sessions.clear(service);
+        assert_eq!(told(service), told(ServiceIndex(0)));
+    }
+}
