@@ -1,5 +1,5 @@
-//! Clients that are served side by side. There is always room for the next one: it replaces the oldest one of the client that has the
-//! most, so that nobody keeps others out.
+//! Serves connections concurrently, up to a limit. At the limit, a new connection replaces the oldest one of the owner that has the
+//! most, so that no owner can lock others out.
 
 use std::{collections::HashMap, hash::Hash, io, time::Duration};
 
@@ -8,7 +8,7 @@ use tokio::{
     time::timeout,
 };
 
-/// Clients with their owners. They are served until this is dropped.
+/// The connections being served, with their owners. Dropping this aborts them.
 #[derive(Debug)]
 pub struct Clients<W> {
     most: usize,
@@ -19,7 +19,7 @@ pub struct Clients<W> {
 }
 
 impl<W: Copy + Eq + Hash> Clients<W> {
-    /// Serves at most so many at a time, and each one for at most this time.
+    /// Serves at most `most` connections at a time, each for at most `longest`.
     pub fn new(most: usize, longest: Duration) -> Self {
         Self {
             most,
@@ -29,7 +29,7 @@ impl<W: Copy + Eq + Hash> Clients<W> {
         }
     }
 
-    /// Serves one more client, which belongs to `client`, by this work.
+    /// Serves another connection on behalf of `client`.
     pub fn serve(
         &mut self,
         client: W,
@@ -43,20 +43,20 @@ impl<W: Copy + Eq + Hash> Clients<W> {
         }
         let work = timeout(self.longest, work);
         let task = self.tasks.spawn(async {
-            // One that says nothing, or leaves, concerns itself alone.
+            // A client that stays silent or disconnects affects nobody else.
             let _ = work.await;
         });
         self.served.push((client, task));
     }
 }
 
-/// Returns which client makes room for another one, given whom they belong to, the oldest one first.
+/// Returns the position of the connection to evict. `owners` has the owner of each connection, oldest first.
 fn to_replace<W: Eq + Hash>(owners: &[W]) -> usize {
     let mut counts = HashMap::new();
     for client in owners {
         *counts.entry(client).or_insert(0) += 1;
     }
-    // Of equal ones, the last one is taken.
+    // Ties go to the last element, so the oldest connection must come last.
     let oldest_last = (0..owners.len()).rev();
     oldest_last
         .max_by_key(|&i| counts[&owners[i]])

@@ -1,5 +1,5 @@
-//! Anonymous network namespaces: the kernel removes them when no process and no descriptor refers to them. So nothing stays
-//! behind, however a simulation or a test ends.
+//! Anonymous network namespaces. The kernel removes one when no process or descriptor refers to it, so nothing is left behind however
+//! a simulation or test ends.
 
 use std::{
     ffi::OsStr,
@@ -18,7 +18,7 @@ use rustix::{
     thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space, unshare_unsafe},
 };
 
-/// A network namespace, which exists as long as this and all processes in it.
+/// A network namespace. It exists until this is dropped and all processes in it have exited.
 #[derive(Debug)]
 pub struct Namespace(File);
 
@@ -87,7 +87,7 @@ impl Namespace {
     }
 }
 
-/// Has the kernel kill the command's process when the thread that starts it ends. Otherwise it would keep its namespace alive.
+/// Makes the kernel kill the command when the thread that starts it ends. Otherwise the command would keep its namespace alive.
 pub fn kill_with_thread(command: &mut Command) {
     let parent = getpid();
     let arm = move || {

@@ -1,5 +1,5 @@
-//! The network configuration of this machine, by rtnetlink: its links, the routes to targets, and the neighbours to which pings
-//! are sent first.
+//! The network configuration of this machine, from rtnetlink: links, routes to targets, and the neighbours that are the next hops of
+//! pings.
 //!
 //! Links and routes are read again completely when one of them changes. Neighbours are reported one by one, because there can be
 //! thousands that change separately.
@@ -59,7 +59,7 @@ pub struct NextHop {
 }
 
 impl Network {
-    /// Returns a network without information: everything is reached through one unknown interface.
+    /// Returns a placeholder for when netlink is unavailable: everything is reached through one unknown interface.
     pub fn unknown() -> Self {
         Self {
             links: vec![Link::unknown()],
@@ -73,7 +73,7 @@ impl Network {
         self.links.iter().find(|link| link.index == index)
     }
 
-    /// Returns the interfaces, each once, by which packets leave that are routed to these: for a VLAN that is its parent.
+    /// Returns the distinct interfaces through which traffic for `interfaces` really leaves. For a VLAN that is its parent.
     pub fn served(&self, interfaces: &[InterfaceIndex]) -> Vec<InterfaceIndex> {
         let served = interfaces
             .iter()
@@ -106,8 +106,8 @@ impl Network {
         })
     }
 
-    /// Returns the same if raw frames can leave that way. A bridge that filters VLANs looks for the tag by `skb->protocol`, which
-    /// AF_XDP leaves at 0, and so would put a tagged frame into its default VLAN.
+    /// Works like [`Self::exit`], but returns `None` if raw frames cannot leave that way. A bridge that filters VLANs looks for the
+    /// tag in `skb->protocol`, which AF_XDP leaves at 0, so it would put a tagged frame into its default VLAN.
     pub fn raw_exit(&self, index: InterfaceIndex) -> Option<Exit> {
         let exit = self.exit(index)?;
         (exit.tag == 0 || !self.link(exit.interface)?.filters_vlans).then_some(exit)

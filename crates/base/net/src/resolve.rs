@@ -1,4 +1,4 @@
-//! DNS names of targets: resolved as `getent hosts` does, by `/etc/hosts`, DNS, and whatever else the system asks.
+//! Resolves the DNS names of targets like `getent hosts`: from `/etc/hosts`, DNS, and the system's other name services.
 
 mod follower;
 mod hosts;
@@ -16,7 +16,7 @@ pub use self::{
     system::System,
 };
 
-/// Lookups under way at once. Each holds several sockets while DNS does not answer.
+/// Maximum number of concurrent lookups. Each holds several sockets while DNS does not answer.
 pub const AT_ONCE: usize = 64;
 
 /// What a name resolved to.
@@ -26,7 +26,7 @@ pub struct ResolvedName {
     pub addresses: Vec<IpAddr>,
     /// For how long they are valid.
     pub ttl: Duration,
-    /// Why it may have other addresses, before these: a question was not answered.
+    /// Set if a query went unanswered, so that the name may have preferable addresses that are missing here.
     pub doubt: Option<Unresolved>,
 }
 
@@ -36,13 +36,13 @@ pub enum Unresolved {
     /// The name does not exist.
     #[error("no such name")]
     NoSuchName,
-    /// It exists, but not as a host.
+    /// The name exists, but has no address records.
     #[error("no A or AAAA record")]
     NoAddress,
-    /// It is an alias, but what it stands for does not exist or has no such records.
+    /// The name is an alias whose target does not exist or has no such records.
     #[error("an alias that leads to nothing")]
     DanglingAlias,
-    /// It has only addresses that the configuration refuses, too. Holds the reason for the first one.
+    /// All its addresses are unusable as targets. Holds the reason for the first one.
     #[error("{0}")]
     Unusable(String),
     /// DNS could not be asked. Holds the reason.
@@ -53,8 +53,8 @@ pub enum Unresolved {
 /// The result of one lookup.
 pub type LookupResult = Result<ResolvedName, Unresolved>;
 
-/// Has a static glibc look up names in `/etc/hosts` and DNS alone. It would otherwise load the modules that `nsswitch.conf` names,
-/// which belong to the system's version of glibc and can crash this one. To be called before the first lookup.
+/// Restricts a static glibc to `/etc/hosts` and DNS. It would otherwise load the modules named in `nsswitch.conf`, which are built for
+/// the system's glibc and can crash the static one. Call this before the first lookup.
 pub fn use_only_built_in_resolvers() {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     {

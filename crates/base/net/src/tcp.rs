@@ -35,7 +35,7 @@ pub struct ConnectOptions<'a> {
     /// Whether nothing will be sent. Then the handshake's last ACK is held back: the reset overtakes it, and the server program
     /// is not woken.
     pub is_handshake_only: bool,
-    /// At which router the SYN ends.
+    /// The TTL of the SYN, for tracing the path.
     pub ttl: Option<u8>,
     /// Descriptors from this number on are left to the rest of the process.
     pub descriptors: i32,
@@ -45,7 +45,7 @@ pub struct ConnectOptions<'a> {
 #[derive(Debug)]
 pub struct Connection(TcpStream);
 
-/// What the kernel has measured of a handshake.
+/// The kernel's measurement of a handshake.
 #[derive(Clone, Copy, Debug)]
 pub enum Handshake {
     /// The first SYN was answered after this time.
@@ -118,7 +118,7 @@ impl Connection {
         &self.0
     }
 
-    /// Returns the ICMP error that came back for the SYN, if one did. Linux tells it since 5.8.
+    /// Returns the ICMP error that came back for the SYN, if any. Linux reports it since version 5.8.
     pub fn rejection(&self, to: SocketAddr) -> Option<Rejection> {
         let (level, local_address) = if to.is_ipv6() {
             (libc::SOL_IPV6, libc::IPV6_RECVPKTINFO)
@@ -152,7 +152,7 @@ impl Connection {
     }
 }
 
-/// Finds connections on which something has happened (epoll(7)). Waiting for it (as [`AsFd`]) is waiting for any of them.
+/// Reports connections with events (epoll(7)). Its descriptor becomes readable when any connection has an event.
 #[derive(Debug)]
 pub struct Poller {
     epoll: OwnedFd,
@@ -187,7 +187,7 @@ impl Poller {
             let change =
                 |epoll::Event { flags, data }| (data.u64(), flags.contains(EventFlags::ERR));
             changes.extend(events.drain(..).map(change));
-            // Connections that are not read fill their buffers, so this ends.
+            // Unread connections stop producing events once their buffers are full, so this loop ends.
             if count < EVENTS {
                 return Ok(changes);
             }

@@ -36,7 +36,7 @@ const RETRIES: usize = 3;
 pub struct SocketOptions {
     /// Buffer for datagrams that wait to be read, bytes. Without privileges the kernel may provide less.
     pub receive_buffer: usize,
-    /// The same for datagrams that wait to be sent.
+    /// Buffer for datagrams that wait to be sent, bytes.
     pub send_buffer: usize,
     /// Report the destination address of each datagram.
     pub local_address: bool,
@@ -67,7 +67,7 @@ impl Socket {
     ) -> io::Result<Self> {
         let kind = kind.nonblocking().cloexec();
         let inner = socket2::Socket::new(Domain::for_address(address), kind, Some(protocol))?;
-        // Those for ICMP are for one family anyway.
+        // ICMP sockets serve only one family anyway.
         if address.is_ipv6() && protocol == Protocol::UDP {
             inner.set_only_v6(true)?;
         }
@@ -113,7 +113,7 @@ impl Socket {
         self.set(level, name, traffic_class.into())
     }
 
-    /// Sets at which router what is sent ends on its way (TTL of IPv4, hop limit of IPv6).
+    /// Sets the TTL (IPv4) or hop limit (IPv6) of everything that is sent.
     pub fn set_ttl(&self, ttl: u8) -> io::Result<()> {
         let (level, name) = if self.local_addr()?.is_ipv6() {
             (libc::SOL_IPV6, libc::IPV6_UNICAST_HOPS)
@@ -123,8 +123,8 @@ impl Socket {
         self.set(level, name, ttl.into())
     }
 
-    /// Has the kernel refuse what exceeds the MTU of its interface, and ignore the path MTUs that it has learnt. IPv4 sockets always
-    /// do.
+    /// Makes the kernel reject datagrams above the interface's MTU, and ignore the path MTUs that it has learnt. IPv4 sockets always
+    /// do both.
     pub fn forbid_fragments(&self, is_ipv6: bool) -> io::Result<()> {
         if is_ipv6 {
             self.set(
@@ -183,8 +183,8 @@ impl Socket {
         dropped.wrapping_sub(self.dropped.swap(dropped, Relaxed))
     }
 
-    /// Sends the messages of `outbox` from number `from` on. Returns how many left; an error belongs to number `from`, which did
-    /// not leave.
+    /// Sends the messages of `outbox`, starting at index `from`, and returns how many were sent. An error concerns the message at
+    /// `from`.
     pub fn send<const ROOM: usize>(
         &self,
         outbox: &mut Outbox<ROOM>,
@@ -210,8 +210,8 @@ impl Socket {
         failed
     }
 
-    /// Repeats a call if its error may belong to something else: the kernel returns the ICMP error of an earlier ping from the
-    /// next call, before it does anything.
+    /// Retries a call whose error may be stale. The kernel reports the ICMP error of an earlier ping from the next call on the socket,
+    /// without executing that call.
     fn persist<T>(&self, mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let mut retries = if self.rejections { RETRIES } else { 0 };
         loop {
@@ -228,7 +228,7 @@ impl Socket {
         rejection::next(self.inner.as_fd())
     }
 
-    /// Sets the size of a buffer: above the system's limit if this process may, otherwise up to it.
+    /// Sets the size of a buffer. Without the privilege to exceed the system's limit, the size is capped at that limit.
     fn grow(&self, force: i32, plain: i32, bytes: usize) -> io::Result<()> {
         let bytes = i32::try_from(bytes).unwrap_or(i32::MAX);
         if bytes == 0 || self.set(libc::SOL_SOCKET, force, bytes).is_ok() {
@@ -273,7 +273,7 @@ impl AsFd for Socket {
     }
 }
 
-/// Returns whether it may be an ICMP error, which anyone can cause.
+/// Returns whether the error may stem from an ICMP message, which anyone can send.
 fn may_be_anothers(error: &io::Error) -> bool {
     let icmp = [
         libc::ECONNREFUSED,
@@ -292,8 +292,8 @@ fn may_be_anothers(error: &io::Error) -> bool {
         .is_some_and(|errno| icmp.contains(&errno))
 }
 
-/// Returns whether later calls will fail, too: this process may not make them, or the socket is broken. ICMP errors are never
-/// permanent, so nobody else can cause such an error; nor is a lack of memory.
+/// Returns whether later calls will fail too, because this process may not make them or the socket is broken. ICMP errors and a lack
+/// of memory are never permanent, so no remote host can cause such an error.
 pub fn is_permanent(error: &io::Error) -> bool {
     let permanent = [
         libc::EPERM,

@@ -125,9 +125,6 @@ impl XdpSocket {
     }
 
     /// Checks that this process can create such sockets.
-    ///
-    /// # Errors
-    /// If it cannot.
     pub fn check() -> io::Result<()> {
         create().map(drop)
     }
@@ -177,7 +174,7 @@ impl XdpSocket {
         Err(FlushError::Full)
     }
 
-    /// Makes sure that no pending frame leaves later. They occupy the ring until the next flush.
+    /// Cancels the pending frames, so that none is sent later. They occupy the ring until the next flush.
     pub fn withdraw(&mut self) {
         self.has_dropped = false;
         let consumer = self.tx.consumer().load(Acquire);

@@ -3,14 +3,14 @@
 use heartprobe_time::{BootTime, Moment};
 use rustix::time::{ClockId, clock_gettime};
 
-/// Two readings of the clocks take less than this if nothing interrupts them, ns.
+/// Two readings of a clock that are closer together than this were not interrupted.
 const TIGHT: u64 = 1_000;
 
 /// A clock, for code that also runs in virtual time.
 pub trait Clock {
-    /// Returns the time by which everything is decided.
+    /// Returns the monotonic time, which all verdicts use.
     fn monotonic(&self) -> Moment;
-    /// Returns the same moment by the clock that continues during suspend.
+    /// Returns the time on the clock that keeps running during suspend.
     fn boot_time(&self) -> BootTime;
 }
 
@@ -28,7 +28,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// Returns `CLOCK_MONOTONIC`, which `bpf_ktime_get_ns` also reads. Everything is decided by it.
+/// Returns `CLOCK_MONOTONIC`, which `bpf_ktime_get_ns` also reads. All verdicts use this clock.
 pub fn monotonic() -> Moment {
     Moment(read(ClockId::Monotonic))
 }
@@ -53,10 +53,10 @@ pub fn boot_unix_millis() -> i64 {
     offset_from(ClockId::Boottime).cast_signed() / 1_000_000
 }
 
-/// Returns the difference that leads from the monotonic to the real-time clock, ns (modulo 2^64).
+/// Returns the real-time clock minus the monotonic clock, in nanoseconds (modulo 2^64).
 ///
-/// The clocks are read one after the other, and the thread may lose its CPU in between. So the closest of a few readings counts;
-/// otherwise a busy machine would show longer round trips.
+/// The thread may be preempted between reading the two clocks, which would inflate round-trip times on a busy machine. So the clocks
+/// are read up to three times, and the tightest reading counts.
 pub fn offset() -> u64 {
     offset_from(ClockId::Monotonic)
 }

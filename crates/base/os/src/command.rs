@@ -1,4 +1,4 @@
-//! Runs commands, logs what they say, and ends all that they have started.
+//! Runs commands, logs their output, and kills their descendants.
 
 use std::{io, process::ExitStatus};
 
@@ -13,34 +13,33 @@ use tokio::{
 
 use super::processes::{self, Awaited};
 
-/// How many lines of an output are logged.
+/// Maximum number of logged lines per output stream.
 const MOST_LINES: usize = 100;
 
 /// The longest line that is logged, bytes. The rest counts as another line.
 const LONGEST_LINE: u64 = 1000;
 
-/// A command in a process group of its own. If this is dropped before the command ends, it and all that it has started are
-/// killed.
+/// A command in its own process group. Dropping this before the command exits kills the command and all its descendants.
 #[derive(Debug)]
 pub struct RunningCommand {
-    /// Its process, with the pipes to it.
+    /// The child process and its pipes.
     pub child: Child,
-    /// `None` as soon as it has ended.
+    /// The leader of the process group; `None` once it has exited.
     leader: Option<Pid>,
     _awaited: Awaited,
 }
 
 impl RunningCommand {
-    /// Starts it.
+    /// Starts the command.
     ///
     /// # Errors
     /// If there is no such program, or it cannot be run.
     pub fn start(command: &mut Command) -> io::Result<Self> {
         command.process_group(0).kill_on_drop(true);
         let prepare = || {
-            // Without it, those that leave both group and parent are not found after a timeout.
+            // As a subreaper, the command inherits orphans that left its process group, so they can be found after a timeout.
             let _ = set_child_subreaper(Some(getpid()));
-            // A unit gives capabilities for pings, not for what programs do.
+            // The systemd unit grants capabilities for sending pings. Commands must not inherit them.
             let _ = clear_ambient_capability_set();
             Ok(())
         };
@@ -54,7 +53,7 @@ impl RunningCommand {
         })
     }
 
-    /// Waits for its end. What it leaves behind on purpose lives on.
+    /// Waits for the command to exit. Background processes that it started keep running.
     ///
     /// # Errors
     /// If the system cannot tell how it ended.
@@ -64,15 +63,12 @@ impl RunningCommand {
         status
     }
 
-    /// Waits for its end, and kills what is left of its process group.
-    ///
-    /// # Errors
-    /// As [`RunningCommand::wait`].
+    /// Waits for the command to exit, and kills the rest of its process group.
     pub async fn wait_for_all(&mut self) -> io::Result<ExitStatus> {
         let group = self.leader;
         let status = self.wait().await;
         if let Some(group) = group {
-            // The number stays taken for as long as the group has processes; usually it has none.
+            // The group's id cannot be reused while the group has processes. Usually it has none left.
             let _ = kill_process_group(group, Signal::KILL);
         }
         status
@@ -87,7 +83,8 @@ impl Drop for RunningCommand {
     }
 }
 
-/// Logs the first lines of an output with this name, and reads on, so that the program never waits for it.
+/// Logs the first lines of an output stream under `name`. The rest is read and discarded, so that the command never blocks on the
+/// pipe.
 pub async fn log_output(name: String, pipe: impl AsyncRead + Unpin) {
     first_lines(pipe, |line| tracing::info!("{name}: {line}")).await;
 }

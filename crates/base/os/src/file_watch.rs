@@ -8,12 +8,12 @@ use std::{
 
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 
-/// Tells when something in a folder has changed.
+/// Becomes readable when something in a watched folder changes.
 #[derive(Debug)]
 pub struct FileWatch(OwnedFd);
 
 impl FileWatch {
-    /// Watches nothing yet.
+    /// Creates a watch without folders.
     ///
     /// # Errors
     /// If the system allows no more watches.
@@ -23,8 +23,8 @@ impl FileWatch {
         )?))
     }
 
-    /// Watches a folder, if it exists; to call it again changes nothing. A file is watched by its folder: editors replace it, and
-    /// Kubernetes replaces a link beside it.
+    /// Watches a folder, if it exists. Repeated calls have no effect. Files are watched through their folder, because editors replace
+    /// the file and Kubernetes replaces a symbolic link next to it.
     pub fn follow(&self, folder: &Path) {
         let folder = if folder.as_os_str().is_empty() {
             Path::new(".")
@@ -36,11 +36,11 @@ impl FileWatch {
             | WatchFlags::DELETE
             | WatchFlags::MOVE
             | WatchFlags::ATTRIB;
-        // Without it there is still refresh_interval.
+        // If this fails, the file is still read every `refresh_interval`.
         let _ = inotify::add_watch(&self.0, folder, events);
     }
 
-    /// Forgets what has changed so far.
+    /// Discards the pending events.
     pub fn drain(&self) {
         let mut events = [0_u8; 4096];
         while rustix::io::read(&self.0, &mut events).is_ok_and(|length| length > 0) {}

@@ -1,4 +1,4 @@
-//! Reads files of a limited size, writes files that others may read at any time, and notices when others wrote one.
+//! Reads files with a size limit, replaces files atomically, and detects changes to files.
 
 use std::{
     fs::{self, File, Permissions},
@@ -10,14 +10,14 @@ use std::{
 
 use rustix::thread::gettid;
 
-/// A file that was written so shortly before it was read may be written again without a sign of it: the kernel's clock for files
-/// ticks every 10 ms at the slowest.
+/// A file that changed this recently could change again without getting a new timestamp: the kernel's clock for files can tick as
+/// slowly as every 10 ms.
 const FRESH: Duration = Duration::from_millis(50);
 
-/// What changes with the content of a file: device, inode, size, and the times of its last change in ns.
+/// Changes whenever a file's content does: device, inode, size, mtime and ctime (both in nanoseconds).
 pub type FileStamp = [i128; 5];
 
-/// Reads a whole file of at most so many bytes, which are whole MiB.
+/// Reads a whole file of at most `most_bytes`, which must be a multiple of 1 MiB.
 ///
 /// # Errors
 /// If it cannot be read, or is larger.
@@ -35,7 +35,7 @@ pub fn read(file: &Path, most_bytes: u64) -> io::Result<Vec<u8>> {
     Err(io::Error::new(io::ErrorKind::FileTooLarge, what))
 }
 
-/// Replaces a file at once: a reader sees the old text or the new one. It gets these permissions.
+/// Replaces a file atomically, so that a reader sees either the old or the new content. The new file has the permissions `mode`.
 ///
 /// # Errors
 /// If the file or another one beside it cannot be written.
@@ -46,7 +46,7 @@ pub fn replace(file: &Path, text: &[u8], mode: u32) -> io::Result<()> {
     })
 }
 
-/// Removes what was written of the next version of a file by processes that were killed. No other one may write it now.
+/// Removes temporary files that killed processes left behind while replacing `file`. No other process may be writing the file.
 pub fn remove_unfinished(file: &Path) {
     let (Some(folder), Some(name)) = (file.parent(), file.file_name()) else {
         return;
@@ -62,15 +62,12 @@ pub fn remove_unfinished(file: &Path) {
     }
 }
 
-/// Replaces a file at once by a new one, which `write` fills.
-///
-/// # Errors
-/// As [`replace`].
+/// Replaces a file atomically with what `write` writes.
 pub fn replace_with(
     file: &Path,
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<()> {
-    // Nobody reads files with this ending, and two threads do not write the same one.
+    // Readers ignore this suffix, and the thread id keeps concurrent writers apart.
     let mut new = file.as_os_str().to_owned();
     new.push(format!(".{}.new", gettid()));
     let replace = || {
@@ -84,7 +81,7 @@ pub fn replace_with(
     })
 }
 
-/// Gives a file that cannot be used a name that ends with `.unusable`, and that no earlier one has. Returns that name.
+/// Renames a damaged file to a free name that ends with `.unusable`, and returns that name.
 ///
 /// # Errors
 /// If it cannot be renamed.
@@ -98,7 +95,7 @@ pub fn set_aside(file: &Path) -> io::Result<PathBuf> {
     fs::rename(file, &aside).map(|()| aside)
 }
 
-/// Returns the stamp of a file; `None` if there is none, or if the file may change again without another one.
+/// Returns the stamp of a file; `None` if the file is missing, or changed too recently for the stamp to be reliable.
 pub fn stamp(file: &Path) -> Option<FileStamp> {
     let about = fs::metadata(file).ok()?;
     let nanos = |seconds: i64, nanos: i64| i128::from(seconds) * 1_000_000_000 + i128::from(nanos);

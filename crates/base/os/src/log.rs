@@ -39,7 +39,7 @@ pub static LOST: LazyLock<IntCounter> = LazyLock::new(|| {
 /// The maximum number of lines that wait to be written.
 const LINES: usize = 1024;
 
-/// How long a daemon waits at its end until its log is written.
+/// How long an exiting daemon waits for its log to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 static LOG: OnceLock<Log> = OnceLock::new();
@@ -76,7 +76,7 @@ enum Severity {
 }
 
 impl LogOptions {
-    /// Returns the format: `logfmt` has a form of its own for the journal.
+    /// Returns the format to use. `logfmt` has a variant for systemd's journal.
     fn format(self) -> Format {
         let stream = env::var("JOURNAL_STREAM").unwrap_or_default();
         match self.format {
@@ -85,7 +85,7 @@ impl LogOptions {
         }
     }
 
-    /// Returns which events are logged. `debug` is for our own code, not for libraries.
+    /// Returns the filter for events. The level `debug` applies only to heartprobe's own crates.
     fn filter(self) -> EnvFilter {
         let words = match self.level {
             None => env::var(EnvFilter::DEFAULT_ENV).unwrap_or_default(),
@@ -95,18 +95,18 @@ impl LogOptions {
             Some(Severity::Error) => "error".into(),
         };
         let words = if words.is_empty() { "info" } else { &words };
-        // The DNS library logs each forged answer, so any stranger could fill the log.
+        // The DNS library logs each forged answer, so anybody could flood the log.
         EnvFilter::builder().parse_lossy(format!("hickory=off,{words}"))
     }
 }
 
-/// Returns whether systemd's journal reads `out`: `stream`, the variable `JOURNAL_STREAM`, has the journal's device and inode
-/// (systemd.exec(5)).
+/// Returns whether `out` is connected to systemd's journal. `stream` is the variable `JOURNAL_STREAM`, which holds the journal's
+/// device and inode (systemd.exec(5)).
 fn is_journal(stream: &str, out: impl AsFd) -> bool {
     rustix::fs::fstat(out).is_ok_and(|stat| format!("{}:{}", stat.st_dev, stat.st_ino) == stream)
 }
 
-/// Starts the log of a daemon with these options, or without options that of a command in a terminal.
+/// Starts the log. Daemons pass their options; commands that run in a terminal pass `None`.
 ///
 /// # Errors
 /// If no thread can be started.
@@ -142,7 +142,7 @@ pub fn start(daemon: Option<LogOptions>) -> io::Result<()> {
     Ok(())
 }
 
-/// Prints why the program ends: as plain text for people and editors, or as an event where programs read the log.
+/// Logs a fatal error: as plain text for people and editors, or as an event if the format is JSON.
 pub fn fatal(text: &str) {
     let Some(log) = LOG.get() else {
         let _ = writeln!(io::stderr(), "{}", printable(text));
@@ -163,7 +163,7 @@ pub fn fatal(text: &str) {
     });
 }
 
-/// Waits until all lines are written, in a daemon for half a second at most.
+/// Waits until all lines are written. A daemon waits half a second at most.
 pub fn finish() {
     if let Some(log) = LOG.get() {
         log.queue.wait(log.close_timeout);

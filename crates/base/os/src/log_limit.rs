@@ -2,10 +2,10 @@
 
 use heartprobe_time::Moment;
 
-/// Time between two messages of the same kind, ns.
+/// Minimum time between two messages of the same kind.
 const MESSAGE_INTERVAL: u64 = 60_000_000_000;
 
-/// For each kind of message when it was last logged, and how often it has occurred since.
+/// Remembers for each kind of message when it was last logged, and how often it has occurred since.
 #[derive(Debug)]
 pub struct LogLimit<K>(Vec<LimitEntry<K>>);
 

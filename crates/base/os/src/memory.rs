@@ -1,5 +1,5 @@
-//! How much memory this process can still use: the least of what the machine has available (proc(5)), what its control groups
-//! leave, and what the limit of its address space leaves.
+//! The memory available to this process: the minimum of the machine's available memory (proc(5)), the headroom of its control groups,
+//! and the headroom of its address space limit.
 
 use std::{fs, path::Path};
 
@@ -9,15 +9,15 @@ const GROUPS: &str = "/sys/fs/cgroup";
 /// Address space that a daemon needs in addition to its fleet, bytes: mainly for the stacks of its threads.
 const THREADS: u64 = 24 << 20;
 
-/// From this size on, memory is mapped for one use and returned after it, bytes.
+/// Allocations of at least this many bytes use mmap, so freeing them returns the memory to the system.
 #[cfg(target_env = "gnu")]
 const MAPPED: i32 = 1 << 20;
 
 /// Sets up the allocator for a daemon. To be called first.
 ///
-/// glibc raises the size from which it maps memory with what is freed. So the large arrays of a fleet would come from
-/// what the configuration took, and never be returned. If the address space is limited (`ulimit -v`, systemd's `LimitAS=`),
-/// its threads share one arena: for each further one glibc reserves 64 MB.
+/// By default glibc raises its mmap threshold whenever a large block is freed. The large arrays of a fleet would then come from the
+/// heap that parsing the configuration left behind, and never be returned. If the address space is limited (`ulimit -v`, systemd's
+/// `LimitAS=`), all threads share one arena, because glibc reserves 64 MB for each further one.
 pub fn set_up() {
     #[cfg(target_env = "gnu")]
     // SAFETY: the call takes only numbers.
@@ -81,7 +81,7 @@ fn address_space() -> Option<u64> {
     field(&limits, "Max address space")
 }
 
-/// Returns what the limits of this process's control group and its parents leave, bytes.
+/// Returns the smallest headroom among this process's control group and its ancestors, in bytes.
 fn left_by_groups() -> Option<u64> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
     let own = groups.lines().find_map(|line| line.strip_prefix("0::/"))?;
@@ -90,7 +90,7 @@ fn left_by_groups() -> Option<u64> {
     ancestors.filter_map(left_by).min()
 }
 
-/// Returns what the limit of one group leaves, bytes; `None` if there is none.
+/// Returns the headroom of one control group in bytes; `None` if the group has no limit.
 fn left_by(group: &Path) -> Option<u64> {
     let read = |name: &str| fs::read_to_string(group.join(name)).ok();
     let limit: u64 = read("memory.max")?.trim().parse().ok()?;

@@ -2,7 +2,7 @@
 
 use prometheus::{Registry, core::Collector};
 
-/// Registers a metric. Names and labels are constants, so any test finds those that the registry refuses.
+/// Registers a metric, and panics if the registry rejects it. Names and labels are constants, so any test would hit that panic.
 pub fn register<C: Collector + Clone + 'static>(
     registry: &Registry,
     metric: prometheus::Result<C>,

@@ -20,8 +20,8 @@ pub fn limit() -> io::Result<libc::rlimit> {
     }
 }
 
-/// Raises the limit as far as the system allows. The soft limit is low for the sake of programs that use select(2), and this one
-/// does not.
+/// Raises the soft limit to the hard limit. The soft limit is low only to protect programs that use select(2), which heartprobe does
+/// not.
 ///
 /// # Errors
 /// If this process may not raise it.

@@ -1,5 +1,5 @@
-//! What a process gives up, so that an intruder gains little. Where the system has no such protection, the process
-//! works as well, so nothing here fails.
+//! Drops privileges, so that an attacker who takes over the process gains little. Each protection is skipped where the system lacks
+//! it, so nothing here fails.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ use rustix::{
     thread::{CapabilitySet, CapabilitySets, set_capabilities},
 };
 
-/// The newest version of Landlock whose rules are used (Linux 6.12). Of an older one, all that it has.
+/// The newest Landlock ABI in use (Linux 6.12). Older kernels enforce the rules that they support.
 const LANDLOCK: ABI = ABI::V6;
 
 /// Keeps this process's memory, with its keys, out of core dumps and from other processes of the same user (`PR_SET_DUMPABLE`,
@@ -21,8 +21,8 @@ pub fn hide_memory() {
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
 }
 
-/// Confines the calling thread, and those that it starts: they can read `/proc`, `/sys` and these files, and neither write any
-/// file, run a program, nor use TCP. What is open already stays so.
+/// Confines the calling thread and its future threads. They can read `/proc`, `/sys` and `readable`, but cannot write files, run
+/// programs or use TCP. Open descriptors keep working.
 pub fn confine(readable: &[PathBuf]) {
     let _ = restrict(readable);
 }

@@ -1,5 +1,4 @@
-//! Processes by their parents, from procfs (proc(5)): orphans that this process must wait for, and everything that a command has
-//! started.
+//! Process trees from procfs (proc(5)): reaps orphans, and finds all descendants of a command.
 
 use std::{
     collections::HashSet,
@@ -15,16 +14,16 @@ use tokio::process::{Child, Command};
 /// Time between two checks for orphans that have ended.
 const REAP: Duration = Duration::from_secs(1);
 
-/// Processes of [`spawn`] for which somebody waits.
+/// The children of [`spawn`] that a caller waits for, and that the reaper must therefore skip.
 static AWAITED: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
 
-/// A process for which somebody waits, until this is dropped.
+/// Keeps the reaper away from a child until this is dropped.
 #[derive(Debug)]
 pub struct Awaited(Option<Pid>);
 
-/// Starts a command, whose end the caller waits for. This also works if this process is PID 1, see [`adopt`].
+/// Starts a command that the caller will wait for. This is safe even if this process is PID 1, see [`adopt`].
 pub fn spawn(command: &mut Command) -> io::Result<(Child, Awaited)> {
-    // Held during the start, so that nobody else waits for the process before it is in the list.
+    // The lock is held while spawning, so that the reaper cannot collect the child before it is in the list.
     let mut awaited = AWAITED.lock().unwrap_or_else(PoisonError::into_inner);
     let child = command.spawn()?;
     let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
@@ -39,8 +38,7 @@ impl Drop for Awaited {
     }
 }
 
-/// If this process is PID 1, as in a container, it inherits every process whose parent has ended. Waits for those from now on, so
-/// that none stays a zombie.
+/// Starts a thread that reaps orphans if this process is PID 1, as in a container. Orphans would otherwise stay zombies.
 ///
 /// # Errors
 /// If no thread can be started.
@@ -58,7 +56,7 @@ pub fn adopt() -> io::Result<()> {
     thread.spawn(reap_again_and_again).map(drop)
 }
 
-/// Waits for children that have ended, unless somebody else waits for them.
+/// Reaps the children that have exited, except for those that a caller of [`spawn`] waits for.
 fn reap<T: Iterator<Item = Pid>>(children: impl Fn() -> T) {
     let awaited = AWAITED.lock().unwrap_or_else(PoisonError::into_inner);
     for child in children().filter(|child| !awaited.contains(child)) {
@@ -67,10 +65,10 @@ fn reap<T: Iterator<Item = Pid>>(children: impl Fn() -> T) {
     }
 }
 
-/// Kills a process group and everything that its leader's processes have started, in any session or group. The leader must be
-/// their subreaper (`PR_SET_CHILD_SUBREAPER`): otherwise those whose parent has ended are not found.
+/// Kills a process group and all descendants of its leader, in any session or group. The leader must be a subreaper
+/// (`PR_SET_CHILD_SUBREAPER`), or orphaned descendants are not found.
 pub fn kill_all(leader: Pid) {
-    // Stopped processes start no others. They may also have ended just now.
+    // Stopped processes cannot fork. The call fails harmlessly if the group has just exited.
     let _ = kill_process_group(leader, Signal::STOP);
     let mut killed = HashSet::new();
     loop {

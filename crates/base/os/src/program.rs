@@ -10,7 +10,7 @@ use tokio::{
 
 use super::log;
 
-/// Logs what the user must change, and returns its exit code.
+/// Logs an error in the arguments or the configuration, and returns exit code 2.
 pub fn refuse(error: &anyhow::Error) -> ExitCode {
     log::fatal(&format!("heartprobe: {error:#}"));
     ExitCode::from(2)

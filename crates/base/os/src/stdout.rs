@@ -30,9 +30,6 @@ pub fn print(text: impl Display) -> Result<(), OutputError> {
 }
 
 /// Prints a line.
-///
-/// # Errors
-/// As [`print`].
 pub fn line(text: impl Display) -> Result<(), OutputError> {
     print(format_args!("{text}\n"))
 }

@@ -13,14 +13,14 @@ pub fn notify(states: &[NotifyState<'_>]) {
 
 /// Tells systemd that the configuration is being reloaded. [`NotifyState::Ready`] must follow, whatever the result.
 pub fn reloading() {
-    // Since version 253, systemd needs the time at which it began.
+    // Since version 253, systemd needs the time at which the reload began.
     match NotifyState::monotonic_usec_now() {
         Ok(now) => notify(&[NotifyState::Reloading, now]),
         Err(error) => tracing::warn!("cannot notify systemd of the reload: {error}"),
     }
 }
 
-/// Returns how often the watchdog must be notified, if there is one: twice in its time.
+/// Returns how often to notify systemd's watchdog, if it is enabled: at half its timeout.
 pub fn watchdog() -> Option<Duration> {
     sd_notify::watchdog_enabled().map(|limit| limit / 2)
 }

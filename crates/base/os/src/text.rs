@@ -20,8 +20,9 @@ pub struct DecodeError {
 
 /// Decodes UTF-8, or UTF-16 of either byte order, with or without a byte order mark. Lines keep their numbers and end with `\n`.
 ///
-/// Text that was copied from a web page has no-break spaces for spaces, so they become spaces. Those in quotes or between two letters
-/// or digits stay, since they may belong to a name or a password; [`str::split_whitespace`] and [`str::trim`] still see them.
+/// Text copied from a web page often contains no-break spaces, which are turned into spaces. They are kept inside quotes and between
+/// two letters or digits, where they may belong to a name or a password. [`str::split_whitespace`] and [`str::trim`] still treat them
+/// as white space.
 ///
 /// # Errors
 /// If the bytes are in another encoding.
@@ -37,16 +38,13 @@ pub fn decode(bytes: &[u8]) -> Result<String, DecodeError> {
     }
     let mut plain = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
-        // Files that were joined have a mark at the start of each part.
+        // Concatenated files have a byte order mark at the start of each part.
         push_with_plain_spaces(&mut plain, line.trim_start_matches(BYTE_ORDER_MARK));
     }
     Ok(plain)
 }
 
 /// Decodes like [`decode`], but changes no character except for the byte order mark.
-///
-/// # Errors
-/// As [`decode`].
 pub fn decode_verbatim(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     let unit = match bytes {
         [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => u16::from_le_bytes,
@@ -57,7 +55,7 @@ pub fn decode_verbatim(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     Ok(text.trim_start_matches(BYTE_ORDER_MARK).to_owned().into())
 }
 
-/// Reads and [decodes](decode) a file of at most so many bytes.
+/// Reads and [decodes](decode) a file of at most `most_bytes`.
 ///
 /// # Errors
 /// If it cannot be read, is larger, or is in another encoding.
@@ -81,7 +79,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DecodeError> 
     let mut text = String::with_capacity(pairs.len());
     for decoded in char::decode_utf16(pairs.iter().copied().map(unit)) {
         match decoded {
-            // UTF-32 and binary files have such zeros.
+            // NUL characters indicate UTF-32 or a binary file.
             Ok('\0') | Err(_) => return Err(invalid_after(&text)),
             Ok(character) => text.push(character),
         }

@@ -13,18 +13,18 @@ use std::{
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use tokio::sync::{Semaphore, oneshot};
 
-/// The places for [searches](run_in_turn) through a whole fleet.
+/// Limits concurrent [searches](run_in_turn) through a whole fleet.
 pub static SEARCHES: Semaphore = Semaphore::const_new(2);
 
-/// How much nicer (sched(7)) such threads are than those of probers: they get a ninth of a busy CPU.
+/// The nice value (sched(7)) of background threads, relative to probers. They get a ninth of a prober's time on a busy CPU.
 const NICENESS: i32 = 10;
 
 thread_local! {
-    /// On a thread of [`run_in_turn`]: alive while somebody waits for the result.
+    /// Set on threads of [`run_in_turn`]. It can be upgraded while the caller still waits for the result.
     static CALLER: OnceCell<Weak<()>> = const { OnceCell::new() };
 }
 
-/// A thread whose owner waits for its end when it is dropped. Declare it after the field whose drop stops the thread.
+/// Joins a thread when dropped. Declare it after the field whose drop stops the thread.
 #[derive(Debug)]
 pub struct OwnedThread(Option<JoinHandle<()>>);
 
@@ -50,7 +50,7 @@ impl Drop for OwnedThread {
 
 /// Gives the calling thread a lower priority than probers: scrapes and plans can wait longer than a ping.
 pub fn lower_priority() {
-    // If it fails, they only share a busy CPU equally.
+    // If this fails, the thread merely competes equally with the probers.
     let _ = rustix::process::nice(NICENESS);
 }
 
@@ -81,11 +81,8 @@ pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
     result.map_err(|_| io::Error::other("the thread panicked"))
 }
 
-/// The same for work that can take long, and that anybody can ask for: there are so many places for it, and others wait. Work
-/// that hangs keeps its place, also if nobody waits for its result any more.
-///
-/// # Errors
-/// As [`run`].
+/// Works like [`run`], for slow work that any client can request. `places` limits how many run at once, and further callers wait. Work
+/// that hangs keeps its permit, even after its caller has gone.
 pub async fn run_in_turn<T: Send + 'static>(
     places: &'static Semaphore,
     work: impl FnOnce() -> T + Send + 'static,
@@ -101,7 +98,7 @@ pub async fn run_in_turn<T: Send + 'static>(
     .await
 }
 
-/// Returns whether nobody waits any more for the work of [`run_in_turn`] that calls this. Long loops then end early.
+/// Returns whether the caller of the surrounding [`run_in_turn`] has stopped waiting. Long loops use this to end early.
 pub fn is_abandoned() -> bool {
     CALLER.with(|cell| cell.get().is_some_and(|caller| caller.strong_count() == 0))
 }
@@ -124,7 +121,7 @@ pub fn bind(cpu: u32) -> io::Result<()> {
     bind_to([cpu])
 }
 
-/// Keeps the calling thread on the CPU that it runs on. Dropping it gives the thread its former CPUs back.
+/// Pins the calling thread to its current CPU. Dropping this restores the former affinity.
 #[derive(Debug)]
 pub struct CpuPin {
     former: CpuSet,
@@ -162,7 +159,7 @@ pub fn keep_below(limit: u32) -> io::Result<()> {
     bind_to(cpus()?.into_iter().filter(|&cpu| cpu < limit))
 }
 
-/// Gives the calling thread the CPUs of the process's first thread, in place of those that it has inherited.
+/// Resets the calling thread's CPU affinity to that of the main thread.
 ///
 /// # Errors
 /// If this process may not choose its CPUs.

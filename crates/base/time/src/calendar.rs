@@ -13,8 +13,8 @@ use jiff::{
     fmt::temporal::{DateTimeParser, DateTimePrinter},
 };
 
-/// Returns the time zone with this name, offset (`+01:00`) or POSIX rule (`CET-1CEST,M3.5.0,M10.5.0/3`); without one, that of this
-/// machine.
+/// Returns the time zone with this name, offset (`+01:00`) or POSIX rule (`CET-1CEST,M3.5.0,M10.5.0/3`). `None` selects this machine's
+/// zone.
 ///
 /// # Errors
 /// If the name is unknown.
@@ -32,7 +32,8 @@ pub fn time_zone(name: Option<&str>) -> Result<TimeZone, String> {
     })
 }
 
-/// Returns this machine's zone for [`time_zone`] on another machine. An unknown `TZ` is passed on, so that it is refused there.
+/// Returns this machine's zone as text that [`time_zone`] can parse on another machine. An unknown `TZ` is passed on unchanged, so
+/// that the other machine rejects it.
 pub fn local_zone() -> Option<String> {
     let variable = env::var("TZ").ok();
     let Ok(zone) = TimeZone::try_system() else {
@@ -53,7 +54,7 @@ fn current_rule(file: &[u8]) -> Option<TimeZone> {
     TimeZone::posix(str::from_utf8(footer).ok()?).ok()
 }
 
-/// Returns the text from which [`time_zone`] makes this zone; `None` for a zone file without a name.
+/// Returns the text that [`time_zone`] parses into this zone; `None` for a zone file without a name.
 pub fn zone_text(zone: &TimeZone) -> Option<String> {
     let print = |zone: &TimeZone| DateTimePrinter::new().time_zone_to_string(zone).ok();
     let text = print(zone)?;
@@ -63,7 +64,7 @@ pub fn zone_text(zone: &TimeZone) -> Option<String> {
     print(&TimeZone::fixed(zone.to_offset(Timestamp::UNIX_EPOCH)))
 }
 
-/// Returns the name of a zone, for people.
+/// Returns the name of a zone for display.
 pub fn zone_name(zone: &TimeZone) -> String {
     zone_text(zone).unwrap_or_else(|| "local time".to_owned())
 }
@@ -101,8 +102,8 @@ pub fn month(text: &str, zone: &TimeZone) -> Result<Range<u64>, String> {
 
 /// The times at which a cron expression matches in a zone.
 ///
-/// Daylight saving is handled as by Vixie cron: a fixed time that is skipped comes right after the change, and one that is repeated
-/// comes once. Expressions in which the hour or the minute begins with `*` follow the clock.
+/// Daylight saving is handled as in Vixie cron: a fixed time that the change skips fires right after the change, and a repeated time
+/// fires once. Expressions whose hour or minute begins with `*` follow the wall clock.
 #[derive(Clone, Debug)]
 pub struct Recurrence {
     text: String,
@@ -142,7 +143,7 @@ impl Recurrence {
         Ok(recurrence)
     }
 
-    /// Returns the next three times after `now`, as people read them.
+    /// Formats the next three matches after `now` for display.
     pub fn next_times(&self, now: u64) -> String {
         let times = std::iter::successors(self.after(now), |&time| self.after(time));
         let times = times
@@ -159,7 +160,7 @@ impl Recurrence {
         next.ok().as_ref().map(millis)
     }
 
-    /// Returns whether it names fixed times of day, which cron does not repeat when the clock goes back.
+    /// Returns whether the expression names fixed times of day, which cron does not repeat when the clock goes back.
     pub fn is_fixed_time(&self) -> bool {
         self.cron.determine_job_type() == JobType::FixedTime
     }
@@ -175,8 +176,8 @@ impl Recurrence {
     }
 }
 
-/// Returns a parser that reads an expression as Vixie cron does. Cron takes every field that begins with `*` for a wildcard, and no
-/// other; croner has other rules for both.
+/// Returns a parser that reads an expression as Vixie cron does. Vixie cron treats exactly the fields that begin with `*` as
+/// wildcards; croner's defaults differ.
 fn parser(text: &str) -> CronParser {
     let parser = CronParser::builder().year(Year::Disallowed);
     let is_wildcard: Vec<_> = text

@@ -1,6 +1,6 @@
 //! Times: moments of the two clocks, the [`calendar`], and sets of periods. It reads no clock.
 //!
-//! Each clock has its own type, so that its moments are not mixed with those of the other clock or with durations.
+//! Each clock has its own type, so that the compiler rejects a mix of the two clocks, or of a moment and a duration.
 
 #![forbid(unsafe_code)]
 
@@ -14,20 +14,21 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-/// A moment of `CLOCK_MONOTONIC`, by which everything is decided, ns. Rows and messages have it as a bare number.
+/// A reading of `CLOCK_MONOTONIC` in nanoseconds. All verdicts use this clock. Rows and messages store it as a bare number.
 ///
-/// Durations beside it are in ns, too: a conversion for each ping would take time.
+/// Durations that vary per ping are bare nanoseconds too, which saves a conversion for each ping. Constants are [`Duration`]s, whose
+/// conversion the compiler removes.
 #[repr(transparent)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Moment(pub u64);
 
 impl Moment {
-    /// Returns the time since another moment, ns; 0 if that one is later.
+    /// Returns the nanoseconds since `earlier`; 0 if `earlier` is in fact later.
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
 
-    /// Returns the moment so many ns earlier, but none before the start of the clock.
+    /// Returns the moment `time` nanoseconds earlier, or the start of the clock if that is later.
     #[must_use]
     pub const fn saturating_sub(self, time: u64) -> Self {
         Self(self.0.saturating_sub(time))
@@ -42,7 +43,7 @@ impl Add<u64> for Moment {
     }
 }
 
-/// The time since a moment that is not later, ns.
+/// The nanoseconds between two moments. The right-hand one must not be the later.
 impl Sub for Moment {
     type Output = u64;
 

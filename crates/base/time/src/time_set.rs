@@ -8,15 +8,15 @@ pub fn overlap(one: &Range<u64>, other: &Range<u64>) -> Range<u64> {
     start..one.end.min(other.end).max(start)
 }
 
-/// Periods in order, which neither overlap nor touch.
+/// Sorted periods that neither overlap nor touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TimeSet {
-    /// Each with the length of all before it.
+    /// Each period, with the total length of all earlier periods.
     periods: Vec<(Range<u64>, u64)>,
 }
 
 impl TimeSet {
-    /// Returns its parts within a period.
+    /// Returns the parts of the set that lie within `time`.
     pub fn within(&self, time: Range<u64>) -> impl Iterator<Item = Range<u64>> {
         let first = self
             .periods
@@ -27,7 +27,7 @@ impl TimeSet {
         parts.take_while(|part| !part.is_empty())
     }
 
-    /// Returns the parts of a period that it lacks.
+    /// Returns the parts of `time` that the set does not cover.
     pub fn gaps_within(&self, time: Range<u64>) -> impl Iterator<Item = Range<u64>> {
         let (mut start, end) = (time.start, time.end);
         let gaps = self.within(time).chain(std::iter::once(end..end));
@@ -35,7 +35,7 @@ impl TimeSet {
             .filter(|gap| !gap.is_empty())
     }
 
-    /// Returns how much of a period it covers.
+    /// Returns the length of the parts of `time` that the set covers.
     pub fn length_within(&self, time: &Range<u64>) -> u64 {
         let until = |time: u64| {
             let count = self

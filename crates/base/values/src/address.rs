@@ -1,4 +1,4 @@
-//! What a target, and the `match` of an override, can look like.
+//! Parses the address of a target, or the `match` of an override: an IP address, a DNS name or a network.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -9,14 +9,14 @@ use ipnet::IpNet;
 pub struct ParsedAddress<'a> {
     /// The host or the network.
     pub kind: AddressKind<'a>,
-    /// Given with the target itself.
+    /// The port, if the text includes one.
     pub port: Option<u16>,
 }
 
 /// One host or many.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AddressKind<'a> {
-    /// An address, and its own text without port and brackets.
+    /// An IP address, and the address as written, without port and brackets.
     Ip(IpAddr, &'a str),
     /// A DNS name as it is written, without port.
     Name(&'a str),
@@ -25,10 +25,6 @@ pub enum AddressKind<'a> {
 }
 
 /// Reads an address, a name or a network, with or without a port.
-///
-/// # Errors
-///
-/// What is wrong and what to write instead.
 pub fn parse(text: &str) -> Result<ParsedAddress<'_>, String> {
     let (host, port) = split_port(text)?;
     let kind = match host.split_once('/') {
@@ -48,14 +44,14 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
     }
     if let Some((_, rest)) = text.split_once("://") {
         let host = rest.split(['/', '?', '#']).next().unwrap_or(rest);
-        // The rest can have a password or a token.
+        // The user information can contain a password or a token, which the message must not repeat.
         let host = host.rsplit('@').next().unwrap_or(host);
         return Err(format!("this is a URL; write only the host: {host:?}"));
     }
     if let Some((host, path)) = text.split_once('/')
         && path.starts_with(char::is_alphabetic)
     {
-        // The path can have a token.
+        // The path can contain a token, which the message must not repeat.
         return Err(format!(
             "only a URL can have a path; for probe: http, write http://{host}/PATH"
         ));
@@ -80,7 +76,7 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
         }
     } else {
         match text.split_once(':') {
-            // More than one colon: IPv6, which takes a port in brackets only; the port of a network follows its length.
+            // More than one colon means IPv6. An address needs brackets to take a port; a network's port follows its prefix length.
             Some((_, rest)) if rest.contains(':') => match text.split_once('/') {
                 Some((address, rest)) => match rest.split_once(':') {
                     Some((length, port)) => (&text[..=address.len() + length.len()], Some(port)),
@@ -122,10 +118,7 @@ fn network(text: &str) -> Result<IpNet, String> {
     Ok(net)
 }
 
-/// Refuses the addresses that no single host has.
-///
-/// # Errors
-/// What is wrong with the address.
+/// Rejects addresses that cannot identify a single host, such as broadcast and multicast addresses.
 pub fn usable(ip: IpAddr) -> Result<IpAddr, String> {
     let trouble = match ip {
         IpAddr::V4(v4) if v4 == Ipv4Addr::BROADCAST => "is the broadcast address".into(),
@@ -143,7 +136,7 @@ pub fn usable(ip: IpAddr) -> Result<IpAddr, String> {
     Err(format!("{ip} {trouble}"))
 }
 
-/// Refuses what cannot be a DNS name (RFC 1035 §2.3.4; underscores as in practice).
+/// Rejects text that cannot be a DNS name (RFC 1035 §2.3.4). Underscores are allowed, because they are common in practice.
 fn name(text: &str) -> Result<&str, String> {
     let bare = text.strip_suffix('.').unwrap_or(text);
     if text.contains('%') {
@@ -202,7 +195,7 @@ fn ascii_form(name: &str) -> Option<String> {
     idna::domain_to_ascii_strict(name).ok()
 }
 
-/// Returns how many hosts a network has: of IPv4 networks up to /30, all but network and broadcast address.
+/// Returns the number of hosts in a network. IPv4 networks up to /30 exclude their network and broadcast addresses.
 pub fn host_count(net: IpNet) -> u128 {
     let bits = u32::from(net.max_prefix_len() - net.prefix_len());
     let all = 1_u128.checked_shl(bits).unwrap_or(u128::MAX);

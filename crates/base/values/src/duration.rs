@@ -9,14 +9,14 @@ const UNITS: [&str; 10] = [
     "ms", "s", "m", "h", "us", "sec", "min", "seconds", "minutes", "hours",
 ];
 
-/// Shows a duration as it would be written.
+/// Formats a duration in the syntax of the configuration.
 pub fn show(duration: Duration) -> String {
     humantime::format_duration(duration)
         .to_string()
         .replace(' ', "")
 }
 
-/// Shows a duration of so many ms in its largest units, for sentences: `20 min`, `3 h 5 min`.
+/// Formats milliseconds in their largest units, for use in sentences: `20 min`, `3 h 5 min`.
 pub fn rounded(millis: u64) -> String {
     let seconds = millis / 1_000;
     let two = |large: u64, unit: &str, small: u64, smaller: &str| match small {
@@ -32,10 +32,10 @@ pub fn rounded(millis: u64) -> String {
     }
 }
 
-/// Returns what this text says, or what is wrong with it.
+/// Parses a duration.
 pub fn parse(text: &str) -> Result<Duration, String> {
     use humantime::DurationError as Error;
-    // humantime reads it as months, but people mostly mean minutes.
+    // humantime reads `M` as months, but people mostly mean minutes.
     if text
         .split(|c: char| !c.is_alphabetic())
         .any(|unit| unit == "M")

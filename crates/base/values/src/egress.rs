@@ -2,19 +2,19 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-/// What a class sets beside the routing table's choice.
+/// Source address, interface and DSCP of a class. `None` leaves the choice to the routing table or the monitor's default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Egress {
     /// The source address.
     pub source: Option<IpAddr>,
     /// The interface or VRF, by its name.
     pub interface: Option<Arc<str>>,
-    /// The DSCP (RFC 2474); `None`: that of the monitor.
+    /// The DSCP (RFC 2474); `None` uses the monitor's default.
     pub dscp: Option<u8>,
 }
 
 impl Egress {
-    /// Returns whether it sets nothing.
+    /// Returns whether nothing is overridden.
     pub const fn is_usual(&self) -> bool {
         self.source.is_none() && self.interface.is_none() && self.dscp.is_none()
     }
@@ -62,14 +62,14 @@ impl AddressFamily {
 /// The addresses of a name, at most one of each family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HostAddresses {
-    /// The one for [`AddressFamily::Any`].
+    /// The address for [`AddressFamily::Any`].
     pub usual: IpAddr,
-    /// One of the other family.
+    /// An address of the other family.
     pub other: Option<IpAddr>,
 }
 
 impl HostAddresses {
-    /// Returns the one to probe.
+    /// Returns the address to probe for this setting of `address_family`.
     pub fn of(self, family: AddressFamily) -> Option<IpAddr> {
         let mut both = [self.usual].into_iter().chain(self.other);
         match family {

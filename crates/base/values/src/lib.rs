@@ -14,8 +14,8 @@ pub mod url;
 
 use std::borrow::Cow;
 
-/// Returns whether a character controls how text is shown and cannot be seen itself: with it, one name can look like another. The
-/// joiners U+200C and U+200D, which words of some languages need, are none.
+/// Returns whether a character is invisible but affects how text is shown, so that one name could pose as another. The joiners U+200C
+/// and U+200D do not count, because some languages need them.
 pub fn is_invisible(c: char) -> bool {
     c.is_control()
         || matches!(
@@ -35,7 +35,7 @@ pub fn is_invisible(c: char) -> bool {
         )
 }
 
-/// Returns the text with its invisible characters escaped: a line of a log or terminal stays one line, and nothing in it is obeyed.
+/// Escapes invisible characters, so that the text cannot break a log line or send commands to a terminal.
 pub fn printable(text: &str) -> Cow<'_, str> {
     if !text.contains(is_invisible) {
         return text.into();
@@ -51,7 +51,7 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     printable.into()
 }
 
-/// Returns the known word that a misspelt one is closest to, if it is close at all.
+/// Returns the known word that is closest to a misspelt one, if any is close enough.
 pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let lower = word.to_lowercase();
     known

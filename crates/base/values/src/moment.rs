@@ -15,11 +15,8 @@ const EXAMPLES: &str = "2026-01-31, 2026-01-31 03:00 or, as in RFC 3339, 2026-01
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// Returns the moment that this text means at the time `now`. A date without an offset is in UTC. A time of day needs an offset, and
-/// is the last such time.
-///
-/// # Errors
-/// What is wrong with it.
+/// Parses a moment in the past, relative to `now`. A date without an offset is in UTC. A time of day needs an offset, and means its
+/// most recent occurrence.
 pub fn parse(text: &str, now: SystemTime) -> Result<SystemTime, String> {
     if let Some(time) = last_time_of_day(text, now) {
         return Ok(time);
@@ -34,10 +31,7 @@ pub fn parse(text: &str, now: SystemTime) -> Result<SystemTime, String> {
     moment.ok_or_else(|| format!("{text:?} ago is too long ago"))
 }
 
-/// Returns the same, but a duration counts forwards, and a time of day is the next such time.
-///
-/// # Errors
-/// What is wrong with it.
+/// Parses like [`parse`], but a duration counts forwards from `now`, and a time of day means its next occurrence.
 pub fn parse_future(text: &str, now: SystemTime) -> Result<SystemTime, String> {
     if let Some(time) = last_time_of_day(text, now) {
         return Ok(time + DAY);
@@ -52,11 +46,8 @@ pub fn parse_future(text: &str, now: SystemTime) -> Result<SystemTime, String> {
         .ok_or_else(|| format!("{text:?} is too far ahead"))
 }
 
-/// Checks a moment from the command line, and adds the local offset to a date without one: the monitor may be in another time
-/// zone. An age stays an age, so that the clocks need not agree.
-///
-/// # Errors
-/// What is wrong with it.
+/// Validates a moment from the command line, and adds the local offset to a date that has none, because the monitor may be in another
+/// time zone. A relative time such as `2h` stays relative, so the two clocks need not agree.
 pub fn with_local_offset(text: &str) -> Result<String, String> {
     with_offset(text, || {
         match (TimeZone::try_system(), std::env::var_os("TZ")) {
@@ -71,10 +62,7 @@ pub fn with_local_offset(text: &str) -> Result<String, String> {
     })
 }
 
-/// The same in the zone with this name, if there is one.
-///
-/// # Errors
-/// What is wrong with the moment or the zone.
+/// Works like [`with_local_offset`], but uses the named time zone if one is given.
 pub fn in_zone(text: &str, zone: Option<&str>) -> Result<String, String> {
     match zone {
         Some(_) => with_offset(text, || heartprobe_time::calendar::time_zone(zone)),
@@ -102,7 +90,7 @@ fn with_offset(
     };
     match zone()?.to_ambiguous_timestamp(time).offset() {
         AmbiguousOffset::Unambiguous { offset } => Ok(at(offset)),
-        // Some zones change their clocks at midnight. The day still has one beginning.
+        // Some zones change their clocks at midnight. A date without a time is unambiguous all the same.
         AmbiguousOffset::Gap { before, .. } | AmbiguousOffset::Fold { before, .. }
             if date.time().is_none() =>
         {
@@ -146,7 +134,7 @@ fn join_offset(text: &str) -> String {
     format!("{}{midnight}{offset}", time.trim_end())
 }
 
-/// Reads a time of day with an offset, and returns when it last came.
+/// Parses a time of day with an offset, and returns its most recent occurrence.
 fn last_time_of_day(text: &str, now: SystemTime) -> Option<SystemTime> {
     let first = format!("1970-01-01T{}", join_offset(text));
     let first = parse_date(&first).ok()??;

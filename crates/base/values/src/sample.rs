@@ -47,7 +47,7 @@ impl<'a> Sample<'a> {
     }
 }
 
-/// Returns a label's value up to its closing quote, and what follows that.
+/// Returns a label's unescaped value, and the text after its closing quote.
 fn unquote(mut rest: &str) -> Option<(Cow<'_, str>, &str)> {
     let mut value = Cow::Borrowed("");
     loop {

@@ -7,10 +7,7 @@ const UNITS: [(&str, u64); 4] = [
     ("TB", 1 << 40),
 ];
 
-/// Returns the bytes that this text says.
-///
-/// # Errors
-/// What is wrong with it.
+/// Parses a size, and returns it in bytes.
 pub fn parse(text: &str) -> Result<u64, String> {
     let size = UNITS.iter().find_map(|(unit, bytes)| {
         let number: u64 = text.strip_suffix(unit)?.trim_end().parse().ok()?;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// How columns are aligned after the first, which is aligned to the left.
+/// The alignment of all columns but the first, which is always left-aligned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alignment {
     /// For words.
@@ -11,7 +11,7 @@ pub enum Alignment {
     Right,
 }
 
-/// The widest that a column gets, characters. A longer cell only moves the rest of its own row.
+/// Maximum column width in characters. A longer cell shifts only the rest of its own row.
 const WIDEST: usize = 200;
 
 /// Writes a table whose columns are as wide as their widest cell.

@@ -49,10 +49,7 @@ fn parse_rest(is_https: bool, rest: &str) -> Result<ProbeUrl<'_>, String> {
     })
 }
 
-/// Checks that a path, which may have a query, can stand in a request.
-///
-/// # Errors
-/// What to write instead.
+/// Checks that a path, with its query if any, is valid in an HTTP request line.
 pub fn check_path(path: &str) -> Result<(), String> {
     if !path.starts_with('/') {
         return Err("a path begins with a slash, as in /healthz".into());

@@ -62,7 +62,7 @@ pub struct Agent {
     places: Option<ReflectorConfig>,
     reflector: Option<HostReflector>,
     socket: BeatSocket,
-    /// Where local programs ask whether a service lives.
+    /// The socket on which local programs ask whether a service is alive.
     questions: Option<LivenessSocket>,
     health: Health,
     host_health: HostHealth,
@@ -85,7 +85,7 @@ pub struct Agent {
     metrics: Metrics,
 }
 
-/// The result of a check: the index of the service, and why it does not work.
+/// The result of a check, with the index of its service.
 type AgentReport = (usize, Result<(), Failure>);
 
 impl Agent {
@@ -192,8 +192,7 @@ impl Agent {
         for service in &mut self.services {
             service.log_if_overdue(now, &self.metrics);
         }
-        // A monitor with a new address gets a beat at once. The others get it, too: a number that they do not see would
-        // count as lost.
+        // A monitor with a new address gets a beat at once. All others get it too, or they would count the skipped number as lost.
         if self.monitors.iter().any(MonitorLink::has_new_address) {
             self.beat(|_| true);
         }
@@ -224,7 +223,7 @@ impl Agent {
         }
     }
 
-    /// Tells monitors that silence is planned: somebody stops the agent to restart it, or with the whole host.
+    /// Announces a planned restart to the monitors, because the agent is being stopped for an upgrade or a reboot.
     async fn announce_restart(&mut self) {
         let (silence, host_health) = (self.restart_time, self.host_health);
         if silence.is_zero() {
@@ -247,7 +246,7 @@ impl Agent {
     /// Sends each monitor the beats that `next` makes of the services.
     fn send(&mut self, next: impl Fn(usize, &mut ServiceWatch, Instant) -> Option<Message>) {
         if self.begins.is_some() {
-            // Their numbers would be used, and count as lost if the name is resolved a moment later.
+            // Beats would use up sequence numbers, which a monitor that is resolved a moment later would count as lost.
             return;
         }
         let now = Instant::now();
@@ -413,7 +412,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Returns a service with this name. If there is one already, it keeps its numbers and state.
+    /// Returns the service with this name. An existing one keeps its sequence numbers and state.
     fn service(&self, name: &str, config: &config::AgentConfig) -> anyhow::Result<ServiceWatch> {
         let epoch = random::epoch().context("drawing an epoch")?;
         let sequence = BeatSequence::new(&config.host, name, config.session, config.ack, epoch);

@@ -51,9 +51,6 @@ pub enum Failure {
 
 impl Check {
     /// Runs it once, for at most `limit`.
-    ///
-    /// # Errors
-    /// Why it did not pass.
     pub async fn run(&self, limit: Duration) -> Result<(), Failure> {
         let outcome = async {
             match self {

@@ -34,14 +34,14 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest line, bytes.
 const MAX_LINE: u64 = 4096;
 
-/// How long to wait before asking again if others were in the way.
+/// How long to wait before retrying when the agent is busy with other clients.
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// How many programs are served at the same time.
 const CLIENTS: usize = 64;
 
-/// How many can wait to be served. In a long queue that somebody keeps full, others would wait for too long; for a place in a
-/// short one they only have to try a few times.
+/// The listen backlog. It is short on purpose: if an attacker keeps the queue full, other clients need a few attempts to get in, but
+/// never wait long.
 const QUEUE: i32 = 16;
 
 /// What the agent knows about a service.
@@ -109,7 +109,7 @@ async fn ask_once(socket: &Path, service: &str) -> io::Result<String> {
     read_line(&mut stream).await
 }
 
-/// Returns whether a question got no answer because too many others ask, or because the agent ends.
+/// Returns whether a query went unanswered because the agent is overloaded or exiting.
 fn is_displaced(answer: &io::Result<String>) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionReset, WouldBlock};
     match answer {
@@ -139,7 +139,7 @@ impl LivenessQuestion {
 pub struct LivenessSocket {
     path: PathBuf,
     questions: mpsc::Receiver<LivenessQuestion>,
-    /// Ends with this.
+    /// Dropping this stops the server.
     _server: JoinSet<()>,
 }
 
@@ -150,7 +150,7 @@ impl LivenessSocket {
     /// If the directory does not exist or cannot be written, or the path is too long.
     pub fn open(path: &Path) -> io::Result<Self> {
         let new = path.with_extension("new");
-        // It may be left from an agent that was killed just here.
+        // A killed agent may have left the temporary socket behind.
         let _ = fs::remove_file(&new);
         let listener = UnixListener::bind(&new)?;
         rustix::net::listen(&listener, QUEUE)?;
@@ -183,7 +183,7 @@ pub async fn next_question(socket: Option<&mut LivenessSocket>) -> LivenessQuest
 }
 
 async fn serve(listener: UnixListener, ask: mpsc::Sender<LivenessQuestion>) {
-    // By user.
+    // Connections are limited per user.
     let mut clients = Clients::new(CLIENTS, ANSWER_TIMEOUT);
     loop {
         let Ok((stream, _)) = listener.accept().await else {

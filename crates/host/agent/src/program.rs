@@ -19,8 +19,8 @@ pub trait Program: clap::Parser {
     /// Restricts the process, before it has a second thread.
     fn confine(&self);
 
-    /// Runs the command. Returns exit code 0 if all is well, 1 if not, and 2 if the user must change the arguments or the
-    /// configuration. `status` and `ask` have those of the programs that run them.
+    /// Runs the command. The exit code is 0 on success, 1 on failure, and 2 if the user must change the arguments or the
+    /// configuration. `status` and `ask` follow the conventions of the programs that call them.
     fn run(self) -> anyhow::Result<ExitCode>;
 }
 

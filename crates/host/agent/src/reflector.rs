@@ -55,13 +55,13 @@ pub const OPTIONS: SocketOptions = SocketOptions {
     rejections: false,
 };
 
-/// Batches that one socket may have before the other's turn.
+/// Maximum number of batches read from one socket before the next socket's turn.
 const MOST_READS: usize = 16;
 
-/// Without pings the loop turns as often as this, ns.
+/// The longest time between two turns of the loop.
 const IDLE: u64 = 1_000_000_000;
 
-/// What the loop shares with its owner.
+/// The state that the loop shares with its owner.
 pub struct Shared {
     /// Keys, health and boot of this host; may be changed while the loop runs.
     pub identity: ArcSwap<maps::Reflector>,
@@ -72,7 +72,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// Pings so far by what became of them: `[reflection as usize]`.
+    /// Returns the number of pings for each result, indexed by `reflection as usize`.
     pub fn counts(&self) -> [u64; Reflection::ALL.len()] {
         self.counts.each_ref().map(|count| count.load(Relaxed))
     }
@@ -128,7 +128,7 @@ impl SocketReflector {
         Self::start_with(sockets, stamp_sockets, identity, &PeerPolicy::default())
     }
 
-    /// The same, with limits on whom it pings for monitors.
+    /// Works like [`Self::start`], with limits on which hosts it pings for monitors.
     pub fn start_with(
         sockets: Vec<Socket>,
         stamp_sockets: Vec<Socket>,
@@ -169,15 +169,15 @@ impl SocketReflector {
         })
     }
 
-    /// Whether its loop has ended, which it does only when told to or when it cannot go on.
+    /// Returns whether the loop has ended, which happens only on request or on a fatal error.
     pub fn has_ended(&self) -> bool {
         self.thread.is_finished()
     }
 
-    /// Ends it.
+    /// Stops the loop.
     ///
     /// # Errors
-    /// With what ended it before, if anything did.
+    /// The error that had already stopped it, if any.
     pub fn stop(self) -> io::Result<()> {
         self.shared.stop.store(true, Relaxed);
         self.waker.wake();

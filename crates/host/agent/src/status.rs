@@ -5,7 +5,7 @@ use std::fs;
 use probe_common::{siphash::identity, wire::HEALTH_UNKNOWN};
 use rustix::system::uname;
 
-/// The value of an unknown 16-bit share.
+/// The value of an unknown 16-bit percentage.
 const UNKNOWN: u16 = u16::MAX;
 
 /// Measures the CPU load between two calls.
@@ -89,7 +89,7 @@ fn memory_used(meminfo: &str) -> Option<u16> {
     share(total.checked_sub(available)?, total)
 }
 
-/// Returns a share in hundredths of a percent.
+/// Returns `part` of `whole` in hundredths of a percent.
 fn share(part: u64, whole: u64) -> Option<u16> {
     (part * 10_000)
         .checked_div(whole)

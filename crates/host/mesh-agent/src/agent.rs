@@ -23,25 +23,25 @@ use crate::{
 /// Pings leave from so many source ports in turn, and so take several paths.
 pub const PORTS: usize = 8;
 
-/// A later pong does not count, ns. It is a little less than the default interval, so that the next round can judge the ping.
+/// The timeout of a ping, ns. It is a little less than the default interval, so that the next round can judge the ping.
 pub const TIMEOUT: u64 = 900 * MILLISECOND;
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// A round or a pong that is later than this shows that the host was paused or starved, ns.
+/// A round or a pong that is later than this shows that the host was paused or starved.
 const STALL: u64 = 500 * MILLISECOND;
 
-/// An assignment must answer a report within this time, ms.
+/// An assignment is accepted only within this time of the report that it answers.
 const FRESH: u64 = 5_000;
 
 /// The limits of sessions and peers. A cluster has up to 50 monitors.
 const MOST_SESSIONS: usize = 64;
 const MOST_PEERS: usize = 48;
 
-/// So many invitations a second are answered.
+/// Maximum number of invitations answered per second.
 const INVITATIONS: u64 = 64;
 
-/// The way to a monitor.
+/// How to reach a monitor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Route {
     /// The number of the reflector's socket that the monitor writes to.
@@ -83,7 +83,7 @@ pub trait Transport {
 #[derive(Debug)]
 struct Session {
     route: Route,
-    /// That of the last assignment.
+    /// The header of the last assignment.
     header: Header,
     assignment: Assignment,
     /// The time between two rounds, ns.
@@ -215,7 +215,8 @@ impl MeshAgent {
         self.update_peers();
     }
 
-    /// Makes the peers those of all sessions, the newest first. An address gets one ping a round, whatever its ports are.
+    /// Sets the peers to the union of all sessions, the newest first. Each IP address gets one ping per round, even with several
+    /// ports.
     fn update_peers(&mut self) {
         let mut known = std::mem::take(&mut self.peers);
         for session in self.sessions.iter().rev() {

@@ -13,11 +13,11 @@ use std::{ops::RangeInclusive, time::Duration};
 /// The rounds between two reports of an agent.
 pub const PERIOD: u32 = 10;
 
-/// An assignment expires after so many reports.
+/// An assignment expires after this many reports.
 pub const LEASE: u32 = 24;
 
-/// The agent asks for a new one after so many. An assignment costs the monitor as much as five reports, and with more than half a
-/// turn there is only one renewal in each.
+/// The agent asks for a new assignment after this many reports. An assignment costs the monitor as much as five reports. The value
+/// exceeds half a turn of the peers, so each turn has only one renewal.
 pub const RENEWAL: u32 = 16;
 
 /// The valid times between two pings of a peer.

@@ -2,14 +2,14 @@
 
 use super::Fleet;
 
-/// How many numbers there are for targets, and for services: for a million that are configured, and a million more that are
-/// adopted or whose numbers rest.
+/// The number of slots for targets, and for services: a million configured ones, and a million more for adopted or recently removed
+/// ones.
 const NUMBERS: usize = 1 << 21;
 
-/// The address space that a number for a target and one for a service reserve together, bytes; rounded up.
+/// The address space that one target slot and one service slot reserve together, in bytes, rounded up.
 const RESERVED: u64 = 512;
 
-/// The fewest spare numbers where address space is short.
+/// The minimum number of spare slots when address space is limited.
 const SPARE: usize = 4096;
 
 /// A row stores the number of its class in 16 bits.
@@ -25,14 +25,14 @@ pub struct Refusal {
     what: &'static str,
     count: usize,
     limit: usize,
-    /// Whether the limit follows from that of the address space.
+    /// Whether the limit was lowered to fit the address space.
     is_reduced: bool,
 }
 
 const ADVICE: &str = " that fit into this process's address space: raise its limit (ulimit -v, LimitAS=, or \
                       vm.overcommit_memory=2), and restart heartprobe";
 
-/// How many targets and services a monitor has numbers for.
+/// The maximum numbers of targets and services of a monitor.
 #[derive(Clone, Copy, Debug)]
 pub struct Capacity {
     /// Targets.
@@ -42,8 +42,8 @@ pub struct Capacity {
 }
 
 impl Capacity {
-    /// Returns the full capacity, unless only `address_space` bytes are left. Then it reserves a quarter of them, or what a
-    /// first fleet of this many targets and services needs.
+    /// Returns the full capacity if `address_space` is unlimited. Otherwise it returns what fits into a quarter of that space, but at
+    /// least what the `first` fleet's targets and services need.
     pub fn within(address_space: Option<u64>, first: [usize; 2]) -> Self {
         let fitting = address_space.map_or(NUMBERS, |bytes| (bytes / 4 / RESERVED) as usize);
         let [targets, services] =
@@ -62,7 +62,7 @@ impl Capacity {
         targets.min(self.services.saturating_sub(fleet.services().count()))
     }
 
-    /// Checks that there are enough numbers for a fleet, and for the removed targets whose numbers rest.
+    /// Checks that a fleet fits, including the slots of recently removed targets, which cannot be reused yet.
     ///
     /// # Errors
     /// If there are not.

@@ -1,4 +1,4 @@
-//! The difference between two fleets, so that a reload leaves all other targets alone.
+//! The difference between two fleets, so that a reload touches only the targets that change.
 
 use probe_common::index::{ServiceIndex, TargetIndex};
 
@@ -13,12 +13,12 @@ pub enum FleetChange {
     Change(TargetIndex),
     /// The target is removed.
     Remove(TargetIndex),
-    /// A service of the target in the last step of another kind is new, changes, or is removed.
+    /// A service is added, changed or removed. It belongs to the target of the nearest preceding step of another kind.
     Service(ServiceIndex),
 }
 
-/// Returns the steps from `old` to `new`, in the order of the targets' numbers. The services of a target follow it, because both
-/// have to change together. A number that is used in both fleets is the same target or service.
+/// Returns the steps from `old` to `new`, ordered by target number. A target's services follow it directly, because both must change
+/// together. A number that both fleets use means the same target or service.
 pub fn difference(old: &Fleet, new: &Fleet) -> Vec<FleetChange> {
     let place = |fleet: &Fleet, target| fleet.target(target).map(|t| (t.address, t.class));
     let mut services: Vec<(TargetIndex, ServiceIndex)> = changed_services(old, new).collect();
@@ -49,7 +49,7 @@ fn changed_services<'a>(
     old: &'a Fleet,
     new: &'a Fleet,
 ) -> impl Iterator<Item = (TargetIndex, ServiceIndex)> + 'a {
-    // If a host is known by its address, so are its services.
+    // Beats can be matched by their source address, so a host's new address also changes its services.
     let service = |fleet: &'a Fleet, index| {
         let service = fleet.service(index)?;
         let host = fleet.host_of(service)?;

@@ -70,8 +70,8 @@ impl fmt::Debug for HttpQuery {
     }
 }
 
-/// Loaded TLS settings, whose type the core does not know. A handle equals only its clones, so each reload puts the certificates
-/// that it has read into use.
+/// Loaded TLS settings. The type is erased so that this crate needs no TLS library. A handle equals only its clones, so each reload
+/// puts the certificates that it has read into use.
 #[derive(Clone, Debug)]
 pub struct TlsHandle(pub Arc<dyn Any + Send + Sync>);
 

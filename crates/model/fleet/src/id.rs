@@ -30,7 +30,7 @@ pub struct ServiceId {
 }
 
 impl TargetId {
-    /// Returns what all monitors of a cluster know the target by.
+    /// Returns the key that identifies the target on all monitors of a cluster.
     pub fn key(&self) -> u64 {
         key(&self.group, &self.target)
     }
@@ -66,13 +66,13 @@ impl Fleet {
         }
     }
 
-    /// Returns what all monitors of a cluster know a target by.
+    /// Returns the key that identifies a target on all monitors of a cluster.
     pub fn key_of(&self, target: &Target) -> u64 {
         key(&self.group_of(target).name, target.label())
     }
 
-    /// Returns the same of a service: the upper half is that of its target's key, so that both have the same observers. `None` if
-    /// it has no target.
+    /// Returns the cluster-wide key of a service; `None` if it has no target. The upper half equals that of the target's key, so both
+    /// have the same observers.
     pub fn service_key(&self, service: &Service) -> Option<u64> {
         const LOWER: u64 = u32::MAX as u64;
         let target = self.key_of(self.host_of(service)?);

@@ -1,4 +1,4 @@
-//! What tells the targets of a group apart.
+//! The identity of a target within its group.
 
 use std::net::IpAddr;
 
@@ -6,17 +6,17 @@ use probe_common::wire::REFLECTOR_PORT;
 
 use super::{Target, TargetAddress};
 
-/// Tells a target from the others of its group, also over configurations.
+/// Identifies a target within its group, also across reloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Identity<'a> {
-    /// The name of a host without the dot that it may end with, and its port as written.
+    /// A host name without its trailing dot, and the port as written.
     Name(&'a str, &'a str),
     /// An address; `None` if it is not known yet.
     Address(Option<TargetAddress>),
 }
 
 impl<'a> Identity<'a> {
-    /// Returns that of a target with this name, which may be an address in any notation.
+    /// Returns the identity of a target with this name, which may be an address in any notation.
     pub fn of_name(name: &'a str) -> Self {
         let address = name.parse().map(|ip: IpAddr| (ip, REFLECTOR_PORT).into());
         if let Ok(address) = address.or_else(|_| name.parse()) {
@@ -26,7 +26,7 @@ impl<'a> Identity<'a> {
         Self::Name(host.trim_end_matches('.'), port)
     }
 
-    /// Returns that of a target.
+    /// Returns the identity of a target.
     pub fn of(target: &'a Target) -> Self {
         match target.name.text() {
             Some(name) => Self::of_name(name),

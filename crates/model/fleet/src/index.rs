@@ -9,7 +9,7 @@ use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::{Fleet, Group, Service, TargetId, parents::ParentsOfClasses};
 
-/// Numbers by a key of 32 bits. For a million targets, a hash map would take several times the memory and time.
+/// A sorted multimap from 32-bit keys to numbers. For a million targets, a hash map would take several times the memory and time.
 #[derive(Debug)]
 pub(super) struct Numbers(Vec<u64>);
 
@@ -72,7 +72,7 @@ impl Fleet {
         })
     }
 
-    /// Returns the targets that people mean by a name: those that are called so in any group, otherwise the one of `GROUP/TARGET`.
+    /// Returns the targets that a user means by `name`: those with that name in any group, or else the one written as `GROUP/TARGET`.
     pub fn named(&self, name: &str) -> Vec<TargetIndex> {
         let groups = || self.groups.iter().filter(|group| !group.gone);
         let find = |group: &Group, target: &str| {
@@ -92,9 +92,9 @@ impl Fleet {
         groups().find_map(in_group).into_iter().collect()
     }
 
-    /// Returns the target that all monitors know by this key, or whose service they know by it. Seldom another one is among them.
+    /// Returns the candidates for the key of a target or service. Hash collisions rarely add a wrong one.
     pub fn alike(&self, key: u64) -> impl Iterator<Item = TargetIndex> {
-        // Target and service have the upper half in common.
+        // A service's key has the same upper half as its target's key.
         let upper = |key: u64| (key >> 32) as u32;
         let numbers = self.index.targets.get_or_init(|| {
             let targets = self.iter();
@@ -103,7 +103,7 @@ impl Fleet {
         numbers.get(upper(key)).map(TargetIndex)
     }
 
-    /// Creates the index now, so that nobody has to wait for it later.
+    /// Builds the index now, so that no later lookup has to wait for it.
     pub(super) fn create_index(&self) {
         let _ = (
             self.alike(0).next(),

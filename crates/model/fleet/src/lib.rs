@@ -102,7 +102,7 @@ pub struct Group {
     pub name: Arc<str>,
     /// Further labels of all its targets, in the order of the configuration.
     pub labels: LabelSet,
-    /// Whether it was removed. It is hidden, but keeps its number until another group needs that one, in case it returns.
+    /// Whether the group was removed. It is then hidden, but keeps its number until another group needs it, in case it returns.
     pub gone: bool,
 }
 
@@ -125,9 +125,9 @@ pub struct Class {
     pub egress: Egress,
     /// Time between two pings of a target.
     pub interval: Duration,
-    /// Later pongs do not count.
+    /// Pongs that arrive after this time do not count.
     pub timeout: Duration,
-    /// Later pongs are late.
+    /// Pongs that arrive after this time are late.
     pub late_after: Duration,
     /// How many pings in a row change a verdict.
     pub policy: Policy,
@@ -137,15 +137,15 @@ pub struct Class {
     pub services: Arc<[ExpectedService]>,
     /// Time between confirming pings; `None`: there are none.
     pub confirm_interval: Option<Duration>,
-    /// How many other hosts are asked to ping one that is missed; 0: none.
+    /// How many other hosts are asked to ping a silent target; 0: none.
     pub witnesses: u8,
     /// Whether each of its targets has a histogram of its own, beside that of the group.
     pub own_histogram: bool,
-    /// The targets through which its targets are reached: each of them alone is enough.
+    /// The parents through which its targets are reached. One live parent is enough.
     pub parents: Arc<[TargetId]>,
     /// What is done when most of its targets fall silent together.
     pub mass_failure: MassFailureMode,
-    /// How many are most of them, in percent.
+    /// The percentage of targets that makes a mass failure.
     pub mass_failure_threshold: u8,
     /// Enables flap detection.
     pub flapping: bool,
@@ -205,7 +205,7 @@ impl Class {
         }
     }
 
-    /// Returns what engines and receivers need to know. Times are at most 4 s, which the configuration checks.
+    /// Returns the settings that engines and receivers need. The configuration limits the times to 4 s, so they fit into 32 bits.
     pub fn probe_policy(&self) -> maps::ProbePolicy {
         let nanos = |time: Duration| u32::try_from(time.as_nanos()).unwrap_or(u32::MAX);
         maps::ProbePolicy {
@@ -235,8 +235,8 @@ impl Class {
         })
     }
 
-    /// Returns what counts as a mass failure, if they are looked for. Its time is that from `critical` to `dead`, and another
-    /// interval in which all hosts are noticed.
+    /// Returns the policy for mass failures; `None` if detection is off. The window covers the time from `critical` to `dead`, plus
+    /// one interval in which all hosts are pinged.
     pub fn mass_failure_policy(&self) -> Option<MassFailurePolicy> {
         let Policy {
             critical_after,
@@ -251,7 +251,7 @@ impl Class {
         })
     }
 
-    /// Returns the longest time after its death until a healthy target has missed this many pings (at least 2) in a row.
+    /// Returns the longest time from a healthy target's death until it has missed `pings` (at least 2) in a row.
     pub fn time_to_miss(&self, pings: u32) -> Duration {
         let plain = self.interval * pings + self.timeout;
         self.confirm_interval.map_or(plain, |confirm| {
@@ -341,13 +341,13 @@ impl Fleet {
         self.label_set(target).map_or(&[], |set| set)
     }
 
-    /// Returns the labels of a target's group, and then its own: no name is among both.
+    /// Returns the labels of a target's group, followed by the target's own. No name occurs in both.
     pub fn all_labels_of(&self, target: &Target) -> impl Iterator<Item = &(Arc<str>, Arc<str>)> {
         let group = self.group_of(target).labels.iter();
         group.chain(self.labels_of(target))
     }
 
-    /// Returns a target's own labels as a set to keep; `None` if there are none.
+    /// Returns a target's own labels as a shared set; `None` if it has none.
     pub fn label_set(&self, target: &Target) -> Option<&LabelSet> {
         let index = (target.labels as usize).checked_sub(1)?;
         self.labels.get(index)
@@ -359,7 +359,7 @@ impl Fleet {
     }
 }
 
-/// Copies labels for those who keep or write them as texts.
+/// Copies labels into a collection of owned strings.
 pub fn label_texts<'a, T: FromIterator<(String, String)>>(
     labels: impl Iterator<Item = &'a (Arc<str>, Arc<str>)>,
 ) -> T {
@@ -370,7 +370,7 @@ pub fn label_texts<'a, T: FromIterator<(String, String)>>(
 
 #[cfg(any(test, feature = "testing"))]
 impl Fleet {
-    /// Returns a fleet of these targets, which are in one group and treated alike.
+    /// Returns a fleet with one group and one class, which has these targets.
     pub fn of_group(name: &str, targets: Vec<Option<Target>>) -> Self {
         Self {
             groups: vec![Group {

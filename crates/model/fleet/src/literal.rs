@@ -1,5 +1,5 @@
-//! Selectors whose values are meant exactly as written, such as `note=a b=c` or `q='x'`. Version 0.1 read all values so, and later
-//! versions take spaces and quotes for syntax. The labels of the fleet decide which reading is meant.
+//! Selectors whose values are meant exactly as written, such as `note=a b=c` or `q='x'`. Version 0.1 read all values literally, while
+//! later versions treat spaces and quotes as syntax. The labels of the fleet decide which reading is meant.
 
 use std::{borrow::Cow, sync::LazyLock};
 
@@ -77,7 +77,7 @@ fn written(condition: &Condition<'_>) -> String {
     format!("{}{}{value}", condition.name, condition.operator)
 }
 
-/// Returns whether some target has the value of a condition, or one that its pattern matches. It gets the work of one of so many
+/// Returns whether any target has the condition's value, or a value that its pattern matches. The pattern's work limit is divided by
 /// `conditions`.
 fn occurs(condition: &Condition<'_>, conditions: usize, fleet: &Fleet) -> bool {
     let label = |(_, target)| label_of(fleet, target, condition.name).unwrap_or_default();
@@ -92,7 +92,8 @@ fn occurs(condition: &Condition<'_>, conditions: usize, fleet: &Fleet) -> bool {
     })
 }
 
-/// Returns whether a value seems to contain another condition, but that names no label of the fleet. Otherwise a comma is missing.
+/// Returns whether a value merely looks as if it contained another condition, because the inner name is no label of the fleet. If it
+/// is one, the user forgot a comma.
 fn is_one_value(condition: &Condition<'_>, fleet: &Fleet) -> bool {
     selector::inner_name(&condition.value).is_some_and(|name| {
         let mut targets = fleet.iter();

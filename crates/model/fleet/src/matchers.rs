@@ -25,7 +25,7 @@ const MAX_LENGTH: usize = 16 << 10;
 /// Each condition is evaluated for each target.
 const MAX_CONDITIONS: usize = 32;
 
-/// All of these conditions.
+/// A parsed selector. A target matches if all conditions hold.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct LabelMatchers {
@@ -39,7 +39,7 @@ pub(crate) struct LabelMatcher {
     pub value: MatchedValue,
     /// Whether only other values match.
     pub is_negated: bool,
-    /// Of a pattern. The clones of a selector share it, and so share one limit of work.
+    /// The cache and work count of a pattern. Clones of a selector share them, and so share one work limit.
     progress: Arc<Mutex<Progress>>,
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct LabelMatcher {
 pub(crate) enum MatchedValue {
     Text(String),
     Pattern(Arc<Pattern>),
-    /// With the text, for targets that have a label [`NETWORK`].
+    /// A network, and its text for targets that have a real label named [`NETWORK`].
     Network(IpNet, String),
 }
 
@@ -118,7 +118,7 @@ impl LabelMatchers {
         conditions.try_for_each(|matcher| matcher.value.check(&matcher.progress()))
     }
 
-    /// Grants the whole work again, for another pass over a fleet.
+    /// Resets the work limit for another pass over a fleet.
     pub fn restart(&self) {
         for matcher in &self.conditions {
             *matcher.progress() = Progress::default();

@@ -13,11 +13,11 @@ use super::{Class, Fleet, TargetId};
 /// The numbers of the parents of a class; `None` for those that are not in the fleet.
 type Parents = Box<[Option<TargetIndex>]>;
 
-/// The same of each class.
+/// The parents of each class, computed on first use.
 pub(super) type ParentsOfClasses = OnceLock<Vec<Parents>>;
 
 impl Fleet {
-    /// Returns the targets that those of a class are reached through; `None` for one that is not in the fleet.
+    /// Returns the parents of a class's targets, with `None` for each parent that is not in the fleet.
     pub fn parents(&self, class: ClassIndex) -> &[Option<TargetIndex>] {
         let parents = self.index.parents.get_or_init(|| {
             let find = |class: &Class| {
@@ -53,8 +53,8 @@ impl Fleet {
         }
     }
 
-    /// Returns what is wrong with parents, by parent: no file may list it, or one may list it behind itself. Nothing if this is a
-    /// part of a fleet, because other monitors may have the parent.
+    /// Returns a message for each parent that is missing from the fleet or forms a cycle. A shard reports nothing, because other
+    /// monitors may have the parent.
     pub fn parent_problems(&self) -> BTreeMap<TargetId, String> {
         let mut problems = BTreeMap::new();
         let targets = self.targets.iter().flatten();
@@ -90,8 +90,7 @@ impl Fleet {
     }
 }
 
-/// Returns whether something is its own parent, directly or through others. The configuration refuses that, but it cannot know
-/// what files of targets list.
+/// Returns whether `child` is its own ancestor. The configuration rejects such cycles, but discovery can still create them.
 pub fn is_own_parent<T, P>(child: T, parents: impl Fn(T) -> P) -> bool
 where
     T: Copy + Eq + Hash,

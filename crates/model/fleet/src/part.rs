@@ -1,4 +1,4 @@
-//! A part of a fleet: the targets that this monitor observes, where several monitors share them.
+//! A shard of a fleet: the targets that this monitor observes when several monitors divide the fleet.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -7,20 +7,20 @@ use probe_common::{index::TargetIndex, siphash::identity};
 use super::{Adopted, Fleet, Target, services::HostLookup};
 use crate::shares::TargetShare;
 
-/// Which part of a fleet a monitor has.
+/// Describes this monitor's shard.
 #[derive(Clone, Debug)]
 pub struct Part {
-    /// The targets that it has.
+    /// Selects the targets of the shard.
     pub share: Arc<TargetShare>,
-    /// The fleet that it is a part of, with numbers of its own.
+    /// The whole fleet, which has its own target numbers.
     pub whole: Arc<Fleet>,
-    /// All groups, with the targets that only other monitors have.
+    /// A digest of each group, including the targets of other shards.
     pub groups: Vec<(Arc<str>, GroupDigest)>,
-    /// The hosts of all other targets, by the identities of their names and addresses, in order.
+    /// The sorted identities of the names and addresses of all hosts outside the shard.
     elsewhere: Box<[u64]>,
 }
 
-/// What the targets of a group are called.
+/// A checksum of the target names of a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupDigest {
     /// How many there are.
@@ -38,7 +38,7 @@ impl GroupDigest {
 }
 
 impl Part {
-    /// Returns it with the whole fleet at the current addresses of its names; the same one if these have not changed.
+    /// Updates the whole fleet to the current addresses of its names. Returns `self` if no address has changed.
     #[must_use]
     pub fn at_addresses(
         self: Arc<Self>,
@@ -56,7 +56,7 @@ impl Part {
         })
     }
 
-    /// Returns whether other monitors have the host that calls itself by this identity, or that has this address.
+    /// Returns whether the host with this identity or this address belongs to another shard.
     pub fn is_elsewhere(&self, host: u64, address: IpAddr) -> bool {
         let has = |identity: u64| self.elsewhere.binary_search(&identity).is_ok();
         has(host) || has(identity(&address.to_string()))
@@ -80,13 +80,13 @@ impl Fleet {
         groups
     }
 
-    /// Returns the fleet that this one is a part of: itself, unless several monitors share it.
+    /// Returns the whole fleet if this one is a shard, and otherwise `self`.
     pub fn whole(&self) -> &Self {
         self.part.as_ref().map_or(self, |part| &part.whole)
     }
 
-    /// Returns the targets of this whole fleet that are in a share, without numbers, and leaves those of the `adopted` services
-    /// that are on them.
+    /// Returns the shard of this fleet that `share` selects, without numbers. Removes the `adopted` services of hosts outside the
+    /// shard.
     pub fn take_part(self: Arc<Self>, share: Arc<TargetShare>, adopted: &mut Vec<Adopted>) -> Self {
         // Readers must not wait for the index that is created here.
         self.create_index();

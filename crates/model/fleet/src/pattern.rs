@@ -1,7 +1,8 @@
 //! The regular expressions of selectors. Any client may send one, so compiling and matching both have a limit.
 //!
-//! A pattern runs as a lazy DFA. A known transition takes one lookup, and only a new one takes work, which is counted. Usual patterns
-//! soon know all that they need, whatever the size of the fleet. The count needs no clock, so all monitors agree on it.
+//! A pattern runs as a lazy DFA. A cached transition costs one lookup; only building a new one counts as work. Typical patterns soon
+//! have all their transitions cached, whatever the size of the fleet. Work is counted without a clock, so all monitors reach the same
+//! result.
 
 use std::{collections::HashMap, fmt};
 
@@ -24,13 +25,13 @@ use crate::relabel::from_go;
 /// The memory of the compiled patterns of one selector, bytes. They share this and the following limits equally.
 const MAX_COMPILED: usize = 4 << 20;
 
-/// The memory of their known transitions, bytes.
+/// Maximum size of a selector's transition caches, bytes.
 const MAX_CACHE: usize = 32 << 20;
 
-/// Their work on one fleet, in bytes of the DFA states that are built.
+/// Maximum work of a selector on one fleet, in bytes of DFA states built.
 const MAX_WORK: usize = 100_000_000;
 
-/// Their large classes, if case is ignored. Folding the case of such a class takes milliseconds.
+/// Maximum number of large character classes in a case-insensitive selector. Case-folding such a class takes milliseconds.
 const MAX_FOLDED_CLASSES: usize = 32;
 
 /// A pattern has used up its work before all values were compared.
@@ -45,11 +46,11 @@ pub(crate) struct Pattern {
     text: String,
     dfa: DFA,
     max_work: usize,
-    /// Each match begins with one of these; the empty one if nothing is known.
+    /// Every match begins with one of these prefixes. A single empty prefix means that none are known.
     pub prefixes: Vec<Vec<u8>>,
 }
 
-/// What a pattern has learnt from the values so far, and the work that this took.
+/// A pattern's transition cache, and the work spent on it so far.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     cache: Option<Cache>,
@@ -67,7 +68,7 @@ impl fmt::Debug for Pattern {
 }
 
 impl Pattern {
-    /// Compiles one of so many `patterns` of a selector.
+    /// Compiles a pattern. `patterns` is the number of patterns that share the selector's limits.
     pub fn new(text: &str, patterns: usize) -> Result<Self, String> {
         let syntax = parse(text, MAX_FOLDED_CLASSES / patterns)?;
         let memory = MAX_COMPILED / patterns;

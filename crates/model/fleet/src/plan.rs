@@ -1,4 +1,4 @@
-//! Plans the way from the current fleet to the desired one: completely, or not at all.
+//! Plans the transition from the current fleet to the desired one. A plan covers all of the change, or is refused.
 
 use std::sync::Arc;
 
@@ -36,8 +36,9 @@ impl Stage {
     }
 }
 
-/// Plans the way from `current` to `desired`, which has no numbers yet, with these services adopted. A free number rests for one
-/// stage, so that a late pong meets no other target. If there are not enough other numbers, a first stage only removes targets.
+/// Plans the transition from `current` to `desired`, which has no numbers yet, and adds the `adopted` services. A freed number stays
+/// unused for one stage, so that a late pong cannot be credited to another target. If too few other numbers are free, a first stage
+/// only removes targets.
 ///
 /// # Errors
 /// If the fleet is too large.

@@ -57,7 +57,7 @@ pub enum RelabelAction {
     LabelKeep,
 }
 
-/// Rules can make the labels of a target this many times as large, or so many bytes if that is more.
+/// Rules may grow a target's labels by `MOST_GROWTH` times, or to `MOST_BYTES` if that is more.
 const MOST_GROWTH: usize = 10;
 const MOST_BYTES: usize = 64 << 10;
 
@@ -106,7 +106,7 @@ fn size(labels: &Labels) -> usize {
 }
 
 impl RelabelRule {
-    /// Returns how often it can copy one value at most.
+    /// Returns the maximum number of copies that the rule can make of one value.
     fn most_copies(&self) -> usize {
         let references = self
             .replacement
@@ -177,7 +177,7 @@ pub fn is_label_name(name: &str) -> bool {
     name.bytes().all(is_letter) && name.starts_with(|c: char| !c.is_ascii_digit())
 }
 
-/// Returns whether this becomes the name of a label when references such as `$1` and `${name}` are replaced by parts of one.
+/// Returns whether the text is a valid label name once references such as `$1` and `${name}` are expanded.
 pub fn is_label_template(text: &str) -> bool {
     let mut parts = text.split('$');
     let mut name = parts.next().unwrap_or_default().to_owned();

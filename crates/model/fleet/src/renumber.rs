@@ -1,4 +1,4 @@
-//! From one configuration to the next: a target that stays keeps its number, and with it row, counters, verdict and phase.
+//! Carries numbers over a reload. A target that stays keeps its number, and with it its row, counters, verdict and phase.
 
 use std::{
     cell::LazyCell,
@@ -15,8 +15,8 @@ use super::{
 /// How many targets after the last match are compared before the index is built.
 const NEAR: usize = 16;
 
-/// Gives the targets, groups and classes of `new` the numbers that they have in `old`. Its services get theirs later. Numbers
-/// that only `old` uses stay free until the next time, so that a late pong meets no other target.
+/// Gives the targets, groups and classes of `new` the numbers that they have in `old`. Services are numbered later. Numbers that only
+/// `old` uses stay free until the next reload, so that a late pong cannot be credited to another target.
 pub(super) fn renumber(new: Fleet, old: &Fleet) -> Fleet {
     let gone = |group: &Group| Group {
         gone: true,
@@ -62,7 +62,7 @@ fn place_targets(
     let mut next = 0;
     for target in targets {
         let who = (classes[target.class.get()].group, Identity::of(&target));
-        // Most of them follow the one before, as in `old`.
+        // Most targets keep their order, so look just after the previous match first.
         let mut near = old.targets.iter().enumerate().skip(next).take(NEAR);
         let is_known = |known: &Target| old.identity(known) == who;
         let number = near
@@ -91,8 +91,8 @@ fn place_targets(
 }
 
 impl Fleet {
-    /// Removes targets that the same group already has, earlier in the list. Returns what is wrong with those that only have the
-    /// name of an earlier one, and are another host: each with the index that it had.
+    /// Removes the later duplicates of a target within its group. Returns a message and the former index for each duplicate that has
+    /// the same name but another endpoint.
     pub fn drop_repeated(&mut self) -> Vec<(TargetIndex, String)> {
         let fleet = &*self;
         let keys = fleet
@@ -125,14 +125,13 @@ impl Fleet {
         problems
     }
 
-    /// Returns what identifies a target: its group, and what tells it from the others there.
+    /// Returns a target's group, and its identity within that group.
     fn identity<'a>(&self, target: &'a Target) -> (u32, Identity<'a>) {
         (self.class_of(target).group, Identity::of(target))
     }
 }
 
-/// Puts each group in the place that its name had, otherwise in that of a group that was removed earlier, otherwise at the end.
-/// Returns their numbers.
+/// Numbers the groups. Each takes its former number, or else that of a removed group, or else a new one.
 fn place_groups(known: &mut Vec<Group>, groups: Vec<Group>, old: &Fleet) -> Vec<u32> {
     let names = known.iter().map(|group| group.name.clone());
     let mut numbers: HashMap<_, _> = names.zip(0..).collect();
@@ -153,8 +152,8 @@ fn place_groups(known: &mut Vec<Group>, groups: Vec<Group>, old: &Fleet) -> Vec<
     groups.into_iter().map(place).collect()
 }
 
-/// Puts each class in the place of an equal one, otherwise in one that no target of `old` uses, otherwise at the end. Returns
-/// their numbers. The old class of a target must stay until the prober has changed the target.
+/// Numbers the classes. Each takes the number of an equal class, or else one that no target of `old` uses, or else a new one. A
+/// target's old class must stay until the prober has updated the target.
 fn place_classes(
     known: &mut Vec<Class>,
     classes: impl Iterator<Item = Class>,

@@ -10,7 +10,7 @@ use crate::{Class, Probe};
 /// The accepted probability that loss explains a run of unanswered pings: about once a year at the default interval.
 const DOUBT: f64 = 2e-7;
 
-/// The loss that is ruled out for every target, because it may have just begun, and the most that is for any.
+/// Retries are planned for at least `ASSUMED_LOSS`, because loss may have just begun, and for at most `WORST_LOSS`.
 const ASSUMED_LOSS: f64 = 0.3;
 const WORST_LOSS: f64 = 0.85;
 
@@ -20,7 +20,7 @@ const MARGIN: f64 = 0.15;
 /// With the confirming pings and a scheduled one, these fit into the [window](probe_common::row::WINDOW) of a row.
 const MOST_IN_FLIGHT: u64 = 24;
 
-/// The budget of one prober, retries a second: this fraction of its scheduled pings, and at least the floor.
+/// A prober's retries per second are limited to this fraction of its scheduled pings, or to `BUDGET_FLOOR` if that is more.
 const BUDGET_FRACTION: f64 = 0.5;
 const BUDGET_FLOOR: f64 = 5_000.0;
 
@@ -69,8 +69,8 @@ impl Class {
         verdict.saturating_sub(self.late_after).as_nanos() as u64
     }
 
-    /// Returns how often a year a live target is `dead` if it loses this fraction of its pings independently. Witnesses, heartbeats
-    /// and the further retries of a target that is known to be lossy can only lower that.
+    /// Returns the expected false deaths per year of a live target that loses this fraction of its pings independently. Witnesses,
+    /// heartbeats and the extra retries for known lossy targets can only lower the figure.
     pub fn false_deaths_a_year(&self, loss: f64) -> f64 {
         const YEAR: f64 = 365.0 * 86_400.0;
         let retries = self.retry_plan(0.0).count;
@@ -89,7 +89,7 @@ pub struct RetryBudget {
 }
 
 impl RetryBudget {
-    /// Refills it at `now`, for a prober that keeps up with so many scheduled pings a second.
+    /// Refills the bucket at `now`, for a prober that sends `scheduled` pings per second.
     pub fn refill(&mut self, scheduled: f64, now: Moment) {
         self.rate = (scheduled * BUDGET_FRACTION).max(BUDGET_FLOOR);
         self.spent = (self.spent - self.rate * now.since(self.at) as f64 / 1e9).max(0.0);

@@ -21,7 +21,7 @@ pub struct TargetSearch<'a> {
     columns: HashMap<String, Column<'a>>,
     /// The addresses of targets without a label [`NETWORK`], in order.
     addresses: Option<Vec<(IpAddr, u32)>>,
-    /// The targets of each condition so far: selectors often share a broad one.
+    /// Caches the result of each condition, because selectors often share a broad one.
     known: HashMap<String, Result<TargetSet, TooCostly>>,
     all: Option<TargetSet>,
     errors: Vec<TooCostly>,
@@ -40,7 +40,8 @@ impl<'a> TargetSearch<'a> {
         }
     }
 
-    /// Returns the targets of a selector. One that takes too much work has none, and [`Self::errors`] says so.
+    /// Returns the targets that match a selector. A selector that exceeds the work limit matches nothing, and is reported by
+    /// [`Self::errors`].
     pub fn find(&mut self, selector: &LabelMatchers) -> TargetSet {
         // Exclusions come last, so that a narrow selector never copies the whole fleet.
         let (excluding, including): (Vec<_>, Vec<_>) =
@@ -63,7 +64,7 @@ impl<'a> TargetSearch<'a> {
         found.unwrap_or_default()
     }
 
-    /// Returns why selectors so far have found nothing, because they took too much work.
+    /// Returns the errors of the selectors that have exceeded the work limit.
     pub fn errors(&self) -> &[TooCostly] {
         &self.errors
     }
@@ -80,7 +81,8 @@ impl<'a> TargetSearch<'a> {
                 continue;
             };
             let mut both = found.map_or_else(|| having.clone(), |found| found.intersection(having));
-            // Unlike in a selector, a missing label is not an empty one: stored windows must not grow.
+            // Unlike in a selector, a missing label does not match the empty value. Otherwise stored maintenance windows would cover
+            // more targets.
             if value.is_empty() {
                 let has_it = |index: &u32| {
                     let target = fleet.target(TargetIndex(*index));

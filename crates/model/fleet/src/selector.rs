@@ -40,9 +40,6 @@ impl Condition<'_> {
 }
 
 /// Reads one or more conditions.
-///
-/// # Errors
-/// What is wrong and what to write instead.
 pub fn parse(text: &str) -> Result<Vec<Condition<'_>>, String> {
     let text = text.trim();
     let in_braces = text

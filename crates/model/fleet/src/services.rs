@@ -17,7 +17,7 @@ use super::{Class, Fleet, Group, Name, Origin, Target, renumber::renumber};
 /// The group of adopted hosts.
 pub const AUTO_GROUP: &str = "auto";
 
-/// The terms of adopted services: their senders decide.
+/// The policy of adopted services, which uses the timeout that the sender asks for.
 const AS_ASKED: SessionPolicy = SessionPolicy {
     timeout: 0,
     interval: 0,
@@ -166,8 +166,8 @@ impl Fleet {
         }
     }
 
-    /// Leaves each service of a host to one target, because a beat does not tell targets of the same host apart. A file can list
-    /// a host that another group already has.
+    /// Keeps only one target for each service of a host, because beats cannot distinguish targets of the same host. Duplicates arise
+    /// when discovery lists a host that another group already has.
     fn drop_duplicates(&self, services: &mut Vec<Service>) {
         if self
             .iter()
@@ -205,9 +205,9 @@ impl Fleet {
             .iter()
             .map(|service| key(service.target, service.identity))
             .collect();
-        // It may be configured by now, for another target of its host.
+        // The service may have been configured meanwhile, on another target of the same host.
         let mut identities: HashSet<_> = services.iter().map(|service| service.identity).collect();
-        // A name that is configured somewhere is likely meant here, too.
+        // Beats carry only a hash of the service's name. Recover the name if it is configured for any other target.
         let classes: HashSet<ClassIndex> = self.iter().map(|(_, target)| target.class).collect();
         let classes = classes.iter().map(|&class| &self.classes[class.get()]);
         let expected_services = classes.flat_map(|class| class.services.iter());

@@ -27,7 +27,7 @@ impl TargetSet {
         })
     }
 
-    /// Returns the targets that both sets have. The work follows the smaller one.
+    /// Returns the targets that are in both sets. The cost depends on the smaller set.
     pub fn intersection(&self, other: &Self) -> Self {
         if self.words.len() > other.words.len() {
             return other.intersection(self);

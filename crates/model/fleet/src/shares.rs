@@ -1,20 +1,21 @@
 //! Which monitors of a cluster observe a target, by rendezvous hashing (Thaler and Ravishankar, 1998).
 //!
-//! Each monitor has a score for each target, and those with the highest scores observe it. All monitors compute the same, and
-//! when one comes or goes, only its own share moves. One that can observe more than others has several scores, and the highest
+//! Each monitor has a score for each target, and the monitors with the highest scores observe it. All monitors compute the same
+//! scores, and when one joins or leaves, only its own shard moves. A monitor with weight n draws n scores, of which the highest
 //! counts.
 
 use std::sync::Arc;
 
 use crate::mix;
 
-/// How many bits of a member's number tell its weight.
+/// How many bits of a member's number encode its weight.
 const WEIGHT_BITS: u32 = 4;
 
 /// The largest weight of a monitor.
 pub const MOST_WEIGHT: u8 = 1 << WEIGHT_BITS;
 
-/// Returns the number of a monitor in an assignment. One with the weight 2 observes twice as much as one with 1.
+/// Returns the number that stands for a monitor in an assignment. A monitor with weight 2 observes twice as many targets as one with
+/// weight 1.
 pub fn member(identity: u64, weight: u8) -> u64 {
     identity >> WEIGHT_BITS << WEIGHT_BITS | u64::from(weight - 1)
 }
@@ -36,7 +37,7 @@ impl Assignment {
         weights.collect()
     }
 
-    /// Returns whether a monitor observes the target with this key. Its weight is the one of the assignment.
+    /// Returns whether a monitor observes the target with this key. The weight in `member` is ignored in favour of the assignment's.
     pub fn has(&self, member: u64, target: u64) -> bool {
         let is_own = |other: &&u64| (*other ^ member) >> WEIGHT_BITS == 0;
         let Some(&own) = self.members.iter().find(is_own) else {
@@ -56,8 +57,8 @@ impl Assignment {
 pub struct TargetShare {
     /// The monitor, see [`member`].
     pub member: u64,
-    /// It has its targets of each of these assignments, the last of which is its own view. There are several while targets move,
-    /// or while monitors do not see the same others.
+    /// The shard is the union of the monitor's targets under these assignments, the last of which is its own view. There are several
+    /// while targets move, or while monitors disagree on the membership.
     pub by: Vec<Assignment>,
 }
 

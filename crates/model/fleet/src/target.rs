@@ -43,12 +43,12 @@ const _: () = assert!(size_of::<Option<Target>>() == 56);
 /// The name of a target.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Name {
-    /// Its address.
+    /// The target is named by its address.
     #[default]
     Address,
-    /// A name that does not lead to its address.
+    /// A name that is only a label, and is not resolved.
     Given(Box<str>),
-    /// The DNS name that leads to it, as written, with its port unless that is the default one.
+    /// A DNS name as written, with the port unless that is the default.
     Dns(Box<str>),
     /// A name of its own, in addition to a DNS name.
     Alias(Box<Alias>),

@@ -16,7 +16,7 @@ pub struct UnknownServices {
 }
 
 impl UnknownServices {
-    /// Creates it with its reader. Up to `most` services wait to be read.
+    /// Returns the sender and its receiver. Up to `most` services can be queued.
     pub fn new(most: usize) -> (Self, Receiver<Adopted>) {
         let (inbox, unknown_services) = sync_channel(most);
         let sender = Self {

@@ -62,7 +62,7 @@ impl Fleet {
         fleet
     }
 
-    /// Returns this fleet without targets, services and groups that the next one does not have: so their numbers rest.
+    /// Returns this fleet without the targets, services and groups that `next` lacks, so that their numbers stay unused for one stage.
     pub(super) fn without_who_left(&self, next: &Self) -> Self {
         let mut kept = self.clone();
         kept.version += 1;

@@ -36,8 +36,8 @@ impl Fleet {
         self.unread.iter().find(|list| *list.group == *group)
     }
 
-    /// Returns a list without which the monitor is not ready. After a failed attempt, that is only so while there is nothing else
-    /// to probe: one broken list must not take a working monitor out of service.
+    /// Returns an unread list that keeps the monitor from being ready. After a failed attempt, a list counts only if the fleet is
+    /// empty: one broken list must not take a working monitor out of service.
     pub fn awaited_list(&self) -> Option<&UnreadList> {
         let mut unread = self.unread.iter();
         unread.find(|list| list.is_loading || self.iter().next().is_none())

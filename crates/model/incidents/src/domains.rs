@@ -12,7 +12,8 @@ use probe_common::index::{ClassIndex, TargetIndex};
 
 use crate::IncidentScope;
 
-/// A label with fewer hosts explains nothing. Leaving it out keeps the index small if a label is unique to each host.
+/// A label value with fewer hosts than this explains nothing. Leaving such values out keeps the index small if a label is unique to
+/// each host.
 const LEAST_LABELLED: u32 = 3;
 
 /// Prefix lengths of networks: IPv4 and IPv6.
@@ -217,8 +218,8 @@ impl Domains {
         domains.filter_map(|&domain| self.all[domain].parent)
     }
 
-    /// Returns whether a parent that fails with `hosts` of its descendants is their cause. If most hosts behind it are fine, or
-    /// fail later, it is an outage of its own.
+    /// Returns whether a parent that failed together with `hosts` of its descendants is their cause. If most hosts behind it are fine,
+    /// or fail later, the parent's failure is a separate outage.
     pub(crate) fn serves_mostly(&self, parent: TargetIndex, hosts: usize) -> bool {
         self.as_parent(parent)
             .is_some_and(|domain| self.all[domain].size as usize <= 2 * hosts)

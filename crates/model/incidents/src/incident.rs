@@ -17,7 +17,7 @@ const NAMED: usize = 200;
 /// How many milestones an incident keeps.
 const MILESTONES: usize = 100;
 
-/// Changes within this time are one milestone, ms.
+/// Changes within this time are merged into one milestone.
 const MILESTONE_STEP: u64 = 10_000;
 
 /// What the members of an incident have in common, besides their symptom and scope.
@@ -57,11 +57,11 @@ pub struct Headline {
     pub service: Option<String>,
     /// What its hosts have in common.
     pub scope: IncidentScope,
-    /// That of its most important host.
+    /// The severity of its most important host.
     pub severity: Severity,
     /// When its first symptom began.
     pub since: u64,
-    /// The same as a time of day, with the zone.
+    /// `since` as a time of day, with the zone.
     pub since_text: String,
     /// When it was opened.
     pub opened: u64,
@@ -164,7 +164,7 @@ pub struct Incident {
     pub summary: String,
     /// How many hosts are affected now.
     pub affected: u32,
-    /// The most that were affected at once.
+    /// The highest number of hosts that were affected at once.
     pub peak: u32,
     /// When its last host recovered. Hosts that continue in another incident do not count.
     pub recovered: Option<u64>,
@@ -172,7 +172,7 @@ pub struct Incident {
     pub withdrawn: u32,
     /// The groups of all its members.
     pub groups: BTreeSet<String>,
-    /// Their labels.
+    /// The label values of all its members.
     pub values: LabelValues,
     /// Its first members.
     pub members: Vec<TargetId>,
@@ -193,7 +193,7 @@ pub struct Incident {
     /// How often its members went down again together. For a rolling restart, how many hosts restarted.
     #[serde(default)]
     pub repeats: u32,
-    /// When that last happened.
+    /// When `repeats` last increased.
     #[serde(default)]
     pub repeated: u64,
     /// When a member last recovered, once most of them have.

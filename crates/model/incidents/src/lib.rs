@@ -1,4 +1,4 @@
-//! Incidents: one for each cause, where verdicts are one for each host. `docs/incidents.md` describes them.
+//! Groups the verdicts on hosts into incidents, one for each cause. `docs/incidents-reference.md` has the rules.
 //!
 //! [`search`] finds the scope that explains a set of hosts, among the failure [`Domains`] of a fleet. The [`Tracker`] opens and ends
 //! incidents. [`loss`] finds scopes that lose pings, and [`replay`] runs the tracker in virtual time. The crate does no I/O and has no clock.

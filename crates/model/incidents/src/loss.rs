@@ -1,4 +1,4 @@
-//! Finds scopes that lose pings. 5 % cannot be seen in a minute of one host's pings, but it can in a minute of a rack's.
+//! Finds scopes that lose pings. A loss of 5 % is invisible in a minute of one host's pings, but visible in a minute of a rack's.
 //!
 //! The pings of a scope are counted by their age in intervals. All its hosts then have the symptom, and the tracker names the scope.
 
@@ -12,27 +12,28 @@ use crate::{
     search::likelihood,
 };
 
-/// The last so many pings of each host are evidence. The shorter spans find heavy loss sooner.
+/// How many of each host's latest pings count as evidence. The shorter spans detect heavy loss sooner.
 pub const RECENT: u32 = 24;
 const SPANS: [usize; 3] = [9, 14, RECENT as usize];
 
-/// A lossy host has the symptom while it lost two of so many pings, which ends before its scope recovers. One is background loss.
+/// A lossy host has the symptom while it has lost two of this many latest pings; one is background loss. The window is short, so that
+/// the symptom ends before the scope recovers.
 const ONGOING: u32 = 16;
 
-/// Loss has ended if the answered pings since then are less likely than this at its rate.
+/// Loss has ended if the run of answered pings since the last loss has a lower probability than this at the loss rate.
 const CHANCE: f64 = 1e-3;
 
-/// So many hosts have enough recent pings for their rate, and need no older ones.
+/// With this many hosts, the recent pings alone give a reliable rate.
 const MANY_HOSTS: usize = 10;
 
-/// An interruption that is too short for a death touches so many intervals. The worst such stretch is ignored.
+/// An interruption that is too short for a death spans at most this many intervals. The worst such span is ignored.
 const BLIP: usize = 4;
 
 /// Fewer hosts with loss are a coincidence.
 const LEAST_HOSTS: u32 = 3;
 
-/// The log-likelihood that a finding needs against a third of the threshold, beyond the logarithm of the number of domains. A month has
-/// e^13 intervals.
+/// The log-likelihood ratio that a finding needs over a loss of a third of the threshold, in addition to the logarithm of the number
+/// of domains. A month has e^13 intervals.
 const PENALTY: f64 = 16.0;
 
 /// The most scopes that one search finds.
@@ -81,7 +82,7 @@ struct Tally {
 struct Candidate {
     domain: Domain,
     rate: f64,
-    /// The rate is at least this, with three standard errors.
+    /// The lower bound of the rate, at three standard errors.
     at_least: f64,
     gain: f64,
 }
@@ -130,7 +131,7 @@ pub struct LossFinder {
 }
 
 impl LossFinder {
-    /// Returns whether a search is worth indexing the fleet for, with so many hosts that lost pings.
+    /// Returns whether `losing` hosts with lost pings justify indexing the fleet for a search.
     pub fn is_needed(&mut self, losing: usize) -> bool {
         let is_needed = losing >= LEAST_HOSTS as usize;
         if !is_needed {
@@ -207,8 +208,8 @@ impl LossFinder {
     }
 }
 
-/// Returns the most significant of the domains that may have the highest rate. A site loses pings only because of its three lossy
-/// racks if these certainly lose more.
+/// Returns the most significant of the domains that may have the highest rate. If three racks certainly lose more than their site, the
+/// racks are the cause.
 fn best(candidates: &[Candidate]) -> Option<Domain> {
     let highest = candidates
         .iter()
@@ -322,7 +323,7 @@ pub fn episode_rate(histories: &[u64]) -> Option<f64> {
     let (_, episode) = stretches
         .map(|ages| (gain(&ages), ages))
         .max_by(|one, other| one.0.total_cmp(&other.0))?;
-    // Its ends are chosen for their loss, and may be only partly within it.
+    // Drop the first and last interval, which were chosen for their loss and may lie only partly within the episode.
     let (lost, pings) = counts(&episode[1..episode.len() - 1]);
     Some(f64::from(lost) / f64::from(pings))
 }

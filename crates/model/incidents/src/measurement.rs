@@ -1,4 +1,4 @@
-//! How much the hosts of an incident suffer, for the kinds that have a measure.
+//! The size of a symptom: the loss, delay or MTU of an incident's hosts.
 
 use std::fmt;
 

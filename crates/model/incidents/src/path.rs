@@ -36,7 +36,7 @@ impl MeshScope {
         }
     }
 
-    /// Returns the end that a host is at, 0 or 1. All others are no end of an uplink.
+    /// Returns which end of the path a host is at, 0 or 1. "All other zones" does not count as an end of an uplink.
     pub(crate) fn end_of(&self, fleet: &Fleet, target: &Target) -> Option<usize> {
         let is_in = |zone: &ZoneLabels| {
             zone.iter()

@@ -9,7 +9,7 @@ use probe_common::index::TargetIndex;
 
 use crate::{Domains, IncidentScope, domains::Domain};
 
-/// Fewer bad hosts are a coincidence.
+/// Fewer bad hosts than this are a coincidence.
 const LEAST_BAD: u32 = 3;
 
 /// The gain that a finding needs, beyond the logarithm of the number of domains.

@@ -135,7 +135,8 @@ impl Tracker {
             || self.findings.is_waiting()
     }
 
-    /// Returns the time until a timer expires; `None` if nothing happens until a host changes. Zero: a host waits for its incident.
+    /// Returns the time until the next timer expires: zero if a host waits for its incident, and `None` if nothing happens until a
+    /// host changes.
     pub(crate) fn time_to_next_timer(&self) -> Option<Duration> {
         let clock = self.ledger.clock;
         let reviews = self.ledger.open.iter().filter_map(|open| open.next_review);
@@ -179,7 +180,7 @@ impl Tracker {
 }
 
 fn advance(ledger: &mut Ledger, elapsed: Duration) {
-    // A pause uses up a follower's wait before it has heard the leader. Slow steps must not extend the catch-up for ever.
+    // A pause would use up a follower's delay before it has heard the leader. Slow steps must not extend the catch-up for ever.
     let was_paused = elapsed > FOLLOWER_DELAY && !is_catching_up(ledger);
     ledger.clock += elapsed.min(LONGEST_STEP);
     if was_paused {

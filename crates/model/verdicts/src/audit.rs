@@ -1,23 +1,23 @@
 //! Checks verdicts against what really happened to a host, for `heartprobe simulate` and the soak.
 //!
-//! It knows the documented times (docs/verdicts.md), and none of the prober's rules. A verdict may be late by as long as the monitor
-//! was disturbed, but a host that answers is never dead, whatever happens to the monitor.
+//! The auditor knows only the documented deadlines (docs/verdicts.md), not the prober's rules. A verdict may be late by as long as the
+//! monitor was disturbed, but a host that answers must never be dead.
 
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
 use crate::verdict::State;
 
-/// A time, counted from any origin.
+/// A period of time, measured from an arbitrary origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     /// When it began.
     pub from: Duration,
-    /// When it ended; [`Duration::MAX`]: it lasts.
+    /// When it ended; [`Duration::MAX`] if it has not.
     pub until: Duration,
 }
 
 impl Span {
-    /// Returns whether both have a moment in common.
+    /// Returns whether the two periods overlap or touch.
     pub fn meets(self, other: Self) -> bool {
         self.from <= other.until && other.from <= self.until
     }
@@ -40,9 +40,9 @@ pub struct Deadlines {
     pub interval: Duration,
     /// Time after which a ping is missed.
     pub timeout: Duration,
-    /// From the start of a silence until the host may be `critical`, and until it must be at least that.
+    /// The earliest and the latest time after the start of a silence at which the host becomes `critical`.
     pub critical: RangeInclusive<Duration>,
-    /// The same for `dead`.
+    /// The earliest and the latest time after the start of a silence at which the host becomes `dead`.
     pub dead: RangeInclusive<Duration>,
     /// From the end of a silence until the host must be `up`.
     pub recovery: Duration,
@@ -68,8 +68,8 @@ pub struct Auditor {
 }
 
 impl Auditor {
-    /// Creates it. `disturbances` of the monitor may overlap, and come in any order. In `resets` the target may not have been
-    /// configured, so its deadlines begin again.
+    /// Creates an auditor. The monitor's `disturbances` may overlap and come in any order. During `resets` the target may not have
+    /// been configured, so its deadlines restart.
     pub fn new(deadlines: Deadlines, mut disturbances: Vec<Span>, resets: Vec<Span>) -> Self {
         disturbances.extend(&resets);
         disturbances.sort_by_key(|disturbance| disturbance.from);
@@ -85,7 +85,7 @@ impl Auditor {
         self.disturbances.iter().any(|other| other.meets(time))
     }
 
-    /// Returns the first moment since `from` at which the monitor had been undisturbed for this long.
+    /// Returns the first moment after `from` at which the monitor has been undisturbed for `time`.
     fn due(&self, from: Duration, time: Duration) -> Duration {
         let mut begin = from;
         for disturbance in &self.disturbances {
@@ -97,7 +97,7 @@ impl Auditor {
         begin.saturating_add(time)
     }
 
-    /// Returns what is wrong with this state of a host at some moment of `at`, if it was silent at these times.
+    /// Returns what is wrong with a host being in `state` at some moment of `at`, given its `silences`.
     pub fn mistake(&self, state: State, at: Span, silences: &[Span]) -> Option<Mistake> {
         let Deadlines {
             interval,

@@ -6,45 +6,45 @@ use heartprobe_time::time_set::{TimeSet, overlap};
 
 use super::verdict::State;
 
-/// How long a target that discovery adds may take to come up, ms.
+/// How long a target that discovery adds has to answer for the first time, ms.
 pub const BOOT_TIME: u64 = 300_000;
 
-/// What became of the time of a target, or of several together. Each moment counts once.
+/// The time that one or more targets spent in each condition. Each moment counts in exactly one field.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Availability {
-    /// It was up, or critical without being down before or after.
+    /// Time up. Includes `critical` periods that did not border on an outage.
     pub up: u64,
-    /// It was dead, a zombie or cut off, or critical before or after that.
+    /// Time dead, zombie or cut off. Includes `critical` periods directly before and after.
     pub down: u64,
-    /// It was in maintenance, whatever its state.
+    /// Time in maintenance, whatever the state.
     pub maintenance: u64,
-    /// The monitor could not tell, or it was booting.
+    /// Time in which the monitor could not judge the target, or the target was booting.
     pub unknown: u64,
-    /// The monitor has no record.
+    /// Time for which the monitor has no record.
     pub unobserved: u64,
-    /// How often it was down.
+    /// The number of outages.
     pub outages: u64,
     /// The longest outage.
     pub longest: u64,
-    /// The [`StateChange::cause`] of most of that outage.
+    /// The [`StateChange::cause`] that covers most of the longest outage.
     pub cause: Option<u32>,
 }
 
 impl Availability {
-    /// Returns which part of the known time it was up, of 1; `None` if nothing is known.
+    /// Returns the fraction of the known time that was up, from 0 to 1; `None` if no time is known.
     pub fn share(&self) -> Option<f64> {
         let known = self.up + self.down;
         (known > 0).then(|| self.up as f64 / known as f64)
     }
 
-    /// Returns which part of its time has a record, of 1; `None` if it was not configured.
+    /// Returns the fraction of the time that has a record, from 0 to 1; `None` if the target was never configured.
     pub fn observed(&self) -> Option<f64> {
         let observed = self.up + self.down + self.maintenance + self.unknown;
         (observed + self.unobserved > 0)
             .then(|| observed as f64 / (observed + self.unobserved) as f64)
     }
 
-    /// Returns the sum of so many targets like this one.
+    /// Returns the total for `count` identical targets.
     pub const fn times(self, count: u64) -> Self {
         Self {
             up: self.up * count,
@@ -80,9 +80,9 @@ impl AddAssign for Availability {
 /// The time that a report is about.
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {
-    /// The parts of which the monitor has a record.
+    /// The periods for which the monitor has a record.
     pub observed: TimeSet,
-    /// The other parts.
+    /// The periods without a record.
     pub unobserved: TimeSet,
 }
 
@@ -93,9 +93,9 @@ pub struct StateChange {
     pub at: u64,
     /// The state before; `None`: it was not configured.
     pub from: Option<State>,
-    /// The new state, likewise. A target that is cut off counts as dead.
+    /// The new state; `None`: it was removed. A target that is cut off counts as dead.
     pub to: Option<State>,
-    /// Stands for the reason.
+    /// The caller's number for the cause.
     pub cause: u32,
 }
 
@@ -111,22 +111,22 @@ enum Condition {
     Absent,
 }
 
-/// The course of one target. Its methods take the gaps of the history so far, in order, the first of which begins at 0.
+/// The history of one target. Methods with a `gaps` argument take all gaps in the record so far, in order; the first gap begins at 0.
 #[derive(Clone, Debug)]
 pub struct StateTimeline {
-    /// When it was not up.
+    /// The periods in which the target was not up.
     stretches: Vec<(Range<u64>, Condition)>,
     /// Its state since `at`, and why.
     state: Option<State>,
     cause: u32,
     at: u64,
-    /// How many gaps it has passed.
+    /// How many gaps have been processed.
     gaps: usize,
-    /// When it has been critical without an outage before. The next state decides whether that was one.
+    /// `critical` periods that did not follow an outage. The next state decides whether they began one.
     critical: Vec<Range<u64>>,
-    /// The number of its last outage, and the cause while that lasts.
+    /// The number of the last outage, and its cause while it lasts.
     outage: (u32, Option<u32>),
-    /// While it may be booting: its deadline, and its first stretch since it was discovered.
+    /// While the target may be booting: the deadline, and the index of the first stretch since discovery added it.
     boot: Option<(u64, usize)>,
 }
 
@@ -146,7 +146,7 @@ impl Default for StateTimeline {
 }
 
 impl StateTimeline {
-    /// Takes in a change. One from before the last gap tells in which state the target was after it.
+    /// Applies a change. A change dated before the end of the last gap gives the target's state after that gap.
     pub fn change(&mut self, change: StateChange, gaps: &[Range<u64>]) {
         if change.from.is_none() && self.at == 0 {
             self.state = None;
@@ -156,12 +156,12 @@ impl StateTimeline {
         (self.state, self.cause) = (change.to, change.cause);
     }
 
-    /// Notes that its last change was its addition by discovery. It is not down unless [`BOOT_TIME`] passes without an answer.
+    /// Marks the last change as an addition by discovery. The target counts as down only if [`BOOT_TIME`] passes without an answer.
     pub const fn begin_boot(&mut self) {
         self.boot = Some((self.at + BOOT_TIME, self.stretches.len()));
     }
 
-    /// Ends it at a time, after which its state is `now`.
+    /// Closes the timeline at `at`. `now` is the target's current state.
     pub fn end(&mut self, now: State, at: u64, gaps: &[Range<u64>]) {
         self.pass_gaps(gaps);
         self.pass(Some(now), at);
@@ -178,21 +178,21 @@ impl StateTimeline {
         self.state.is_none().then_some(self.at)
     }
 
-    /// If the target is not well after a gap, the next change says so.
+    /// Skips new gaps. The target counts as up after a gap, unless the next change says otherwise.
     fn pass_gaps(&mut self, gaps: &[Range<u64>]) {
         let new = &gaps[std::mem::replace(&mut self.gaps, gaps.len())..];
         if let (Some(first), Some(last), Some(_)) = (new.first(), new.last(), self.state) {
             self.pass(Some(State::Up), first.start);
             if new.len() > 1 {
-                // It was well in between.
+                // The target was up between the gaps.
                 self.recover();
             }
             (self.state, self.at) = (Some(State::Pending), self.at.max(last.end));
         }
     }
 
-    /// Notes the time until `until`, when it left a state. The first answer of a new target is not recorded, so the next state
-    /// shows it.
+    /// Accounts for the time up to `until`, when the target left the state `left`. A new target's first answer is not recorded, so it
+    /// is inferred from `left`.
     fn pass(&mut self, left: Option<State>, until: u64) {
         let state = match self.state {
             Some(State::Pending) if left != Some(State::Pending) => left.map(|_| State::Up),
@@ -229,7 +229,7 @@ impl StateTimeline {
         }
     }
 
-    /// Excuses the time since the target was discovered, unless its deadline has passed `at` this time.
+    /// Counts the time since discovery added the target as unknown, unless the boot deadline had passed by `at`.
     fn end_boot(&mut self, at: u64) {
         if let Some((_, first)) = self.boot.take().filter(|&(deadline, _)| at <= deadline) {
             for (_, condition) in &mut self.stretches[first..] {
@@ -253,7 +253,8 @@ impl StateTimeline {
             })
     }
 
-    /// Counts a period. From `configured` on, the target is known to exist whatever its changes say: those of a large reload can be lost.
+    /// Returns the availability within `period`. From `configured` on, the target is known to exist even if its changes say otherwise,
+    /// because a large reload can lose changes.
     pub fn count(
         &self,
         period: &Range<u64>,

@@ -1,14 +1,14 @@
-//! The usual round-trip time of a target, and whether it has been much slower for a while. One word for each target.
+//! Learns the usual round-trip time of a target, and detects when the target stays much slower. The state fits into one 64-bit word.
 
 use std::time::Duration;
 
-/// Round-trip times are stored as logarithms, with so many steps for each doubling.
+/// Round-trip times are stored as logarithms, with this many steps per doubling.
 const STEPS: f64 = 1_024.0;
 
-/// A target is slow when so many more of its samples were high than were not.
+/// A target is slow once its high samples outnumber its normal ones by this many.
 const SLOW_SAMPLES: u8 = 10;
 
-/// After so many samples, a slow level is the usual one: twelve times as long as it takes to become slow.
+/// After this many samples, a slow level becomes the new baseline. That is twelve times as long as it takes to become slow.
 const ADOPTED: u8 = 12 * SLOW_SAMPLES;
 
 /// How far a normal sample moves the usual time: 0.5 %. Equal steps up and down make it follow the median.
@@ -17,11 +17,11 @@ const DRIFT: u16 = 8;
 /// When a target is slower than usual.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct SlowPolicy {
-    /// Its round-trip time is more than so many times the usual one,
+    /// A high round-trip time exceeds this multiple of the usual one.
     pub factor: f64,
-    /// and more than this much above it,
+    /// A high round-trip time also exceeds the usual one by this much.
     pub margin: Duration,
-    /// for this long.
+    /// How long round-trip times must stay high.
     pub after: Duration,
 }
 
@@ -77,7 +77,8 @@ fn decode(steps: u16) -> Duration {
     Duration::from_nanos((f64::from(steps) / STEPS).exp2() as u64)
 }
 
-/// Moves a value by a fraction of the way to a sample, and at most by a doubling, so that an outlier counts little.
+/// Moves `value` towards `sample` by 1/`fraction` of the distance, and up by one doubling at most, so that an outlier has little
+/// effect.
 fn towards(value: u16, sample: u16, fraction: u8) -> u16 {
     let way = (i32::from(sample) - i32::from(value)) / i32::from(fraction);
     (i32::from(value) + way.min(STEPS as i32)) as u16
@@ -88,7 +89,7 @@ impl RttBaseline {
     #[must_use]
     pub fn after(mut self, seq: u32, rtt: Duration, policy: &SlowPolicy) -> Self {
         let sample = encode(rtt);
-        // A target that is pinged often can have the same low bits by chance, but hardly the same time as well.
+        // Two pings can share the low bits of their sequence numbers by chance, so the round-trip time is mixed in.
         let seq = (seq ^ seq >> 8 ^ rtt.subsec_nanos()) as u8;
         if self.learnt > 0 && seq == self.seq {
             return self;
@@ -128,7 +129,7 @@ impl RttBaseline {
         self
     }
 
-    /// Returns how the target compares with its usual self.
+    /// Returns how the recent round-trip times compare with the baseline.
     pub const fn slowness(self) -> Slowness {
         if self.slow_for > 0 {
             Slowness::Slow
@@ -149,7 +150,7 @@ impl RttBaseline {
         (self.slowness() != Slowness::Usual).then(|| decode(self.high))
     }
 
-    /// Returns it as one word; 0 if nothing was learnt.
+    /// Packs the baseline into one word; 0 if nothing was learnt.
     pub fn to_bits(self) -> u64 {
         let ([a, b], [c, d]) = (self.usual.to_le_bytes(), self.high.to_le_bytes());
         u64::from_le_bytes([

@@ -9,13 +9,14 @@ use probe_common::{
     wire::{ELSEWHERE, Kind, Message},
 };
 
-/// How many beats an answer may be late. Monitors cannot tell older beats apart either.
+/// An answer counts if it refers to one of this many latest beats. Monitors use the same window.
 const WINDOW: u32 = 64;
 
 /// The shortest time between two beats, whatever a monitor expects.
 const SHORTEST: Duration = Duration::from_millis(10);
 
-/// How often a beat without an ack is repeated before the next one. With two beats in a session, 30 % loss ends one in two million.
+/// How often an unacknowledged beat is repeated before the next one is due. With two beats per session and 30 % loss, one session in
+/// two million expires.
 pub const REPEATS: u8 = 5;
 
 /// Returns the time after which a beat without an ack is repeated, if beats are `interval` apart.
@@ -41,21 +42,21 @@ pub enum BeatAnswer {
     Refused(BeatFate),
 }
 
-/// What a monitor says in an ack, if it does.
+/// The optional fields of an ack.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AckDetails {
-    /// The time between two beats that it expects.
+    /// The beat interval that the monitor expects.
     pub interval: Option<Duration>,
-    /// After which silence it considers the service dead.
+    /// The monitor's session timeout for the service.
     pub session: Option<Duration>,
-    /// Whether it leaves the service to other monitors.
+    /// Whether the monitor leaves the service to other monitors.
     pub elsewhere: bool,
 }
 
 /// The beats of one service.
 #[derive(Clone, Debug)]
 pub struct BeatSequence {
-    /// The next beat without number and time.
+    /// The template for the next beat, without time and health.
     beat: Message,
     /// How far the time in the beats is ahead of the monotonic clock, ns.
     ahead: u64,
@@ -91,8 +92,8 @@ impl BeatSequence {
         }
     }
 
-    /// Continues the beats of the same service `before`. The numbers also continue if the host has a new name: so a monitor that
-    /// knows the host by its address sees that it is the same sender.
+    /// Continues the numbering of `before`, an earlier sequence of the same service. This also applies if the host was renamed, so a
+    /// monitor that knows the host by its address still sees the same sender.
     #[must_use]
     pub fn after(mut self, before: &Self) -> Self {
         (self.beat.epoch, self.beat.seq) = (before.beat.epoch, before.beat.seq);
@@ -100,11 +101,11 @@ impl BeatSequence {
         self
     }
 
-    /// Returns what a message, received at `now`, answers to one of the last beats; `None` if it is no answer to them. The caller
-    /// checks its tag and source.
+    /// Interprets a message received at `now` as the answer to a recent beat; `None` if it is not one. The caller checks the tag and
+    /// the source.
     ///
-    /// If a monitor calls beats stale, it has heard later ones from the same boot: this machine was restored from a snapshot.
-    /// Then the beats start again, with a later time than the latest that the monitor has heard, see `docs/wire.md`.
+    /// A monitor refuses beats as stale if it has seen later ones from the same boot, which means that this machine was restored from
+    /// a snapshot. The sequence then restarts with a time after the monitor's latest, see `docs/wire.md`.
     pub fn answer(&mut self, message: &Message, now: Moment) -> Option<BeatAnswer> {
         let beat = &self.beat;
         let is_recent =
@@ -121,7 +122,7 @@ impl BeatSequence {
         Some(answer)
     }
 
-    /// Returns how long ago the beat was sent that this message answers, at `now`.
+    /// Returns how long before `now` the beat that `message` answers was sent.
     pub fn age(&self, message: &Message, now: Moment) -> Duration {
         Duration::from_nanos(self.time_at(now).saturating_sub(message.time))
     }
@@ -135,7 +136,7 @@ impl BeatSequence {
         (self.beat.epoch, self.beat.seq) = (self.beat.epoch.wrapping_add(1).max(1), 0);
     }
 
-    /// Makes the next beats have a later time than `latest`, which a monitor knows in steps of 2^8 ns and modulo 2^56.
+    /// Advances the time in future beats past `latest`. Monitors store that time in steps of 2^8 ns, modulo 2^56.
     fn catch_up(&mut self, latest: u64, now: Moment) {
         let behind = latest.wrapping_sub(self.time_at(now));
         let behind = (behind << 8).cast_signed() >> 8;

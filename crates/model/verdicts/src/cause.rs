@@ -4,7 +4,7 @@ use std::{fmt, net::IpAddr, sync::Arc};
 
 use super::{connection::Failure, rejection::RejectionReason, trace::PathEnd};
 
-/// The cause of a state, with the figures of the moment when it began. A service is shown by its name.
+/// The cause of a state, with the figures from the moment when the state began. Services are identified by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// There is no result yet: it is new, or the monitor has just started.
@@ -13,25 +13,25 @@ pub enum Cause {
     Renamed,
     /// Its pongs arrive in time.
     Answers,
-    /// Its pongs arrive late: the last one after so many ms.
+    /// Its pongs arrive late. Holds the last round-trip time in ms.
     Late(u32),
-    /// Its host tells a CPU load above `overload_cpu`, in hundredths of a percent.
+    /// Its host reports a CPU load above `overload_cpu`. Holds the load in hundredths of a percent.
     CpuLoad(u32),
     /// Its host uses more memory than `overload_memory`, in hundredths of a percent.
     MemoryUsed(u32),
-    /// So many pings were missed in a row.
+    /// This many pings were missed in a row.
     Missed(u32),
-    /// So many pings were missed in a row, and an ICMP error for one of them gave this reason. With the address that sent it.
+    /// This many pings were missed in a row, and one caused an ICMP error. Holds the error's reason and sender.
     Rejected(u32, RejectionReason, Option<IpAddr>),
-    /// So many pings were missed in a row, and the monitor's kernel found nobody on its own network to hand them to.
+    /// This many pings were missed in a row, and ARP or neighbour discovery failed for the next hop.
     NoNeighbour(u32),
     /// The host itself says that nothing listens on the port that is pinged.
     PortClosed,
     /// The host lives, but fails its TCP or HTTP probes.
     Failed(Failure),
-    /// So many pings were missed in a row, but beats of this service arrive.
+    /// This many pings were missed in a row, but beats of the named service arrive.
     PingsBlocked(u32, Arc<str>),
-    /// The host lives, but this service of it does not.
+    /// The host is alive, but the named service is dead.
     ServiceSilent(Arc<str>),
     /// It is not pinged, and no beats of this service arrive.
     HostSilent(Arc<str>),
@@ -47,27 +47,27 @@ pub enum Cause {
     SessionEnded,
     /// Its beats could not be received.
     BeatsUnheard,
-    /// So many monitors of the cluster reach its host, of so many that can tell.
+    /// The number of monitors that reach the host, and the number that can judge it.
     ReachableFrom(u8, u8),
-    /// It may be dead, but only this many monitors of the cluster are heard, of this many.
+    /// It may be dead, but the cluster lacks a quorum. Holds the number of monitors in contact, and the total.
     TooFewHeard(u8, u8),
-    /// It may be dead, but only so many monitors of the cluster can tell, of so many that are to observe it.
+    /// It may be dead, but too few of its observers can judge it. Holds the number that can, and the total.
     TooFewJudge(u8, u8),
     /// This service reported that it has failed.
     FailureReported(Arc<str>),
-    /// It announced a restart, or somebody did.
+    /// A restart was announced, by the service itself or on its behalf.
     RestartAnnounced,
     /// Its pings were missed, but these hosts reach it.
     ReachedFrom(Arc<[Arc<str>]>),
     /// No monitor of the cluster gets answers, but one of them knows that it is alive.
     KnownAlive,
-    /// It is reached only through this target, which is dead, or through others that are, too.
+    /// It is reachable only through the named parent, which is dead, as are any other parents.
     Behind(Arc<str>),
-    /// It fell silent together with most hosts that share something with it: this mass failure, in a sentence.
+    /// It fell silent in a mass failure. Holds the description of that failure.
     MassFailure(Arc<str>),
     /// It is no longer configured.
     Removed,
-    /// Maintenance begins or ends, in a sentence. No verdict has this cause.
+    /// Maintenance begins or ends. Holds the description. This cause appears only in events, never in a verdict.
     Maintenance(Arc<str>),
     /// Another cause, and where the path to the host ends.
     Traced(Arc<(Self, PathEnd)>),
@@ -81,7 +81,7 @@ impl Cause {
     /// The largest figure.
     const MOST: u32 = (1 << (Self::BITS - Self::KIND_BITS)) - 1;
 
-    /// Returns whether it tells that a target is alive that does not answer this monitor.
+    /// Returns whether the cause shows that a target is alive although it does not answer this monitor.
     pub const fn proves_life(&self) -> bool {
         matches!(self, Self::PingsBlocked(..) | Self::ReachedFrom(_))
     }
@@ -94,12 +94,12 @@ impl Cause {
         }
     }
 
-    /// As a number, which is also saved on disk: which cause it is, and above that its figure, up to 65,535. Names and paths are
-    /// left out.
+    /// Encodes the cause: its kind in the low bits, and above them its figure, capped at 65,535. Names and paths are dropped. The
+    /// encoding is saved on disk.
     pub fn to_bits(&self) -> u64 {
         let two = |some: u8, all: u8| u32::from(some) << 8 | u32::from(all);
         let (cause, figure) = match *self {
-            // Nothing is known any more of what was removed.
+            // A removed target leaves no state behind.
             Self::NoResult | Self::Removed | Self::Maintenance(_) => (0, 0),
             Self::Answers => (1, 0),
             Self::Late(figure) => (2, figure),
@@ -136,8 +136,8 @@ impl Cause {
         u64::from(figure.min(Self::MOST)) << Self::KIND_BITS | cause
     }
 
-    /// Returns the cause that [`Cause::to_bits`] made this number of. `service` gives the name of one whose beats come, or do
-    /// not. Names of hosts are left out.
+    /// Decodes [`Cause::to_bits`]. `service(true)` must name a service whose beats arrive, and `service(false)` a silent one. Names of
+    /// hosts cannot be restored.
     pub fn from_bits(bits: u64, service: impl FnOnce(bool) -> Arc<str>) -> Self {
         let figure = (bits >> Self::KIND_BITS) as u32;
         match bits & ((1 << Self::KIND_BITS) - 1) {

@@ -1,9 +1,9 @@
 //! Confirmation: a target that seems silent is pinged again at once, and not only after the next interval.
 //!
-//! The first sign is a ping without a pong after `late_after`; if the target was not well before, it is a missed ping. Then
-//! further pings are sent, the first at once and the others `confirm_interval` apart, until a pong of the suspected ping or of a
-//! newer one arrives, or `dead_after` - 1 of them are sent: together with the suspected ping, as many as a death takes. They are
-//! judged like any other ping, so all rules of the verdict hold.
+//! Suspicion begins when a ping has no pong after `late_after`, or, for a target that was not healthy before, when a ping is missed.
+//! Confirming pings follow, the first at once and the rest `confirm_interval` apart. They stop when the suspected ping or a newer one
+//! is answered, or after `dead_after` - 1 of them, which with the suspected ping is enough for a death. They are judged like any other
+//! ping.
 
 use super::verdict::{PingState, Policy, State};
 
@@ -61,8 +61,8 @@ impl ConfirmPolicy {
         }
     }
 
-    /// Returns a new suspicion if a sign makes a target in this ping state suspected. `known` is its current suspicion, `seq` the
-    /// ping without a pong, and `newest` the last ping that was answered.
+    /// Returns a new suspicion if `reason` warrants one in this ping state. `known` is the target's current suspicion, `seq` the
+    /// unanswered ping, and `newest` the last answered ping.
     pub fn suspect(
         self,
         reason: SuspicionReason,

@@ -1,4 +1,4 @@
-//! What becomes of a TCP or HTTP probe.
+//! The outcome of a TCP or HTTP probe.
 
 mod head;
 
@@ -10,26 +10,26 @@ use crate::rejection::RejectionReason;
 /// The result of one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionResult {
-    /// The host accepted it, or answered with a good status.
+    /// The host accepted the connection, or answered with a good status.
     Answered {
-        /// After how long, ns.
+        /// The round-trip time, ns.
         rtt: u32,
         /// The status, for HTTP.
         status: Option<u16>,
     },
     /// The host lives, but does not serve.
     Failed(Failure),
-    /// An ICMP error came back, from this address; `None`: from this machine, which found no neighbour.
+    /// An ICMP error came back from this address. `None` means that this machine could not resolve the next hop.
     Rejected(RejectionReason, Option<IpAddr>),
     /// Nothing came back within the timeout.
     Silent,
-    /// The monitor itself could not make it, or not in time.
+    /// The monitor itself could not open the connection, or not in time.
     Unsent,
 }
 
 impl ConnectionResult {
-    /// Returns what it means for the host at this address. Its own "port unreachable" is a refusal; that of a firewall on the way
-    /// says nothing about the host.
+    /// Interprets the result for `host`. "Port unreachable" from the host itself is a refusal; from a firewall on the path it says
+    /// nothing about the host.
     pub fn for_host(self, host: IpAddr) -> Self {
         match self {
             Self::Rejected(RejectionReason::Port, Some(by)) if by == host => {
@@ -100,7 +100,7 @@ impl Failure {
         Self::TlsVersion,
     ];
 
-    /// Returns its number: a status stands for itself, and the others are below 100.
+    /// Encodes the failure. An HTTP status is its own number, and all other failures are below 100.
     pub fn to_number(self) -> u16 {
         match self {
             Self::Status(status) => status,

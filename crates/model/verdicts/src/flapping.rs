@@ -1,4 +1,4 @@
-//! Flapping: a target or service that goes down repeatedly, as routers judge their neighbours (RFC 2439).
+//! Detects targets and services that go down repeatedly, in the manner of BGP route flap damping (RFC 2439).
 //!
 //! Each outage adds a penalty of 1, and half of the penalty decays in 10 minutes. Three outages within a quarter of an hour are
 //! flapping, and so is one every nine minutes. It ends 10 to 20 minutes after the last one.
@@ -9,26 +9,26 @@ use heartprobe_time::Moment;
 
 use super::{cause::Cause, verdict::State};
 
-/// The time in which half of a penalty decays, ns.
+/// The half-life of a penalty.
 const HALF_LIFE: u64 = 600_000_000_000;
 
-/// Above this penalty, somebody begins to flap.
+/// Flapping begins above this penalty.
 const BEGIN: f32 = 2.0;
 
-/// At this one, it has settled.
+/// Flapping ends at this penalty.
 const SETTLED: f32 = 1.0;
 
-/// The highest penalty, so that everybody settles within 20 minutes.
+/// The maximum penalty, which ensures that flapping ends within 20 minutes of the last outage.
 const MOST: f32 = 4.0;
 
-/// Below this one, it is forgotten.
+/// An entry is removed below this penalty.
 const FORGOTTEN: f32 = 0.1;
 
-/// The penalty of one of them.
+/// The penalty of one target or service.
 #[derive(Clone, Copy, Debug)]
 struct Penalty {
     value: f32,
-    /// When it was that high.
+    /// When the penalty had this value.
     at: Moment,
     is_flapping: bool,
 }
@@ -40,7 +40,7 @@ impl Penalty {
     }
 }
 
-/// Finds who flaps. Only those are remembered that have been down lately.
+/// Tracks which targets or services flap. Only those with a recent outage have an entry.
 #[derive(Debug)]
 pub struct FlapDamping<K>(HashMap<K, Penalty>);
 
@@ -50,14 +50,14 @@ impl<K> Default for FlapDamping<K> {
     }
 }
 
-/// Returns whether a change is an outage that counts: not one that the monitor has itself, nor one that was announced.
+/// Returns whether a change of state counts as an outage. The monitor's own outages and announced restarts do not.
 pub fn is_outage([from, to]: [State; 2], cause: &Cause) -> bool {
     let is_down = matches!(to, State::Critical | State::Dead | State::Zombie);
     from.is_up() && is_down && *cause != Cause::RestartAnnounced
 }
 
 impl<K: Copy + Eq + Hash> FlapDamping<K> {
-    /// Notes an outage at `now`. Returns whether it begins to flap with this one.
+    /// Records an outage at `now`, and returns whether `who` begins to flap.
     pub fn note_outage(&mut self, who: K, now: Moment) -> bool {
         let penalty = self.0.entry(who).or_insert(Penalty {
             value: 0.0,
@@ -74,17 +74,17 @@ impl<K: Copy + Eq + Hash> FlapDamping<K> {
         begins
     }
 
-    /// Returns whether somebody flaps.
+    /// Returns whether `who` is flapping.
     pub fn is_flapping(&self, who: K) -> bool {
         self.0.get(&who).is_some_and(|penalty| penalty.is_flapping)
     }
 
-    /// Forgets the outages of somebody. Returns whether there were any.
+    /// Forgets the outages of `who`, and returns whether there were any.
     pub fn remove(&mut self, who: K) -> bool {
         self.0.remove(&who).is_some()
     }
 
-    /// Returns who has settled by `now`. Those that no longer count have, too.
+    /// Returns the keys that have stopped flapping by `now`, including those for which `counts` is false.
     pub fn settle(&mut self, now: Moment, counts: impl Fn(K) -> bool) -> Vec<K> {
         let mut settled = Vec::new();
         self.0.retain(|&who, penalty| {

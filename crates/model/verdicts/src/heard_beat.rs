@@ -1,5 +1,5 @@
-//! The newest beat of a service, as monitors of a cluster tell it each other while they disagree on whether the service has
-//! failed: one of them has missed the last beat.
+//! The newest beat of a service. Monitors of a cluster exchange it when they disagree on whether the service has failed, which means
+//! that one of them missed the last beat.
 
 use probe_common::row::session::{is_later, sender_time};
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,7 @@ pub struct HeardBeat {
 }
 
 impl HeardBeat {
-    /// Returns whether it was certainly sent after another one of the same service. Without a common boot nobody can tell.
+    /// Returns whether this beat was certainly sent after `other`. Beats of different senders can be ordered only within one boot.
     pub fn is_newer_than(&self, other: &Self) -> bool {
         if self.epoch == other.epoch {
             return self.seq.wrapping_sub(other.seq).cast_signed() > 0;

@@ -5,7 +5,7 @@
 
 use super::verdict::State;
 
-/// The service of the agent itself. A restart that it announces is one of its host.
+/// The name of the agent's own service. A restart that this service announces applies to the whole host.
 pub const AGENT: &str = "agent";
 
 /// The state of all services of a host together.
@@ -29,7 +29,7 @@ pub struct ServiceSummary {
     pub outlived: bool,
     /// A beat of a live service arrived after the first missed ping was sent.
     pub arrive: bool,
-    /// A restart of the host was announced, and its time is not over.
+    /// A restart of the host was announced, and its deadline has not passed.
     pub restarts: bool,
 }
 
@@ -46,8 +46,7 @@ impl ServiceSummary {
     }
 }
 
-/// Returns the verdict for a host whose state by pings is `pings` (`None`: it is not pinged), with these services, and with the
-/// verdict `before`.
+/// Combines a host's state by pings (`None` if it is not pinged) with its services. `before` is its previous verdict.
 pub fn opinion(pings: Option<State>, services: ServiceSummary, before: State) -> State {
     match pings {
         Some(answers @ (State::Up | State::Overloaded)) => match services {

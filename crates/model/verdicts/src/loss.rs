@@ -1,4 +1,4 @@
-//! The loss of one target: which of its last pings went unanswered although it lived.
+//! The packet loss of one target: which of its recent pings went unanswered while it was alive.
 //!
 //! Missed pings are recorded only when the next reply shows that they were no outage. Retries are never recorded, so a short
 //! interruption or a rate limit does not count many times.
@@ -10,7 +10,7 @@ pub const WINDOW: u32 = 60;
 
 const LOSSY: u64 = 1 << 63;
 
-/// How many heartbeats each lost ping excuses, and all of them together.
+/// Each lost ping extends a session by `BEATS_EACH` heartbeats, up to `MOST_BEATS` in total.
 const BEATS_EACH: u32 = 2;
 const MOST_BEATS: u32 = 10;
 
@@ -39,13 +39,13 @@ impl Default for LossPolicy {
     }
 }
 
-/// The last pings of a target, as one word. The newest is the lowest bit, which is set if the ping was lost. A set bit above the
-/// oldest marks the end, and the highest bit the condition.
+/// The recent pings of a target in one word, with a set bit for each lost ping and the newest in the lowest bit. A set bit above the
+/// oldest ping marks the length. The highest bit says whether the target is lossy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LossHistory(pub u64);
 
 impl LossHistory {
-    /// Returns the history after `lost` pings in a row, and then an answered one unless a retry got the reply.
+    /// Appends `lost` lost pings, followed by an answered one if `is_answered`. That flag is false if only a retry got the reply.
     #[must_use]
     pub fn after(self, lost: u32, is_answered: bool, policy: LossPolicy) -> Self {
         let lost = lost.min(WINDOW);
@@ -77,7 +77,7 @@ impl LossHistory {
         (known > 0).then(|| f64::from(self.pings().count_ones()) / f64::from(known))
     }
 
-    /// Returns how much longer the session of a service lasts whose heartbeats, `interval` apart, take the same path.
+    /// Returns how much to extend the session of a service whose heartbeats, `interval` apart, cross the same lossy path.
     pub fn session_extension(self, interval: Duration) -> Duration {
         interval * (self.pings().count_ones() * BEATS_EACH).min(MOST_BEATS)
     }

@@ -1,9 +1,9 @@
 //! Mass failures: when most hosts that share an interface, a gateway or a group stop answering together, what they share is the
 //! first suspect.
 //!
-//! Hosts are counted by all that they share. When one of them dies, those that stopped answering lately are compared with the
-//! hosts of each interface, gateway and group, and the best match is the suspect. Only of hosts that stopped answering is
-//! remembered when: so a failure is judged correctly also when some of them leave the fleet, or are in another place there.
+//! Hosts are counted per interface, gateway and group. When a host dies, the hosts that recently fell silent are compared with each of
+//! these sets, and the best match becomes the suspect. The time of falling silent is stored per host, so the counts stay right when
+//! hosts leave the fleet or move within it.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
@@ -15,31 +15,31 @@ use probe_common::index::{InterfaceIndex, TargetIndex};
 
 use super::{cause::Cause, verdict::State};
 
-/// How many hosts must have answered before: of fewer, some that die by chance are soon the most.
+/// Minimum number of hosts that answered before the failure. Among fewer, chance deaths would soon form a majority.
 const LEAST_HOSTS: u32 = 10;
 
 /// What is done about mass failures.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum MassFailureMode {
-    /// They are told in addition to the verdicts.
+    /// Mass failures are reported, and verdicts are unaffected.
     #[default]
     Tell,
-    /// Their hosts are also `unknown` in place of `dead` as long as they last.
+    /// Mass failures are reported, and their hosts are `unknown` instead of `dead` while they last.
     Hold,
-    /// They are not looked for.
+    /// Mass failures are not detected.
     Off,
 }
 
 /// When hosts that stop answering are a mass failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MassFailurePolicy {
-    /// The least share of the hosts that answered before, in percent.
+    /// The minimum percentage of previously answering hosts that must fall silent.
     pub threshold: u8,
-    /// The time from when the first of them stops answering until it is dead, and until the others are noticed, ns.
+    /// How far apart hosts may fall silent and still belong to one failure, ns.
     pub window: u64,
 }
 
-/// Something that hosts share. Of two that explain a failure equally well, the first is the suspect.
+/// Something that hosts share. If two explain a failure equally well, the earlier variant wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SharedPart {
     /// The gateway, and the interface that leads to it.
@@ -82,14 +82,14 @@ impl Location {
 pub enum Reach {
     /// It is not judged yet.
     New,
-    /// It answers, or did when the monitor could tell.
+    /// The host answers, or did when the monitor last could judge it.
     Answers,
     /// It does not answer.
     Silent,
 }
 
 impl Reach {
-    /// Returns what a verdict tells.
+    /// Classifies a verdict.
     pub fn of(state: State, cause: &Cause) -> Self {
         let is_excused =
             cause.proves_life() || matches!(cause, Cause::RestartAnnounced | Cause::Failed(_));
@@ -98,13 +98,13 @@ impl Reach {
             State::Dead => Self::Silent,
             State::Critical if !is_excused => Self::Silent,
             State::Unknown if matches!(cause, Cause::MassFailure(_)) => Self::Silent,
-            // Who was dead is never unknown for another reason.
+            // A dead host becomes unknown only through a held mass failure, which is handled above.
             _ => Self::Answers,
         }
     }
 }
 
-/// When a host stopped answering, in steps of 67 ms: a million of them fall silent in a few steps.
+/// When a host fell silent, in steps of 67 ms, so that a million hosts need only a few entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Step(u32);
 
@@ -119,7 +119,7 @@ impl Step {
 struct HostCounts {
     answering: u32,
     silent: u32,
-    /// How many of the silent ones stopped answering when. The others never answered.
+    /// The number of hosts that fell silent in each step. Hosts that never answered are not included.
     stopped: BTreeMap<Step, u32>,
 }
 
@@ -152,22 +152,22 @@ impl HostCounts {
     }
 }
 
-/// What most hosts share that stopped answering together.
+/// The suspected cause of a mass failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Suspect {
-    /// It.
+    /// What the silent hosts share.
     pub part: SharedPart,
     /// How many hosts share it.
     pub hosts: u32,
     /// How many of them do not answer now, by group.
     pub silent: BTreeMap<u32, u32>,
-    /// When it became one.
+    /// When the failure was detected.
     pub since: Moment,
 }
 
 impl Suspect {
-    /// Counts its hosts. Returns whether it still is one: until fewer than half of the threshold are silent, so that those in
-    /// between begin no new failure each time.
+    /// Recounts the hosts, and returns whether the failure continues. It ends only below half the threshold, so that a count near the
+    /// threshold does not start a new failure each time.
     fn count(&mut self, locations: &HashMap<Location, HostCounts>) -> bool {
         let mut part = PartCounts::default();
         self.hosts = 0;
@@ -187,7 +187,7 @@ impl Suspect {
 #[derive(Debug, Default)]
 struct PartCounts {
     answering: u32,
-    /// How many stopped answering together, or later.
+    /// How many hosts fell silent during or after the failure's window.
     stopped: u32,
     threshold: u8,
 }
@@ -205,14 +205,14 @@ impl PartCounts {
         self.threshold = self.threshold.max(location.policy.threshold);
     }
 
-    /// Returns whether they are enough, and those that stopped answering reach the threshold if each counts so much.
+    /// Returns whether there are enough hosts, and the silent ones, multiplied by `weight`, reach the threshold.
     fn have_failed(&self, weight: u32) -> bool {
         let answered = self.answering + self.stopped;
         answered >= LEAST_HOSTS && is_share(weight * self.stopped, answered, self.threshold)
     }
 }
 
-/// Returns whether `some` are at least so many percent of `all`.
+/// Returns whether `some` is at least `percent` % of `all`.
 fn is_share(some: u32, all: u32, percent: u8) -> bool {
     u64::from(some) * 100 >= u64::from(all) * u64::from(percent)
 }
@@ -221,7 +221,7 @@ fn is_share(some: u32, all: u32, percent: u8) -> bool {
 #[derive(Debug, Default)]
 pub struct MassFailures {
     locations: HashMap<Location, HostCounts>,
-    /// When which of the silent hosts stopped answering.
+    /// When each silent host stopped answering.
     stopped: HashMap<TargetIndex, Step>,
     suspects: Vec<Suspect>,
 }
@@ -232,20 +232,20 @@ impl MassFailures {
         &self.suspects
     }
 
-    /// Returns the number of the suspect, as in [`Self::suspects`], that hosts of a location share.
+    /// Returns the index in [`Self::suspects`] of the suspect that covers a location.
     pub fn suspect_at(&self, location: &Location) -> Option<usize> {
         let mut suspects = self.suspects.iter();
         suspects.position(|suspect| location.has(suspect.part))
     }
 
-    /// Returns whether a host of a location that dies at `now` belongs to the failure of its suspect. One that dies later has its
-    /// own reason.
+    /// Returns whether a death at `now` belongs to the mass failure at its location. Deaths after the failure's window have their own
+    /// cause.
     pub fn explain_death(&self, location: &Location, now: Moment) -> bool {
         let suspect = self.suspect_at(location).map(|at| &self.suspects[at]);
         suspect.is_some_and(|suspect| now.since(suspect.since) <= location.policy.window)
     }
 
-    /// Counts all hosts again, because there are others, or they are reached otherwise.
+    /// Recounts all hosts after the fleet or its routes have changed.
     pub fn recount(&mut self, hosts: impl Iterator<Item = (TargetIndex, Location, Reach)>) {
         let before = std::mem::take(&mut self.stopped);
         self.locations.clear();
@@ -260,14 +260,14 @@ impl MassFailures {
         }
     }
 
-    /// Notes since when these hosts are silent, as another run of the monitor knew it, for the next [`Self::recount`].
+    /// Restores from an earlier run when these hosts fell silent. It takes effect at the next [`Self::recount`].
     pub fn remember(&mut self, silent: impl Iterator<Item = (TargetIndex, Moment)>) {
         for (host, since) in silent {
             self.stopped.entry(host).or_insert(Step::of(since));
         }
     }
 
-    /// Goes on with the failures that another run of the monitor knew: `since` returns when a part became their suspect.
+    /// Restores the mass failures of an earlier run. `since` returns when a part became a suspect, if it was one.
     pub fn resume(&mut self, since: impl Fn(SharedPart) -> Option<Moment>) {
         let parts: BTreeSet<_> = self.locations.keys().flat_map(Location::parts).collect();
         let suspects = parts.into_iter().filter_map(|part| {
@@ -299,8 +299,8 @@ impl MassFailures {
         self.stopped.extend(stopped.map(|step| (host, step)));
     }
 
-    /// Updates the suspects at `now`. New ones are looked for when a host has died: by then others that fail with it are noticed,
-    /// too.
+    /// Updates the suspects at `now`. New suspects are sought only after a death, by which time the other hosts of the failure have
+    /// been noticed too.
     pub fn update(&mut self, has_died: bool, now: Moment) {
         while has_died && let Some(suspect) = self.next_suspect(now) {
             self.suspects.push(suspect);
@@ -309,7 +309,7 @@ impl MassFailures {
         self.suspects.retain_mut(|suspect| suspect.count(locations));
     }
 
-    /// Returns the best explanation at `now` for the hosts that stopped answering lately and have none yet.
+    /// Returns the best suspect for the hosts that fell silent recently and are not explained yet.
     fn next_suspect(&self, now: Moment) -> Option<Suspect> {
         let mut parts: BTreeMap<SharedPart, PartCounts> = BTreeMap::new();
         let mut all = PartCounts::default();
@@ -322,7 +322,7 @@ impl MassFailures {
                 parts.entry(part).or_default().add(location, counts, now);
             }
         }
-        // Of all hosts that share the part or stopped answering, as many as possible should do both.
+        // Maximise the Jaccard index of the hosts that share the part and the hosts that fell silent.
         let is_better = |new: &PartCounts, best: &PartCounts| {
             let either = |counts: &PartCounts| u64::from(all.stopped) + u64::from(counts.answering);
             u64::from(new.stopped) * either(best) > u64::from(best.stopped) * either(new)

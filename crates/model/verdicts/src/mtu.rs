@@ -65,7 +65,7 @@ impl MtuSearch {
         }
     }
 
-    /// Returns whether the wanted size has failed while a smaller one passed.
+    /// Returns whether the wanted size has failed although a smaller size passed.
     pub const fn suspects(&self) -> bool {
         !matches!(self.phase, Phase::Wanted | Phase::Small)
     }

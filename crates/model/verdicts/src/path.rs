@@ -1,13 +1,13 @@
-//! Paths: if routers balance flows over several paths, each source port has its own path, and a broken path loses only the pings
-//! of its ports.
+//! Loss per network path. Routers that balance flows (ECMP) give each source port its own path, so a broken path loses only the pings
+//! of some ports.
 
 /// How many outcomes of a path must be known before it is compared with the others.
 const ENOUGH: u32 = 16;
 
-/// How much more than the others a path must lose, as a share of 1.
+/// The minimum difference in loss between a path and the others, as a fraction.
 const APART: f64 = 0.2;
 
-/// By how many standard errors the shares must differ. Of a million targets with equal loss on all paths, only a few reach it.
+/// The minimum difference in standard errors. Among a million targets with equal loss on all paths, only a few reach it.
 const ERRORS: f64 = 4.0;
 
 /// The last 31 outcomes of a target's pings by one path. The newest is the lowest bit, which is set if the ping was lost. A set
@@ -39,7 +39,7 @@ impl PathHistory {
         Self(bits.max(1))
     }
 
-    /// Returns the share of its pings that are lost, of 1; `None` before the first.
+    /// Returns the fraction of pings that were lost; `None` before the first ping.
     pub fn loss(self) -> Option<f64> {
         let known = self.known();
         (known > 0).then(|| f64::from(self.lost()) / f64::from(known))
@@ -56,8 +56,8 @@ impl PathHistory {
     }
 }
 
-/// Returns the path that loses significantly more than the others together: its number, and its share of lost pings, of 1. The
-/// shares are compared as independent samples of one proportion (the pooled two-proportion z-test).
+/// Returns the number and the loss fraction of the path that loses significantly more than all others together, by the pooled
+/// two-proportion z-test.
 pub fn worst(paths: &[PathHistory]) -> Option<(usize, f64)> {
     let share = |lost: u32, known: u32| f64::from(lost) / f64::from(known);
     let compared = paths.iter().enumerate();

@@ -40,7 +40,7 @@ impl RejectionReason {
         }
     }
 
-    /// Returns it as people say it.
+    /// Returns the reason in words, for messages.
     pub const fn words(self) -> &'static str {
         match self {
             Self::Port => "port unreachable",

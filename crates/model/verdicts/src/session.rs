@@ -10,10 +10,10 @@
 //!                                     unknown ◀───────────┘ while the monitor cannot receive
 //! ```
 //!
-//! Beats that this machine could not receive are not missed: silence counts from the end of a receive outage. A short one
-//! long before the next beat of a job is due hides nothing, and changes nothing.
+//! Silence counts only from the end of a receive outage, because beats during it could not have arrived. A short outage long before
+//! the next beat of a long session is due cannot hide that beat, and is ignored.
 //!
-//! A restart of the monitor excuses one beat; further ones only pause the count, see [`CarriedSilence`].
+//! The first restart of the monitor excuses one beat. Further restarts only pause the count, see [`CarriedSilence`].
 //!
 //! A beat can announce a restart. Then its service is `critical` until its next beat, and `dead` only after the time that it
 //! announced.
@@ -26,23 +26,23 @@ use serde::{Deserialize, Serialize};
 
 use super::verdict::State;
 
-/// The session timeout if neither the configuration nor the sender sets one, ns.
+/// The session timeout if neither the configuration nor the sender sets one.
 pub const USUAL_TIMEOUT: u64 = 15_000_000_000;
 
 /// The range of timeouts that a sender can ask for, ns: the same as in the configuration.
 const ASKED: RangeInclusive<u64> = 100_000_000..=7 * 86_400 * 1_000_000_000;
 
-/// How often a service is checked whose next beat would change its state, ns: the kernel receives the beats of open sessions
-/// silently.
+/// How often to poll a service whose next beat would change its state. The kernel receives the beats of open sessions without waking
+/// the prober.
 const RECHECK: u64 = 200_000_000;
 
-/// The shortest session of a job, ns: much longer than a short outage.
+/// The minimum timeout of a long session, such as that of a daily heartbeat. It is much longer than a short receive outage.
 const JOB: u64 = 3_600 * 1_000_000_000;
 
-/// The longest silence that a beat can announce, ns.
+/// The longest restart that a beat can announce.
 const LONGEST_RESTART: u64 = 86_400 * 1_000_000_000;
 
-/// A missing beat is lost if it has not arrived this long after a later one, ns.
+/// A missing beat counts as lost if it has not arrived this long after a later beat.
 pub const SETTLED: u64 = 2_000_000_000;
 
 /// The configured policy for the beats of a service.
@@ -56,7 +56,7 @@ pub struct SessionPolicy {
     pub critical_after: u8,
 }
 
-/// The meaning of a service's silence, ns.
+/// The lengths of silence that change a service's state, ns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SilenceLimits {
     /// Expected time between two beats.
@@ -65,7 +65,7 @@ pub struct SilenceLimits {
     pub overdue: u64,
     /// Silence that ends its session.
     pub timeout: u64,
-    /// Silence that was announced, since its last beat; 0: none.
+    /// The length of an announced restart, counted from the last beat; 0: none.
     pub announced: u64,
 }
 
@@ -91,15 +91,15 @@ impl SessionPolicy {
 }
 
 impl SilenceLimits {
-    /// Returns whether these are the limits of a job, which beats about once in a long session.
+    /// Returns whether this is a long session with about one beat per timeout, such as that of a daily heartbeat.
     pub const fn is_job(self) -> bool {
         self.timeout >= JOB && self.timeout > self.interval
     }
 
-    /// Returns until when beats may have been lost that followed the one at `last`. The last receive outage ended at `outage`, the
-    /// last one that was not short at `long`.
+    /// Returns until when receive outages may have hidden the beat after `last`. `outage` is the end of the last receive outage, and
+    /// `long` the end of the last long one.
     ///
-    /// A job beats about once in a long session, as much too early as it may be too late: before that, short outages hide nothing.
+    /// A daily heartbeat may be early by `timeout - interval`. Short outages before that window cannot hide it.
     pub fn hidden_until(self, last: Moment, outage: Moment, long: Moment) -> Moment {
         let tolerance = self.timeout.saturating_sub(self.interval);
         if self.is_job() && outage.since(last) + tolerance < self.interval {
@@ -109,8 +109,8 @@ impl SilenceLimits {
         }
     }
 
-    /// Returns after which time (ns) to look again at a service whose newest beat is `age` (ns) old: once for each beat, when it
-    /// is known which earlier ones are lost, and when the next ones are overdue.
+    /// Returns the delay (ns) until the next check of a service whose newest beat is `age` ns old. There is one check per beat, once
+    /// missing earlier beats count as lost, and another when the next beats are overdue.
     fn next_check(self, age: u64) -> u64 {
         let mut settled = [SETTLED, self.interval + SETTLED].into_iter();
         let next = settled.find(|&settled| settled > age);
@@ -123,8 +123,8 @@ impl SilenceLimits {
 pub struct Silence {
     /// Since its last beat; `None` without any.
     pub beat: Option<u64>,
-    /// The same without receive outages: since the last beat, the configuration of the service, or the end of the last outage
-    /// that may have hidden a beat, whichever came last.
+    /// The silence that counts against the service. It starts at the latest of: the last beat, the configuration of the service, and
+    /// the end of the last outage that may have hidden a beat.
     pub counted: u64,
     /// Whether the monitor cannot receive now.
     pub outage: bool,
@@ -132,14 +132,14 @@ pub struct Silence {
     pub restarts: bool,
 }
 
-/// The silence of a service that earlier runs of the monitor have observed. Without it, a monitor that restarts once in each session
-/// would never find a stopped service.
+/// The silence of a service that earlier runs of the monitor observed. Without it, a monitor that restarts once per session would
+/// never detect a stopped service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CarriedSilence(pub u64);
 
 impl CarriedSilence {
-    /// Adds itself to the silence that this run has counted, and returns what the next run has to carry. `age` is the time since the
-    /// last beat, or `None` if that is not known.
+    /// Returns the total silence including this run's `counted`, and the silence to carry into the next run. `age` is the time since
+    /// the last beat, if known.
     pub fn add_to(
         self,
         counted: u64,
@@ -148,7 +148,7 @@ impl CarriedSilence {
     ) -> (u64, Option<Self>) {
         let total = counted + self.0;
         match age {
-            // Nobody knows which restart has hidden a beat, so one whole session is excused.
+            // It is unknown which restart hid a beat, so one whole session is excused.
             None => (
                 counted + self.0.saturating_sub(limits.timeout),
                 Some(Self(total)),
@@ -161,27 +161,27 @@ impl CarriedSilence {
     }
 }
 
-/// Restarts that were announced for a service. 0: none was.
+/// The announced restarts of a service. `Moment(0)` means that none was announced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedRestart {
-    /// Until when it may be silent, as its own sender announced, and by which beat. Its next beat ends the restart.
+    /// The deadline that the service's own sender announced, and the number of that beat. The next beat ends the restart.
     own: (Moment, u32),
-    /// The same, as somebody else announced. Its sender may go on for a while.
+    /// The deadline that another process announced. The service's own sender may keep beating for a while.
     others: Moment,
 }
 
 impl PlannedRestart {
-    /// Notes that its sender announced a restart at `now`, which takes at most `silence` ms, by the beat with this number.
+    /// Records that the service's own beat `seq`, received at `now`, announced a restart of at most `silence` ms.
     pub fn announce(&mut self, silence: u32, seq: u32, now: Moment) {
         self.own = (now + restart_time(silence), seq);
     }
 
-    /// Notes the same of somebody else.
+    /// Records that another process announced a restart of at most `silence` ms.
     pub fn announce_for_other(&mut self, silence: u32, now: Moment) {
         self.others = self.others.max(now + restart_time(silence));
     }
 
-    /// Returns until when the service may be silent, whose newest beat has this number; 0: no restart is announced.
+    /// Returns until when the service may be silent, given the number of its newest beat; `Moment(0)` if no restart is announced.
     pub fn until(self, newest: u32) -> Moment {
         let (until, _) = self.own;
         if self.is_announced_by(newest) {
@@ -197,14 +197,14 @@ impl PlannedRestart {
         until.0 != 0 && seq == newest
     }
 
-    /// Forgets what others have announced, if that time is over at `now` or the service `is_back` after a silence.
+    /// Forgets a restart that another process announced, once its deadline has passed or the service `is_back` after a silence.
     pub fn forget(&mut self, is_back: bool, now: Moment) {
         if is_back || self.others <= now {
             self.others = Moment(0);
         }
     }
 
-    /// Returns the same by another clock: `convert` returns its time for each moment, and 0 for 0.
+    /// Converts the deadlines to another clock. `convert` must map 0 to 0.
     #[must_use]
     pub fn by_clock(self, convert: impl Fn(Moment) -> Moment) -> Self {
         let (until, seq) = self.own;
@@ -215,13 +215,13 @@ impl PlannedRestart {
     }
 }
 
-/// Returns how long a restart may take that was announced to take so many ms, ns.
+/// Converts the announced length of a restart from ms to ns, capped at [`LONGEST_RESTART`].
 fn restart_time(silence: u32) -> u64 {
     (u64::from(silence) * 1_000_000).min(LONGEST_RESTART)
 }
 
-/// Returns the new state of a service that was in state `before`, and after which time (ns) to look again: `None` if only a beat
-/// can change it.
+/// Returns the new state of a service that was in state `before`, and the delay (ns) until the next check. The delay is `None` if only
+/// a beat can change the state.
 pub fn judge(before: State, silence: Silence, limits: SilenceLimits) -> (State, Option<u64>) {
     let Silence {
         beat,
@@ -248,14 +248,14 @@ pub fn judge(before: State, silence: Silence, limits: SilenceLimits) -> (State, 
     if outage {
         return (State::Unknown, Some(RECHECK));
     }
-    // Announced silence passes also while the monitor cannot receive.
+    // An announced restart keeps running out during a receive outage.
     let announced = limits.announced.saturating_sub(beat.unwrap_or(counted));
     let to_end = limits.timeout.saturating_sub(counted).max(announced);
     if to_end == 0 {
         return (State::Dead, None);
     }
     if beat.is_some_and(|age| age >= allowed) && before != State::Pending {
-        // For a part of that time, it could not have been received.
+        // The monitor could not receive during part of the silence.
         return (State::Unknown, Some(to_end.min(RECHECK)));
     }
     match before {
@@ -280,7 +280,7 @@ const RETIRED: usize = 4;
 pub struct Senders {
     /// Boots with the latest time from each, the newest first. Boot 0 means unknown: such senders are trusted.
     boots: Vec<(u32, u64)>,
-    /// Epochs of senders that were followed by another one, the newest first; 0: none.
+    /// The epochs of replaced senders, the newest first; 0: none.
     retired: [u32; RETIRED],
 }
 
@@ -305,13 +305,13 @@ impl Senders {
         known.map_or(0, |&(_, time)| time)
     }
 
-    /// Notes that another sender followed the one with this epoch.
+    /// Records that the sender with this epoch was replaced.
     pub fn retire(&mut self, epoch: u32) {
         self.retired.rotate_right(1);
         self.retired[0] = epoch;
     }
 
-    /// Returns whether another sender has followed the one with this epoch. If it still beats, there are two.
+    /// Returns whether the sender with this epoch was replaced. If it still beats, the service has a duplicate sender.
     pub fn is_retired(&self, epoch: u32) -> bool {
         epoch != 0 && self.retired.contains(&epoch)
     }
@@ -325,7 +325,7 @@ impl Senders {
     }
 }
 
-/// What is known of a service by its beats, beside its row. It outlives the monitor.
+/// What the monitor knows about a service beyond its row. It is saved across restarts of the monitor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionMemory {
     /// The epoch of its sender; 0: it has sent nothing yet.

@@ -1,5 +1,4 @@
-//! Finds where the path to a host ends, as traceroute does: by pings whose time to live (TTL) rises, so that each router on the
-//! way discards one and says so.
+//! Finds where the path to a host ends, like traceroute: pings with rising TTL make each router on the path return an ICMP error.
 
 mod known;
 
@@ -10,14 +9,14 @@ use heartprobe_time::Moment;
 pub use self::known::KnownPaths;
 use super::rejection::RejectionReason;
 
-/// A hop that has not answered after so long is asked repeatedly, ns.
+/// A hop that has not answered after this time is probed repeatedly.
 const PATIENCE: u64 = 500_000_000;
 
-/// A hop is silent if it has not answered after so long, ns. Linux sends an address one ICMP error a second, and the monitor's
-/// other pings can take that one: so a hop is asked often, and for longer than a second.
+/// A hop counts as silent after this time. Linux sends only one ICMP error per second to an address, and the monitor's other pings can
+/// use that one up. So a hop is probed often, and for longer than a second.
 const TIMEOUT: u64 = 2_000_000_000;
 
-/// After so many silent hops in a row nothing is expected from later ones.
+/// The sweep ends after this many silent hops in a row.
 const SILENT: usize = 3;
 
 /// The longest path that is followed.
@@ -26,7 +25,7 @@ const MOST_HOPS: usize = 32;
 /// The routers on the way to a host, in their order; `None`: one that does not answer.
 pub type Routers = Vec<Option<IpAddr>>;
 
-/// One sweep: asks each hop, one after the other.
+/// One traceroute run, which probes the hops one after another.
 #[derive(Debug, Default)]
 pub struct Sweep {
     routers: Routers,
@@ -44,7 +43,7 @@ pub enum SweepEnd {
     Silence,
     /// The last router does not forward pings, for this reason.
     Rejected(RejectionReason),
-    /// The last router was passed before.
+    /// The last router appeared earlier on the path.
     Loop,
 }
 
@@ -60,8 +59,7 @@ pub enum HopReply {
 }
 
 impl Sweep {
-    /// Returns the TTL of the next ping, if one is to be sent at `now`. The caller sets the pace at which a silent hop is
-    /// asked.
+    /// Returns the TTL of the next ping, if one is due at `now`. The caller limits the rate at which a silent hop is probed.
     pub fn next_ttl(&mut self, now: Moment) -> Option<u8> {
         if self.asked.is_some_and(|asked| now >= asked + TIMEOUT) {
             self.miss();
@@ -74,7 +72,7 @@ impl Sweep {
         Some(self.routers.len() as u8 + 1)
     }
 
-    /// Takes in what came back for a ping.
+    /// Processes the reply to a ping.
     pub fn hear(&mut self, reply: HopReply) {
         if self.asked.is_none() {
             return;
@@ -82,7 +80,7 @@ impl Sweep {
         let last = self.routers.iter().flatten().next_back().copied();
         let is_passed = |router| self.routers.contains(&Some(router));
         match reply {
-            // These are about earlier pings.
+            // These are late replies to earlier pings.
             HopReply::Expired(router) if last == Some(router) => return,
             HopReply::Rejected(router, _) if last != Some(router) && is_passed(router) => return,
             HopReply::Expired(router) => {
@@ -94,7 +92,7 @@ impl Sweep {
                 self.routers.push(Some(router));
             }
             HopReply::Rejected(router, reason) => {
-                // A router looks for a neighbour for some seconds before it says that there is none.
+                // "Host unreachable" arrives late, because the router first tries for some seconds to resolve the neighbour.
                 let is_late = reason == RejectionReason::Host;
                 if is_late || last == Some(router) {
                     self.drop_silent();
@@ -135,10 +133,10 @@ impl Sweep {
     }
 }
 
-/// Where the path to a dead host ends, and how it went on before.
+/// Where the path to a dead host ends, compared with the last working path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PathEnd {
-    /// No router answers; this one did before.
+    /// No router answers. Holds the first router of the working path.
     Start(IpAddr),
     /// After a router.
     After {
@@ -146,7 +144,7 @@ pub enum PathEnd {
         router: IpAddr,
         /// Which hop it is.
         hop: usize,
-        /// How many hops there were before, the host included, and the next router then.
+        /// The length of the working path including the host, and its next router after this one.
         before: Option<(usize, IpAddr)>,
     },
     /// At a router that does not forward pings, for this reason.
@@ -186,7 +184,7 @@ impl PathEnd {
                 through: next_after(routers, hop)?,
             },
             SweepEnd::Silence => {
-                // Silent routers before it can be missing now.
+                // Prefer the hop number from the working path, because this sweep may have dropped silent routers.
                 let hop = before
                     .and_then(|before| hop_of(before, router))
                     .unwrap_or(hop);

@@ -15,10 +15,10 @@
 //!   any but dead ── unsent × critical_after ──▶ unknown
 //! ```
 //!
-//! A pong in time that reports overload counts as late for a host that is up, and as good for others.
+//! A timely pong that reports overload counts as late if the host is up, and as good otherwise.
 //!
-//! Three rules stand above the picture. A single missed or late ping never changes a verdict. A ping that was not sent is not
-//! missed. Only pongs end `dead`, not an outage of the monitor.
+//! Three rules take precedence over the diagram. A single missed or late ping never changes a verdict. An unsent ping is not a missed
+//! one. Only pongs end `dead`; an outage of the monitor does not.
 
 use serde::{Deserialize, Serialize};
 
@@ -91,7 +91,7 @@ impl State {
         Self::ALL.into_iter().find(|state| state.name() == name)
     }
 
-    /// Returns how bad it is: those who can look at few hosts only begin with the highest.
+    /// Ranks the states from best to worst, so that short lists can show the worst hosts first.
     pub const fn severity(self) -> u8 {
         match self {
             Self::Up => 0,
@@ -241,7 +241,7 @@ impl PingState {
             Outcome::Unsent => {
                 let unsent = unsent.saturating_add(1);
                 let is_unknown = unsent >= policy.critical_after;
-                // Earlier outcomes no longer count then: the next verdict needs new evidence.
+                // An unknown target forgets its earlier outcomes: its next verdict needs new evidence.
                 let ping_state = if is_unknown {
                     Self::in_state(State::Unknown)
                 } else {
@@ -282,7 +282,7 @@ impl PingState {
         } else {
             self.state
         };
-        // A dead target needs new evidence, and so does one that no longer is.
+        // Restart the count of late pongs when the target enters or leaves `dead`, and when a dead target misses a ping.
         let is_dead = state == State::Dead;
         let late = if is_dead != was_dead || is_dead && self.missed > 0 {
             0
@@ -306,7 +306,7 @@ impl PingState {
         self.unsent > 0
     }
 
-    /// Returns it as one word, which other threads read as a whole.
+    /// Packs the state into one word, which other threads can read atomically.
     pub const fn to_bits(self) -> u64 {
         (self.missed as u64) << 32
             | (self.unsent as u64) << 24

@@ -1,8 +1,7 @@
-//! What witnesses tell about a target: other hosts, which are asked to ping it when this monitor misses it.
+//! The reports of witnesses: other hosts that the monitor asks to ping a target when its own pings are missed.
 //!
-//! They are asked in rounds, the first at the first missed ping. A target that one of them reached was alive when it was asked.
-//! So it is dead only when `dead_after` pings were missed that were sent later: a target that dies is found as soon as without
-//! witnesses.
+//! Witnesses are asked in rounds, starting at the first missed ping. A target that a witness reached was alive when the round began,
+//! so it is dead only after `dead_after` later pings were missed. A real death is thus detected as quickly as without witnesses.
 
 use std::sync::Arc;
 
@@ -12,13 +11,13 @@ use probe_common::witness::WitnessResult;
 /// The default of `witnesses`.
 pub const WITNESSES: u8 = 3;
 
-/// For how many missed pings the time is kept that [`WitnessReports::hear_mesh`] needs.
+/// How many send times of missed pings are kept for [`WitnessReports::hear_mesh`].
 const REMEMBERED: usize = 8;
 
-/// What is known of one target that is missed.
+/// The witness reports about one silent target.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WitnessReports {
-    /// The round that began last: its number, the reports that are still to come, and when it ends.
+    /// The latest round: the pings missed since it began, its number, the reports still outstanding, and its deadline.
     asked: MissedSince,
     round: u32,
     open: u8,
@@ -30,10 +29,10 @@ pub struct WitnessReports {
     sent: Vec<(Moment, MissedSince)>,
 }
 
-/// Pings that were missed of those after a certain one.
+/// Counts the missed pings that were sent after a given ping.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct MissedSince {
-    /// The sequence number of that one.
+    /// The sequence number of the given ping.
     seq: u32,
     missed: u32,
 }
@@ -56,8 +55,8 @@ impl WitnessReports {
         }
     }
 
-    /// Notes when the missed ping `seq` was `sent`, and when the mesh last reached the target and from where. The target then lived
-    /// after every ping that was sent before, as if a witness had been asked.
+    /// Records when the missed ping `seq` was `sent`. `reach` says when and from which host the mesh last reached the target. That
+    /// counts like a witness's report: the target was alive after all pings sent before then.
     pub fn hear_mesh(&mut self, seq: u32, sent: Moment, reach: Option<&(Moment, Arc<str>)>) {
         if self.sent.len() == REMEMBERED {
             self.sent.remove(0);
@@ -67,7 +66,7 @@ impl WitnessReports {
             && let Some(&(_, since)) = self.sent.iter().rfind(|(sent, _)| sent <= at)
             && self.reached.is_none_or(|(_, known)| known.seq < since.seq)
         {
-            // It is no report on the current round.
+            // Use an earlier round's number, because this is no report for the current round.
             self.reached = Some((self.round.wrapping_sub(1), since));
             self.names = vec![name.clone()];
         }
@@ -79,14 +78,13 @@ impl WitnessReports {
         self.open == 0 || is_reached || now >= self.end
     }
 
-    /// Begins a round with a number that no other has, after ping `seq` was sent. So many witnesses are asked, and have time
-    /// until `end`.
+    /// Begins a round with a unique number, after ping `seq` was sent. `witnesses` hosts are asked, and must report by `end`.
     pub const fn ask(&mut self, round: u32, seq: u32, witnesses: u8, end: Moment) {
         self.asked = MissedSince { seq, missed: 0 };
         (self.round, self.open, self.end) = (round, witnesses, end);
     }
 
-    /// Takes in the report of one who was asked in this round. `name` returns what it is called.
+    /// Processes a witness's report for `round`. `name` returns the witness's name.
     pub fn report(&mut self, round: u32, result: WitnessResult, name: impl FnOnce() -> Arc<str>) {
         if round != self.round || self.open == 0 {
             return;
@@ -102,7 +100,7 @@ impl WitnessReports {
         self.names.push(name());
     }
 
-    /// Notes at `now` that the target answered ping `seq`. Returns whether there is nothing left to know of it.
+    /// Records at `now` that the target answered ping `seq`. Returns whether this entry can be dropped.
     pub fn answer(&mut self, seq: u32, now: Moment) -> bool {
         if self.reached.is_some_and(|(_, since)| since.seq < seq) {
             self.reached = None;
@@ -111,7 +109,7 @@ impl WitnessReports {
         self.reached.is_none() && self.may_ask(now)
     }
 
-    /// Returns whether the target was alive so lately that it is not dead by this policy.
+    /// Returns whether a witness reached the target fewer than `dead_after` missed pings ago.
     pub fn proves_life(&self, dead_after: u32) -> bool {
         self.reached
             .is_some_and(|(_, since)| since.missed < dead_after)

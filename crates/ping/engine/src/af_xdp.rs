@@ -22,7 +22,8 @@ use super::patience::Patience;
 /// Pings for one system call. They share a timestamp, so the round-trip time of the last one includes about 2 µs for each other.
 const BATCH: usize = 16;
 
-/// Pings for one system call if few are due, and up to how many that applies. The CPU has been idle then, and its caches are cold.
+/// The smaller batch size, and the number of due pings up to which it is used. With few pings the CPU has been idle, and its caches
+/// are cold.
 const FEW: (usize, usize) = (4, 128);
 
 const _: () = assert!(BATCH <= TX_RING as usize);

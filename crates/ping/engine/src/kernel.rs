@@ -49,9 +49,6 @@ impl KernelEngine {
 
     /// Sends by an interface from now on, if it accepts a harmless test frame. Its driver may accept frames only from
     /// the CPUs below `cpus`.
-    ///
-    /// # Errors
-    /// Why it does not.
     pub fn open(
         &mut self,
         interface: InterfaceIndex,
@@ -186,7 +183,7 @@ fn errno(error: &TransmitError) -> i32 {
     }
 }
 
-/// Returns whether the queue is full, which passes.
+/// Returns whether the error is a full queue, which is temporary.
 fn is_full(error: &TransmitError) -> bool {
     [libc::ENOBUFS, libc::ENOSPC].contains(&errno(error))
 }

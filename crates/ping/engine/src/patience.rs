@@ -11,7 +11,7 @@ const PAUSE: Duration = Duration::from_micros(200);
 /// The longest wait for one batch.
 const LIMIT: Duration = Duration::from_millis(4);
 
-/// After a queue stayed full, how long not to wait for any queue, ns: a link that is stuck must not delay the others.
+/// After a queue stayed full, the engines wait for no queue for this long: a stuck link must not delay the others.
 const BACKOFF: u64 = 100_000_000;
 
 /// Whether waiting for a queue is worthwhile.

@@ -10,7 +10,7 @@ use heartprobe_os::clock;
 use heartprobe_rows::outages::Port;
 use heartprobe_time::Moment;
 
-/// How many batches are read, beside those that are expected, before the daemon looks at its schedule again.
+/// How many batches beyond the expected ones are read before the prober returns to its schedule.
 const MOST_READS: usize = 64;
 
 /// How far the sockets have been read.
@@ -22,8 +22,8 @@ pub struct ReadProgress {
     pub overflows: Vec<Port>,
 }
 
-/// Calls a function with each waiting datagram of a socket. `inbox` has room for `size` of them, and `expected` were asked for
-/// since the last call. Returns until when all have been read, and how many the kernel has dropped since the last call.
+/// Calls a function for each waiting datagram. `inbox` holds `size` datagrams, and `expected` replies have been requested since the
+/// last call. Returns the time up to which everything has been read, and the number of datagrams that the kernel has dropped.
 ///
 /// # Errors
 /// If the socket cannot be read: continuing would make every host dead.

@@ -1,4 +1,4 @@
-//! Checks raw frames against sockets, so that no host is blamed for an engine.
+//! Cross-checks raw frames with pings through sockets, so that no host is blamed for a fault of the engine.
 //!
 //! Raw frames bypass netfilter, TC and whatever else the network stack does to a packet. So of any `dead_after` unanswered pings
 //! in a row, one is sent through a socket. A target that answers only those stays with the sockets for a while.
@@ -14,13 +14,13 @@ use probe_common::{
 /// loss of 1 % does that once in a million pings.
 const EVIDENCE: u32 = 3;
 
-/// How often suspected targets get raw frames again, ns.
+/// How often suspected targets are tried with raw frames again.
 const RETRY_INTERVAL: u64 = 3_600_000_000_000;
 
 /// Decides which pings are sent through sockets although raw frames are in use.
 #[derive(Debug)]
 pub struct SocketChecks {
-    /// One of so many unanswered pings is a check.
+    /// One in this many unanswered pings is sent through a socket.
     period: u32,
     /// A bit for each target that answers only through sockets.
     pinned: Vec<u64>,

@@ -1,4 +1,4 @@
-//! The socket of a [sweep](heartprobe_verdicts::trace::Sweep): sends pings that end on the way, and hears which router says so.
+//! The socket of a [sweep](heartprobe_verdicts::trace::Sweep): sends pings with a limited TTL, and receives the routers' ICMP errors.
 
 use std::{
     io,
@@ -29,7 +29,7 @@ const OPTIONS: SocketOptions = SocketOptions {
     rejections: true,
 };
 
-/// A socket for pings to one host, of the kind that it answers. They do not count as those that verdicts are made of.
+/// A socket for tracing one host, with the kind of probe that the host answers. Its pings do not count for verdicts.
 pub struct TraceSocket(Sweeper);
 
 enum Sweeper {

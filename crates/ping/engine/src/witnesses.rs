@@ -1,5 +1,4 @@
-//! The sockets by which hosts are asked to ping another one. They are opened when they are first needed: as long as all hosts
-//! answer there are none.
+//! The sockets for requests to witnesses. They are opened on first use, so there are none while all hosts answer.
 
 use std::{
     io,
@@ -43,8 +42,8 @@ impl WitnessSockets {
         }
     }
 
-    /// Sends each request to its witness, and returns the reports that have come. A request that cannot be sent is one that
-    /// nobody reports on.
+    /// Sends each request to its witness, and returns the reports that have arrived. A request that cannot be sent simply goes
+    /// unanswered.
     pub fn ask_witnesses(
         &mut self,
         requests: &[(SocketAddr, WitnessRequest)],
@@ -60,7 +59,7 @@ impl WitnessSockets {
         }
         let mut reports = Vec::new();
         for socket in self.sockets.iter().flatten() {
-            // Pings and verdicts do not depend on it: what cannot be read now is read later, or was never reported.
+            // Errors are ignored, because pings and verdicts do not depend on this socket.
             let _ = read(socket, &mut self.inbox, BATCH, 0, |datagram| {
                 reports.extend(report(datagram, settings));
             });
@@ -109,7 +108,7 @@ fn open(is_ipv6: bool) -> io::Result<Socket> {
     Socket::bind(SocketAddr::new(any, 0), &options)
 }
 
-/// The report that a datagram is, if its tag is right and it answers this monitor.
+/// Parses a datagram as a report, if its tag is valid and it answers this monitor.
 fn report(datagram: &ReceivedDatagram<'_>, settings: &Settings) -> Option<WitnessReport> {
     let packet = Packet::from_bytes(datagram.bytes).ok()?;
     let message = packet.message().ok()?;

@@ -15,7 +15,7 @@ use super::{
     link::{self, ProgramLink},
 };
 
-/// How long a TC filter receives after the last call of [`Kernel::repair`], ns.
+/// How long a TC filter keeps receiving after the last call of [`Kernel::repair`].
 const LEASE: u64 = 5_000_000_000;
 
 /// Where a program receives pongs and beats.

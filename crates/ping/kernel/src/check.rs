@@ -34,7 +34,7 @@ pub struct ProgramCheck {
 }
 
 impl ProgramCheck {
-    /// Returns whether this kernel is too old for the program, and runs its twin instead.
+    /// Returns whether this kernel is too old for the program, so that its variant without support for fragments runs instead.
     pub fn is_too_new(&self) -> bool {
         self.program == "receive" && self.result.is_err() && load::running() < FRAGS_FROM
     }

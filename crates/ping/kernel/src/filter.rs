@@ -20,8 +20,8 @@ const FIRST: u16 = 1;
 /// The handle of the filters of `check-kernel`, which must not replace those of a running monitor.
 pub(super) const HANDLE_OF_CHECKS: u16 = 2;
 
-/// Returns the handle of a monitor's filters. Only one monitor of a machine can have a port for beats, and it has it again after a
-/// restart.
+/// Returns the handle of a monitor's filters, derived from its port for beats. That port is unique on the machine, and stable across
+/// restarts.
 pub(super) fn handle(beat_port: Option<NonZeroU16>) -> u16 {
     match beat_port.map(u16::from) {
         // Earlier versions leave their filter behind with this handle.

@@ -14,18 +14,17 @@ use super::maps::MapValue;
 // The kernel rounds the values of an array up to 8 bytes.
 const _: () = assert!(size_of::<Hop>().is_multiple_of(8));
 
-/// Writes the meaning of each next hop.
+/// Writes the entries of the next-hop map.
 pub struct HopMap(pub(super) Array<MapData, MapValue<Hop>>);
 
 impl HopMap {
-    /// Sets the meaning of a next hop, which must not be 0. That may happen while it is in use: a ping at that moment may get lost,
-    /// which changes no verdict.
+    /// Sets the entry at `index`, which must not be 0. The entry may be in use: at worst one ping is lost, which changes no verdict.
     pub fn set(&mut self, index: HopIndex, hop: &Hop) -> Result<(), MapError> {
         self.0.set(index.0, MapValue(*hop), 0)
     }
 }
 
-/// Reads the meaning of each next hop without a system call.
+/// Reads the entries of the next-hop map without a system call.
 #[derive(Debug)]
 pub struct HopTable {
     map: OwnedFd,

@@ -28,7 +28,7 @@ use super::{
 const BPF_F_NO_PREALLOC: u32 = 1;
 const BPF_F_MMAPABLE: u32 = 1 << 10;
 
-/// How many pages are added side by side: for each, the kernel waits for an RCU grace period.
+/// How many pages are added concurrently. The kernel waits for an RCU grace period for each.
 const SIDE_BY_SIDE: usize = 32;
 
 type HistogramPage = PerCpuArray<MapData, MapValue<Histogram>>;

@@ -39,7 +39,7 @@ use super::{Kernel, LoadError, link::ProgramLink, load, syscall::run_live};
 /// with 16 than with 64, and 1 % more with 32.
 const FRAMES: u32 = 32;
 
-/// Frames in one batch if few pings are due, and up to how many pings that applies.
+/// The smaller batch size, and the number of due pings up to which it is used.
 const FEW: (u32, u32) = (8, 128);
 
 /// Length of an IPv4 ping in an untagged frame, bytes. The program extends it for others.

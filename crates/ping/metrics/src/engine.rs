@@ -7,11 +7,11 @@ pub struct InterfaceEngine {
     pub interface: String,
     /// How pings are sent.
     pub transmit: Transmit,
-    /// Why.
+    /// Why this engine sends.
     pub transmit_reason: EngineReason,
     /// How pongs are received.
     pub receive: Receive,
-    /// Why.
+    /// Why this engine receives.
     pub receive_reason: EngineReason,
 }
 

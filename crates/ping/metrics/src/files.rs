@@ -29,7 +29,7 @@ pub struct FileMetrics {
 /// A group, and a list of its targets.
 pub type ListId = (String, PathBuf);
 
-/// How a list was read, and by how many sources: two can have patterns that match the same file.
+/// The last read of a list. `sources` counts its users, because two patterns can match the same file.
 #[derive(Default)]
 struct KnownList {
     sources: usize,
@@ -44,13 +44,13 @@ impl KnownList {
     }
 }
 
-/// Why lists have targets that are not probed, although they could be read.
+/// For each readable list that has targets that are not probed: the reason.
 pub type ListProblems = BTreeMap<ListId, String>;
 
-/// How a file was read, of targets or of the configuration.
+/// The last read of a list of targets, or of the configuration.
 #[derive(Clone, Debug, Default)]
 pub struct ReadResult {
-    /// When it was last read well.
+    /// When it was last read successfully.
     pub at: Option<SystemTime>,
     /// Why it could not be read since then.
     pub error: Option<String>,
@@ -94,7 +94,7 @@ impl FileMetrics {
         }
     }
 
-    /// Notes that a source has a list, which will be read now. That takes long if its disk or its server hangs.
+    /// Registers a list before its first read, which can take long if a disk or server hangs.
     pub fn expect(&self, group: &str, file: &Path) {
         let id = (group.to_owned(), file.to_owned());
         let mut known = lock(&self.known);
@@ -152,7 +152,7 @@ impl FileMetrics {
             .unwrap_or_default()
     }
 
-    /// Notes which lists have targets that are not probed. Those of all others that could be read are.
+    /// Sets the lists that have targets that are not probed. All other readable lists count as fully probed.
     pub fn set_problems(&self, problems: ListProblems) {
         for (id, list) in lock(&self.known).iter() {
             let is_current = list.is_flawless() && !problems.contains_key(id);
@@ -192,7 +192,7 @@ impl FileMetrics {
         results
     }
 
-    /// Notes that a source has a list no more, which is forgotten with the last one.
+    /// Unregisters a list for one source. The list's metrics are removed with its last source.
     pub fn forget(&self, group: &str, file: &Path) {
         let id = (group.to_owned(), file.to_owned());
         let mut known = lock(&self.known);

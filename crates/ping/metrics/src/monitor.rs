@@ -36,7 +36,7 @@ pub struct MonitorMetrics {
     pub pings: PingMetrics,
     /// The time between two pings of a target, in intervals of its policy.
     interval_ratio: Gauge,
-    /// The same for each prober, as the bits of an `f64`.
+    /// The interval ratio of each prober, as the bits of an `f64`.
     interval_ratios: [AtomicU64; PROBERS],
     witnesses: IntCounterVec,
     /// Whether the monitor itself can judge.
@@ -88,7 +88,7 @@ impl MonitorMetrics {
         }
     }
 
-    /// Counts a request to another host to ping a target, by what became of it.
+    /// Counts a request to a witness, by its result.
     pub fn count_witness(&self, result: &str) {
         self.witnesses.with_label_values(&[result]).inc();
     }
@@ -163,7 +163,7 @@ impl MonitorMetrics {
         self.interval_ratio.set(ratios.fold(1.0, f64::max));
     }
 
-    /// Registers until when all events are on disk, Unix time. To be called once.
+    /// Registers the gauge for the Unix time up to which all events are on disk. Call this only once.
     pub fn events_recorded(&self) -> IntGauge {
         let gauge = IntGauge::new(
             "heartprobe_events_recorded_timestamp_seconds",

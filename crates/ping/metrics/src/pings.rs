@@ -88,8 +88,8 @@ impl PingMetrics {
         }
     }
 
-    /// Returns a time (s) behind the schedule that this share (of 1) of the pings did not exceed since the start; `None` before the
-    /// first ping, or if it is above all bounds.
+    /// Returns the upper bound (s) of the bucket that contains this quantile (0 to 1) of the ping lag since the start; `None` before
+    /// the first ping, or above the highest bound.
     pub fn lag_quantile(&self, share: f64) -> Option<f64> {
         let lag = self.lag.metric();
         let lag = lag.get_histogram();
@@ -111,7 +111,7 @@ impl PingMetrics {
     }
 }
 
-/// Registers a counter for each errno, all from the start: PromQL sees no increase of a series that appears with it.
+/// Registers a counter for each errno up front, because PromQL misses the first increase of a series that appears with it.
 fn send_errors(registry: &Registry) -> Vec<IntCounter> {
     let opts = Opts::new(
         "heartprobe_send_errors_total",
@@ -125,7 +125,7 @@ fn send_errors(registry: &Registry) -> Vec<IntCounter> {
         .collect()
 }
 
-/// Registers a counter for each reason, likewise.
+/// Registers a counter for each reason up front, as for errnos.
 fn rejections(registry: &Registry) -> Vec<IntCounter> {
     let opts = Opts::new(
         "heartprobe_rejections_total",

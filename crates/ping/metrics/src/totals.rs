@@ -1,6 +1,6 @@
-//! Counters and histograms of the registry that go on where an earlier run of the monitor ended.
+//! Continues the registry's counters and histograms across restarts of the monitor.
 //!
-//! The values of that run are added when metrics are gathered. So the code that counts need not know of it.
+//! The earlier run's values are added when metrics are gathered, so the code that counts is unaware of them.
 
 use std::{collections::HashMap, sync::OnceLock};
 
@@ -19,7 +19,7 @@ pub struct SeriesId {
 pub enum SeriesTotal {
     /// A counter.
     Count(f64),
-    /// A histogram: its upper bounds, each with how many values are not above it; and number and sum of all.
+    /// A histogram: each upper bound with its cumulative count, then the total count and the sum.
     Histogram(Vec<(f64, u64)>, u64, f64),
 }
 
@@ -58,7 +58,7 @@ impl SeriesTotal {
         }
     }
 
-    /// Adds it to the metric of the same series. A histogram with other bounds begins again.
+    /// Adds the total to the current metric of the same series. A histogram whose bounds have changed starts from zero.
     fn add_to(&self, metric: &mut Metric) {
         match self {
             Self::Count(earlier) => {

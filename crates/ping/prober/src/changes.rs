@@ -23,18 +23,18 @@ const STEPS: usize = 2048;
 pub(super) enum Transition {
     /// A new fleet, and the steps to it from the one before.
     Fleet(Arc<Fleet>, VecDeque<FleetChange>),
-    /// A new share of the fleet.
+    /// A new shard of the fleet for this prober.
     ProberShare(ProberShare),
 }
 
 impl Prober {
-    /// Probes its share of a new fleet; these steps lead to it from the one before.
+    /// Switches to this prober's shard of a new fleet. `steps` lead there from the previous fleet.
     pub fn set_fleet(&mut self, fleet: Arc<Fleet>, steps: Vec<FleetChange>) {
         let transition = Transition::Fleet(fleet, steps.into());
         self.transitions.push_back(transition);
     }
 
-    /// Takes another share of the fleet.
+    /// Switches to another shard of the fleet.
     pub fn set_share(&mut self, share: ProberShare) {
         self.transitions.push_back(Transition::ProberShare(share));
     }
@@ -66,8 +66,8 @@ impl Prober {
         }
     }
 
-    /// Returns whether this prober is new, and others still have its targets. Two must never judge the same one: they would count its
-    /// missed pings together, and the older verdict could be published last.
+    /// Returns whether this prober is new, and others have not released its targets yet. Two probers must never judge the same target:
+    /// their missed pings would add up, and the older verdict could be published last.
     pub(super) fn awaits_targets(&self) -> bool {
         let ProberShare { prober, of } = self.share;
         self.fleet.groups.is_empty() && !self.observed.probers.have_shared(prober, of)

@@ -1,4 +1,4 @@
-//! Sends confirming pings to targets that seem silent. [`core::confirm`](heartprobe_verdicts::confirm) decides when.
+//! Sends confirming pings to targets that seem silent. [`heartprobe_verdicts::confirm`] decides when.
 
 use std::collections::HashMap;
 

@@ -62,8 +62,8 @@ impl Prober {
         self.end(flight, row, failure.is_some(), now);
     }
 
-    /// Returns what the targets have in common that share an ICMP error. For connections that is the host without a port: its
-    /// firewall sends about one error a second for all ports together.
+    /// Returns the key under which targets share an ICMP error. For connections it has no port, because a host's firewall sends about
+    /// one error per second for all ports together.
     pub(super) fn rejection_key(&self, row: &Row) -> Option<SocketAddr> {
         let mut key = address(row)?;
         if self.fleet.classes[row.class().get()].probe.is_connection() {

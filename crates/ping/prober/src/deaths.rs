@@ -10,7 +10,8 @@ use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::Prober;
 
-/// How long a death waits at most, ns: reading links blocks while any process holds the lock of the network configuration.
+/// The longest time that a death waits for the check. Reading links blocks while any process holds the lock of the network
+/// configuration.
 const PATIENCE: u64 = 2_000_000_000;
 
 /// What has been silent for long enough to be dead.

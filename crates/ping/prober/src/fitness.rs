@@ -8,7 +8,7 @@ use probe_common::{index::InterfaceIndex, row::Row};
 
 use super::Prober;
 
-/// How long the monitor stays unfit after a socket or an interface lost messages, ns: long enough for a scrape to see it.
+/// How long the monitor stays unfit after a socket or an interface lost messages: long enough for a scrape to see it.
 const LOSSY: u64 = 15_000_000_000;
 
 /// What prevents the monitor from judging.
@@ -80,7 +80,7 @@ impl Prober {
         }
     }
 
-    /// Notes that pongs of this target can be lost by the interface that they return by, if its pings leave by another one.
+    /// Records that a target's pongs depend on their return interface, if that differs from the interface of its pings.
     pub(super) fn need_return_link(&mut self, row: &Row) {
         let interface = self.interface(row);
         let back = self.outages.return_interface(interface, row.ingress());

@@ -16,8 +16,8 @@ use probe_common::{
 use super::{GRACE, Prober, deaths::Silent, prefetch};
 
 impl Prober {
-    /// Judges every ping whose timeout ended before `read_until`: until then all pongs have been read. If more pongs wait than
-    /// one turn reads, their pings are judged later. Returns whether there were any.
+    /// Judges every ping whose timeout ended before `read_until`, up to which all pongs have been read. Pings whose pongs may still be
+    /// unread are judged in a later turn. Returns whether any ping was judged.
     pub(super) fn evaluate(&mut self, read_until: Moment, now: Moment) -> bool {
         let read_until = read_until.saturating_sub(GRACE);
         if self.flights.next_end().is_none_or(|end| end > read_until) {

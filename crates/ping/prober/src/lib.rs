@@ -60,18 +60,17 @@ use self::{
 pub use self::{services::DirectoryChange, share::ProberShare};
 use crate::schedule::Schedule;
 
-/// How long after its timeout a ping is judged, ns: its pong may have arrived in time and still be on its way through this
-/// machine.
+/// How long after its timeout a ping is judged. Its pong may have arrived in time and still be passing through this machine.
 const GRACE: u64 = 5_000_000;
 
-/// How long verdicts can wait for a turn that also sends pings, ns. Otherwise each slot of the schedule would wake the loop
-/// twice: for its pings, and a timeout later for their verdicts.
+/// How long verdicts may wait for a turn that also sends pings. Otherwise each slot of the schedule would wake the loop twice: for its
+/// pings, and a timeout later for their verdicts.
 const JUDGE_DELAY: u64 = 32_000_000;
 
-/// The longest time between two turns, ns: the loop shows that it is alive, even if there is nothing to do.
+/// The longest time between two turns. The loop must show that it is alive, even if there is nothing to do.
 const IDLE: u64 = 200_000_000;
 
-/// How often a new prober looks whether the others have given up its targets, ns.
+/// How often a new prober checks whether the others have released its targets.
 const SHARE_INTERVAL: u64 = 1_000_000;
 
 /// Reports of the prober, in order.
@@ -104,7 +103,7 @@ pub enum Report {
     },
     /// Another monitor of the cluster has to know this beat.
     Beat {
-        /// Its number.
+        /// The number of the other monitor.
         to: usize,
         /// The beat.
         beat: HeardBeat,

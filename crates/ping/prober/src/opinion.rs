@@ -191,7 +191,7 @@ impl Prober {
                     let has_failed = self
                         .services
                         .has_failed(service, sessions.row(rows, service));
-                    // One without a beat may have died with its host before it was configured.
+                    // A service without any beat may have died with its host before it was configured.
                     let since = known.map_or(at, |known| known.begun.max(at));
                     summary.services.outlived |= has_failed || host.answered > since;
                     summary.silent = Some(service);

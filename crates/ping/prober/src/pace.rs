@@ -5,10 +5,10 @@ use heartprobe_time::Moment;
 
 use super::Prober;
 
-/// Duration of one measurement, ns.
+/// The length of one measurement.
 const MEASURE: u64 = 5_000_000_000;
 
-/// How far the schedule must have advanced in that time, ns: a stall alone gives no ratio.
+/// How far the schedule must have advanced during a measurement. A stall alone gives no ratio.
 const PROGRESS: u64 = MEASURE / 10;
 
 /// The monitor is behind its schedule if the time between two pings, divided by the interval, exceeds this ratio.

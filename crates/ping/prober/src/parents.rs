@@ -11,7 +11,7 @@ use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::{GRACE, IDLE, JUDGE_DELAY, Prober};
 
-/// So many parents of parents are looked at.
+/// Maximum number of levels of ancestors that are checked.
 const MOST_LEVELS: u32 = 16;
 
 /// How silent a parent is.
@@ -40,7 +40,7 @@ impl Prober {
             ParentSilence::Missed if before.missed + 1 >= dead_after => None,
             ParentSilence::None | ParentSilence::Missed => Some(Outcome::Missed),
             ParentSilence::Dead => {
-                // It may be held alive for its beats, or because others reach it. That ends, too.
+                // Beats or witnesses may be keeping the target from being dead. That must also end when its parents die.
                 let is_held_dead = self.observed.target_states.opinion(target).state == State::Dead;
                 if before.state == State::Dead
                     && (!is_held_dead || self.may_have_died_with_parents(before, class))
@@ -52,8 +52,8 @@ impl Prober {
         }
     }
 
-    /// Returns whether a dead target may have fallen silent together with its parents, which were pinged later. A parent that is
-    /// alive answers within two of its intervals, and only while one answers, further missed pings are counted.
+    /// Returns whether a dead target may have fallen silent together with parents that were pinged later. A live parent answers within
+    /// two of its intervals, and the target's missed pings keep counting only while a parent answers.
     fn may_have_died_with_parents(&self, dead: PingState, class: ClassIndex) -> bool {
         let own = &self.fleet.classes[class.get()];
         let further = dead.missed.saturating_sub(own.policy.dead_after);
@@ -83,11 +83,11 @@ impl Prober {
         Some(self.fleet.id_of(dead).target)
     }
 
-    /// Returns for how long a service of this host must be silent at `now` until it is dead, ns; `None` while its silence proves
-    /// nothing, because all parents of the host are dead.
+    /// Returns how long a service of this host must be silent to be dead, ns. Returns `None` while all parents of the host are dead,
+    /// because silence then proves nothing.
     ///
-    /// Host and parents may have fallen silent together with it. So it is dead once a parent is known to live, or if the host has
-    /// answered when beats were overdue already.
+    /// The host and its parents may have fallen silent together with the service. So the service is dead only once a parent is known
+    /// to be alive, or if the host answered after the beats were overdue.
     pub(super) fn fatal_silence(
         &self,
         host: TargetIndex,
@@ -127,7 +127,7 @@ impl Prober {
             let overdue = services.map(|service| service.policy.limits(0).overdue);
             overdue.min().unwrap_or(0)
         };
-        // A ping can leave that much later, and be judged that much later.
+        // A ping can be sent late by `JUDGE_DELAY`, and judged late by `JUDGE_DELAY` and `GRACE`.
         first + 2 * JUDGE_DELAY + GRACE
     }
 
@@ -162,7 +162,7 @@ impl Prober {
         if is_alive || !is_silent && opinion.state != State::Unknown {
             return ParentSilence::None;
         }
-        // It is not dead only because its restart was announced.
+        // An announced restart is all that keeps the parent from being dead.
         if pings.missed >= dead_after {
             return ParentSilence::Dead;
         }

@@ -1,4 +1,4 @@
-//! Sends the retries that [`core::retry`](heartprobe_fleet::retry) plans for silent targets.
+//! Sends the retries that [`heartprobe_fleet::retry`] plans for silent targets.
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 
@@ -14,13 +14,13 @@ use probe_common::index::TargetIndex;
 
 use super::{Prober, send::PingReason};
 
-/// Retries that are due within this time are sent together, ns: otherwise each would wake the loop.
+/// Retries that are due within this time are sent together. Otherwise each would wake the loop.
 const BATCHING: u64 = 2_000_000;
 
-/// The most that one turn looks at, so that scheduled pings do not wait for them.
+/// Maximum number of retries handled per turn, so that scheduled pings do not wait for them.
 const MOST_A_TURN: usize = 1_024;
 
-/// For how many targets memory is kept after an outage.
+/// The capacity that is kept allocated after an outage, in targets.
 const KEPT: usize = 1_024;
 
 /// The silent targets that still get retries.
@@ -105,7 +105,8 @@ impl Prober {
             if self.retries.budget.take(is_lossy) {
                 targets.push(series.target);
             } else {
-                // Giving up on the others bounds the work of a mass outage, and not only its traffic.
+                // Dropping all remaining retries of a target that is not lossy bounds the work of a mass outage, and not only its
+                // traffic.
                 let skipped = if is_lossy { 1 } else { series.left };
                 self.metrics.pings.retries_skipped.inc_by(skipped.into());
                 series.left -= skipped - 1;

@@ -14,19 +14,19 @@ use std::ops::RangeInclusive;
 use heartprobe_time::Moment;
 use probe_common::index::TargetIndex;
 
-/// The shortest slot, ns.
+/// The minimum length of a slot.
 const SHORTEST_SLOT: u64 = 1_000_000;
 
 /// Slots are due together until they have this many pings, or span [`LONGEST_TICK`].
 const TICK_PINGS: usize = 64;
 
-/// The longest time between the first and the last of the slots that are due together, ns.
+/// The longest time between the first and the last of the slots that are due together.
 const LONGEST_TICK: u64 = 32_000_000;
 
 /// The maximum number of slots of a wheel: with an interval of an hour, a slot is about a second long.
 const MOST_SLOTS: u64 = 4096;
 
-/// How far pings may be behind the schedule before it is delayed, ns.
+/// How far pings may fall behind before the rest of the schedule is delayed.
 const MOST_LAG: u64 = 200_000_000;
 
 /// After this many pings the others wait for the next call: a monitor that is behind must not send more in one turn than its

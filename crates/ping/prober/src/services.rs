@@ -142,7 +142,7 @@ impl Services {
             Some(memory) => known.resume(memory, row, sessions.lost(number), now),
             None => row.assign_service(service.identity),
         }
-        // No time is added: the silence of this run counts from now.
+        // Carry over only the saved silence. This run counts its own silence from now.
         known.carried = (
             sessions
                 .silence(rows, number, Moment(0))
@@ -318,7 +318,7 @@ impl Services {
             .is_some_and(|known| known.has_failed(row.newest_beat()))
     }
 
-    /// Plans the next look at a service for `moment`.
+    /// Schedules the next check of a service for `moment`.
     pub(super) fn schedule_check(&mut self, number: ServiceIndex, moment: Moment) {
         if let Some(known) = self.get_mut(number) {
             known.next_check = moment;
@@ -333,7 +333,7 @@ impl Services {
                 return None;
             }
             self.checks.pop();
-            // Another look may have been planned since, or the service removed.
+            // The check may have been rescheduled since, or the service removed.
             if let Some(known) = self.get_mut(number)
                 && known.next_check == moment
             {

@@ -30,7 +30,7 @@ impl Prober {
         }
     }
 
-    /// Tells another monitor of the cluster the newest beat of a service at `now`: the two disagree on whether it has failed.
+    /// Sends a service's newest beat to another monitor of the cluster, because the two disagree on whether the service has failed.
     pub fn tell_beat(&mut self, to: usize, service: ServiceIndex, now: Moment) {
         let (rows, sessions) = (self.observed.table.rows(), &self.observed.sessions);
         let beat = self.services.newest_beat(service, rows, sessions, now);
@@ -38,7 +38,7 @@ impl Prober {
             .extend(beat.map(|beat| Report::Beat { to, beat }));
     }
 
-    /// Hears at `now` the newest beat that another monitor knows of a service, for the same reason.
+    /// Processes the newest beat of a service that another monitor has sent because of such a disagreement.
     pub fn hear_beat(&mut self, from: usize, beat: &HeardBeat, now: Moment) {
         let (rows, sessions) = (self.observed.table.rows(), &self.observed.sessions);
         let newer = self.services.compare_beat(beat, rows, sessions, now);
@@ -214,9 +214,9 @@ impl Prober {
         (silence, carried)
     }
 
-    /// Returns the interface by which the beats of a service arrive. A pong shows by which interface messages of its host return;
-    /// without pongs, a beat that arrived at a socket does. Before the first beat, it can be any by which beats of others arrive,
-    /// so one that is down counts.
+    /// Returns the interface on which a service's beats arrive. That is the interface of its host's pongs, or else that of a beat that
+    /// arrived at a socket. Before the first beat it could be any interface that other beats arrive on, so one that is down is
+    /// preferred.
     fn beat_interface(&self, known: &ServiceSession) -> InterfaceIndex {
         let host = &self.observed.table.rows()[known.target];
         let (outgoing, ingress) = (self.interface(host), host.ingress());
@@ -231,7 +231,7 @@ impl Prober {
         }
     }
 
-    /// Stores the health that beats report where that of pongs would be, if the host is not pinged.
+    /// Stores the health from a beat in the field that pongs would fill, if the host is not pinged.
     fn set_health(&mut self, target: TargetIndex, health: u32, boot: u32) {
         let row = &self.observed.table.rows()[target];
         let class = &self.fleet.classes[row.class().get()];

@@ -6,7 +6,7 @@ use probe_common::index::TargetIndex;
 /// Targets with consecutive numbers have the same prober: their rows and states share cache lines.
 const BLOCK: u32 = 64;
 
-/// One prober's part of a fleet.
+/// One prober's shard of a fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProberShare {
     /// The prober's number.
@@ -32,7 +32,7 @@ impl ProberShare {
 pub(super) struct BeatTargets(Vec<u64>);
 
 impl BeatTargets {
-    /// Finds those of a fleet. A single prober does not need them.
+    /// Finds the targets with services in a fleet. The set stays empty if there is only one prober.
     pub(super) fn of(fleet: &Fleet, share: ProberShare) -> Self {
         if share.of == 1 {
             return Self::default();

@@ -1,4 +1,4 @@
-//! Warnings about beats that the monitor cannot use as their senders mean them. The log gets one example of each kind a minute.
+//! Warnings about beats that the monitor cannot use as their senders intend. The log gets one example of each kind per minute.
 
 use std::{
     mem::{Discriminant, discriminant},

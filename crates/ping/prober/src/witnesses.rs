@@ -1,5 +1,5 @@
-//! Witnesses: other hosts that are asked to ping a target that this monitor misses. [`core::witness`](heartprobe_verdicts::witness)
-//! decides what their reports prove.
+//! Witnesses: other hosts that are asked to ping a target that this monitor misses. [`heartprobe_verdicts::witness`] decides what
+//! their reports prove.
 
 use std::{
     collections::{HashMap, HashSet, VecDeque, hash_map::Entry},
@@ -23,31 +23,31 @@ use probe_common::{
 
 use super::{Prober, Report};
 
-/// So many hosts are looked at for a round: in a large fleet a choice must not take longer than a ping.
+/// How many candidates are considered per round. In a large fleet, choosing must not take longer than a ping.
 const CANDIDATES: usize = 32;
 
-/// Leads from one of them to the next: a prime above the number of any target, so that none comes twice.
+/// The stride between candidates: a prime above any target number, so that no candidate comes up twice.
 const STEP: usize = (1 << 31) - 1;
 
-/// So many targets a second others are asked about by one prober.
+/// Maximum number of targets per second that one prober asks witnesses about.
 const RATE: u64 = 4_000;
 
-/// About a dead target others are asked once in so many missed pings: that it lives again its own pongs tell, mostly.
+/// Witnesses are asked about a dead target once in this many missed pings. Its own pongs usually show its recovery.
 const DEAD: u32 = 8;
 
-/// How often reports are looked for while some are to come, ns.
+/// How often reports are polled while some are outstanding.
 const REPORT_INTERVAL: u64 = 20_000_000;
 
-/// A request without a report for so long is given up, ns: twice the longest timeout, and some more.
+/// How long to wait for a report: a little more than twice the longest ping timeout.
 const REQUEST_TIMEOUT: u64 = 10_000_000_000;
 
-/// A host that answers pings and sent no report is not asked again for so long, ns.
+/// How long to skip a host that answers pings but sent no report.
 const PAUSE_AFTER_SILENCE: u64 = 600_000_000_000;
 
-/// For how many targets memory is kept after an outage.
+/// The capacity that is kept allocated after an outage, in targets.
 const KEPT: usize = 64;
 
-/// Targets that are missed, and who was asked about them. As long as all answer there is nothing in it.
+/// The silent targets, and the requests about them. It is empty while all targets answer.
 #[derive(Debug, Default)]
 pub(super) struct Witnesses {
     missed: HashMap<TargetIndex, WitnessReports>,
@@ -55,9 +55,9 @@ pub(super) struct Witnesses {
     due: Vec<TargetIndex>,
     /// The number of the first of the requests.
     first: u32,
-    /// Those without a report, and some that have one.
+    /// The requests in order, starting at the oldest one without a report.
     requests: VecDeque<OpenRequest>,
-    /// Until when hosts are not asked that do not report.
+    /// Hosts that did not report, and until when they are skipped.
     resting: HashMap<TargetIndex, Moment>,
     limit: Limit<RATE>,
 }
@@ -73,7 +73,7 @@ struct OpenRequest {
 }
 
 impl Witnesses {
-    /// Has others asked about a target with the next turn.
+    /// Queues a target, so that witnesses are asked about it in the next turn.
     pub(super) fn ask_about(&mut self, target: TargetIndex) {
         self.due.push(target);
     }
@@ -91,12 +91,12 @@ impl Witnesses {
         }
     }
 
-    /// Forgets a target: its number means another one, or it is judged by another policy.
+    /// Forgets a target, because its number was reused or its policy has changed.
     pub(super) fn forget(&mut self, target: TargetIndex) {
         self.missed.remove(&target);
     }
 
-    /// Returns whether a target was reached so lately that it is not dead by this policy.
+    /// Returns whether a witness reached the target fewer than `dead_after` missed pings ago.
     pub(super) fn prove_life(&self, target: TargetIndex, dead_after: u32) -> bool {
         let testimony = self.missed.get(&target);
         testimony.is_some_and(|testimony| testimony.proves_life(dead_after))
@@ -108,7 +108,7 @@ impl Witnesses {
         (!names.is_empty()).then(|| names.into())
     }
 
-    /// Returns when there is something to do, if it is `now`.
+    /// Returns when to poll for reports next, if any are outstanding at `now`.
     pub(super) fn next_turn(&self, now: Moment) -> Option<Moment> {
         if self.due.is_empty() {
             (!self.requests.is_empty()).then_some(now + REPORT_INTERVAL)
@@ -159,7 +159,7 @@ impl Prober {
         }
     }
 
-    /// Asks others about the targets that were missed, and takes in what they report. It is `now`.
+    /// Asks witnesses about the silent targets, and processes their reports.
     pub(super) fn ask_witnesses(&mut self, engine: &mut impl Engine, now: Moment) {
         if self.witnesses.next_turn(now).is_none() {
             return;
@@ -254,7 +254,7 @@ impl Prober {
         Some((SocketAddr::new(ip.ip(), witness_port), request))
     }
 
-    /// Chooses up to `count` hosts to ask about a target: others in each round, and first such as are in another group or behind
+    /// Chooses up to `count` witnesses for a target. The choice changes with each round, and prefers hosts in another group or behind
     /// another next hop.
     fn choose(
         &self,
@@ -294,8 +294,8 @@ impl Prober {
         candidates
     }
 
-    /// Returns whether a host can be asked to ping this address: it answers pings, tells its boot and its clock, and is not the
-    /// same host.
+    /// Returns whether a host can be a witness for this address: it answers pings, reports its boot and its clock, and is not the
+    /// target itself.
     fn can_witness(&self, index: TargetIndex, address: Address, now: Moment) -> bool {
         let (observed, fleet) = (&self.observed, &self.fleet);
         let row = &observed.table.rows()[index];
@@ -334,7 +334,7 @@ impl Prober {
         request.is_open = false;
         self.metrics.count_witness(report.result.name());
         let (target, witness) = (request.target, request.witness);
-        // One that has answered since needs no witness.
+        // A target that has answered since needs no witness.
         let Some(testimony) = witnesses.missed.get_mut(&target) else {
             return;
         };

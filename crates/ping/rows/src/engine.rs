@@ -1,4 +1,4 @@
-//! What a prober needs of an engine. It stands below both, so that the prober builds without eBPF.
+//! The interface between a prober and its engines. It is defined here so that the prober builds without eBPF.
 
 use std::{io, net::SocketAddr};
 
@@ -14,13 +14,14 @@ use probe_common::{
 
 use crate::{in_flight::Departure, outages::Port, rejections::RejectedPing, table::Table};
 
-/// Pings for one system call. With more, the first one would wait for the last, which shows in times that no program stamps.
+/// Pings per system call. In a larger batch the first ping would wait for the last, which inflates round-trip times where no eBPF
+/// program stamps them.
 pub const BATCH: usize = 64;
 
 /// Sends pings, and receives pongs and beats.
 pub trait Engine {
-    /// Sends the next ping to each of `targets` that it reaches, of the kind that its class selects, and adds each with its
-    /// result to `departures`. The others stay in `targets`.
+    /// Sends the next ping to each of `targets` that this engine can reach, and appends the results to `departures`. The class selects
+    /// the kind of ping. Unreachable targets stay in `targets`.
     ///
     /// # Errors
     /// If it cannot continue.
@@ -32,8 +33,8 @@ pub trait Engine {
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError>;
 
-    /// Reads waiting messages, as many as one turn has time for: records pongs in their rows, by these classes, and calls
-    /// `on_beat` with beats that have a valid tag.
+    /// Reads as many waiting messages as one turn has time for. Records pongs in their rows, and calls `on_beat` for each beat with a
+    /// valid tag.
     ///
     /// # Errors
     /// If nothing can be received any more: continuing would make every host dead.
@@ -53,8 +54,8 @@ pub trait Engine {
         Ok(Vec::new())
     }
 
-    /// Sends requests to other hosts, each to its address, to ping a target that this monitor misses, and returns the reports
-    /// that have come. By default there are none.
+    /// Sends requests to witnesses, which are asked to ping a silent target, and returns the reports that have arrived. The default
+    /// does nothing.
     fn ask_witnesses(&mut self, _requests: &[(SocketAddr, WitnessRequest)]) -> Vec<WitnessReport> {
         Vec::new()
     }
@@ -92,7 +93,7 @@ pub type BeatHandler<'a> = dyn FnMut(&Beat, Arrival) -> (BeatFate, Option<Messag
 pub struct EngineProgress {
     /// All pongs that arrived before this time have been read.
     pub pongs_until: Moment,
-    /// The same for beats.
+    /// All beats that arrived before this time have been read.
     pub beats_until: Moment,
     /// Ports that lost messages, because the buffer of their socket was full.
     pub overflows: Vec<Port>,

@@ -1,4 +1,4 @@
-//! What the last TCP or HTTP probes have shown beside their answers.
+//! The last failure and the certificate expiry of each TCP and HTTP target.
 
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed};
 
@@ -7,16 +7,16 @@ use probe_common::index::TargetIndex;
 
 use crate::zeroed::Chunked;
 
-/// The findings of all targets. It takes no memory for those that have none.
+/// The findings of all targets. Memory is allocated only for targets that have any.
 #[derive(Debug)]
 pub struct ConnectionFindings(Chunked<Findings>);
 
-/// 0 stands for none in both.
+/// In both fields, 0 means none.
 #[derive(Debug, Default)]
 struct Findings {
     /// In s since the Unix epoch.
     certificate_expiry: AtomicU64,
-    /// Its number, plus 1.
+    /// [`Failure::to_number`] plus 1.
     failure: AtomicU16,
 }
 
@@ -32,7 +32,7 @@ impl ConnectionFindings {
         findings.certificate_expiry.store(expiry, Relaxed);
     }
 
-    /// Returns that; `None` before the first handshake.
+    /// Returns when a target's certificate expires, s since the Unix epoch; `None` before the first handshake.
     pub fn certificate_expiry(&self, target: TargetIndex) -> Option<u64> {
         let expiry = self.0.get(target.get())?.certificate_expiry.load(Relaxed);
         (expiry != 0).then_some(expiry)

@@ -109,7 +109,7 @@ impl RttHistograms {
         }
     }
 
-    /// Returns the histogram of a target, for which there is memory then.
+    /// Returns the histogram of a target, and allocates it if necessary.
     fn create(&self, target: TargetIndex) -> &RttTally {
         let tally = self.0.get_or_create(target.get());
         tally.get_or_init(|| Box::new(RttTally::new()))
@@ -121,14 +121,13 @@ impl RttHistograms {
 }
 
 impl RttHistogram {
-    /// That of a target without pongs.
+    /// The histogram of a target without pongs.
     pub const EMPTY: Self = Self {
         buckets: [0; BOUNDS + 1],
         sum_ns: 0,
     };
 
-    /// Returns the time that this share (of 1) of the pongs did not exceed, up to the next bound; `None` without pongs, or if it
-    /// is above all bounds.
+    /// Returns the upper bound of the bucket that contains this quantile (0 to 1); `None` without pongs, or above the highest bound.
     pub fn quantile(&self, share: f64) -> Option<Duration> {
         let all: u64 = self.buckets.iter().copied().map(u64::from).sum();
         let wanted = ((all as f64 * share).ceil() as u64).max(1);

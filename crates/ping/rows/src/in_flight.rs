@@ -5,14 +5,14 @@ use std::collections::VecDeque;
 use heartprobe_time::Moment;
 use probe_common::index::TargetIndex;
 
-/// A ping that was opened, and whether it left.
+/// The result of trying to send a ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Departure {
     /// Its target.
     pub target: TargetIndex,
     /// Its sequence number.
     pub seq: u32,
-    /// When: before it left, and not before earlier pings of its batch.
+    /// A time just before the ping left. It never decreases within a batch.
     pub at: Moment,
     /// Whether it left.
     pub left: bool,
@@ -43,7 +43,7 @@ impl PingInFlight {
     }
 }
 
-/// One queue for each timeout: its pings end in the order in which they were sent.
+/// The pings in flight, in one queue per timeout, so that each queue expires in the order of sending.
 #[derive(Debug, Default)]
 pub struct PingsInFlight {
     queues: Vec<(u64, VecDeque<PingInFlight>)>,

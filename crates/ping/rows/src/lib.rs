@@ -22,7 +22,7 @@ pub mod zeroed;
 
 pub use self::observed::{BeatReceiver, Observed, Sightings};
 
-/// The first digits of the digest of the eBPF sources. The build of the kernel's crate fails if it is outdated.
+/// The first digits of the digest of the eBPF sources. The build of `heartprobe-kernel` fails if the digest is outdated.
 pub const EBPF_DIGEST: &str = include_str!("../../../../probe-ebpf/heartprobe.bpf.sha256")
     .split_at(12)
     .0;

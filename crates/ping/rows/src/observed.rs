@@ -19,7 +19,7 @@ use crate::{
     table::Table, targets::TargetStates,
 };
 
-/// For targets that are not `up`, by their keys: when other hosts last reached them, and the name of one such host.
+/// For each target that is not `up`, by its key: when another host last reached it, and that host's name.
 pub type Sightings = HashMap<u64, (Moment, Arc<str>)>;
 
 /// Receives the beats that belong to a feature and not to a service. It runs on the thread of a prober, so it must not block.
@@ -45,13 +45,13 @@ pub struct Observed {
     pub rtt_histograms: RttHistograms,
     /// How the last pings of each target went.
     pub recent_pings: RecentPings,
-    /// Usual round-trip times and MTUs, which threads beside the probers find.
+    /// Usual round-trip times and MTUs, which background threads measure.
     pub quality: PathQuality,
     /// The last failures and certificates of TCP and HTTP targets.
     pub connections: ConnectionFindings,
     /// Which silent targets other hosts reach; `None` unless a feature finds that out.
     pub sightings: ArcSwapOption<Sightings>,
-    /// When this run continued the sessions of the last one, if no monitor had run for long.
+    /// When this run resumed the saved sessions, if the monitor had been stopped for long.
     pub long_stop: OnceLock<Moment>,
     /// Gets each beat before the services do.
     pub beat_receiver: OnceLock<Arc<dyn BeatReceiver>>,

@@ -21,14 +21,14 @@ use probe_common::{index::InterfaceIndex, row::Ingress};
 
 use self::lost_frames::LostFrames;
 
-/// How long an interface is not relied on after it came up, ns. Its neighbours are resolved again, with one request a second,
-/// while pings wait in the kernel.
+/// How long an interface is distrusted after it comes up. The kernel resolves its neighbours again, at one request per second, and
+/// holds back pings meanwhile.
 const SETTLE: u64 = 2_000_000_000;
 
 /// The longest time between two turns of the monitor's loop that is not an outage. It turns at least five times a second.
 const MAX_TURN: Duration = Duration::from_secs(1);
 
-/// The longest outage that counts as short, ns: it hides a beat of a job only if one is due just then.
+/// The longest outage that counts as short, ns. It can hide a beat of a long session only if that beat is due just then.
 pub const SHORT: u64 = 300_000_000_000;
 
 /// How many removed interfaces are remembered: containers add and remove them often.
@@ -80,7 +80,7 @@ pub struct LocalOutages {
     lost_frames: LostFrames,
     /// When the last pause of the monitor ended.
     paused: Moment,
-    /// When the last outage ended that was not short.
+    /// When the last outage longer than [`SHORT`] ended.
     long: Moment,
     /// When the loop turned last.
     turned: Option<BootTime>,
@@ -148,8 +148,8 @@ impl LocalOutages {
         self.lost_frames.add(loss);
     }
 
-    /// Returns whether a dropped frame may have been the pong of a ping that was in flight from `sent` to `end`. That frame then
-    /// explains no other ping. `interface` and `ingress` as for [`Self::may_have_lost`].
+    /// Returns whether a dropped frame may have been the pong of a ping that was in flight from `sent` to `end`. Each frame explains
+    /// only one ping. `interface` and `ingress` are as in [`Self::may_have_lost`].
     pub fn claim_lost_frame(
         &mut self,
         interface: InterfaceIndex,
@@ -163,7 +163,7 @@ impl LocalOutages {
         self.lost_frames.claim(parent, sent, end)
     }
 
-    /// Notes a turn of the monitor's loop at `now`. `boot_time` is the same moment by the clock that continues during suspend.
+    /// Records a turn of the monitor's loop, to detect pauses. `boot_time` is `now` on the clock that keeps running during suspend.
     pub fn turn(&mut self, now: Moment, boot_time: BootTime) {
         let before = self.turned.replace(boot_time).unwrap_or(boot_time);
         let pause = boot_time.since(before);
@@ -175,13 +175,13 @@ impl LocalOutages {
         }
     }
 
-    /// Returns when the last outage ended that was not short, of whatever cause.
+    /// Returns when the last outage longer than [`SHORT`] ended, whatever its cause.
     pub const fn last_long(&self) -> Moment {
         self.long
     }
 
-    /// Returns since when the monitor receives without a break by `interface` and at `port` (`None`: XDP receives instead of a
-    /// socket). `None` if it cannot receive now.
+    /// Returns since when the monitor has received without interruption on `interface` and `port`; `None` if it cannot receive now.
+    /// `port` is `None` if XDP receives instead of a socket.
     pub fn receives_since(&self, interface: InterfaceIndex, port: Option<Port>) -> Option<Moment> {
         let mut overflows = self.overflows.iter();
         let overflow = overflows.find(|(known, _)| Some(*known) == port);
@@ -206,8 +206,8 @@ impl LocalOutages {
         })
     }
 
-    /// Returns the interface by which messages of a target arrive that is reached by `interface`, and whose last pong came by
-    /// `ingress`.
+    /// Returns the interface on which a target's messages arrive. Pings to the target leave by `interface`, and its last pong arrived
+    /// by `ingress`.
     pub fn return_interface(&self, interface: InterfaceIndex, ingress: Ingress) -> InterfaceIndex {
         let is_ingress = |index| Ingress::of(index) == ingress;
         let is_same = |known: &TrackedInterface| {
@@ -220,7 +220,8 @@ impl LocalOutages {
             .interfaces
             .iter()
             .map(|known| (known.since, known.interface.index));
-        // An inlet has only some bits of an index. If several interfaces match, the one that works best is taken.
+        // An `Ingress` stores only some bits of the interface index. If several interfaces match, take the one that has worked
+        // longest.
         let others = others.filter(|&(_, index)| is_ingress(index));
         let other = others
             .min_by_key(|(since, _)| since.unwrap_or(Moment(u64::MAX)))
@@ -231,7 +232,7 @@ impl LocalOutages {
             .unwrap_or(interface)
     }
 
-    /// Returns the interface of these that is down or came up last, ignoring removed ones.
+    /// Returns the one of `interfaces` that is down, or else came up last. Removed interfaces are ignored.
     pub fn last_to_work(
         &self,
         interfaces: impl Iterator<Item = InterfaceIndex>,
@@ -262,7 +263,7 @@ impl LocalOutages {
             // An adapter that was plugged in again is a new interface.
             Some(&(_, at)) => working.filter(|&since| since >= at).min(),
             None if self.interfaces.is_empty() => Some(Moment(0)),
-            // It can be any interface, so the one that has worked for longest counts.
+            // The interface is unknown and could be any, so use the one that has worked longest.
             None => working.min(),
         }
     }

@@ -28,7 +28,7 @@ impl MtuStatus {
     }
 }
 
-/// Both for all targets.
+/// The round-trip baselines and MTUs of all targets.
 #[derive(Debug)]
 pub struct PathQuality {
     baselines: Zeroed<AtomicU64>,
@@ -49,7 +49,7 @@ impl PathQuality {
         RttBaseline::from_bits(self.baselines[target].load(Relaxed))
     }
 
-    /// Updates that, unless the target is removed meanwhile.
+    /// Updates a target's baseline, unless the target is removed meanwhile.
     pub fn learn(&self, target: TargetIndex, update: impl FnOnce(RttBaseline) -> RttBaseline) {
         let before = self.baseline(target);
         let _ = self.baselines[target].compare_exchange(
@@ -69,7 +69,7 @@ impl PathQuality {
         }
     }
 
-    /// Stores that.
+    /// Stores what a target's large pings have shown.
     pub fn set_mtu(&self, target: TargetIndex, status: MtuStatus) {
         let word = match status {
             MtuStatus::Fine => 0,

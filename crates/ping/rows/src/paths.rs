@@ -19,7 +19,7 @@ pub struct Paths {
 pub struct WorstPath {
     /// Its number.
     pub path: u32,
-    /// The share of its pings that are lost, of 1.
+    /// The fraction of its pings that were lost.
     pub loss: f64,
 }
 
@@ -70,7 +70,7 @@ impl Paths {
         Some(WorstPath { path, loss })
     }
 
-    /// Returns the share of lost pings by each path of a target, of 1; `None` for a path without pings.
+    /// Returns the fraction of lost pings on each path of a target; `None` for a path without pings.
     pub fn losses(&self, target: TargetIndex) -> impl Iterator<Item = Option<f64>> {
         let histories = self.of(target).iter();
         histories.map(|history| PathHistory::from_bits(history.load(Relaxed)).loss())

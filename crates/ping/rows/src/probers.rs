@@ -19,7 +19,7 @@ const NONE: u64 = u64::MAX;
 /// A prober hangs if its loop has not turned for this long.
 pub const PROBER_STALL: Duration = Duration::from_secs(5);
 
-/// The same for the publisher, which takes over a fleet of a million in one turn.
+/// The publisher hangs if its loop has not turned for this long. It applies a fleet of a million targets in one turn.
 const PUBLISHER_STALL: Duration = Duration::from_secs(10);
 
 /// The health of all probers. Each prober writes its own, and everyone can read it.
@@ -28,22 +28,22 @@ pub struct ProberHealth {
     started: Instant,
     /// When each prober last turned, ns since `started`; 0: not yet.
     turned: [AtomicU64; PROBERS],
-    /// The same for the publisher.
+    /// When the publisher last turned, ns since `started`.
     publisher_turned: AtomicU64,
-    /// The share of its time that each prober works, of 1, as the bits of an `f64`.
+    /// Each prober's utilisation from 0 to 1, as the bits of an `f64`.
     busy: [AtomicU64; PROBERS],
-    /// Among how many probers each one shares the fleet: it has given up the targets that belong to others then.
+    /// For each prober, the number of probers that it has divided the fleet among. It has released the targets of the others.
     shared: [AtomicU8; PROBERS],
     /// The version of the newest fleet that each prober has taken over completely; 0: it has none yet.
     settled_by: [AtomicU64; PROBERS],
     /// The version of the newest fleet that readers see.
     published: AtomicU64,
-    /// The lowest of all these.
+    /// The minimum of `settled_by` and `published`.
     settled: watch::Sender<u64>,
-    /// Whether probers and readers had a fleet once.
+    /// Whether probers and readers have ever had a fleet.
     has_fleet: AtomicBool,
     loading: AtomicBool,
-    /// Probers ask by it for the current state of this machine's links.
+    /// Probers use this to request a fresh reading of this machine's links.
     pub link_checks: Notify,
 }
 
@@ -106,24 +106,24 @@ impl ProberHealth {
         now.saturating_duration_since(turned)
     }
 
-    /// Sets the share of its time that a prober works, of 1.
+    /// Sets a prober's utilisation, from 0 to 1.
     pub fn set_busy(&self, prober: u8, share: f64) {
         self.busy[usize::from(prober)].store(share.to_bits(), Relaxed);
     }
 
-    /// Returns the share of its time that each prober works, of 1.
+    /// Returns each prober's utilisation, from 0 to 1.
     pub fn busy(&self) -> impl Iterator<Item = f64> {
         let probers = self.settled_by.iter().zip(&self.busy);
         let existing = probers.filter(|(version, _)| version.load(Relaxed) != NONE);
         existing.map(|(_, busy)| f64::from_bits(busy.load(Relaxed)))
     }
 
-    /// Notes that a prober has only the targets that it has among so many probers, and has reported all that it knows of others.
+    /// Records that a prober has kept only its shard among `of` probers, and has published its last opinions on the released targets.
     pub fn set_shared(&self, prober: u8, of: u8) {
         self.shared[usize::from(prober)].store(of, Release);
     }
 
-    /// Returns whether the probers before this one have given up the targets that belong to it among so many probers.
+    /// Returns whether all lower-numbered probers have released this prober's shard among `of` probers.
     pub fn have_shared(&self, prober: u8, of: u8) -> bool {
         let before = &self.shared[..usize::from(prober)];
         before.iter().all(|shared| shared.load(Acquire) >= of)
@@ -143,7 +143,7 @@ impl ProberHealth {
     }
 
     fn update_settled(&self) {
-        // Under the lock of the channel: of two threads that finish together, the second one sees both versions.
+        // The channel's lock is held here, so if two threads finish together, the second sees both versions.
         self.settled.send_if_modified(|settled| {
             let versions = self.settled_by.iter().map(|version| version.load(Relaxed));
             let oldest = versions.fold(self.published.load(Relaxed), u64::min);

@@ -105,7 +105,7 @@ impl ReceiveCounters {
         }
     }
 
-    /// Returns the counters of a group, for which there is memory then.
+    /// Returns the counters of a group, and allocates them if necessary.
     fn of_group(&self, group: u32) -> Option<&GroupTally> {
         let new = || Box::new(std::array::from_fn(|_| GroupTally::default()));
         let chunk = self.rtt.get(group as usize / CHUNK)?.get_or_init(new);

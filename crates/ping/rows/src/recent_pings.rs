@@ -13,15 +13,15 @@ use super::zeroed::Zeroed;
 /// How many pings of a target are kept.
 const KEPT: usize = 90;
 
-/// The largest fleet for which they are kept, because they take a byte each.
+/// Pings are kept only in fleets up to this size, because each ping takes a byte.
 const MOST_TARGETS: usize = 200_000;
 
-/// What is stored of a ping: nothing yet, that it was missed, or its time from here on.
+/// The encoding of a ping: empty, missed, or a round-trip time from `ANSWERED` upwards.
 const NONE: u8 = 0;
 const MISSED: u8 = 1;
 const ANSWERED: u8 = 2;
 
-/// The bits of an `f32` that are not stored. Those that are have eight steps for each doubling.
+/// The low bits of an `f32` that are dropped. The remaining bits give eight steps per doubling.
 const SHIFT: u32 = 20;
 
 /// The shortest time that is stored, ns. The longest is that of a `u32`.
@@ -42,7 +42,7 @@ struct PingRing {
 }
 
 impl PingRing {
-    /// Writes only to a ring that was used, so that the others take no memory.
+    /// Clears the ring. It writes only to used entries, so that untouched pages stay unallocated.
     fn clear(&self) {
         let used = self.pings.iter().filter(|ping| ping.load(Relaxed) != NONE);
         used.for_each(|ping| ping.store(NONE, Relaxed));
@@ -59,7 +59,7 @@ impl RecentPings {
         }
     }
 
-    /// Keeps pings from now on only if the fleet is small enough with this many targets.
+    /// Turns recording on or off, depending on the size of the fleet.
     pub fn set_fleet_size(&self, targets: usize) {
         let is_off = targets > MOST_TARGETS;
         if self.is_off.swap(is_off, Relaxed) != is_off && is_off {
@@ -82,7 +82,7 @@ impl RecentPings {
         }
     }
 
-    /// Returns the round-trip times of a target's last pings to 6 %, oldest first; `None`: missed.
+    /// Returns the round-trip times of a target's last pings, oldest first and accurate to 6 %. `None` is a missed ping.
     pub fn get(&self, target: TargetIndex) -> Vec<Option<Duration>> {
         let Some(ring) = self.ring(target) else {
             return Vec::new();

@@ -1,7 +1,7 @@
 //! ICMP errors for pings.
 //!
-//! Anyone on the way can send one, so it is only a reason for a verdict. But if the pinged host itself says that nothing listens
-//! on the port, and quotes the signed ping, then it lives.
+//! Anyone on the path can send an ICMP error, so it normally only explains a verdict. The exception is "port unreachable" from the
+//! pinged host itself that quotes the signed ping, which proves that the host is alive.
 
 use std::{
     collections::HashMap,
@@ -19,7 +19,7 @@ use super::in_flight::PingInFlight;
 pub struct RejectedPing {
     /// Its target.
     pub target: TargetIndex,
-    /// Who sent the error; `None`: this machine's kernel, which found nobody on its own network to hand the ping to.
+    /// The sender of the error. `None` means this machine's kernel, which could not resolve the next hop.
     pub by: Option<IpAddr>,
     /// Why.
     pub reason: RejectionReason,
@@ -33,8 +33,8 @@ pub struct RejectedPing {
 #[derive(Debug, Default)]
 pub struct Rejections {
     last: HashMap<TargetIndex, LastRejection>,
-    /// When a host last said that nothing listens there: a host limits its errors, but each speaks for all targets at this address
-    /// and port.
+    /// When each address last reported a closed port. Hosts rate-limit their ICMP errors, so one error counts for all targets with
+    /// that address and port.
     closed: HashMap<SocketAddr, Moment>,
 }
 
@@ -44,12 +44,12 @@ struct LastRejection {
     ping: RejectedPing,
     /// When the error arrived.
     at: Moment,
-    /// How many pings were missed that were sent later.
+    /// How many later pings were missed.
     missed: u32,
 }
 
-/// For how long a rejection counts at least, ns: Linux sends one such error a second to an address, so more pings can stay
-/// unanswered between two.
+/// The minimum time for which a rejection counts. Linux sends one such error per second to an address, so several pings can go
+/// unanswered between two errors.
 const HOLD: u64 = 3_000_000_000;
 
 impl Rejections {
@@ -69,7 +69,7 @@ impl Rejections {
         let closed = address.and_then(|address| Some((address.ip(), *self.closed.get(&address)?)));
         let has_own_failure =
             |last: &LastRejection| last.ping.failure.is_some() && last.at == ping.at;
-        // An older one may be from before the port was opened.
+        // An older error may date from before the port was opened.
         if let Some((host, at)) = closed
             && ping.at < at + HOLD
             && self
@@ -93,7 +93,7 @@ impl Rejections {
         }
     }
 
-    /// Forgets a target that answers, or whose number means another one.
+    /// Forgets a target that has answered, or whose number was reused.
     pub fn forget(&mut self, target: TargetIndex) {
         self.last.remove(&target);
     }
@@ -103,8 +103,8 @@ impl Rejections {
         self.closed.clear();
     }
 
-    /// Returns the last rejected ping of a target, if it still tells at `now` what becomes of pings: fewer than `dead_after` later
-    /// ones were missed.
+    /// Returns the last rejected ping of a target, unless it is outdated: older than [`HOLD`], and followed by `dead_after` missed
+    /// pings.
     pub fn current(
         &self,
         target: TargetIndex,

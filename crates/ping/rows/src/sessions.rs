@@ -45,7 +45,7 @@ struct SessionEntry {
     silence_at: AtomicU64,
 }
 
-/// What outlives the monitor of a service that has sent beats.
+/// The state of a service that is saved across restarts of the monitor. Only services that have sent beats have one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SavedSession {
     /// What was counted of it.
@@ -54,7 +54,7 @@ pub struct SavedSession {
     pub at: Moment,
     /// The number of the newest beat.
     pub seq: u32,
-    /// What else it said, as in [`NewestBeat`] and [`Message`].
+    /// The other fields of the newest beat, as in [`NewestBeat`] and [`Message`].
     session: u32,
     time: u64,
     boot: u32,
@@ -107,7 +107,7 @@ impl Sessions {
         }
     }
 
-    /// Returns what is to outlive the monitor of a service; `None` if it has not sent a beat.
+    /// Returns the state to save for a service; `None` if it has not sent a beat.
     pub fn save(&self, rows: &[Row], service: ServiceIndex) -> Option<SavedSession> {
         let memory = self.memory(service)?;
         let row = self.row(rows, service);
@@ -128,7 +128,7 @@ impl Sessions {
         })
     }
 
-    /// Has a service continue with what an earlier run has saved. To be called before it is probed. Its session is closed, so the
+    /// Restores what an earlier run saved for a service. Call this before the service is probed. The session is left closed, so the
     /// prober judges the next beat.
     pub fn restore(
         &self,
@@ -157,7 +157,8 @@ impl Sessions {
         self.remember(service, &Arc::new(memory));
     }
 
-    /// Notes the silence that the next run has to carry, as counted at `now`; or before the first look, what this run carries.
+    /// Stores the silence to carry into the next run, as counted at `now`. Before the first check, it stores the silence carried into
+    /// this run.
     pub fn set_silence(&self, service: ServiceIndex, silence: Option<CarriedSilence>, now: Moment) {
         let entry = &self.entries[service];
         entry.silence.store(silence.unwrap_or_default().0, Relaxed);
@@ -166,7 +167,7 @@ impl Sessions {
             .store(silence.map_or(0, |_| now.0), Relaxed);
     }
 
-    /// Returns that silence at `now`, unless a beat has ended it.
+    /// Returns the silence to carry into the next run at `now`, unless a beat has ended it.
     pub fn silence(
         &self,
         rows: &[Row],
@@ -184,7 +185,7 @@ impl Sessions {
         self.memories.get(service.get())?.load_full()
     }
 
-    /// Shows what is remembered of a service. Usually nothing is new, and nothing is written.
+    /// Publishes the prober's memory of a service. Usually it is unchanged, and nothing is written.
     pub fn remember(&self, service: ServiceIndex, memory: &Arc<SessionMemory>) {
         let shown = self.memories.get_or_create(service.get());
         let is_shown = |shown: &Arc<_>| Arc::ptr_eq(shown, memory);

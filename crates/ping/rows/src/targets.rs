@@ -12,7 +12,7 @@ use zerocopy::FromZeros;
 
 use super::zeroed::Zeroed;
 
-/// This monitor's opinion of a target, from pings and beats. The publisher makes the [verdict](heartprobe_live::verdicts).
+/// This monitor's opinion of a target, from pings and beats. The publisher combines the opinions of all monitors into the verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Opinion {
     /// The state.

@@ -1,4 +1,4 @@
-//! Whether links have a carrier right now, which the kernel reports only later.
+//! Polls the carrier of links, because the kernel's notifications can be late.
 
 use std::{collections::HashMap, io};
 
@@ -21,8 +21,8 @@ pub fn read_links() -> io::Result<Vec<Link>> {
     Ok(links)
 }
 
-/// Returns for each link whether it works, and a count of its carrier changes. A VLAN, a bond and a bridge learn late that the
-/// links below them are down, so these count, too.
+/// Returns for each link whether it works, and how often its carrier has changed. VLANs, bonds and bridges notice a failure of their
+/// lower links late, so the lower links are checked too.
 pub fn carriers(links: &[&Link]) -> Vec<(bool, u32)> {
     let by_index: HashMap<_, _> = links.iter().map(|&link| (link.index, link)).collect();
     let mut any_member_works = HashMap::new();

@@ -1,5 +1,5 @@
-//! Destinations to which the kernel may not send by the main routing table alone. Raw frames would take the wrong gateway there, or
-//! leave unencrypted.
+//! Destinations that policy routing or IPsec may divert from the main routing table. Raw frames to them would take the wrong gateway,
+//! or leave unencrypted.
 
 use std::net::IpAddr;
 
@@ -13,7 +13,7 @@ use rtnetlink::packet_route::{
 
 use super::routes::{LOCAL_TABLE, MAIN_TABLE, RouteKey};
 
-/// The prefixes that routing rules or IPsec policies may affect. In doubt, a prefix is among them.
+/// The prefixes that routing rules or IPsec policies may affect. Doubtful prefixes are included.
 #[derive(Debug, Default)]
 pub struct Diversions {
     v4: PrefixSet<Ipv4Net>,
@@ -21,8 +21,8 @@ pub struct Diversions {
 }
 
 impl Diversions {
-    /// Finds them from the rules, in their order, and the routes of all tables. `ipsec` has the destinations of IPsec policies, or
-    /// `None` if they are not known.
+    /// Computes the diversions from the ordered rules and the routes of all tables. `ipsec` has the destinations of IPsec policies, or
+    /// is `None` if they are unknown.
     pub(super) fn read(
         rules: &[RuleMessage],
         routes: &[RouteMessage],
@@ -71,7 +71,7 @@ impl Diversions {
                         self.add_overlap(rule.destination, route.prefix);
                     }
                 }
-                // VPNs reject their own marked packets so. A ping has no such mark.
+                // VPNs use such rules to reject their own marked packets. Pings are not marked.
                 _ if rule.needs_mark => {}
                 _ => self.add(rule.destination),
             }

@@ -43,7 +43,7 @@ pub struct NetworkFollower {
     pub network: watch::Receiver<Arc<Network>>,
     /// First all neighbours, then each change.
     pub neighbours: mpsc::UnboundedReceiver<NeighbourUpdate>,
-    /// For questions to the kernel.
+    /// For queries to the kernel.
     pub netlink: Netlink,
 }
 
@@ -62,7 +62,7 @@ pub async fn follow() -> NetworkFollower {
     if let Err(error) = start(netlink.clone(), to, tell_read) {
         warn_unavailable(&error);
     }
-    // Without a thread, nobody answers.
+    // This returns at once if the thread could not be started.
     let _ = read.await;
     NetworkFollower {
         network: reader,
@@ -122,7 +122,7 @@ async fn keep_following(netlink: Netlink, mut line: Option<NetlinkConnection>, t
     }
 }
 
-/// The readers of changes.
+/// The channels to the subscribers.
 struct NetworkReaders {
     network: watch::Sender<Arc<Network>>,
     neighbours: mpsc::UnboundedSender<NeighbourUpdate>,
@@ -164,7 +164,7 @@ impl NetlinkConnection {
         let (mut connection, handle, changes) =
             new_multicast_connection(&groups).context("opening a netlink socket")?;
         let socket = connection.socket_mut().socket_mut();
-        // Without the privilege it has a smaller buffer, and reads everything again more often.
+        // Without the privilege the buffer stays smaller, and overflows cause more full reads.
         let _ = rustix::net::sockopt::set_socket_recv_buffer_size_force(&*socket, RECEIVE_BUFFER);
         tokio::spawn(connection);
         let changes = changes.map(|(message, _)| message.payload).boxed();
@@ -217,7 +217,7 @@ impl NetlinkConnection {
     }
 }
 
-/// The content of a message that the kernel sent by itself.
+/// A notification from the kernel.
 enum NetlinkChange {
     None,
     /// Links, addresses, routes, rules or IPsec policies have changed.

@@ -54,7 +54,7 @@ pub(super) fn destinations() -> io::Result<Vec<IpNet>> {
 pub(super) fn destination(message: &[u8]) -> Option<IpNet> {
     let (policy, attributes) = message.split_at_checked(POLICY)?;
     let is_bypass = policy[ACTION] == ALLOW && attribute(attributes, TEMPLATES).is_none();
-    // Such a policy applies only to what is routed to its own interface, which is no Ethernet.
+    // Such a policy applies only to traffic routed to its XFRM interface, which is not Ethernet and gets no raw frames.
     let is_routed = attribute(attributes, INTERFACE_ID).is_some_and(|id| id != [0; 4]);
     let may_match = policy[DIRECTION] == OUT && PING_PROTOCOLS.contains(&policy[PROTOCOL]);
     if is_bypass || is_routed || !may_match {

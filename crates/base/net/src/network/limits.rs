@@ -21,7 +21,7 @@ pub struct Conntrack {
 }
 
 impl Conntrack {
-    /// Reads it; `None` if no connection is tracked in this network namespace.
+    /// Reads the table's size and limit; `None` if no connection is tracked in this network namespace.
     pub fn read() -> Option<Self> {
         let read = |name| {
             let text = fs::read_to_string(format!("/proc/sys/net/netfilter/nf_conntrack_{name}"));
@@ -33,10 +33,11 @@ impl Conntrack {
         })
     }
 
-    /// The same for a process that has sent nothing yet: a datagram to itself shows whether connections are tracked.
+    /// Works like [`Self::read`] in a process that has sent nothing yet. It first sends a datagram to itself, which creates an entry
+    /// if tracking is on.
     pub fn probe() -> Option<Self> {
         let socket = UdpSocket::bind("127.0.0.1:0");
-        // Without loopback, only the connections of others tell.
+        // Without a loopback interface, only the connections of other processes reveal tracking.
         let _ = socket.and_then(|socket| socket.send_to(&[], socket.local_addr()?));
         Self::read()
     }
@@ -47,8 +48,8 @@ impl Conntrack {
     }
 }
 
-/// Returns how many neighbours the kernel keeps for IPv4 and IPv6 (`gc_thresh3`), as far as it tells. Unlike the sysctl, netlink
-/// tells it in every network namespace.
+/// Returns the maximum number of IPv4 and IPv6 neighbours (`gc_thresh3`), if the kernel reports them. Unlike the sysctl, netlink works
+/// in every network namespace.
 pub fn neighbour_limits() -> [Option<u64>; 2] {
     let mut limits = [None; 2];
     let request = (GET_NEIGHBOUR_TABLES, &[0; TABLE_HEADER][..]);

@@ -91,7 +91,7 @@ impl Link {
         }
     }
 
-    /// Returns the number of the first CPU from which its driver sends no XDP frames, if there is one.
+    /// Returns the lowest CPU number from which the driver cannot send XDP frames; `None` if all CPUs can.
     pub fn xdp_cpu_limit(&self) -> Option<u32> {
         xdp_cpu_limit(&Path::new("/sys/class/net").join(&self.name))
     }
@@ -163,7 +163,7 @@ fn filters_vlans(info: &LinkInfo) -> bool {
     matches!(info, LinkInfo::Data(InfoData::Bridge(data)) if data.contains(&InfoBridge::VlanFiltering(true)))
 }
 
-/// Returns the VLAN of an interface. It has a parent, whose index is not set yet, only if its tag is one of IEEE 802.1Q.
+/// Returns the VLAN settings of an interface. Only IEEE 802.1Q VLANs get a parent, whose index the caller fills in.
 fn vlan(infos: &[LinkInfo]) -> Option<Vlan> {
     let data = infos.iter().find_map(|info| match info {
         LinkInfo::Data(InfoData::Vlan(data)) => Some(data),

@@ -1,4 +1,4 @@
-//! Frames that NICs lose, because this machine does not fetch them in time.
+//! Frames that NICs drop because this machine does not read them in time.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -24,17 +24,19 @@ pub struct FrameLoss {
     pub until: Moment,
 }
 
-/// A NIC is lossy if it loses one of so many frames. Fewer hardly ever contain several pongs of one host in a row.
+/// A NIC is lossy if it drops one in this many frames. Lower loss hardly ever hits several pongs of one host in a row.
 const ONE_OF: u64 = 20;
 
-/// A change of the network asks again at once. Within so short a time, a single lost frame would be a large share.
+/// The shortest period over which loss is judged. A network change triggers an extra reading, and in a shorter period one lost frame
+/// would be a large fraction.
 const SHORTEST_WINDOW: u64 = 1_000_000_000;
 
-/// The counters in which drivers report a full ring: ena and gve use only the last two. Not `rx_dropped`, which also counts
-/// protocols that this machine does not speak.
+/// The counters in which drivers report a full ring; ena and gve use only the last two. `rx_dropped` is left out, because it also
+/// counts frames of unknown protocols.
 const LOSS_COUNTERS: [&str; 3] = ["rx_missed_errors", "rx_over_errors", "rx_fifo_errors"];
 
-/// The frames in the ring of a veth. A veth has only `rx_dropped`, which can mean a full ring only if as many frames arrived.
+/// The capacity of a veth's ring. A veth reports only `rx_dropped`, which can mean a full ring only if at least this many frames
+/// arrived.
 const VETH_RING: u64 = 256;
 
 /// The counters of an interface.
@@ -113,7 +115,8 @@ pub fn received_frames(link: &Link) -> u64 {
     read(link).received
 }
 
-/// Reads the counters from files: unlike netlink, they do not wait for others who configure the network. Missing ones are zero.
+/// Reads the counters from sysfs and procfs, which, unlike netlink, never wait for the lock of the network configuration. Missing
+/// counters are zero.
 fn read(link: &Link) -> FrameCounts {
     let count = |name| {
         let text = fs::read_to_string(format!("/sys/class/net/{}/statistics/{name}", link.name));
@@ -123,7 +126,7 @@ fn read(link: &Link) -> FrameCounts {
         .map(count)
         .into_iter()
         .fold(0, u64::saturating_add);
-    // A veth lies in a network namespace, of which sysfs may show another one.
+    // Use procfs for a veth: sysfs may show another network namespace than the one that the veth is in.
     let devices = link
         .is_veth
         .then(|| fs::read_to_string("/proc/self/net/dev"));

@@ -19,7 +19,7 @@ pub struct Neighbour {
     pub address: IpAddr,
     /// Its Ethernet address; `None`: not known.
     pub mac: Option<[u8; 6]>,
-    /// Whether the kernel can be asked to check it: it found the neighbour by itself, and is not checking it now.
+    /// Whether the kernel can be asked to re-check the entry: it is dynamic, and no check is in progress.
     pub at_rest: bool,
 }
 
@@ -71,7 +71,7 @@ impl Neighbour {
         })
     }
 
-    /// Returns the same neighbour without information.
+    /// Returns the entry as it is after the kernel has removed it.
     pub(super) fn gone(self) -> Self {
         Self {
             mac: None,

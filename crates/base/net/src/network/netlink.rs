@@ -1,4 +1,4 @@
-//! Questions to the kernel: how it sends to a target, and whether a neighbour is still there.
+//! Queries to the kernel: how it routes to a target, and whether a neighbour is still reachable.
 
 use std::{collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
 
@@ -17,10 +17,10 @@ use tokio::time::timeout;
 
 use super::{Neighbour, Network, RoutePath, routes};
 
-/// How many questions are sent at once.
+/// Maximum number of concurrent queries.
 const AT_ONCE: usize = 32;
 
-/// The longest time for an answer. If the kernel's buffer was full, it never arrives.
+/// The timeout of a query. The answer is lost if the socket's buffer was full.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The current connection to the kernel, if there is one.
@@ -32,8 +32,7 @@ pub struct Netlink(Arc<ArcSwapOption<Handle>>);
 pub struct Sources {
     /// By path number. Targets on a path without one need sockets.
     pub by_path: HashMap<u32, IpAddr>,
-    /// Targets that the kernel sends another way than their route: a rule selects another table, or a tunnel is used. One for
-    /// each such path.
+    /// One example target for each path that the kernel bypasses, because a rule selects another table or a tunnel is used.
     pub elsewhere: Vec<IpAddr>,
 }
 
@@ -163,5 +162,5 @@ impl Netlink {
     }
 }
 
-/// The kernel sends another way.
+/// The kernel routes the target differently than the main table says.
 struct Elsewhere;

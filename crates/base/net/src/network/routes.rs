@@ -176,7 +176,7 @@ pub(super) struct RouteKey {
     pub(super) table: u32,
     pub(super) prefix: IpNet,
     metric: u32,
-    /// Whether it applies whatever source and type of service a packet has.
+    /// Whether the route applies regardless of a packet's source and type of service.
     is_for_all: bool,
 }
 
@@ -206,7 +206,7 @@ impl RouteKey {
         (!header.flags.contains(RouteFlags::Cloned)).then_some(key)
     }
 
-    /// Returns whether [`Routes`] has it.
+    /// Returns whether the route belongs in [`Routes`].
     pub(super) fn is_followed(&self) -> bool {
         self.is_for_all && [MAIN_TABLE, LOCAL_TABLE].contains(&self.table)
     }

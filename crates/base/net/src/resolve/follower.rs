@@ -20,14 +20,14 @@ use super::{
 /// How often `/etc/resolv.conf` and `/etc/hosts` are checked for changes.
 const CHECK: Duration = Duration::from_secs(5);
 
-/// As long as lookups are under way, new addresses are collected for this time, and failures for this.
+/// While lookups are in progress, new addresses are batched for the first duration, and failures for the second.
 const COLLECT: Duration = Duration::from_millis(100);
 const COLLECT_FAILURES: Duration = Duration::from_secs(5);
 
-/// Least time between two deliveries of addresses: to apply one takes as long as to apply all.
+/// Minimum time between two deliveries of addresses. Applying one address costs as much as applying all.
 const DELIVERY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Least time between two log lines about failures.
+/// Minimum time between two log lines about failures.
 const QUIET: Duration = Duration::from_mins(1);
 
 /// Names that are logged one by one when many move together.
@@ -40,11 +40,11 @@ pub struct NameFollower {
     addresses: watch::Receiver<Arc<Addresses>>,
 }
 
-/// Whose addresses are wanted.
+/// The names to resolve.
 #[derive(Debug, Default)]
 struct WantedNames {
     names: Vec<Box<str>>,
-    /// Counts up whenever those that failed are to be looked up again at once.
+    /// Incremented to request an immediate retry of the failed names.
     retries: u64,
 }
 
@@ -63,7 +63,7 @@ impl NameFollower {
         self.wanted.send_modify(|wanted| wanted.names = names);
     }
 
-    /// Looks up at once what failed before.
+    /// Retries the failed names at once.
     pub fn retry_failed(&self) {
         self.wanted.send_modify(|wanted| wanted.retries += 1);
     }
@@ -96,7 +96,7 @@ struct LookupTask {
     failed: Option<Instant>,
     /// The last log line about failures, unless all names have been resolved since.
     logged: Option<Instant>,
-    /// As [`WantedNames::retries`] was last.
+    /// The last value seen of [`WantedNames::retries`].
     retries: u64,
 }
 
@@ -186,7 +186,7 @@ impl LookupTask {
             .min()
     }
 
-    /// Reads `/etc/resolv.conf` and `/etc/hosts` again if they have changed, and has every name looked up by them.
+    /// Reloads `/etc/resolv.conf` and `/etc/hosts` if they have changed, and then looks up every name again.
     fn read_system(&mut self) -> bool {
         if self.system.is_current() {
             return false;
@@ -197,7 +197,7 @@ impl LookupTask {
         true
     }
 
-    /// Takes what `/etc/hosts` has: its names need not queue behind those that DNS is asked for.
+    /// Resolves the names in `/etc/hosts` at once, so that they do not queue behind DNS lookups.
     fn read_hosts_file(&mut self) {
         let names: Vec<_> = self.names.iter().cloned().collect();
         for name in names {

@@ -1,4 +1,4 @@
-//! What is known of each name, and when it is looked up (again). Pure: it is handed the time and the answers.
+//! The state of each name, and the schedule of its lookups. It does no I/O: the caller passes in the time and the answers.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -13,7 +13,7 @@ use heartprobe_values::egress::HostAddresses;
 
 use super::{LookupResult, ResolvedName, Unresolved};
 
-/// Answers are valid at least and at most this long, whatever their TTL.
+/// TTLs are clamped to this range.
 const MIN_TTL: Duration = Duration::from_secs(5);
 const MAX_TTL: Duration = Duration::from_hours(1);
 
@@ -21,28 +21,28 @@ const MAX_TTL: Duration = Duration::from_hours(1);
 const RETRY: Duration = Duration::from_secs(5);
 const LONGEST_RETRY: Duration = Duration::from_secs(50);
 
-/// Names and reasons that a summary spells out.
+/// How many names and reasons a summary lists.
 const EXAMPLES: usize = 3;
 
-/// The names that targets are called by.
+/// The DNS names of targets.
 ///
 /// A name is one target at one address: the current one as long as it is among the answers, else the first A record, else the
 /// first AAAA record. A known address is kept if the lookup fails, or one of its queries does.
 #[derive(Debug, Default)]
 pub struct Names {
     known: HashMap<Arc<str>, LookedUpName>,
-    /// Those that are not being looked up, by the time of their next lookup.
+    /// The names without a lookup in progress, ordered by the time of their next lookup.
     queue: BTreeSet<(Instant, Arc<str>)>,
 }
 
 #[derive(Debug, Default)]
 struct LookedUpName {
     address: Option<IpAddr>,
-    /// One of the other family, for groups that ask for that. It is chosen and kept likewise.
+    /// An address of the other family, for groups that set `address_family`. It is chosen and kept by the same rules.
     other: Option<IpAddr>,
-    /// Whether all questions were answered when it got this address.
+    /// Whether all queries were answered in the lookup that gave this address.
     is_certain: bool,
-    /// Why the last lookup gave none.
+    /// Why the last lookup returned no address.
     failure: Option<Unresolved>,
     /// Failed lookups in a row.
     failures: u32,
@@ -55,7 +55,7 @@ struct LookedUpName {
 pub struct Addresses(HashMap<Arc<str>, HostAddresses>);
 
 impl Addresses {
-    /// Returns the address of a name in any case.
+    /// Returns the address of a name, ignoring case.
     pub fn get(&self, name: &str) -> Option<IpAddr> {
         self.both(name).map(|both| both.usual)
     }
@@ -87,7 +87,7 @@ impl Names {
         }
     }
 
-    /// Makes the names due that failed: there may be an answer now.
+    /// Makes the failed names due at once.
     pub fn retry(&mut self, now: Instant) {
         for (name, known) in &mut self.known {
             // One that is being looked up is not due.
@@ -99,7 +99,7 @@ impl Names {
         }
     }
 
-    /// Makes every name due: there may be other answers now. Lookups under way are forgotten.
+    /// Makes every name due at once, and discards the lookups in progress.
     pub fn expire(&mut self, now: Instant) {
         self.queue.clear();
         for (name, known) in &mut self.known {
@@ -113,7 +113,7 @@ impl Names {
         self.queue.first().map(|&(due, _)| due)
     }
 
-    /// Returns the next name that is due, if there is one: its lookup begins.
+    /// Returns the next name that is due, and marks its lookup as in progress.
     pub fn begin(&mut self, now: Instant) -> Option<Arc<str>> {
         self.next_due().filter(|&due| due <= now)?;
         let (_, name) = self.queue.pop_first()?;
@@ -130,7 +130,7 @@ impl Names {
         };
         let (before, other_before) = (known.address, known.other);
         let had_failed = known.failure.take();
-        // Half an answer moves no host, and a host that has its address from one moves as soon as there is a whole one.
+        // A partial answer never moves a host. An address from a partial answer is replaced as soon as a complete answer arrives.
         let certain = before.filter(|_| known.is_certain);
         let answer = match answer {
             Ok(ResolvedName {
@@ -244,7 +244,7 @@ fn choose(current: Option<IpAddr>, answers: &[IpAddr]) -> Option<IpAddr> {
         .or_else(|| answers.first().copied())
 }
 
-/// Returns up to an eighth longer, by the name: so that names that were looked up together are not due together for ever.
+/// Lengthens a pause by up to an eighth, depending on the name, so that names that were looked up together drift apart.
 fn spread(name: &str, pause: Duration) -> Duration {
     let mut hasher = DefaultHasher::new();
     name.hash(&mut hasher);

@@ -51,7 +51,7 @@ impl System {
     /// Returns the addresses of a host, with those of its A records before the others.
     pub(super) async fn addresses(&self, name: &str) -> LookupResult {
         let dns = self.dns.as_ref().map_err(|error| self.no_answer(error))?;
-        // Without IDNA's rules for host names, which know no underscores.
+        // `from_ascii` skips IDNA's rules for host names, which forbid underscores.
         let name = Name::from_ascii(name).map_err(|error| self.no_answer(&error))?;
         let (mut doubt, mut missing) = (None, Unresolved::NoSuchName);
         for name in self.full_names(&name) {
@@ -67,7 +67,7 @@ impl System {
                     }
                     Err(error) if error.is_nx_domain() => {}
                     Err(error) if error.is_no_records_found() => missing = Unresolved::NoAddress,
-                    // Some servers never answer for AAAA records: who has others does not need them.
+                    // Some servers never answer AAAA queries. That does not matter if the name already has other addresses.
                     Err(error) if all.is_empty() => doubt = Some(self.no_answer(&error)),
                     Err(_) => {}
                 }
@@ -80,7 +80,7 @@ impl System {
         Err(doubt.unwrap_or(missing))
     }
 
-    /// Returns what a name may stand for, in the order of resolv.conf(5).
+    /// Returns the fully qualified names to try, in the order of resolv.conf(5).
     fn full_names(&self, name: &Name) -> Vec<Name> {
         if name.is_fqdn() {
             return vec![name.clone()];
@@ -138,7 +138,7 @@ async fn hosts(
             // An alias, whose records follow.
             _ => return None,
         };
-        // The root says that there is no such service (RFC 2782, RFC 7505).
+        // The target `.` means that the service is not available (RFC 2782, RFC 7505).
         (host != ".").then(|| HostRecord {
             host: host.to_ascii_lowercase(),
             port,

@@ -23,11 +23,11 @@ use super::{LookupResult, ResolvedName, Unresolved, hosts::HostsFile};
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 const HOSTS: &str = "/etc/hosts";
 
-/// Time for an answer, and how often a question is repeated.
+/// The timeout of a query, and how often the query is repeated.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const RETRIES: usize = 1;
 
-/// Time for one lookup with all its questions: a short name is asked for in each search domain.
+/// The timeout of a whole lookup. A short name takes a query in each search domain.
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// How long an answer is valid that comes without a TTL.
@@ -37,9 +37,9 @@ const NO_TTL: Duration = Duration::from_mins(1);
 pub struct System {
     hosts: HostsFile,
     pub(super) dns: Result<TokioResolver, String>,
-    /// The domains that a short name may be in, and how many dots make a name long.
+    /// The search domains, and `ndots`.
     pub(super) search: (Vec<Name>, usize),
-    /// Whom it asks, for error messages.
+    /// The name servers, for error messages.
     servers: String,
     versions: [Option<Version>; 2],
 }
@@ -74,9 +74,6 @@ impl System {
     }
 
     /// Looks a name up. Takes 8 s at most.
-    ///
-    /// # Errors
-    /// Why there is no address.
     pub async fn look_up(&self, name: &str) -> LookupResult {
         let answer = timeout(LOOKUP_TIMEOUT, self.resolve(name)).await;
         answer.unwrap_or_else(|_| Err(self.silent()))
@@ -92,7 +89,7 @@ impl System {
             return answer;
         }
         match self.addresses(name).await {
-            // What DNS does not know may still be known to the system: its own name, mDNS, LDAP.
+            // Other name services may know a name that DNS does not: the machine's own name, mDNS, LDAP.
             Err(unknown @ (Unresolved::NoSuchName | Unresolved::NoAddress)) => {
                 match threads::look_up(name, 0).await {
                     Ok(found) => usable(found.iter().map(SocketAddr::ip).collect(), NO_TTL, None),
@@ -109,7 +106,7 @@ impl System {
     }
 }
 
-/// Leaves out the addresses that the configuration refuses, too.
+/// Drops the addresses that the configuration would reject as targets.
 pub(super) fn usable(
     mut addresses: Vec<IpAddr>,
     ttl: Duration,
@@ -166,9 +163,9 @@ pub(super) fn resolver_of(
     options.timeout = TIMEOUT;
     options.attempts = RETRIES;
     options.use_hosts_file = ResolveHosts::Never;
-    // Else it takes any port for a moment, also that of a reflector which is about to start.
+    // Otherwise hickory briefly binds random ports, and could take the port of a reflector that is about to start.
     options.os_port_selection = true;
-    // Who asks keeps the answers, and decides when to ask again.
+    // The caller caches the answers, and decides when to ask again.
     options.cache_size = 0;
     builder.build()
 }

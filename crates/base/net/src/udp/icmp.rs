@@ -1,4 +1,4 @@
-//! Sockets for ICMP echo (icmp(7)): one without privileges for each identifier, or a raw one for all of them.
+//! Sockets for ICMP echo (icmp(7)): either one unprivileged socket for each identifier, or one raw socket for all identifiers.
 
 use std::{
     io,

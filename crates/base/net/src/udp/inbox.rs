@@ -17,13 +17,13 @@ const MESSAGE_ROOM: usize = 128;
 /// Space for control messages: a time, an address, a count.
 const CONTROL: usize = 128;
 
-/// A batch of received datagrams, whose memory is reused. Of each it has the first `ROOM` bytes.
+/// A reusable batch of received datagrams. It keeps the first `ROOM` bytes of each.
 pub struct Inbox<const ROOM: usize = MESSAGE_ROOM> {
     slots: Box<[ReceiveSlot<ROOM>]>,
     headers: Vec<libc::mmsghdr>,
     vectors: Vec<libc::iovec>,
     filled: usize,
-    /// The difference from the monotonic to the real-time clock, ns.
+    /// The real-time clock minus the monotonic clock, ns.
     offset: u64,
     /// When the batch was read.
     read_at: Moment,
@@ -39,7 +39,7 @@ struct ReceiveSlot<const ROOM: usize> {
 /// One received datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReceivedDatagram<'a> {
-    /// Its first bytes: more than a message has if it was longer.
+    /// Its first bytes. An oversized datagram is truncated, but stays longer than any valid message.
     pub bytes: &'a [u8],
     /// Its whole length, if it is UDP.
     pub length: usize,
@@ -47,13 +47,13 @@ pub struct ReceivedDatagram<'a> {
     pub source: SocketAddr,
     /// Its destination address, if the socket has `local_address`.
     pub local: Option<IpAddr>,
-    /// The interface by which it arrived, likewise.
+    /// The interface by which it arrived, if the socket has `local_address`.
     pub interface: InterfaceIndex,
     /// The time to live or hop limit that it arrived with, if the socket was told to [report](super::Socket::report_ttl) it.
     pub ttl: Option<u8>,
     /// When the kernel received it.
     pub received: Moment,
-    /// The same by the real-time clock, ns since the Unix epoch.
+    /// The receive time on the real-time clock, ns since the Unix epoch.
     pub received_realtime: u64,
 }
 
@@ -174,8 +174,8 @@ impl<const ROOM: usize> Inbox<ROOM> {
     }
 }
 
-/// Converts a real-time timestamp of the kernel to monotonic time. The real-time clock may have been set back since then. Nothing
-/// was received after it was read, so this cannot make a pong late.
+/// Converts a real-time timestamp of the kernel to monotonic time. The result is capped at `read_at`, so a step of the real-time clock
+/// cannot date a pong after it was read.
 fn monotonic(realtime: u64, offset: u64, read_at: Moment) -> Moment {
     Moment(realtime.wrapping_sub(offset)).min(read_at)
 }

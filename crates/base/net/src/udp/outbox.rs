@@ -17,7 +17,7 @@ const CONTROL: usize = 64;
 /// A batch of messages to send, whose memory is reused. Each has up to `ROOM` bytes. It grows to the largest batch that it has held.
 #[derive(Default)]
 pub struct Outbox<const ROOM: usize = ECHO> {
-    /// They are created when they are needed: each port has an outbox, and in a small fleet only a few messages.
+    /// Allocated on demand, because each port has an outbox and a small fleet needs only a few slots.
     slots: Vec<SendSlot<ROOM>>,
     headers: Vec<libc::mmsghdr>,
     vectors: Vec<libc::iovec>,
@@ -58,7 +58,7 @@ impl<const ROOM: usize> Outbox<ROOM> {
         self.push_via(to, &via, bytes);
     }
 
-    /// Adds a message likewise, which may also have an interface and a traffic class of its own.
+    /// Adds a message with its own source address, interface or traffic class.
     pub fn push_via(&mut self, to: SocketAddr, via: &Via, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
         if bytes.len() > ROOM {

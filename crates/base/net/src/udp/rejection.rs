@@ -20,7 +20,7 @@ pub struct Rejection {
     pub errno: i32,
     /// Who sent the error; `None` if that was this machine itself.
     pub by: Option<IpAddr>,
-    /// Whether this machine has sent an ICMP error to itself, such as for a neighbour that does not answer. Only known if the
+    /// Whether this machine sent the ICMP error to itself, for example about a neighbour that does not answer. Only known if the
     /// socket has `local_address`.
     pub is_own: bool,
     /// The type of the ICMP message.
@@ -32,8 +32,7 @@ pub struct Rejection {
 }
 
 impl Rejection {
-    /// Returns what the error quotes of the rejected message, or the beginning of that: for UDP its data, for ICMP the whole
-    /// message.
+    /// Returns the start of the rejected message as quoted in the error: the payload for UDP, the message with its header for ICMP.
     pub fn quote(&self) -> &[u8] {
         &self.quote[..self.quoted]
     }
@@ -88,7 +87,7 @@ pub(crate) fn next(socket: BorrowedFd<'_>) -> io::Result<Option<Rejection>> {
                 (libc::SOL_IP, libc::IP_RECVERR) | (libc::SOL_IPV6, libc::IPV6_RECVERR)
             );
             let extended = plain::<libc::sock_extended_err>(data).filter(|_| is_error)?;
-            // The address of who sent it follows.
+            // The sender's address follows the error.
             Some((
                 extended,
                 offender(&data[size_of::<libc::sock_extended_err>()..]),

@@ -4,7 +4,7 @@ use std::{ffi::CString, fs, io, net::IpAddr};
 
 use heartprobe_values::egress::Egress;
 
-/// What a datagram sets beside its socket's options.
+/// Options of a single datagram, which override those of its socket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Via {
     /// The local address.
@@ -16,7 +16,7 @@ pub struct Via {
 }
 
 impl Via {
-    /// Returns what an egress means now: an interface that is created again has another index.
+    /// Resolves the interface name of an egress. The result can become stale, because a recreated interface gets a new index.
     ///
     /// # Errors
     /// If there is no such interface.
@@ -38,9 +38,9 @@ fn index_of(interface: &str) -> io::Result<u32> {
     }
 }
 
-/// Returns whether an interface is a VRF, or in one, from which UDP does not reach sockets that are bound to no VRF.
+/// Returns whether an interface is a VRF, or belongs to one, whose UDP datagrams do not reach sockets outside the VRF.
 pub fn is_deaf_to_udp(interface: &str) -> bool {
-    // A bond is a master, too, but it has ARP.
+    // A bond also has `IFF_MASTER`, but not `IFF_NOARP`.
     const VRF: i32 = libc::IFF_MASTER | libc::IFF_NOARP;
     let read = |file: &str| fs::read_to_string(file).unwrap_or_default();
     let is_vrf = |file| {

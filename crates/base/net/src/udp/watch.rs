@@ -12,7 +12,7 @@ use rustix::{
 
 use super::Socket;
 
-/// A set of sockets. Waiting for it (as [`AsFd`]) is waiting for any of them.
+/// A set of sockets. Its descriptor becomes readable when any of the sockets does.
 #[derive(Debug)]
 pub struct Watch {
     epoll: OwnedFd,
@@ -24,7 +24,7 @@ pub struct Watch {
 pub struct ReadySocket {
     /// Its position in the set.
     pub position: usize,
-    /// Whether it has ICMP errors: to look for them takes a system call of its own.
+    /// Whether it has ICMP errors. This flag saves the system call that would look for them.
     pub has_errors: bool,
 }
 

@@ -19,12 +19,12 @@ pub enum Format {
     Logfmt,
     /// One JSON object per line
     Json,
-    /// Logfmt for systemd's journal: it has the time itself, and reads the level from a prefix (sd-daemon(3)).
+    /// Logfmt for systemd's journal, which adds the time itself and reads the level from a prefix (sd-daemon(3)).
     #[value(skip)]
     Journal,
 }
 
-/// Returns the prefix by which the journal knows how severe a line is: the numbers of syslog(3).
+/// Returns the prefix that gives the journal a line's severity, as a priority of syslog(3).
 pub const fn journal_prefix(level: Level) -> &'static str {
     match level {
         Level::ERROR => "<3>",
@@ -103,7 +103,7 @@ impl fmt::Write for Escaped<'_> {
                 '"' | '\\' => self.0.extend(['\\', c]),
                 '\n' => self.0.push_str("\\n"),
                 '\t' => self.0.push_str("\\t"),
-                // Some terminals also obey those of ISO 6429 above 0x7f.
+                // Some terminals also interpret the control characters of ISO 6429 above 0x7f.
                 c if is_invisible(c) => c
                     .encode_utf16(&mut [0; 2])
                     .iter()

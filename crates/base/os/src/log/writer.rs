@@ -22,7 +22,7 @@ use super::{
     record::{Format, LogLine},
 };
 
-/// How often the end of the program checks that everything is written.
+/// How often an exiting program checks whether the queue is empty.
 const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The lines that wait to be written.
@@ -98,7 +98,8 @@ impl Writer {
     }
 }
 
-/// Writes a line. If only a part of the last one was written (`torn`), for example on a full disk, it starts on a new line.
+/// Writes a line. `torn` records that the previous line was only partly written, for example on a full disk; this line then begins
+/// with a line break.
 fn write_line(out: &impl AsFd, line: &str, torn: &mut bool) -> Result<(), Errno> {
     let line = [if *torn { "\n" } else { "" }, line].concat();
     let mut rest = line.as_bytes();

@@ -1,7 +1,7 @@
-//! Whether a service lives: its check passes, and it is alive for most monitors, as their acks prove.
+//! Decides whether a service is alive: its check must pass, and acks must prove that most monitors consider it alive.
 //!
-//! A session lasts for its timeout after a beat has arrived. The agent counts from when it sent the beat, which is earlier. So it
-//! never believes in a session that a monitor has ended.
+//! A monitor counts the session timeout from the arrival of a beat. The agent counts from the earlier moment of sending, so it never
+//! trusts a session that a monitor has ended.
 
 use std::path::PathBuf;
 
@@ -55,7 +55,7 @@ impl Agent {
         }
     }
 
-    /// Returns until when most monitors have the session of a service open, or why they may have not.
+    /// Returns until when a majority of monitors has the service's session open, or why that is not certain.
     fn session(&self, service: &ServiceWatch, now: BootTime) -> Result<BootTime, String> {
         let name = &service.name;
         let votes = self.monitors.iter().map(|monitor| monitor.vote(name));

@@ -103,7 +103,7 @@ impl Metrics {
         for (result, count) in WitnessResult::ALL.into_iter().zip(counts) {
             let counter = self.witnessed.with_label_values(&[result.name()]);
             if count < counter.get() {
-                // Another reflector counts from 0.
+                // A new reflector counts from 0.
                 counter.reset();
             }
             counter.inc_by(count - counter.get());
@@ -147,7 +147,7 @@ fn prune<T: MetricVecBuilder>(series: &MetricVec<T>, is_gone: impl Fn(&str, &str
             let labels = metric.get_label().iter().map(|l| (l.name(), l.value()));
             let labels: HashMap<&str, &str> = labels.collect();
             if labels.iter().any(|(label, value)| is_gone(label, value)) {
-                // It was there a moment ago.
+                // This cannot fail, because the series was just listed.
                 let _ = series.remove(&labels);
             }
         }

@@ -51,7 +51,7 @@ struct ServiceAnswers {
 }
 
 impl MonitorLink {
-    /// Creates a monitor, which is asked for `acks` or not.
+    /// Creates the link to a monitor. `acks` says whether beats ask for acks.
     pub fn new(name: EndpointName, acks: bool) -> Self {
         Self {
             endpoint: MonitorEndpoint::follow(name),
@@ -65,7 +65,7 @@ impl MonitorLink {
         }
     }
 
-    /// Returns the same monitor, which is asked for `acks` or not from now on.
+    /// Changes whether beats ask for acks.
     pub fn with_acks(mut self, acks: bool) -> Self {
         if self.acks != acks {
             self.services.clear();
@@ -143,7 +143,8 @@ impl MonitorLink {
         !self.unanswered.is_empty()
     }
 
-    /// Sends the unanswered beats again that `still_holds`. They keep their numbers, so no monitor counts one as lost or twice.
+    /// Repeats the unanswered beats for which `still_holds` is true. They keep their numbers, so no monitor counts one as lost or
+    /// twice.
     pub fn repeat(&mut self, socket: &BeatSocket, still_holds: impl Fn(&str, &Message) -> bool) {
         let address = self.address();
         self.unanswered.retain(|service, (beat, left)| {
@@ -156,12 +157,12 @@ impl MonitorLink {
         });
     }
 
-    /// Forgets its answers about all other services.
+    /// Forgets the answers about all services for which `service` is false.
     pub fn keep(&mut self, service: impl Fn(&str) -> bool) {
         self.services.retain(|name, _| service(name));
     }
 
-    /// Returns the shortest time between two beats that it expects of any service, if it has sent one.
+    /// Returns the shortest beat interval that the monitor has asked for, over all services.
     pub fn expected_interval(&self) -> Option<Duration> {
         self.services
             .values()

@@ -1,4 +1,4 @@
-//! Restarts services that fail. What decides when has no clock.
+//! Restarts failing services. The logic that decides when takes the time as an argument.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -32,7 +32,7 @@ pub struct RestartConfig {
 pub struct RestartLimits {
     /// How many checks in a row have to fail.
     pub failures: u32,
-    /// How long a restarted service has to work again. Doubles with each restart in a row that does not help.
+    /// How long a restarted service gets to recover. The time doubles with each consecutive restart that does not help.
     pub wait: Duration,
     /// How many restarts there are in an hour at most.
     pub per_hour: u32,
@@ -47,7 +47,7 @@ pub enum RestartStep {
     Wait,
     /// Restart the service.
     Restart,
-    /// Nothing, because of this. Returned once.
+    /// Do not restart, for this reason. Each obstacle is returned only once.
     Refuse(RestartObstacle),
 }
 
@@ -79,7 +79,7 @@ impl RestartHistory {
         (self.failed, self.in_vain) = (0, 0);
     }
 
-    /// Notes that a check has failed at `now`, and returns what to do. `memory` is what is available of the host's, in percent.
+    /// Records a failed check at `now`, and returns what to do. `memory` is the host's available memory in percent.
     pub fn fail(&mut self, limits: RestartLimits, memory: Option<u8>, now: Instant) -> RestartStep {
         self.failed = self.failed.saturating_add(1);
         if self.failed < limits.failures {
@@ -104,7 +104,7 @@ impl RestartHistory {
         RestartStep::Restart
     }
 
-    /// Returns what keeps it from being restarted at `now`, with so much memory available (percent).
+    /// Returns what prevents a restart at `now`. `memory` is the host's available memory in percent.
     pub fn obstacle(
         &mut self,
         limits: RestartLimits,
@@ -134,8 +134,8 @@ impl RestartHistory {
     }
 }
 
-/// Restarts a service, and counts whether that worked: failures first. The first lines that the command writes to its standard
-/// error are in the log of the agent.
+/// Restarts a service, and increments one of `counters`: the first on failure, the second on success. The first lines of the command's
+/// standard error go to the agent's log.
 pub(super) async fn run(name: String, config: RestartConfig, counters: [IntCounter; 2]) {
     let RestartConfig { command, limits } = config;
     let argv = command.argv.join(" ");

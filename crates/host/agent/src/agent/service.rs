@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{checks::Failure, config, liveness::Liveness};
 
-/// How many beats report a failure or a restart, because some may be lost. Then the service sends none.
+/// How many beats report a failure or a restart, in case some are lost. After that the service sends no beats.
 pub(super) const REPORTS: u8 = 3;
 
 /// A service that sends beats while its check passes, or always if it has none.
@@ -58,7 +58,7 @@ struct WatchedService {
 enum FailureReport {
     /// It is dead.
     Dead,
-    /// It will be restarted, and works again by then.
+    /// It is being restarted, and should work again by this time.
     RestartedBy(Instant),
 }
 
@@ -154,8 +154,8 @@ impl ServiceWatch {
         Some(beat?.with_restart(millis(silence)))
     }
 
-    /// Takes the result of its check, with so much of the host's memory available (percent). Returns whether a beat is due at
-    /// once: it works again, or has just failed.
+    /// Records the result of a check. `memory` is the host's available memory in percent. Returns whether a beat is due at once,
+    /// because the service has just recovered or failed.
     pub fn record_check(
         &mut self,
         outcome: Result<(), Failure>,
@@ -182,8 +182,7 @@ impl ServiceWatch {
         report.is_some() || !before && self.is_alive(now)
     }
 
-    /// Returns how to restart the service if that is due now, after its check had this result, with so much of the host's memory
-    /// available (percent).
+    /// Returns how to restart the service if this result makes a restart due. `memory` is the host's available memory in percent.
     pub fn due_restart(
         &mut self,
         outcome: &Result<(), Failure>,
@@ -258,7 +257,7 @@ impl ServiceWatch {
 }
 
 impl WatchedService {
-    /// Returns what monitors are to know at `now` of a failure, with so much memory available (percent).
+    /// Returns how to report a failure to the monitors at `now`. `memory` is the host's available memory in percent.
     fn report(&mut self, memory: Option<u8>, now: Instant) -> Option<FailureReport> {
         if self.reports_at_once {
             return Some(FailureReport::Dead);

@@ -94,7 +94,8 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
     })
 }
 
-/// Asks a monitor whether it knows these services of this host. A beat with the number 0 changes nothing there.
+/// Asks a monitor whether it knows these services of this host. The query is a beat with the number 0, which changes nothing on the
+/// monitor.
 struct Questions {
     host: String,
     services: Vec<String>,
@@ -188,7 +189,7 @@ impl fmt::Display for Trial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let width = |text: fn(&ResultRow) -> &str| {
             let widths = self.rows.iter().map(|row| text(row).chars().count());
-            // The format takes no width above 65,535.
+            // Formatting panics at a width above 65,535.
             widths.max().unwrap_or_default().min(200)
         };
         let (name, what) = (width(|row| &row.name), width(|row| &row.what));

@@ -1,25 +1,25 @@
-//! What monitors say about the session of a service, and whether it is open at most of them.
+//! Decides from their acks whether a majority of monitors has a service's session open.
 
 use heartprobe_time::BootTime;
 
 /// What the acks of one monitor say about a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SessionVote {
-    /// Until when its last ack counts; the start of the machine: there was none.
+    /// Until when the monitor's last ack is valid; zero if it has sent none.
     pub until: BootTime,
     /// Whether it leaves the service to other monitors.
     pub abstains: bool,
 }
 
-/// Returns until when the session is open at most monitors.
+/// Returns until when a majority of monitors has the session open.
 ///
 /// # Errors
-/// If they do not at `now`: how many do, and how many there are.
+/// Without a majority at `now`: the number of monitors that have it open, and the number that vote.
 pub fn majority(
     votes: impl Iterator<Item = SessionVote>,
     now: BootTime,
 ) -> Result<BootTime, (usize, usize)> {
-    // One that has fallen silent may have to judge the service now.
+    // An abstention expires with its ack, because that monitor may have taken over the service since.
     let votes = votes.filter(|vote| !vote.abstains || vote.until <= now);
     let mut until: Vec<BootTime> = votes
         .map(|vote| {

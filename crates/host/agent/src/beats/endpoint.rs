@@ -19,7 +19,7 @@ use tokio::{
 /// How often a name is looked up.
 const LOOKUP_INTERVAL: Duration = Duration::from_mins(5);
 
-/// The same while it does not resolve. Also how long an address is tried before another one of the same name.
+/// How often a name is looked up while it does not resolve. Also how long one of its addresses is tried before the next.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The shortest time between two lookups.
@@ -57,9 +57,6 @@ pub struct MonitorEndpoint {
 
 impl EndpointName {
     /// Parses an address or a name, with a port if it is not 4863.
-    ///
-    /// # Errors
-    /// What is wrong, and what to write instead.
     pub fn parse(text: &str) -> Result<Self, String> {
         let written = address::parse(text)?;
         let host = match written.kind {
@@ -82,9 +79,6 @@ impl EndpointName {
     }
 
     /// Looks up the address. If there are several, the `last` one is kept unless it has `failed`.
-    ///
-    /// # Errors
-    /// Why there is none.
     async fn look_up(&self, last: Option<SocketAddr>, failed: bool) -> Result<SocketAddr, String> {
         let name = match &self.host {
             EndpointHost::Ip(ip) => return Ok((*ip, self.port).into()),
@@ -137,12 +131,12 @@ impl MonitorEndpoint {
         }
     }
 
-    /// Has the name looked up, because an ack is missing. That may be loss, so the address stays if the name still has it.
+    /// Requests a lookup because an ack is missing. That may be packet loss, so the address is kept if the name still has it.
     pub fn may_have_moved(&self) {
         self.requests.send_replace(false);
     }
 
-    /// Has the name looked up, and another of its addresses tried, because messages to this one keep failing.
+    /// Requests a lookup and a switch to another address of the name, because the current one keeps failing.
     pub fn fails(&self) {
         self.requests.send_replace(true);
     }
@@ -162,7 +156,7 @@ impl Drop for MonitorEndpoint {
     }
 }
 
-/// Keeps the last address until there is a newer one: a failed name server stops no beats.
+/// Looks up a name periodically. The last address is kept if a lookup fails, so a failed name server does not stop the beats.
 async fn follow_name(
     name: EndpointName,
     addresses: watch::Sender<Option<Result<SocketAddr, String>>>,

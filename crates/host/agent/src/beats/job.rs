@@ -31,7 +31,7 @@ impl Outcome {
 /// The start or the end of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunReport {
-    /// Tells the run from others of its job; not 0.
+    /// Distinguishes the run from other runs of its job; never 0.
     pub run: u32,
     /// When the run began by the sender's clock.
     pub sent: u64,
@@ -41,7 +41,7 @@ pub struct RunReport {
     pub duration: Option<u32>,
 }
 
-/// Returns what stands for a job's name in messages. No service has it, so older monitors refuse them.
+/// Returns the identity of a job in messages. No service has the same identity, so older monitors refuse the messages.
 pub fn job_identity(name: &str) -> u64 {
     identity(&format!("job\0{name}"))
 }

@@ -58,7 +58,7 @@ impl BeatSocket {
             )
         })?;
         let packet = beat.encode(&self.keys[0]).to_bytes();
-        // Not by tokio, which would wait for room in the buffer.
+        // Bypass tokio, which would wait for room in the buffer.
         SockRef::from(socket).send_to(&packet, &to.into()).map(drop)
     }
 

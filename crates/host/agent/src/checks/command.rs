@@ -21,7 +21,7 @@ impl CommandCheck {
         self.run_and_log(None).await
     }
 
-    /// The same, and logs the first lines of its standard error with this name, if there is one.
+    /// Works like [`Self::run`], and logs the first lines of standard error under `name`, if one is given.
     pub async fn run_and_log(&self, name: Option<String>) -> Result<(), String> {
         let Some((program, arguments)) = self.argv.split_first() else {
             return Err("missing command".into());
@@ -35,7 +35,7 @@ impl CommandCheck {
         let running = RunningCommand::start(&mut command);
         let mut running = running.map_err(|error| format!("cannot run {program}: {error}"))?;
         if let (Some(name), Some(errors)) = (name, running.child.stderr.take()) {
-            // Read to its end: a service that was started here may go on writing to it.
+            // Keep reading in the background, because a service that the command started may go on writing to the pipe.
             tokio::spawn(log_output(name, errors));
         }
         let status = running.wait().await;

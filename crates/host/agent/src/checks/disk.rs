@@ -5,7 +5,7 @@ use std::sync::Arc;
 use heartprobe_os::threads;
 use tokio::sync::{Mutex, TryLockError};
 
-/// Only one access at a time: a file system that hangs takes one thread, and not another one each interval.
+/// Serialises the accesses of one check, so that a hanging file system blocks one thread instead of one more each interval.
 #[derive(Debug, Default)]
 pub struct Disk(Arc<Mutex<()>>);
 

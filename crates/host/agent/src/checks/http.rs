@@ -12,9 +12,6 @@ pub struct HttpCheck {
 
 impl HttpCheck {
     /// Parses a URL.
-    ///
-    /// # Errors
-    /// What is wrong, and what to write instead.
     pub fn parse(url: &str) -> Result<Self, String> {
         Ok(Self {
             uri: parse_url(url)?,

@@ -48,7 +48,7 @@ impl ProcessCheck {
                 self.found.store(pid, Relaxed);
                 Ok(())
             }
-            // Every process can see itself, unless those of other users are hidden.
+            // PID 1 always exists, so it is unreadable only if procfs hides the processes of other users.
             None if fs::read("/proc/1/comm").is_err() => Err(Failure::Unclear(
                 "/proc hides the processes of other users (hidepid); use another check".into(),
             )),

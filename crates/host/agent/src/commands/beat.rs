@@ -35,10 +35,10 @@ use crate::{
 /// The default time between two beats.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// How many beats wait for an ack, one after the other, before a monitor counts as not answering.
+/// How many beats are sent without an ack before a monitor counts as not answering.
 const ATTEMPTS: u32 = 3;
 
-/// The same for a beat that reports the end of a job: if it is lost, nobody may notice for a day.
+/// The number of attempts for a beat that reports a result or a restart. If it is lost, nobody may notice for a day.
 const REPORT_ATTEMPTS: u32 = 10;
 
 /// Tell monitors that a service is alive, or how a job ran
@@ -278,7 +278,8 @@ impl BeatArgs {
         self.reach(sender).await
     }
 
-    /// Sends one beat to monitors that have got none, or a few until each monitor has sent an ack. Returns whether that worked.
+    /// Sends one beat to each monitor that has not had one, or repeats it until each has acknowledged. Returns whether all were
+    /// reached.
     async fn reach(&self, sender: &mut Sender) -> bool {
         let attempts = match (self.reports(), self.ack) {
             (true, _) => REPORT_ATTEMPTS,

@@ -79,7 +79,7 @@ impl GuardArgs {
         Ok(not_started(&job, &error).into())
     }
 
-    /// Runs the job until it or the service ends, which lives for at least this time.
+    /// Runs the job until it exits or the service dies. The service is known to be alive for `lives_for`.
     async fn watch(&self, job: &mut Command, lives_for: Duration) -> anyhow::Result<ExitCode> {
         let mut job = match Wrapped::spawn_group(job)? {
             Ok(job) => job,
@@ -94,8 +94,8 @@ impl GuardArgs {
         Ok(ExitCode::from(NOT_NOW))
     }
 
-    /// Returns why the service no longer lives, as soon as that is so. While the agent restarts, its last answer counts for as
-    /// long as it said.
+    /// Waits until the service dies, and returns the reason. While the agent restarts, its last answer stays valid for the time that
+    /// it promised.
     async fn until_dead(&self, mut lives_for: Duration) -> String {
         let mut asked = clock::boot_time();
         loop {
@@ -111,7 +111,7 @@ impl GuardArgs {
     }
 }
 
-/// Returns when to ask again if the last answer counts for this time. One question without an answer must not end the job.
+/// Returns when to ask again, given that the last answer is valid for `left`. One unanswered query must not end the job.
 fn ask_after(left: Duration) -> Duration {
     (left / 2).clamp(ASK_AGAIN[0], ASK_AGAIN[1])
 }

@@ -1,4 +1,4 @@
-//! A command that runs as a part of ours: it gets our signals, and we end with its exit code.
+//! Runs a child command: signals are forwarded to it, and its exit code becomes ours.
 
 use std::{
     io::{self, IsTerminal as _},
@@ -32,7 +32,7 @@ pub struct Wrapped {
 impl Wrapped {
     /// Starts the command. If it cannot be started, the inner error is the exit code, as in shells.
     pub fn spawn(command: &mut Command) -> io::Result<Result<Self, u8>> {
-        // Before the start, because a signal right after it is already for the command.
+        // Install the handlers first, because a signal right after the start is already meant for the command.
         let [terminate, interrupt, hangup] = [
             unix::signal(SignalKind::terminate())?,
             unix::signal(SignalKind::interrupt())?,
@@ -51,7 +51,7 @@ impl Wrapped {
         })
     }
 
-    /// The same in a process group of its own, which [`Wrapped::stop`] ends.
+    /// Works like [`Self::spawn`], but in a new process group, which [`Wrapped::stop`] ends.
     pub fn spawn_group(command: &mut Command) -> io::Result<Result<Self, u8>> {
         let started = Self::spawn(command.process_group(0))?;
         Ok(started.map(|started| Self {
@@ -92,7 +92,7 @@ impl Wrapped {
         let deadline = Instant::now() + grace;
         // It may have ended just now.
         let _ = kill_process_group(group, Signal::TERM);
-        // The first process is a part of the group until it was waited for.
+        // The leader stays in the group as a zombie until it is reaped.
         while self.child.try_wait().is_ok_and(|ended| ended.is_none())
             || test_kill_process_group(group).is_ok()
         {

@@ -1,4 +1,4 @@
-//! All that answers pings on this host: sockets, and the kernel where it is asked to; health and clock kept fresh.
+//! Answers pings on this host, through sockets and optionally in the kernel, and keeps the reported health and clock up to date.
 
 use std::{
     collections::BTreeSet,
@@ -33,7 +33,7 @@ pub struct ReflectorConfig {
     pub listen: Vec<SocketAddr>,
     /// Interfaces at which the kernel answers.
     pub xdp: Vec<String>,
-    /// By which mode.
+    /// The XDP mode for these interfaces.
     pub xdp_mode: XdpMode,
     /// The port at which STAMP is answered at the same addresses; `None`: it is not.
     pub stamp: Option<NonZeroU16>,
@@ -82,7 +82,7 @@ impl HostReflector {
         })
     }
 
-    /// Updates health and clock, and has the kernel answer too as soon as it can: to be called once a second.
+    /// Updates health and clock, and starts answering in the kernel once its program is loaded. Call this once a second.
     pub fn refresh(&mut self, health: u32) -> anyhow::Result<()> {
         if let Some(loading) = &self.loading {
             match loading.try_recv() {
@@ -113,12 +113,12 @@ impl HostReflector {
         Ok(())
     }
 
-    /// Whether it cannot go on; [`HostReflector::stop`] tells why.
+    /// Returns whether the reflector has failed. [`HostReflector::stop`] returns the reason.
     pub fn has_ended(&self) -> bool {
         self.reflector.has_ended()
     }
 
-    /// Pings so far by what became of them: `[reflection as usize]`.
+    /// Returns the number of pings for each result, indexed by `reflection as usize`.
     pub fn counts(&self) -> [u64; Reflection::ALL.len()] {
         let mut counts = self.reflector.shared.counts();
         let kernel = self.kernel.as_ref().map(KernelReflector::counts);
@@ -138,10 +138,10 @@ impl HostReflector {
         self.reflector.shared.overflows()
     }
 
-    /// Ends it.
+    /// Stops the reflector.
     ///
     /// # Errors
-    /// With what ended it before, if anything did.
+    /// The error that had already stopped it, if any.
     pub fn stop(self) -> anyhow::Result<()> {
         self.reflector.stop().context("the reflector failed")
     }

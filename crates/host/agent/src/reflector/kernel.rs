@@ -42,7 +42,7 @@ pub(super) fn load(
         if let Err(error) = &kernel {
             tracing::warn!("answering pings through sockets only: {error:#}");
         }
-        // Nobody waits for it any more if the reflector was stopped: then it ends here.
+        // If the reflector was stopped meanwhile, the send fails and the program is dropped here.
         let _ = done.send(kernel);
         // Addresses that cannot be read are left to the sockets.
         while readings.send(local_prefixes().unwrap_or_default()).is_ok() {
@@ -100,7 +100,7 @@ impl KernelReflector {
     }
 }
 
-/// Whether no hardware stands behind an interface.
+/// Returns whether an interface is virtual, that is, has no hardware device.
 fn is_virtual(interface: &str) -> bool {
     !Path::new("/sys/class/net")
         .join(interface)

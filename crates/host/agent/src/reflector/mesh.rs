@@ -51,7 +51,7 @@ impl MeshPinger {
         self.agent.next_round()
     }
 
-    /// Takes in a message of a monitor to the reflector's socket with this number. Returns the answer.
+    /// Processes a monitor's message that arrived on the reflector's socket with this index, and returns the answer.
     pub(super) fn hear(
         &mut self,
         socket: usize,

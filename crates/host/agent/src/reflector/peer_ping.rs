@@ -18,9 +18,6 @@ pub struct PeerPolicy {
 
 impl PeerPolicy {
     /// Reads a network or a single address.
-    ///
-    /// # Errors
-    /// What to write instead.
     pub fn parse_network(text: &str) -> Result<IpNet, String> {
         let network = text
             .parse()
@@ -47,7 +44,7 @@ impl PeerPinger {
         }
     }
 
-    /// Returns whether a monitor may have an address pinged: only a host's, and nothing on this host that strangers cannot reach.
+    /// Returns whether a monitor may have this host ping `ip`. It must be a host's address, and not one that only this host can reach.
     pub(super) fn may_ping(&self, ip: IpAddr, monitor: IpAddr) -> bool {
         let is_link_local = matches!(ip, IpAddr::V4(v4) if v4.is_link_local());
         let is_own = ip.is_loopback() && !monitor.is_loopback();

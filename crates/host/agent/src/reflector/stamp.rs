@@ -75,7 +75,7 @@ fn answer(
     if bytes.len() < SHORTEST_REQUEST {
         return Reflection::Malformed;
     }
-    // What is behind the message comes back as it is (RFC 8762 §4.6).
+    // Any bytes after the message are echoed unchanged (RFC 8762 §4.6).
     let message = bytes.len().min(STAMP);
     let mut packet = [0; STAMP];
     packet[..message].copy_from_slice(&bytes[..message]);

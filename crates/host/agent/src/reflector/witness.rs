@@ -1,7 +1,6 @@
 //! Pings other hosts for monitors that miss them. It does no I/O: the reflector's loop sends what it returns.
 //!
-//! Each request that is served is remembered for [`MEMORY`]. So a replay has no effect, and the room for requests limits their
-//! rate.
+//! Each served request is remembered for [`MEMORY`]. That defeats replays, and the size of the table limits the rate of requests.
 
 use std::{
     collections::VecDeque,
@@ -21,24 +20,24 @@ use super::peer_ping::PeerPinger;
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// For how long a request is remembered, ns: no longer is it valid, and no longer does a witness wait.
+/// How long a request is remembered. This is at least as long as a request is valid, and as a witness waits for a pong.
 const MEMORY: u64 = LONGEST_WAIT as u64 * MILLISECOND;
 const _: () = assert!(MEMORY >= 2 * TOLERANCE);
 
 /// The most requests that are remembered: 256 a second.
 const MAX_REQUESTS: usize = 1_024;
 
-/// Likewise of one monitor: 64 a second.
+/// The most requests of one monitor that are remembered: 64 a second.
 const MOST_OF_ONE: usize = 256;
 
 /// The requests that came to one socket.
 #[derive(Debug)]
 pub(super) struct Witness {
     pinger: PeerPinger,
-    /// The number of the first request that is remembered. The ping for a request has its number in place of a target's.
+    /// The number of the oldest remembered request. A witness's ping carries the request's number in place of a target number.
     first: u32,
     requests: VecDeque<Accepted>,
-    /// No ping's time ends before this, ns.
+    /// The earliest time at which a ping times out.
     next_end: Option<Moment>,
 }
 
@@ -51,7 +50,7 @@ struct Accepted {
     /// The address that it was sent to: the report comes from there.
     local: Option<IpAddr>,
     pinged: SocketAddr,
-    /// When it came, and when the ping's time ends.
+    /// When the request arrived, and when its ping times out.
     at: Moment,
     end: Moment,
     is_open: bool,
@@ -83,7 +82,7 @@ impl Witness {
         self.next_end
     }
 
-    /// Takes in a packet that is not a ping. Returns what to send for it, if anything.
+    /// Processes a packet that is not a ping, and returns the message to send for it, if any.
     ///
     /// # Errors
     /// When it is neither a request nor a pong that a request waits for.

@@ -8,7 +8,7 @@ use crate::{
     wire::{Arrival, MOST_ENTRIES},
 };
 
-/// A sender is left out after so many rounds without a ping: it may have other peers now.
+/// A sender is dropped after this many rounds without a ping, because it may have other peers now.
 const STALE: u64 = 3;
 
 #[derive(Debug)]

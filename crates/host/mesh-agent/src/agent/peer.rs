@@ -7,13 +7,13 @@ use heartprobe_time::Moment;
 use super::{DuePing, MILLISECOND, PORTS, Route, TIMEOUT, Transport};
 use crate::{PERIOD, wire::PeerReport};
 
-/// A silent peer is pinged in one of so many rounds. The number is odd, so all source ports are still used.
+/// A silent peer is pinged once in this many rounds. The number is odd, so that all source ports are still used.
 const BACKOFF: u32 = 9;
 
-/// The backoff begins after so many lost pings in a row; ten suffice for an address that has never answered with the key.
+/// Backoff begins after this many lost pings in a row, or after ten if the address has never answered with the key.
 const PATIENCE: u32 = 300;
 
-/// A source port is bad after so many lost pings in a row.
+/// A source port is bad after this many lost pings in a row.
 const BAD_PORT: u8 = 3;
 
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{Finding, Headline, IncidentKind, IncidentScope, text::number};
 
-/// A fault on so many hosts has one cause.
+/// A fault on this many hosts has a common cause.
 const LEAST_HOSTS: usize = 3;
 
 /// A fault that many hosts can have waits for the other hosts until none has failed for this long, and at most `LONGEST_WAIT`.

@@ -33,10 +33,10 @@ use super::{
 };
 use crate::{HostCondition, IncidentKind};
 
-/// Hosts that fall silent within so many intervals failed at once.
+/// Hosts that fall silent within this many intervals failed simultaneously.
 const SIMULTANEOUS: u32 = 2;
 
-/// A wave is over when no host has joined it for so many intervals.
+/// A wave is over when no host has joined it for this many intervals.
 const WAVE: u32 = 12;
 
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use crate::{
     text,
 };
 
-/// A known cut lasts while one in so many of its hosts is disputed. A monitor inside a zone sees only the other one.
+/// A known cut lasts while one in this many of its hosts is disputed. A monitor inside a zone sees only the other zone fail.
 const LASTING_FRACTION: u32 = 8;
 
 /// A zone, most of which some monitors miss.

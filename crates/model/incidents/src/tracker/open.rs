@@ -189,7 +189,7 @@ impl OpenIncident {
             .any(|(host, _)| hosts.binary_search(&host).is_ok())
     }
 
-    /// Returns its members among `hosts`, which are sorted. The work follows the smaller of the two.
+    /// Returns its members among `hosts`, which are sorted. The cost depends on the smaller of the two lists.
     pub fn among(&self, hosts: &[TargetIndex]) -> Vec<(TargetIndex, Claim)> {
         if hosts.len() <= self.members.len() {
             let claim = |&host| Some((host, self.member(host)?.claim));

@@ -23,7 +23,8 @@ use crate::{
 pub(super) const KEY: u64 = 0;
 const PATH: Subject = Subject::Key(KEY);
 
-/// A lossy path explains hosts at its ends that lose up to so many times as much: the monitor's pings take only one of its routes.
+/// A lossy path explains hosts at its ends that lose up to this many times as much, because the monitor's pings take only one of its
+/// routes.
 const LOSS_FACTOR: u32 = 3;
 
 /// Hosts stay lossy for a while after the repair. Their path's incident stays open for them, at most this long.

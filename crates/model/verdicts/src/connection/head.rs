@@ -1,5 +1,5 @@
-//! Finds the status of an HTTP answer (RFC 9112) and the end of its headers. It stores none of them, so that thousands of slow
-//! answers take no memory.
+//! Finds the status of an HTTP response (RFC 9112) and the end of its headers. No header is stored, so thousands of slow responses
+//! take no memory.
 
 use super::Failure;
 

@@ -1,5 +1,5 @@
-//! The paths to hosts that answer, to be compared with when one of them no longer does. Hosts of one network share one: otherwise
-//! a large fleet would need a million of them.
+//! The working paths, for comparison when a host stops answering. Hosts of one network share a path, or a large fleet would need a
+//! million of them.
 
 use std::{
     collections::HashMap,
@@ -8,10 +8,10 @@ use std::{
 
 use super::{Moment, Routers};
 
-/// For so many networks a path is kept.
+/// Maximum number of networks with a stored path.
 const MOST_NETWORKS: usize = 4_096;
 
-/// A path is looked up again after so long, ns.
+/// How often a path is traced again.
 const REFRESH: u64 = 3_600_000_000_000;
 
 /// Paths by network: `/24` of IPv4, `/64` of IPv6.
@@ -38,8 +38,7 @@ impl KnownPaths {
         known.is_none_or(|known| now >= known.at + REFRESH)
     }
 
-    /// Notes that the path to a host was looked up at `now`, with these routers if the host answered. The path that is oldest
-    /// makes room.
+    /// Records a trace at `now`. `routers` is `None` if the host did not answer. When the table is full, the oldest path is evicted.
     pub fn set(&mut self, host: IpAddr, routers: Option<Routers>, now: Moment) {
         let Self(networks) = self;
         let network = network(host);

@@ -13,7 +13,7 @@ use heartprobe_verdicts::{
 use super::exchange::Exchange;
 use crate::socket::rejected;
 
-/// When Linux repeats a SYN, ns.
+/// When Linux first retransmits a SYN.
 const FIRST_RETRANSMISSION: u64 = 1_000_000_000;
 
 /// What to probe, and how.
@@ -33,7 +33,7 @@ pub struct ConnectionRequest<'a> {
     pub timeout: Duration,
 }
 
-/// What sockets must have in common to stand in for each other: whether they are for IPv6, and their traffic class.
+/// What sockets must share to be interchangeable: whether they are for IPv6, and their traffic class.
 pub(super) type SocketKind = (bool, u8);
 
 impl ConnectionRequest<'_> {
@@ -63,7 +63,7 @@ pub struct Finding {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Elapsed {
     pub(super) all: u64,
-    /// The part of it in which the monitor was stalled.
+    /// The part of the total in which the monitor was stalled.
     pub(super) own: u64,
     pub(super) timeout: u64,
 }

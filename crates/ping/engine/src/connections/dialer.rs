@@ -12,10 +12,10 @@ use heartprobe_verdicts::connection::ConnectionResult;
 
 use super::attempt::{Attempt, ConnectionRequest, Elapsed, Finding, SocketKind};
 
-/// A longer time without a look at the connections is the monitor's own delay, ns.
+/// A longer gap between two polls of the connections counts as a stall of the monitor.
 const STALL: u64 = 20_000_000;
 
-/// The longest wait while connections are open, ns: a stall shows only as far as it outlasts the wait.
+/// The longest wait while connections are open. A stall can be detected only as far as it outlasts the wait.
 const LONGEST_WAIT: u64 = 50_000_000;
 
 /// Enough for the probes that are due together.
@@ -24,15 +24,15 @@ const MOST_SPARES: usize = 256;
 /// The bits of a token for the number of a connection; the others are for its queue.
 const NUMBER_BITS: u32 = 48;
 
-/// Which probe gives way when descriptors run out. A probe that is cut short has had time for a prompt answer, and its silence
-/// counts as unsent. So silent hosts, which hold a descriptor until their timeout, cannot keep the others from being probed.
+/// Which probes are aborted when descriptors run out. An aborted probe has had time for a prompt answer, and counts as unsent. So
+/// silent hosts, which hold a descriptor until their timeout, cannot keep the others from being probed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Priority {
-    /// Always gives way, because silence would be no news.
+    /// May always be aborted, because further silence would change nothing.
     Low,
-    /// Gives way unless a quarter of the open probes do.
+    /// May be aborted, unless a quarter of the open probes already may.
     Normal,
-    /// Gives way unless an eighth do, so that there is always one to make room for the next.
+    /// May be aborted, unless an eighth of the open probes already may. So there is always a probe to abort for the next one.
     High,
     /// Keeps its descriptor until the timeout.
     Highest,
@@ -45,7 +45,7 @@ pub struct Dialer<T> {
     /// How many sockets are open, and the first descriptor that they must not take.
     open: usize,
     descriptors: i32,
-    /// The tokens of the probes that give way, oldest first, and how many of them are still open.
+    /// The tokens of the probes that may be aborted, oldest first, and how many of them are still open.
     yielding: VecDeque<u64>,
     open_yielding: usize,
     /// How many probes were cut short since [`Dialer::take_cut_short`].
@@ -54,7 +54,7 @@ pub struct Dialer<T> {
     spares: Vec<(SocketKind, Connection)>,
     /// When it last looked for changes.
     looked: Moment,
-    /// Until when its own delays are accounted for, and their sum, ns.
+    /// Until when stalls have been accounted for, and their sum in ns.
     accounted: Moment,
     stalled: u64,
     buffer: Box<[u8]>,
@@ -196,7 +196,7 @@ impl<T> Dialer<T> {
         mut spare: Option<Connection>,
     ) -> io::Result<Attempt> {
         loop {
-            // The threads for TCP and HTTP share the descriptors, so the last eighth is for those that hold few.
+            // The threads for TCP and HTTP share the descriptors, so the last eighth is reserved for a thread that holds few.
             let reserve = self.descriptors / 8;
             let holds_few = self.open + self.spares.len() < reserve as usize / 4;
             let limit = self.descriptors - if holds_few { 0 } else { reserve };
@@ -207,7 +207,7 @@ impl<T> Dialer<T> {
         }
     }
 
-    /// Closes a spare socket, or else that of the oldest probe that gives way. Returns whether there was one.
+    /// Closes a spare socket, or else aborts the oldest probe that allows it. Returns whether a descriptor was freed.
     fn close_one(&mut self) -> bool {
         if self.spares.pop().is_some() {
             return true;
@@ -244,7 +244,7 @@ impl<T> Dialer<T> {
         };
         let now = self.account();
         for &(token, has_error) in &changes {
-            // A spare socket has its last token. So has a closed one while a child process holds it, before `exec`.
+            // A spare socket still reports its last token. So does a closed socket while a forked child holds it, before `exec`.
             let Some((entry, timeout)) = find(&mut self.queues, token) else {
                 continue;
             };
@@ -301,7 +301,7 @@ impl<T> Dialer<T> {
         self.sleep(true, waker, until)
     }
 
-    /// Waits likewise, whatever happens on the connections.
+    /// Works like [`Self::wait`], but ignores events on the connections.
     pub(super) fn nap(&mut self, waker: &Waker, until: Moment) -> io::Result<()> {
         self.sleep(false, waker, until)
     }
@@ -322,7 +322,7 @@ impl<T> Dialer<T> {
         waited
     }
 
-    /// Adds the time since it last looked or meant to wake, if that was a stall. Returns the time.
+    /// Accounts for a stall since the last poll or the planned wake-up, and returns the current time.
     fn account(&mut self) -> Moment {
         let now = clock::monotonic();
         let delay = now.since(self.accounted);

@@ -31,7 +31,7 @@ pub(super) struct Exchange {
 
 enum Transport {
     Plain,
-    /// The keys are made when there is a connection: silent hosts cost none.
+    /// TLS starts only once the connection is established, so silent hosts cost no key generation.
     TlsWanted(TlsHandle, Option<String>, IpAddr),
     Tls(TlsHandle, Box<ClientConnection>),
 }

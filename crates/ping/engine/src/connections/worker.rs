@@ -29,18 +29,18 @@ use probe_common::{
 use super::{ConnectionRequest, Dialer, Finding, dialer::Priority};
 use crate::socket::log::log_connect_error;
 
-/// Ended connections are collected for this long, ns: each report wakes the prober.
+/// Ended connections are batched for this long, because each report wakes the prober.
 const REPORT_DELAY: u64 = 25_000_000;
 
-/// After answers to TCP probes, the next ones wait for this long, ns. The kernel has taken their time, and reading many at once is
+/// After reading answers to TCP probes, the thread sleeps this long. The kernel timestamps the answers, and reading many at once is
 /// cheaper than waking for each.
 const NAP: u64 = 4_000_000;
 
-/// So many HTTP probes are begun before answers are read: their time runs meanwhile. The same holds for TCP probes while
-/// descriptors are short, so that none is cut short with an unread answer.
+/// Answers are read after every this many new HTTP probes, because their timeouts are running. TCP probes do the same while
+/// descriptors are short, so that none is aborted with an unread answer.
 const BURST: usize = 8;
 
-/// For how long a full conntrack table excuses silence, and how long one look at it is valid, ns.
+/// How long a full conntrack table excuses silence, and how often the table is checked.
 const CONNTRACK_EXCUSE: u64 = 5_000_000_000;
 const CONNTRACK_INTERVAL: u64 = 250_000_000;
 
@@ -300,7 +300,7 @@ impl Order {
 }
 
 impl Recorder {
-    /// Returns whether the number of an order's target still means that target.
+    /// Returns whether the number of a probe's target has not been reused meanwhile.
     fn is_current(&self, order: &Order) -> bool {
         let row = &self.observed.table.rows()[order.target];
         row.is_open(order.seq) && row.address().is_some()

@@ -9,7 +9,7 @@ use heartprobe_time::Moment;
 use heartprobe_values::egress::Egress;
 use probe_common::index::ClassIndex;
 
-/// How long the index of an interface is trusted, ns: tunnels and dial-up links get a new one each time.
+/// How long an interface's index is cached. Tunnels and dial-up links get a new index each time they come up.
 const REFRESH: u64 = 1_000_000_000;
 
 /// Empty while no class of datagrams sets anything.

@@ -7,11 +7,11 @@ use probe_common::maps::ProbeKind;
 
 use super::{PingChannel, SocketEngine, log::log_icmp_error, ports};
 
-/// After so long it is tried again to open ICMP sockets, ns.
+/// The time between two attempts to open ICMP sockets.
 const RETRY: u64 = 10_000_000_000;
 
 impl SocketEngine {
-    /// Returns where the channels for such pings are. There may be none.
+    /// Returns the range of channels for this family and kind of probe. It may be empty.
     pub(super) fn places(&mut self, is_ipv6: bool, probe: ProbeKind) -> Range<usize> {
         let number = usize::from(is_ipv6);
         let family = &self.families[number];
@@ -33,11 +33,11 @@ impl SocketEngine {
         }
     }
 
-    /// Opens the ICMP sockets, if that is allowed: they also hear what answers pings of the kernel and does not pass XDP.
+    /// Opens the ICMP sockets, if allowed. They also receive the replies to the kernel engine's pings that bypass XDP.
     pub fn open_icmp_sockets(&mut self) {
         for is_ipv6 in [false, true] {
             if self.families[usize::from(is_ipv6)].icmp.is_empty() {
-                // A ping that needs them says what is missing.
+                // The first ping that needs the sockets logs the error.
                 let _ = self.open_icmp(is_ipv6);
             }
         }

@@ -1,7 +1,7 @@
-//! What the kernel's part costs: whole signed round trips on one core, against the shortest that live frames allow. Both
-//! run on the same core with the same frames, so what the machine is else busy with does not count.
+//! Benchmarks the eBPF programs: signed round trips on one core, against the minimum that live frames allow. Both run on the same core
+//! with the same frames, so other load on the machine cancels out.
 //!
-//! `cargo test --release kernel::transmit::bench -- --ignored --nocapture --test-threads 1`
+//! `cargo test --release -p heartprobe-kernel transmit::bench -- --ignored --nocapture --test-threads 1`
 
 mod bare;
 
@@ -27,21 +27,20 @@ const ROUNDS: usize = 5;
 /// How long each measurement takes at least.
 const LONG: Duration = Duration::from_millis(500);
 
-/// Returns the processor time of this thread: that of the kernel's work on its frames as well, for it is done in this thread's
-/// place.
+/// Returns this thread's CPU time. It includes the kernel's work on the frames, which runs in this thread's context.
 fn processor_time() -> f64 {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
-/// What was measured: of several, the best.
+/// The best of several measurements.
 #[derive(Clone, Copy, Debug, Default)]
 struct Rate {
     /// Whole round trips a second of processor time.
     round_trips: f64,
-    /// The share of frames that left and did not come back.
+    /// The fraction of frames that left and did not come back.
     lost: f64,
-    /// The share of frames that the interface had no room for.
+    /// The fraction of frames that the interface dropped.
     dropped: f64,
 }
 
@@ -54,7 +53,7 @@ impl Rate {
         }
     }
 
-    /// Has `send` send until it took long enough, each time telling how many frames left and how many were dropped.
+    /// Calls `send` until the measurement is long enough. `send` returns how many frames left and how many were dropped.
     fn measure(mut send: impl FnMut() -> (u64, u64), back: impl Fn() -> u64) -> Self {
         let (before, begin, start) = (back(), processor_time(), Instant::now());
         let (mut left, mut dropped) = (0, 0);
@@ -77,7 +76,7 @@ impl Rate {
     }
 }
 
-/// Ours, over all `due`, as many as `back` tells to have come to the end of their way.
+/// Measures heartprobe's program over all `due` targets. `back` returns how many frames have arrived.
 fn ours(pair: &mut Pair, due: &[TargetIndex], back: impl Fn() -> u64) -> Rate {
     let mut rest = Vec::new();
     let Pair {
@@ -104,7 +103,7 @@ fn ours(pair: &mut Pair, due: &[TargetIndex], back: impl Fn() -> u64) -> Rate {
     )
 }
 
-/// Ours, there and back.
+/// Measures complete round trips with heartprobe's programs.
 fn round_trips(pair: &mut Pair, due: &[TargetIndex]) -> Rate {
     let counters = pair.monitor.kernel.counters();
     ours(pair, due, || counters.fates().fates[Fate::Ok as usize])
@@ -145,7 +144,7 @@ fn compare(targets: u32, frames: u32) {
         let rtt = |share: usize| f64::from(rtts[rtts.len() * share / 100]) / 1e3;
         tell.send((best, rtt(50), rtt(99))).unwrap();
     });
-    // Without the privilege there is nothing to tell.
+    // Without the privilege there are no results.
     for ([ours, bare], p50, p99) in told {
         eprintln!(
             "{targets} targets, {frames} frames a batch: {:.2} million round trips a CPU-second, bare {:.2} million, ratio {:.2}; \
@@ -159,7 +158,7 @@ fn compare(targets: u32, frames: u32) {
     }
 }
 
-/// What each part of a round trip takes, by what it takes with the part and without. `cargo xtask bench` runs it.
+/// Measures each part of a round trip, as the difference between runs with and without it. `cargo xtask bench` runs this.
 #[test]
 #[ignore = "a measurement"]
 fn cost_of_each_part() {
@@ -192,7 +191,7 @@ fn cost_of_each_part() {
         }
         tell.send(best.map(|rate| 1e9 / rate.round_trips)).unwrap();
     });
-    // Without the privilege there is nothing to tell.
+    // Without the privilege there are no results.
     for [bare_away, bare, away, back, answered, whole] in told {
         let row = |part, ns: f64| eprintln!("| {part:<70} | {ns:>4.0} |");
         eprintln!("Where the nanoseconds go: one signed round trip in the kernel, on one core\n");
@@ -225,7 +224,7 @@ fn cost_of_each_part() {
     }
 }
 
-/// What a call costs beside its pings.
+/// Measures the fixed cost of a call.
 #[test]
 #[ignore = "a measurement"]
 fn cost_of_a_call() {

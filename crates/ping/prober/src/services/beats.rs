@@ -40,7 +40,7 @@ impl Services {
             _ if !is_query && self.is_copy(beat, number, arrival.at, rows, sessions) => {
                 BeatFate::Rival
             }
-            // Senders beat to all monitors. Another one judges it.
+            // Senders beat to all monitors, and this service belongs to another monitor's shard.
             None if self.part.as_ref().is_some_and(is_elsewhere) => BeatFate::Ok,
             None if !is_query => {
                 self.report_unknown(beat, source, arrival.at);
@@ -183,8 +183,8 @@ impl Services {
         Some(number)
     }
 
-    /// Returns whether a beat, which would be this service's by its source address, is a copy: its sender was found at another
-    /// address, and still beats there, or the beat is no newer than those from there. Other hosts may have the same name.
+    /// Returns whether a beat that matches this service only by its source address is a copy. It is if the sender was found at another
+    /// address and still beats from there, or if the beat is no newer than those from there.
     fn is_copy(
         &mut self,
         beat: &Beat,
@@ -236,7 +236,7 @@ impl Services {
             return BeatFate::Stale;
         }
         let is_back = !is_same && senders.is_retired(message.epoch);
-        // A host has one boot at a time. One that began before the last beat of another is a second machine, or a recording.
+        // A host has one boot at a time. A boot that began before the last beat of another boot is a second machine, or a replay.
         let is_second = !is_same
             && ![0, row.boot()].contains(&message.boot)
             && message.time > arrival.at.since(Moment(newest.at));

@@ -1,4 +1,4 @@
-//! The newest beats of services as other monitors of the cluster have heard them: a monitor that has missed one takes it over.
+//! Exchanges the newest beats of services with other monitors of the cluster, so that a monitor that missed a beat can catch up.
 
 use std::sync::Arc;
 
@@ -40,9 +40,8 @@ impl Services {
         })
     }
 
-    /// Compares the newest beat of a service with the one that another monitor has told at `now`. If one of them reported a
-    /// failure and the other did not, the newer one counts: this monitor takes it over, or returns its own, which the other one has
-    /// to know.
+    /// Compares a service's newest beat with the one that another monitor sent at `now`. If only one of the two reports a failure, the
+    /// newer beat counts: this monitor either adopts the other's beat, or returns its own to be sent back.
     pub(crate) fn compare_beat(
         &mut self,
         told: &HeardBeat,

@@ -1,4 +1,4 @@
-//! One service: its terms, its sender, and how many of its beats are lost.
+//! The session of one service: its policy, its sender, and its lost beats.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -25,7 +25,7 @@ pub(crate) struct ServiceSession {
     pub(crate) policy: SessionPolicy,
     /// Since when it is configured.
     pub(crate) begun: Moment,
-    /// When its terms became stricter than those of an earlier configuration.
+    /// When a reload last made its policy stricter.
     pub(crate) stricter_since: Moment,
     /// Until when its beats may have been missed: no monitor ran, or all parents of its host were dead while it was silent.
     pub(crate) hidden: Moment,
@@ -37,22 +37,23 @@ pub(crate) struct ServiceSession {
     pub(crate) arrival: Option<Arrival>,
     pub(super) name: [u64; 2],
     pub(super) address: Option<(IpAddr, u64)>,
-    /// When to look at it next; 0: never.
+    /// When to check it next; 0: never.
     pub(super) next_check: Moment,
-    /// Others read it, too, see [`Sessions::remember`](heartprobe_rows::sessions::Sessions::remember).
+    /// Shared with other threads, see [`Sessions::remember`](heartprobe_rows::sessions::Sessions::remember).
     pub(crate) memory: Arc<SessionMemory>,
-    /// Whether its newest beat was told by another monitor, and it was not judged since.
+    /// Whether its newest beat came from another monitor, and has not been judged yet.
     pub(crate) is_told: bool,
     /// Whether the first beat of its session asked for an ack.
     pub(crate) wants_acks: bool,
-    /// Since when its current sender has beaten; 0: it had beaten before another one took its place for a while.
+    /// When the current sender began to beat; 0 if that sender has returned after being replaced.
     since: Moment,
     /// A second sender, if there is one.
     pub(super) rival: Option<Box<Rival>>,
     /// The first beat of the current sender that counts.
     pub(super) first_seq: u32,
-    /// Missing beats up to this one are lost. Then the newest one at an earlier time.
+    /// Missing beats up to this number count as lost.
     pub(super) settled: u32,
+    /// The number of the newest beat at an earlier check, and a time by which it had arrived.
     pub(super) newest: (u32, Moment),
     /// The newest beat at the last look, and how many in a row have been late since.
     pub(super) checked_seq: u32,
@@ -120,7 +121,7 @@ impl ServiceSession {
         }
     }
 
-    /// Sets its terms at `now`; its sender asks for a session timeout of `asked` ms.
+    /// Sets the policy at `now`. The sender asks for a session timeout of `asked` ms.
     pub(super) fn set_policy(&mut self, policy: SessionPolicy, asked: u32, now: Moment) {
         let (before, after) = (self.policy.limits(asked), policy.limits(asked));
         if after.timeout < before.timeout || after.overdue < before.overdue {
@@ -129,8 +130,8 @@ impl ServiceSession {
         self.policy = policy;
     }
 
-    /// Returns the limits of silence after this newest beat. Silence that earlier terms allowed, or that was announced, is not
-    /// held against the service.
+    /// Returns the limits of silence after `newest`. Silence that was announced, or that an earlier policy allowed, is not held
+    /// against the service.
     pub(crate) fn limits(&self, newest: NewestBeat, state: State) -> SilenceLimits {
         let mut limits = self.policy.limits(newest.session);
         let last = Moment(newest.at).max(self.begun);
@@ -143,23 +144,24 @@ impl ServiceSession {
         limits
     }
 
-    /// Returns its senders. The newest beat in its `row` counts: the kernel takes in most of them silently.
+    /// Returns the service's senders, updated from the newest beat in `row`, because the kernel receives most beats without notifying
+    /// the prober.
     pub(super) fn senders(&mut self, row: &Row) -> &mut Senders {
         let senders = &mut Arc::make_mut(&mut self.memory).senders;
         senders.remember(row.boot(), row.newest_beat().time);
         senders
     }
 
-    /// Returns whether the sender of the newest beat certainly runs at `now`: it has beaten for longer than the time between two
-    /// beats, and none is missing. The last run of a job has not.
+    /// Returns whether the sender of the newest beat is certainly still running at `now`: it has been beating for longer than one
+    /// interval, and no beat is missing. A sender that beats once and exits does not qualify.
     pub(super) fn is_running(&self, newest: NewestBeat, now: Moment) -> bool {
         let last = Moment(newest.at);
         let next = self.policy.limits(newest.session).interval * 5 / 4;
         last.since(self.since) >= next && now.since(last) < next
     }
 
-    /// Notes a beat of a second sender, which came from this source at `now`. Returns the sources of both if they have sent
-    /// beats side by side for longer than a session: a service that is replaced while it runs has two for a moment.
+    /// Records a beat of a duplicate sender from this source at `now`. Returns the sources of both senders once they have overlapped
+    /// for longer than a session. A short overlap is normal when a running service is replaced.
     pub(super) fn record_rival(
         &mut self,
         source: IpAddr,
@@ -180,17 +182,17 @@ impl ServiceSession {
         rival.reported.then_some([current, source])
     }
 
-    /// Takes a beat of somebody else, who announces a restart of this service at `now`. Its sender may go on until then; `row`
-    /// has its newest beat.
+    /// Processes a beat in which another process announces a restart of this service at `now`. The service's own sender may keep
+    /// beating; `row` has its newest beat.
     pub(super) fn announce(&mut self, beat: &Message, row: &Row, now: Moment) -> BeatFate {
-        // One that is older was recorded before the last restart.
+        // An older beat is a replay from before the last restart.
         let senders = self.senders(row);
         let time = sender_time(beat.time);
         if !senders.admit(beat.boot, time) {
             return BeatFate::Stale;
         }
         senders.remember(beat.boot, time);
-        // Nobody is back because a restart is announced.
+        // The announcement is no sign that the service is back.
         if row.session() != 0 {
             let restart = &mut Arc::make_mut(&mut self.memory).restart;
             restart.announce_for_other(beat.target, now);

@@ -6,7 +6,7 @@ use heartprobe_net::network::FrameLoss;
 use heartprobe_time::Moment;
 use probe_common::index::InterfaceIndex;
 
-/// How long a loss is kept, ns: longer than any ping is in flight.
+/// How long a loss is remembered: longer than any ping is in flight.
 const KEPT: u64 = 10_000_000_000;
 
 /// The recent losses that no ping has claimed, oldest first.

@@ -25,7 +25,8 @@ use crate::{
     commands::wrapper::Wrapped,
 };
 
-/// The first attempt is made of so many quick ones: a monitor answers only the attempt after it has saved the report.
+/// The first attempt is split into this many quick ones, because a monitor acknowledges only a copy that arrives after it has saved
+/// the report.
 const QUICK_ATTEMPTS: u32 = 8;
 
 /// Runs the command, if there is one, and reports it. The command never waits for a monitor.
@@ -140,7 +141,8 @@ async fn deliver(
             }
             Ok((BeatAnswer::Refused(_), refusal)) => {
                 error = format!("{name} has received much later runs; check this host's clock");
-                // After this host's clock was set back, only the monitor's time tells the report from a replay.
+                // After this host's clock was set back, the report looks like a replay unless it uses the time from the monitor's
+                // refusal.
                 if message.time == began && refusal.time > began {
                     message.time = refusal.time;
                 } else {

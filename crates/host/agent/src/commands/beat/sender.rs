@@ -22,10 +22,10 @@ use crate::{
 /// How long regular beats wait for the first lookups.
 const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The same when one monitor is found.
+/// How long regular beats wait for the remaining lookups once one monitor is resolved.
 pub const LOOKUP_GRACE: Duration = Duration::from_millis(250);
 
-/// A monitor that has acknowledged none of so many beats gets no repeats.
+/// A monitor that has acknowledged none of this many latest beats gets no repeats.
 const RECENT_ACK: u32 = 3;
 
 /// How often the host's health is read at most.
@@ -66,7 +66,7 @@ pub struct MonitorBeats {
     sent: u32,
     /// Number of the last beat with an ack; 0: none.
     acked: u32,
-    /// Number of the last beat that does not count any more; 0: all count.
+    /// Beats up to this number preceded the current report and no longer count; 0: all count.
     before: u32,
     /// Why the last beat was refused, if it was.
     refused: Option<BeatFate>,
@@ -198,7 +198,7 @@ impl Sender {
             > 0
     }
 
-    /// Makes all further beats report this, and ask for acks. Only these count.
+    /// Makes all further beats carry this report and ask for acks. Earlier beats and their acks no longer count.
     pub fn report(&mut self, report: BeatReport) {
         self.report = Some(report);
         for to in &mut self.monitors {
@@ -264,7 +264,7 @@ impl Sender {
         beat
     }
 
-    /// Receives acks until there is nothing more to wait for, or the time is over. Returns `true` in the first case.
+    /// Receives acks until `enough` is true or the time is over, and returns whether it became true.
     pub async fn listen(&mut self, within: Duration, enough: impl Fn(&Self) -> bool) -> bool {
         let deadline = Instant::now() + within;
         while !enough(self) {

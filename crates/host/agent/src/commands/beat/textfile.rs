@@ -39,7 +39,7 @@ pub struct BeatCounts {
 #[derive(Debug)]
 pub struct Textfile {
     path: PathBuf,
-    /// For each monitor its labels, and which part of this run is already in the file.
+    /// For each monitor: its labels, and the counts of this run that are already in the file.
     monitors: Vec<(String, BeatCounts)>,
     failing: bool,
 }
@@ -105,9 +105,10 @@ impl Textfile {
     }
 }
 
-/// Waits until no other run writes the file, and keeps others from it until the value is dropped.
+/// Takes an exclusive lock against other runs, which lasts until the result is dropped.
 ///
-/// The folder is locked, because the file itself is replaced each time. If the file system has no locks, it works without.
+/// The lock is on the folder, because the file itself is replaced on each write. On a file system without locks, writing goes ahead
+/// unlocked.
 fn lock(path: &Path) -> io::Result<Option<File>> {
     let folder = path
         .parent()

@@ -62,7 +62,7 @@ impl Assignment<'_> {
         });
         let mut hosts: Vec<_> = waiting.map(|(host, _)| host).collect();
         if let IncidentScope::Target(id) = &offer.scope {
-            // Its incident here may be a wider one. The page by name must continue after a failover all the same.
+            // The host may already be in a wider incident here. The incident that names it must still continue after a failover.
             let has_symptom = |&host: &TargetIndex| {
                 (troubles.symptom(host))
                     .is_some_and(|own| (own.kind, &own.service) == (topic.kind, &topic.service))

@@ -84,7 +84,7 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Returns the same for hosts that share a scope.
+    /// Works like [`Self::wave_time`], for hosts that share a scope.
     pub fn batch_time(&self, topic: &Topic, host: TargetIndex) -> Duration {
         match topic.kind {
             IncidentKind::Service | IncidentKind::Zombie => {

@@ -23,13 +23,13 @@ use crate::{
     },
 };
 
-/// Growth within a wave pages at most once in so many intervals.
+/// Growth within a wave pages at most once in this many intervals.
 const PAGE_INTERVAL: u32 = 24;
 
-/// After so many incidents in a row within a wider scope, the next one is of that scope.
+/// After this many consecutive incidents within a wider scope, the next incident gets the wider scope.
 const LEAST_EARLIER: usize = 2;
 
-/// So many hosts that fail one by one within a wave have one cause, even if they share nothing.
+/// This many hosts that fail one by one within a wave have a common cause, even if they share nothing.
 const LEAST_TRICKLE: usize = 8;
 
 /// How many hosts an overflow names.

@@ -4,10 +4,10 @@ use std::{collections::VecDeque, time::Duration};
 
 use crate::tracker::Clock;
 
-/// The rate is that of the last hour.
+/// The failure rate is measured over this window.
 const WINDOW: Duration = Duration::from_hours(1);
 
-/// It is at least so many failures per host and day, as in published traces of server fleets.
+/// The minimum rate in failures per host and day, as in published traces of server fleets.
 const LEAST_RATE: f64 = 0.004;
 
 /// Failures that are less likely than this have a common cause.

@@ -17,7 +17,7 @@ use crate::{
 /// Members that stay down get at most this many incidents of their own, since each pages. If they need more, the incident stays open.
 const MOST_SUCCESSORS: usize = 2;
 
-/// An incident that opens later than this after its first verdict is one of hosts that stayed down.
+/// An incident that opens later than this after its first verdict consists of hosts that stayed down after an earlier incident.
 const LONGEST_DETECTION: Duration = Duration::from_mins(1);
 
 /// For how long a trace of a member may still arrive, and how many members are asked for one.
@@ -27,7 +27,7 @@ const TRACED: usize = 2_000;
 /// A host counts as flapping for at most 20 minutes after its last outage.
 const FLAP_DECAY: Duration = Duration::from_mins(25);
 
-/// A part of a lossy scope has a cause of its own if it loses so many times as much as the rest.
+/// A part of a lossy scope has its own cause if it loses this many times as much as the rest.
 const LOSS_FACTOR: u32 = 3;
 
 /// A scope whose incident has reported that it went down repeatedly. The milder symptoms that this causes need no incident.

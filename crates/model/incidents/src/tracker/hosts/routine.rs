@@ -15,7 +15,7 @@ use crate::tracker::Clock;
 /// An outage of at most this length is short. Restarts are routine for as long after the last short outage of their group.
 const SHORT: Duration = Duration::from_mins(10);
 
-/// So many hosts must have had a short outage.
+/// The minimum number of hosts with a short outage that makes a rolling restart.
 const LEAST_HOSTS: usize = 3;
 
 /// A single batch that is larger was an outage, not the start of a rolling restart.
@@ -24,12 +24,13 @@ const LARGEST_FIRST_BATCH: usize = 10;
 /// How many batches are remembered.
 const BATCHES: usize = 9;
 
-/// A rolling restart with all these batches stays routine during a pause of the first length. After a pause of up to the second,
-/// one short outage resumes it.
+/// A rolling restart with a full history of batches stays routine during a pause of `SHORT_PAUSE`. After a pause of up to
+/// `LONG_PAUSE`, one short outage resumes it.
 const SHORT_PAUSE: Duration = Duration::from_mins(20);
 const LONG_PAUSE: Duration = Duration::from_hours(12);
 
-/// A restart is never overdue sooner. The second time holds until one has been observed, as after a restart of the monitor.
+/// The minimum time before a restart is overdue. The second constant applies until a restart has been observed, for example after the
+/// monitor has restarted.
 const LEAST_PATIENCE: Duration = Duration::from_mins(1);
 const DEFAULT_PATIENCE: Duration = Duration::from_mins(5);
 
@@ -44,7 +45,7 @@ struct Batch {
 /// The short outages of one group.
 #[derive(Debug, Default)]
 pub(super) struct Routine {
-    /// When each host last had one. A host that keeps failing is flapping, and counts once.
+    /// When each host last had a short outage. A host that keeps failing is flapping, and counts once.
     recent: HashMap<TargetIndex, Clock>,
     count: usize,
     batches: VecDeque<Batch>,
@@ -137,7 +138,7 @@ impl Routines {
             .flat_map(|routine| &routine.batches);
         let mut lengths: Vec<_> = batches.map(|batch| batch.longest).collect();
         lengths.sort_unstable();
-        // The slower hosts set the pace, but not a single one.
+        // Use one of the slower restarts, but not a single outlier.
         lengths
             .get(lengths.len().saturating_sub(1 + lengths.len() / 5))
             .map_or(DEFAULT_PATIENCE, |&usual| {

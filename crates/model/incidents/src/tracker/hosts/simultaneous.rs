@@ -13,10 +13,11 @@ use crate::{
     tracker::{Clock, open::OpenIncident},
 };
 
-/// So many machines that fail at once have one cause. Beside a shared outage two do, unless they are to wait for `incident_after`.
+/// This many machines that fail at once have a common cause. Next to a shared outage two are enough, unless they must wait for
+/// `incident_after`.
 pub(super) const LEAST_SIMULTANEOUS: usize = 4;
 
-/// So many scopes that partly fail at once have one cause.
+/// This many scopes that partly fail at once have a common cause.
 const LEAST_PARTIAL_SCOPES: usize = 3;
 
 impl Assignment<'_> {

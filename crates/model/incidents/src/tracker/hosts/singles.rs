@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{IncidentKind, IncidentScope, tracker::open::OpenIncident};
 
-/// So many hosts with a milder symptom that have nothing in common go to `other` together, however much room there is.
+/// This many unrelated hosts with a milder symptom go to `other` together, even if `max_open` allows more incidents.
 const FLOOD: usize = 100;
 
 impl Assignment<'_> {

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{Headline, IncidentScope, Pattern, Severity, search::Finding};
 
-/// At most so many hosts of a written configuration that never answered have an incident each: they are probably typos.
+/// Up to this many configured hosts that never answered get an incident each, because they are probably typos.
 const MOST_TYPOS: usize = 2;
 
 impl Assignment<'_> {
@@ -73,7 +73,7 @@ impl Assignment<'_> {
                     .get(host)
                     .is_some_and(Trouble::may_be_restart)
         };
-        // What struck many hosts of other groups at this moment has struck those of a restarting group too.
+        // A failure that hit many hosts of other groups at this moment also explains the hosts of a restarting group.
         if singles.iter().filter(|host| !is_routine(host)).count() >= LEAST_SIMULTANEOUS
             && !is_merged
         {

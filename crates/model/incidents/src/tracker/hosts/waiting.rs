@@ -157,7 +157,7 @@ impl Waiting {
         })
     }
 
-    /// Returns when a host next needs a step: `clock` if one waits only for its company.
+    /// Returns when a host next needs a step. That is `clock` if a host only waits for others that may fail with it.
     pub fn next_due(&self, clock: Clock) -> Option<Clock> {
         let hosts = self
             .hosts

@@ -1,5 +1,5 @@
-//! The shortest that live frames allow: a program that sends them on as they are, one that lets the Ethernet addresses change
-//! places and sends them back, one that counts them. Written by hand, in BPF's own instructions (RFC 9669).
+//! The baseline for the benchmark: minimal programs that forward, reflect and count live frames, written directly in BPF instructions
+//! (RFC 9669).
 
 use std::os::fd::{AsRawFd as _, BorrowedFd, FromRawFd as _, RawFd};
 
@@ -18,13 +18,13 @@ pub struct Wire {
     _links: Vec<ProgramLink>,
 }
 
-/// Sends frames that nobody has made, by a wire.
+/// Sends empty frames over a [`Wire`].
 pub struct Bare {
     send: OwnedFd,
     _link: ProgramLink,
 }
 
-/// Frames that a call sends, as many as one of ours.
+/// Frames per call, the same as in heartprobe's transmitter.
 const FRAMES: u32 = MAX_TARGETS as u32;
 
 impl Wire {
@@ -46,7 +46,7 @@ impl Wire {
         }
     }
 
-    /// Returns one whose far end lets the Ethernet addresses change places.
+    /// Returns a wire whose far end swaps the Ethernet addresses and sends the frames back.
     pub fn reflected(name: &str) -> Self {
         Self::new(name, Some(load(&REFLECTOR).as_fd()))
     }
@@ -64,7 +64,7 @@ impl Bare {
     /// Sends by this wire.
     pub fn by(wire: &Wire) -> Self {
         let send = load(&sender(wire.near.0));
-        // Two more ends hold the sender: the kernel must know it for a program that is attached.
+        // Attach the sender to a second veth pair, because the kernel runs only attached programs at full speed.
         let [held, _] = pair(&format!("held{}-", wire.near.0));
         let link = attach(&held, send.as_fd());
         Self { send, _link: link }
