@@ -291,8 +291,8 @@ impl ConfigReport<'_> {
                     ""
                 };
                 let group = &config.groups[class.group as usize].name;
-                // A job beats once a session by design.
-                if !limits.is_job() && limits.interval * BEATS_A_SESSION > limits.timeout {
+                // A long session has one beat per timeout by design.
+                if !limits.is_long_session() && limits.interval * BEATS_A_SESSION > limits.timeout {
                     tight.push(format!("{group} {}", expected.name));
                 }
                 rows.push([

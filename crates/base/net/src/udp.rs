@@ -156,7 +156,7 @@ impl Socket {
 
     /// Reads waiting datagrams, as many as fit into `inbox`, without blocking. Returns their number.
     pub fn receive<const ROOM: usize>(&self, inbox: &mut Inbox<ROOM>) -> io::Result<usize> {
-        self.persist(|| inbox.fill(self.inner.as_fd()))
+        self.retry_stale_errors(|| inbox.fill(self.inner.as_fd()))
     }
 
     /// Returns how many datagrams the kernel has dropped since the last call because the buffer was full, including those dropped
@@ -190,7 +190,7 @@ impl Socket {
         outbox: &mut Outbox<ROOM>,
         from: usize,
     ) -> io::Result<usize> {
-        self.persist(|| outbox.empty_into(self.inner.as_fd(), from))
+        self.retry_stale_errors(|| outbox.empty_into(self.inner.as_fd(), from))
     }
 
     /// Sends all messages of `outbox` and empties it. One that fails does not hold up the others. Returns how many failed.
@@ -212,11 +212,11 @@ impl Socket {
 
     /// Retries a call whose error may be stale. The kernel reports the ICMP error of an earlier ping from the next call on the socket,
     /// without executing that call.
-    fn persist<T>(&self, mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    fn retry_stale_errors<T>(&self, mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let mut retries = if self.rejections { RETRIES } else { 0 };
         loop {
             match call() {
-                Err(error) if retries > 0 && may_be_anothers(&error) => retries -= 1,
+                Err(error) if retries > 0 && may_be_icmp_error(&error) => retries -= 1,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 result => return result,
             }
@@ -274,7 +274,7 @@ impl AsFd for Socket {
 }
 
 /// Returns whether the error may stem from an ICMP message, which anyone can send.
-fn may_be_anothers(error: &io::Error) -> bool {
+fn may_be_icmp_error(error: &io::Error) -> bool {
     let icmp = [
         libc::ECONNREFUSED,
         libc::EHOSTUNREACH,

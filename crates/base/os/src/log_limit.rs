@@ -12,7 +12,7 @@ pub struct LogLimit<K>(Vec<LimitEntry<K>>);
 #[derive(Debug)]
 struct LimitEntry<K> {
     kind: K,
-    told_at: Moment,
+    logged_at: Moment,
     since: u64,
 }
 
@@ -29,16 +29,16 @@ impl<K: PartialEq> LogLimit<K> {
         let Some(known) = self.0.iter_mut().find(|known| known.kind == kind) else {
             self.0.push(LimitEntry {
                 kind,
-                told_at: now,
+                logged_at: now,
                 since: 0,
             });
             return Some(1);
         };
         known.since += 1;
-        if now.since(known.told_at) < MESSAGE_INTERVAL {
+        if now.since(known.logged_at) < MESSAGE_INTERVAL {
             return None;
         }
-        known.told_at = now;
+        known.logged_at = now;
         Some(std::mem::take(&mut known.since))
     }
 }

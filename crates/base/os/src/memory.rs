@@ -11,7 +11,7 @@ const THREADS: u64 = 24 << 20;
 
 /// Allocations of at least this many bytes use mmap, so freeing them returns the memory to the system.
 #[cfg(target_env = "gnu")]
-const MAPPED: i32 = 1 << 20;
+const MMAP_THRESHOLD: i32 = 1 << 20;
 
 /// Sets up the allocator for a daemon. To be called first.
 ///
@@ -22,7 +22,7 @@ pub fn set_up() {
     #[cfg(target_env = "gnu")]
     // SAFETY: the call takes only numbers.
     unsafe {
-        libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED)
+        libc::mallopt(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD)
     };
     #[cfg(target_env = "gnu")]
     if address_space().is_some() {
@@ -46,20 +46,20 @@ pub fn available() -> Option<u64> {
         .ok()
         .and_then(|text| field(&text, "MemAvailable:"))
         .map(|kib| kib << 10);
-    let left = [machine, left_by_groups(), left_by_address_space()];
+    let left = [machine, cgroup_headroom(), address_space_headroom()];
     left.into_iter().flatten().min()
 }
 
 /// Returns how much address space this process can still reserve, bytes; `None` if there is no limit.
 pub fn reservable() -> Option<u64> {
-    left_by_address_space()
+    address_space_headroom()
         .into_iter()
-        .chain(left_to_commit())
+        .chain(commit_headroom())
         .min()
 }
 
 /// With `vm.overcommit_memory=2`, reserved address space counts as memory.
-fn left_to_commit() -> Option<u64> {
+fn commit_headroom() -> Option<u64> {
     let mode = fs::read_to_string("/proc/sys/vm/overcommit_memory").ok();
     mode.filter(|mode| mode.trim() == "2")?;
     let memory = fs::read_to_string("/proc/meminfo").ok()?;
@@ -70,7 +70,7 @@ fn left_to_commit() -> Option<u64> {
     Some(limit.saturating_sub(used) << 10)
 }
 
-fn left_by_address_space() -> Option<u64> {
+fn address_space_headroom() -> Option<u64> {
     let used = field(&fs::read_to_string("/proc/self/status").ok()?, "VmSize:")?;
     Some(address_space()?.saturating_sub((used << 10) + THREADS))
 }
@@ -82,16 +82,16 @@ fn address_space() -> Option<u64> {
 }
 
 /// Returns the smallest headroom among this process's control group and its ancestors, in bytes.
-fn left_by_groups() -> Option<u64> {
+fn cgroup_headroom() -> Option<u64> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
     let own = groups.lines().find_map(|line| line.strip_prefix("0::/"))?;
     let path = Path::new(GROUPS).join(own);
     let ancestors = path.ancestors().take_while(|path| path.starts_with(GROUPS));
-    ancestors.filter_map(left_by).min()
+    ancestors.filter_map(group_headroom).min()
 }
 
 /// Returns the headroom of one control group in bytes; `None` if the group has no limit.
-fn left_by(group: &Path) -> Option<u64> {
+fn group_headroom(group: &Path) -> Option<u64> {
     let read = |name: &str| fs::read_to_string(group.join(name)).ok();
     let limit: u64 = read("memory.max")?.trim().parse().ok()?;
     let used: u64 = read("memory.current")?.trim().parse().ok()?;
@@ -114,7 +114,7 @@ mod tests {
     fn cgroup_leaves_the_rest_of_its_limit() {
         let group = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| fs::write(group.path().join(name), text).unwrap();
-        let left = || left_by(group.path());
+        let left = || group_headroom(group.path());
         assert_eq!(left(), None);
         write("memory.current", "700\n");
         write("memory.max", "max\n");

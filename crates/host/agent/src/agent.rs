@@ -63,7 +63,7 @@ pub struct Agent {
     reflector: Option<HostReflector>,
     socket: BeatSocket,
     /// The socket on which local programs ask whether a service is alive.
-    questions: Option<LivenessSocket>,
+    liveness_socket: Option<LivenessSocket>,
     health: Health,
     host_health: HostHealth,
     beat: Interval,
@@ -108,7 +108,7 @@ impl Agent {
             places: None,
             reflector: None,
             socket: BeatSocket::open(config.keys).await,
-            questions: None,
+            liveness_socket: None,
             health,
             host_health,
             beat: beats_every(config.beat_interval),
@@ -166,7 +166,7 @@ impl Agent {
                 () = sleep_until(self.repeat), if self.monitors.iter().any(MonitorLink::has_unanswered) => self.repeat_beats(),
                 Some((service, outcome)) = self.reports.recv() => self.record_check(service, outcome),
                 (message, from) = self.socket.receive() => self.receive_answer(&message, from),
-                question = next_question(self.questions.as_mut()) => {
+                question = next_question(self.liveness_socket.as_mut()) => {
                     let answer = self.liveness(&question.service);
                     question.answer(answer);
                 }

@@ -138,7 +138,7 @@ impl LivenessQuestion {
 #[derive(Debug)]
 pub struct LivenessSocket {
     path: PathBuf,
-    questions: mpsc::Receiver<LivenessQuestion>,
+    queries: mpsc::Receiver<LivenessQuestion>,
     /// Dropping this stops the server.
     _server: JoinSet<()>,
 }
@@ -156,12 +156,12 @@ impl LivenessSocket {
         rustix::net::listen(&listener, QUEUE)?;
         fs::set_permissions(&new, Permissions::from_mode(0o666))?;
         fs::rename(&new, path)?;
-        let (ask, questions) = mpsc::channel(CLIENTS);
+        let (ask, queries) = mpsc::channel(CLIENTS);
         let mut server = JoinSet::new();
         server.spawn(serve(listener, ask));
         Ok(Self {
             path: path.to_owned(),
-            questions,
+            queries,
             _server: server,
         })
     }
@@ -175,7 +175,7 @@ impl LivenessSocket {
 /// Returns the next question; waits forever without a socket.
 pub async fn next_question(socket: Option<&mut LivenessSocket>) -> LivenessQuestion {
     if let Some(socket) = socket
-        && let Some(question) = socket.questions.recv().await
+        && let Some(question) = socket.queries.recv().await
     {
         return question;
     }

@@ -52,7 +52,7 @@ pub fn plan(
     if capacity.check(&fleet).is_ok() {
         return Ok(vec![Stage::new(current, fleet)]);
     }
-    let kept = current.without_who_left(&fleet);
+    let kept = current.without_removed(&fleet);
     let fleet = fleet.into_unnumbered().succeed(&kept, adopted);
     capacity.check(&fleet)?;
     let last = Stage::new(&kept, fleet);

@@ -63,7 +63,7 @@ impl Fleet {
     }
 
     /// Returns this fleet without the targets, services and groups that `next` lacks, so that their numbers stay unused for one stage.
-    pub(super) fn without_who_left(&self, next: &Self) -> Self {
+    pub(super) fn without_removed(&self, next: &Self) -> Self {
         let mut kept = self.clone();
         kept.version += 1;
         for (target, next) in kept.targets.iter_mut().zip(&next.targets) {

@@ -208,12 +208,12 @@ impl PartCounts {
     /// Returns whether there are enough hosts, and the silent ones, multiplied by `weight`, reach the threshold.
     fn have_failed(&self, weight: u32) -> bool {
         let answered = self.answering + self.stopped;
-        answered >= LEAST_HOSTS && is_share(weight * self.stopped, answered, self.threshold)
+        answered >= LEAST_HOSTS && reaches_percent(weight * self.stopped, answered, self.threshold)
     }
 }
 
 /// Returns whether `some` is at least `percent` % of `all`.
-fn is_share(some: u32, all: u32, percent: u8) -> bool {
+fn reaches_percent(some: u32, all: u32, percent: u8) -> bool {
     u64::from(some) * 100 >= u64::from(all) * u64::from(percent)
 }
 

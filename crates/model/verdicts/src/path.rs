@@ -2,13 +2,13 @@
 //! of some ports.
 
 /// How many outcomes of a path must be known before it is compared with the others.
-const ENOUGH: u32 = 16;
+const MIN_OUTCOMES: u32 = 16;
 
 /// The minimum difference in loss between a path and the others, as a fraction.
-const APART: f64 = 0.2;
+const MIN_DIFFERENCE: f64 = 0.2;
 
 /// The minimum difference in standard errors. Among a million targets with equal loss on all paths, only a few reach it.
-const ERRORS: f64 = 4.0;
+const MIN_STANDARD_ERRORS: f64 = 4.0;
 
 /// The last 31 outcomes of a target's pings by one path. The newest is the lowest bit, which is set if the ping was lost. A set
 /// bit marks the end, above the oldest one.
@@ -61,7 +61,7 @@ impl PathHistory {
 pub fn worst(paths: &[PathHistory]) -> Option<(usize, f64)> {
     let share = |lost: u32, known: u32| f64::from(lost) / f64::from(known);
     let compared = paths.iter().enumerate();
-    let compared = compared.filter(|(_, path)| path.known() >= ENOUGH);
+    let compared = compared.filter(|(_, path)| path.known() >= MIN_OUTCOMES);
     let (place, path) = compared.max_by(|(_, a), (_, b)| {
         share(a.lost(), a.known()).total_cmp(&share(b.lost(), b.known()))
     })?;
@@ -69,14 +69,15 @@ pub fn worst(paths: &[PathHistory]) -> Option<(usize, f64)> {
     let (lost, known) = (path.lost(), path.known());
     let (all_lost, all_known) = (sum(PathHistory::lost), sum(PathHistory::known));
     let (others_lost, others_known) = (all_lost - lost, all_known - known);
-    if others_known < ENOUGH {
+    if others_known < MIN_OUTCOMES {
         return None;
     }
     let apart = share(lost, known) - share(others_lost, others_known);
     let pooled = share(all_lost, all_known);
     let spread = 1.0 / f64::from(known) + 1.0 / f64::from(others_known);
     let error = (pooled * (1.0 - pooled) * spread).sqrt();
-    (apart >= APART && apart > ERRORS * error).then(|| (place, share(lost, known)))
+    (apart >= MIN_DIFFERENCE && apart > MIN_STANDARD_ERRORS * error)
+        .then(|| (place, share(lost, known)))
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ const ASKED: RangeInclusive<u64> = 100_000_000..=7 * 86_400 * 1_000_000_000;
 const RECHECK: u64 = 200_000_000;
 
 /// The minimum timeout of a long session, such as that of a daily heartbeat. It is much longer than a short receive outage.
-const JOB: u64 = 3_600 * 1_000_000_000;
+const LONG_SESSION: u64 = 3_600 * 1_000_000_000;
 
 /// The longest restart that a beat can announce.
 const LONGEST_RESTART: u64 = 86_400 * 1_000_000_000;
@@ -92,8 +92,8 @@ impl SessionPolicy {
 
 impl SilenceLimits {
     /// Returns whether this is a long session with about one beat per timeout, such as that of a daily heartbeat.
-    pub const fn is_job(self) -> bool {
-        self.timeout >= JOB && self.timeout > self.interval
+    pub const fn is_long_session(self) -> bool {
+        self.timeout >= LONG_SESSION && self.timeout > self.interval
     }
 
     /// Returns until when receive outages may have hidden the beat after `last`. `outage` is the end of the last receive outage, and
@@ -102,7 +102,7 @@ impl SilenceLimits {
     /// A daily heartbeat may be early by `timeout - interval`. Short outages before that window cannot hide it.
     pub fn hidden_until(self, last: Moment, outage: Moment, long: Moment) -> Moment {
         let tolerance = self.timeout.saturating_sub(self.interval);
-        if self.is_job() && outage.since(last) + tolerance < self.interval {
+        if self.is_long_session() && outage.since(last) + tolerance < self.interval {
             outage.min(long)
         } else {
             outage

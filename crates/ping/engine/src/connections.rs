@@ -18,7 +18,7 @@ use heartprobe_rows::{
 use probe_common::index::TargetIndex;
 
 pub(crate) use self::attempt::refusal;
-use self::worker::{Batch, Order, Recorder, Worker};
+use self::worker::{Batch, DueProbe, Recorder, Worker};
 pub use self::{
     attempt::{ConnectionRequest, Finding},
     dialer::{Dialer, descriptor_limit},
@@ -94,7 +94,7 @@ impl ConnectionEngine {
                 unreached.extend(own);
                 continue;
             };
-            let mut orders = Vec::with_capacity(own.len());
+            let mut probes = Vec::with_capacity(own.len());
             for target in own {
                 let row = &rows[target];
                 let Some((address, port)) = row.address() else {
@@ -102,7 +102,7 @@ impl ConnectionEngine {
                     continue;
                 };
                 let (seq, to) = (row.open(), SocketAddr::new(address.ip(), port));
-                orders.push(Order {
+                probes.push(DueProbe {
                     target,
                     seq,
                     at,
@@ -116,10 +116,10 @@ impl ConnectionEngine {
                     left: true,
                 });
             }
-            worker.order(Batch {
+            worker.submit(Batch {
                 fleet: fleet.clone(),
                 traffic_class,
-                orders,
+                probes,
             });
         }
         unreached

@@ -278,14 +278,14 @@ impl Services {
         let checked = std::mem::replace(&mut known.checked, at);
         known.settle(newest, now);
         sessions.set_lost(service, known.lost(row));
-        if let Some(rival) = known
-            .rival
-            .take_if(|rival| now.since(rival.last) >= limits.timeout)
-            && rival.reported
+        if let Some(duplicate) = known
+            .duplicate
+            .take_if(|duplicate| now.since(duplicate.last) >= limits.timeout)
+            && duplicate.reported
         {
-            let source = rival.source;
+            let source = duplicate.source;
             self.warnings
-                .add(BeatWarning::RivalEnded { service, source }, now);
+                .add(BeatWarning::DuplicateEnded { service, source }, now);
         }
         if at == checked {
             return;

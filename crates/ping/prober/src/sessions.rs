@@ -97,16 +97,16 @@ impl Prober {
             row.close_session();
         }
         let is_back = before == State::Critical && after == State::Up;
-        let mut is_told = false;
+        let mut is_from_peer = false;
         if let Some(known) = self.services.get_mut(service) {
-            is_told = std::mem::take(&mut known.is_told);
+            is_from_peer = std::mem::take(&mut known.is_from_peer);
             known.forget_restart(is_back, now);
             observed.sessions.remember(service, &known.memory);
             if is_hidden {
                 known.hidden = now;
             }
         }
-        if after != before || is_told {
+        if after != before || is_from_peer {
             observed.sessions.set_state(service, after);
             let cause = match after {
                 State::Critical if is_planned => Cause::RestartAnnounced,
@@ -130,7 +130,7 @@ impl Prober {
         let states = &self.observed.target_states;
         let class = &self.fleet.classes[self.observed.table.rows()[known.target].class().get()];
         if known.wants_acks
-            || limits.is_job()
+            || limits.is_long_session()
             || !class.retries
             || !class.pinged
             || states.get(known.target).state == State::Dead

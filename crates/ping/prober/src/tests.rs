@@ -83,8 +83,8 @@ fn shorter_session_timeout_counts_from_the_end_of_an_outage() {
     ));
 }
 
-/// Returns the settings of a host that is judged by an hourly job alone, which may be 20 minutes late.
-fn hourly_job() -> [Class; 2] {
+/// Returns the settings of a host that is judged by an hourly heartbeat alone, which may be 20 minutes late.
+fn hourly_heartbeat() -> [Class; 2] {
     let mut settings = Class {
         pinged: false,
         ..usual_settings(80 * 60)
@@ -96,7 +96,7 @@ fn hourly_job() -> [Class; 2] {
 }
 
 #[test]
-fn short_outages_between_the_beats_of_a_job_delay_no_death() {
+fn short_outages_between_hourly_beats_delay_no_death() {
     let link_down = |until| {
         let cause = Trouble::LinkDown {
             link: 0,
@@ -106,13 +106,13 @@ fn short_outages_between_the_beats_of_a_job_delay_no_death() {
     };
     let stopped = event(100, 4_850, Trouble::ServiceOff(0, 0));
     let pause = event(1_800, 1_802, Trouble::Stall(0));
-    let deaths = |events: &[Incident]| hold(Scenario::history(hourly_job(), events)).deaths;
+    let deaths = |events: &[Incident]| hold(Scenario::history(hourly_heartbeat(), events)).deaths;
     assert_eq!(deaths(&[stopped, link_down(1_202), pause]), 1);
     assert_eq!(deaths(&[stopped, link_down(1_800)]), 0, "a long one");
 }
 
 #[test]
-fn job_survives_a_beat_that_was_lost_in_an_outage() {
+fn long_session_survives_a_beat_that_was_lost_in_an_outage() {
     let link_down = Trouble::LinkDown {
         link: 0,
         fails: true,
@@ -121,7 +121,10 @@ fn job_survives_a_beat_that_was_lost_in_an_outage() {
         event(3_590, 3_610, link_down),
         event(7_300, 7_400, Trouble::Twice(0)),
     ];
-    assert_eq!(hold(Scenario::history(hourly_job(), &events)).deaths, 0);
+    assert_eq!(
+        hold(Scenario::history(hourly_heartbeat(), &events)).deaths,
+        0
+    );
 }
 
 #[test]

@@ -16,7 +16,7 @@ use probe_common::index::ServiceIndex;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BeatWarning {
     /// No such service is configured.
-    Stranger {
+    UnknownService {
         source: IpAddr,
         /// Whether its host is configured, with other services.
         knows_host: bool,
@@ -27,12 +27,12 @@ pub(super) enum BeatWarning {
         source: IpAddr,
     },
     /// Two senders beat at the same time.
-    Rivals {
+    DuplicateSenders {
         service: ServiceIndex,
         sources: [IpAddr; 2],
     },
     /// One of two senders has ended.
-    RivalEnded {
+    DuplicateEnded {
         service: ServiceIndex,
         source: IpAddr,
     },
@@ -89,14 +89,14 @@ impl BeatWarning {
         };
         let name = |service| name(service).unwrap_or_else(|| "a service".into());
         match *self {
-            Self::Stranger {
+            Self::UnknownService {
                 source,
                 knows_host: true,
             } => format!(
                 "beats from {source} are for a service that is not configured for their host: add it to the services of \
                  its group, or stop it there"
             ),
-            Self::Stranger { source, .. } => format!(
+            Self::UnknownService { source, .. } => format!(
                 "beats from {source} are for a service that is not configured: no host of this name has any. Add it to the services of its \
                  group, such as services: [agent]; if it is there, host: in the agent's configuration must equal the target's name"
             ),
@@ -105,7 +105,7 @@ impl BeatWarning {
                  them. A sender that asks for acks recovers by itself, others after a reboot",
                 name(service)
             ),
-            Self::Rivals {
+            Self::DuplicateSenders {
                 service,
                 sources: [heard, refused],
             } => format!(
@@ -113,7 +113,7 @@ impl BeatWarning {
                  name",
                 name(service)
             ),
-            Self::RivalEnded { service, source } => format!(
+            Self::DuplicateEnded { service, source } => format!(
                 "{}: of two senders with this name, the one at {source} has ended",
                 name(service)
             ),

@@ -15,10 +15,10 @@ use crate::liveness::{Liveness, LivenessSocket};
 impl Agent {
     /// Answers local programs at this socket.
     pub(super) fn listen(&mut self, socket: Option<PathBuf>) {
-        if self.questions.as_ref().map(LivenessSocket::path) == socket.as_deref() {
+        if self.liveness_socket.as_ref().map(LivenessSocket::path) == socket.as_deref() {
             return;
         }
-        self.questions = socket.and_then(|path| {
+        self.liveness_socket = socket.and_then(|path| {
             let opened = LivenessSocket::open(&path);
             let refused = |error| {
                 let path = path.display();

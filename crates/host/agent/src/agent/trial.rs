@@ -55,7 +55,7 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
     let names = config.services.iter().map(|service| &*service.name);
     let names: Vec<String> = [OWN].into_iter().chain(names).map(Into::into).collect();
     for (index, monitor) in config.monitors.into_iter().enumerate() {
-        let questions = Questions {
+        let query = ServiceQuery {
             host: config.host.clone(),
             services: names.clone(),
             epoch,
@@ -65,7 +65,7 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
             let row = ResultRow {
                 name: monitor.text.to_string(),
                 what: "monitor".into(),
-                found: questions
+                found: query
                     .ask(monitor, BeatSocket::open(config.keys).await)
                     .await,
             };
@@ -96,14 +96,14 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
 
 /// Asks a monitor whether it knows these services of this host. The query is a beat with the number 0, which changes nothing on the
 /// monitor.
-struct Questions {
+struct ServiceQuery {
     host: String,
     services: Vec<String>,
     epoch: u32,
     timeout: Duration,
 }
 
-impl Questions {
+impl ServiceQuery {
     async fn ask(&self, monitor: EndpointName, socket: BeatSocket) -> Result<String, Fault> {
         let address = MonitorEndpoint::follow(monitor)
             .first_lookup()
@@ -237,13 +237,13 @@ mod tests {
                 }
             }
         });
-        let questions = Questions {
+        let query = ServiceQuery {
             host: "web-1".into(),
             services: ["agent", "page"].map(Into::into).into(),
             epoch: 9,
             timeout,
         };
-        let found = questions.ask(name, BeatSocket::open([key; 2]).await).await;
+        let found = query.ask(name, BeatSocket::open([key; 2]).await).await;
         found.map_err(|fault| fault.to_string())
     }
 

@@ -62,9 +62,9 @@ pub struct Finding {
 /// The age of a probe, ns.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Elapsed {
-    pub(super) all: u64,
+    pub(super) total: u64,
     /// The part of the total in which the monitor was stalled.
-    pub(super) own: u64,
+    pub(super) stalled: u64,
     pub(super) timeout: u64,
 }
 
@@ -141,7 +141,7 @@ impl Attempt {
     ) -> Option<Finding> {
         let result = self.next_result(has_error, elapsed, buffer)?;
         self.has_result = true;
-        self.is_used_up = has_error || elapsed.all >= FIRST_RETRANSMISSION;
+        self.is_used_up = has_error || elapsed.total >= FIRST_RETRANSMISSION;
         let certificate_expiry = self
             .exchange
             .as_ref()
@@ -188,10 +188,10 @@ impl Attempt {
             }
             Err(failure) => return Some(ConnectionResult::Failed(failure)),
         };
-        let rtt = match elapsed.own {
-            0 => elapsed.all,
+        let rtt = match elapsed.stalled {
+            0 => elapsed.total,
             own => elapsed
-                .all
+                .total
                 .saturating_sub(own)
                 .max(self.handshake(elapsed).unwrap_or(0)),
         };
@@ -209,7 +209,7 @@ impl Attempt {
     fn handshake(&self, elapsed: Elapsed) -> io::Result<u64> {
         Ok(match self.connection.handshake()? {
             Handshake::Took(time) => time.as_nanos() as u64,
-            Handshake::Repeated(ago) => elapsed.all.saturating_sub(ago.as_nanos() as u64),
+            Handshake::Repeated(ago) => elapsed.total.saturating_sub(ago.as_nanos() as u64),
         })
     }
 
@@ -238,7 +238,7 @@ impl Attempt {
 impl Elapsed {
     /// Returns whether the monitor has taken so much of the timeout that the host is not to blame.
     const fn is_stalled(self) -> bool {
-        self.own > self.timeout / 4
+        self.stalled > self.timeout / 4
     }
 }
 

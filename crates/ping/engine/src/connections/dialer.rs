@@ -82,8 +82,8 @@ struct Entry<T> {
 impl<T> Entry<T> {
     fn elapsed(&self, now: Moment, stalled: u64, timeout: u64) -> Elapsed {
         Elapsed {
-            all: now.since(self.began),
-            own: stalled - self.stalled,
+            total: now.since(self.began),
+            stalled: stalled - self.stalled,
             timeout,
         }
     }

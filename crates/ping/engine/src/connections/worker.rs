@@ -46,7 +46,7 @@ const CONNTRACK_INTERVAL: u64 = 250_000_000;
 
 /// A probe that is due.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Order {
+pub(super) struct DueProbe {
     pub(super) target: TargetIndex,
     pub(super) seq: u32,
     pub(super) at: Moment,
@@ -58,7 +58,7 @@ pub(super) struct Order {
 pub(super) struct Batch {
     pub(super) fleet: Arc<Fleet>,
     pub(super) traffic_class: u8,
-    pub(super) orders: Vec<Order>,
+    pub(super) probes: Vec<DueProbe>,
 }
 
 /// Where results are written.
@@ -79,7 +79,7 @@ pub(super) struct Worker {
 /// What the thread owns.
 struct WorkerThread {
     probe: Probe,
-    dialer: Dialer<(Order, ProbePolicy)>,
+    dialer: Dialer<(DueProbe, ProbePolicy)>,
     recorder: Recorder,
     ended: Vec<EndedConnection>,
     /// When to look at the conntrack table again, and until when it excuses silence.
@@ -129,7 +129,7 @@ impl Worker {
         })
     }
 
-    pub(super) fn order(&self, batch: Batch) {
+    pub(super) fn submit(&self, batch: Batch) {
         // `collect` notices that the thread has ended.
         if self
             .batches
@@ -202,34 +202,34 @@ impl WorkerThread {
 
     fn begin(&mut self, batch: &Batch) -> io::Result<()> {
         let mut reads_often = self.probe == Probe::Http;
-        for (number, order) in (1_usize..).zip(&batch.orders) {
-            let class = &batch.fleet.classes[order.class.get()];
+        for (number, due) in (1_usize..).zip(&batch.probes) {
+            let class = &batch.fleet.classes[due.class.get()];
             let request = ConnectionRequest {
-                to: order.to,
-                name: batch.fleet.target(order.target).and_then(Target::host_name),
+                to: due.to,
+                name: batch.fleet.target(due.target).and_then(Target::host_name),
                 http: class.http.as_ref(),
                 egress: &class.egress,
                 traffic_class: batch.traffic_class,
                 timeout: class.timeout,
             };
             // A thread that cannot keep up skips probes, so that its backlog is bounded.
-            let waited = clock::monotonic().since(order.at);
+            let waited = clock::monotonic().since(due.at);
             let begun = if u128::from(waited) > class.timeout.as_nanos() {
                 Err(io::Error::from_raw_os_error(libc::ETIME))
             } else {
-                let state = self.recorder.observed.target_states.get(order.target);
-                let tag = (*order, class.probe_policy());
+                let state = self.recorder.observed.target_states.get(due.target);
+                let tag = (*due, class.probe_policy());
                 self.dialer.begin_with(priority(state), tag, &request)
             };
             match begun {
-                Ok(()) => self.recorder.count(order),
+                Ok(()) => self.recorder.count(due),
                 Err(error) => {
-                    self.note_error(&error, order.to);
-                    self.ended.push(order.ended(ConnectionResult::Unsent));
+                    self.note_error(&error, due.to);
+                    self.ended.push(due.ended(ConnectionResult::Unsent));
                 }
             }
             for _ in 0..self.dialer.take_cut_short() {
-                self.note_error(&io::Error::from_raw_os_error(libc::EMFILE), order.to);
+                self.note_error(&io::Error::from_raw_os_error(libc::EMFILE), due.to);
                 reads_often = true;
             }
             if reads_often && number.is_multiple_of(BURST) {
@@ -242,17 +242,17 @@ impl WorkerThread {
     fn advance(&mut self) -> io::Result<bool> {
         let recorder = &self.recorder;
         self.dialer
-            .advance(|(order, policy), finding| recorder.record(order, policy, finding))
+            .advance(|(due, policy), finding| recorder.record(due, policy, finding))
     }
 
     /// Takes the connections whose timeout has ended.
     fn end(&mut self, now: Moment) {
-        while let Some(((order, _), mut result)) = self.dialer.pop_ended() {
+        while let Some(((due, _), mut result)) = self.dialer.pop_ended() {
             if result == ConnectionResult::Silent && self.is_conntrack_full(now) {
-                self.note_error(&io::Error::from_raw_os_error(libc::EPERM), order.to);
+                self.note_error(&io::Error::from_raw_os_error(libc::EPERM), due.to);
                 result = ConnectionResult::Unsent;
             }
-            self.ended.push(order.ended(result));
+            self.ended.push(due.ended(result));
         }
     }
 
@@ -288,7 +288,7 @@ fn priority(pings: PingState) -> Priority {
     }
 }
 
-impl Order {
+impl DueProbe {
     const fn ended(&self, result: ConnectionResult) -> EndedConnection {
         EndedConnection {
             target: self.target,
@@ -301,32 +301,32 @@ impl Order {
 
 impl Recorder {
     /// Returns whether the number of a probe's target has not been reused meanwhile.
-    fn is_current(&self, order: &Order) -> bool {
-        let row = &self.observed.table.rows()[order.target];
-        row.is_open(order.seq) && row.address().is_some()
+    fn is_current(&self, due: &DueProbe) -> bool {
+        let row = &self.observed.table.rows()[due.target];
+        row.is_open(due.seq) && row.address().is_some()
     }
 
-    fn count(&self, order: &Order) {
-        if self.is_current(order) {
-            self.observed.target_states.count_ping(order.target);
+    fn count(&self, due: &DueProbe) {
+        if self.is_current(due) {
+            self.observed.target_states.count_ping(due.target);
         }
     }
 
     /// Records a result as soon as it is known, as the receivers of pongs do.
-    fn record(&self, order: &Order, policy: &ProbePolicy, finding: Finding) {
-        if !self.is_current(order) {
+    fn record(&self, due: &DueProbe, policy: &ProbePolicy, finding: Finding) {
+        if !self.is_current(due) {
             return;
         }
         if let Some(expiry) = finding.certificate_expiry {
             self.observed
                 .connections
-                .set_certificate_expiry(order.target, expiry);
+                .set_certificate_expiry(due.target, expiry);
         }
         match finding.result {
             ConnectionResult::Answered { rtt, .. } => {
                 let is_late = rtt > policy.late_after_ns;
-                let row = &self.observed.table.rows()[order.target];
-                row.record(order.seq, rtt, is_late, HEALTH_UNKNOWN, 0);
+                let row = &self.observed.table.rows()[due.target];
+                row.record(due.seq, rtt, is_late, HEALTH_UNKNOWN, 0);
                 self.counters
                     .count(if is_late { Fate::Late } else { Fate::Ok });
                 self.counters.observe(policy.group, rtt);

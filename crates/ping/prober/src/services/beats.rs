@@ -244,10 +244,12 @@ impl Services {
             let senders = known.senders(row);
             senders.remember(message.boot, sender_time(message.time));
             let timeout = known.policy.limits(newest.session).timeout;
-            if let Some(sources) = known.record_rival(source, timeout, arrival.at) {
+            if let Some(sources) = known.record_duplicate(source, timeout, arrival.at) {
                 let service = number;
-                self.warnings
-                    .add(BeatWarning::Rivals { service, sources }, arrival.at);
+                self.warnings.add(
+                    BeatWarning::DuplicateSenders { service, sources },
+                    arrival.at,
+                );
             }
             return BeatFate::Rival;
         }
@@ -267,7 +269,7 @@ impl Services {
             });
         } else {
             let knows_host = self.target_of(beat.identity()[0]).is_some();
-            let warning = BeatWarning::Stranger { source, knows_host };
+            let warning = BeatWarning::UnknownService { source, knows_host };
             self.warnings.add(warning, now);
         }
     }

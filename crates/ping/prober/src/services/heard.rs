@@ -97,7 +97,7 @@ impl Services {
         if told.has_failed {
             Arc::make_mut(&mut known.memory).failed = told.seq;
         }
-        known.is_told = true;
+        known.is_from_peer = true;
         sessions.set_lost(number, known.lost_before);
         sessions.remember(number, &known.memory);
         self.opened.push(number);

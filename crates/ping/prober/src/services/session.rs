@@ -42,13 +42,13 @@ pub(crate) struct ServiceSession {
     /// Shared with other threads, see [`Sessions::remember`](heartprobe_rows::sessions::Sessions::remember).
     pub(crate) memory: Arc<SessionMemory>,
     /// Whether its newest beat came from another monitor, and has not been judged yet.
-    pub(crate) is_told: bool,
+    pub(crate) is_from_peer: bool,
     /// Whether the first beat of its session asked for an ack.
     pub(crate) wants_acks: bool,
     /// When the current sender began to beat; 0 if that sender has returned after being replaced.
     since: Moment,
     /// A second sender, if there is one.
-    pub(super) rival: Option<Box<Rival>>,
+    pub(super) duplicate: Option<Box<DuplicateSender>>,
     /// The first beat of the current sender that counts.
     pub(super) first_seq: u32,
     /// Missing beats up to this number count as lost.
@@ -64,7 +64,7 @@ pub(crate) struct ServiceSession {
 }
 
 /// A second sender with the identity of a service. Its beats are refused.
-pub(super) struct Rival {
+pub(super) struct DuplicateSender {
     pub(super) source: IpAddr,
     /// When its first and its last beat arrived.
     pub(super) since: Moment,
@@ -88,10 +88,10 @@ impl ServiceSession {
             address: None,
             next_check: Moment(0),
             memory: Arc::default(),
-            is_told: false,
+            is_from_peer: false,
             wants_acks: false,
             since: now,
-            rival: None,
+            duplicate: None,
             first_seq: 0,
             settled: 0,
             newest: (0, Moment(0)),
@@ -162,24 +162,24 @@ impl ServiceSession {
 
     /// Records a beat of a duplicate sender from this source at `now`. Returns the sources of both senders once they have overlapped
     /// for longer than a session. A short overlap is normal when a running service is replaced.
-    pub(super) fn record_rival(
+    pub(super) fn record_duplicate(
         &mut self,
         source: IpAddr,
         timeout: u64,
         now: Moment,
     ) -> Option<[IpAddr; 2]> {
-        let rival = self.rival.get_or_insert_with(|| {
-            Box::new(Rival {
+        let duplicate = self.duplicate.get_or_insert_with(|| {
+            Box::new(DuplicateSender {
                 source,
                 since: now,
                 last: now,
                 reported: false,
             })
         });
-        (rival.source, rival.last) = (source, now);
-        rival.reported |= now.since(rival.since) >= timeout;
+        (duplicate.source, duplicate.last) = (source, now);
+        duplicate.reported |= now.since(duplicate.since) >= timeout;
         let current = self.arrival?.source.ip().to_canonical();
-        rival.reported.then_some([current, source])
+        duplicate.reported.then_some([current, source])
     }
 
     /// Processes a beat in which another process announces a restart of this service at `now`. The service's own sender may keep

@@ -399,11 +399,11 @@ fn first_of_two_senders_counts_and_the_end_of_each_is_noticed() {
         (1, 0)
     );
     let sources = [201, 202].map(|last| IpAddr::from([192, 0, 2, last]));
-    let rivals = BeatWarning::Rivals {
+    let duplicates = BeatWarning::DuplicateSenders {
         service: FIRST,
         sources,
     };
-    assert_eq!(world.services.warnings.unreported(), [rivals]);
+    assert_eq!(world.services.warnings.unreported(), [duplicates]);
 
     let row = world.sessions.row(&world.rows, FIRST);
     let limits = service(0, NAMES[0]).policy.limits(0);
@@ -416,7 +416,7 @@ fn first_of_two_senders_counts_and_the_end_of_each_is_noticed() {
     assert_eq!(services.warnings.unreported().len(), 1);
     watch(services, 155);
     let source = IpAddr::from([192, 0, 2, 202]);
-    let ended = BeatWarning::RivalEnded {
+    let ended = BeatWarning::DuplicateEnded {
         service: FIRST,
         source,
     };
