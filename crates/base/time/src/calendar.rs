@@ -13,12 +13,36 @@ use jiff::{
     fmt::temporal::{DateTimeParser, DateTimePrinter},
 };
 
+/// An invalid time zone, month or cron expression. Each variant holds the text as written.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CalendarError {
+    /// The time zone is unknown.
+    #[error(
+        "unknown time zone {0:?}: expected one such as Europe/Berlin, UTC or +01:00; names need the package tzdata"
+    )]
+    UnknownZone(String),
+    /// The text is no month.
+    #[error("invalid month {0:?}: expected one such as 2026-11")]
+    InvalidMonth(String),
+    /// The cron expression is invalid for this reason.
+    #[error(
+        "invalid cron expression {0:?}: {1}; expected MINUTE HOUR DAY MONTH WEEKDAY, such as \"30 2 * * *\""
+    )]
+    InvalidCron(String, &'static str),
+}
+
+impl From<CalendarError> for String {
+    fn from(error: CalendarError) -> Self {
+        error.to_string()
+    }
+}
+
 /// Returns the time zone with this name, offset (`+01:00`) or POSIX rule (`CET-1CEST,M3.5.0,M10.5.0/3`). `None` selects this machine's
 /// zone.
 ///
 /// # Errors
 /// If the name is unknown.
-pub fn time_zone(name: Option<&str>) -> Result<TimeZone, String> {
+pub fn time_zone(name: Option<&str>) -> Result<TimeZone, CalendarError> {
     let zone = match name {
         None => return Ok(TimeZone::try_system().unwrap_or(TimeZone::UTC)),
         Some(name) if name.eq_ignore_ascii_case("UTC") => return Ok(TimeZone::UTC),
@@ -27,9 +51,9 @@ pub fn time_zone(name: Option<&str>) -> Result<TimeZone, String> {
         Some(name) if name.starts_with(['+', '-']) => DateTimeParser::new().parse_time_zone(name),
         Some(name) => TimeZone::get(name),
     };
-    zone.ok().filter(|zone| !zone.is_unknown()).ok_or_else(|| {
-        format!("unknown time zone {:?}: expected one such as Europe/Berlin, UTC or +01:00; names need the package tzdata", name.unwrap_or_default())
-    })
+    zone.ok()
+        .filter(|zone| !zone.is_unknown())
+        .ok_or_else(|| CalendarError::UnknownZone(name.unwrap_or_default().into()))
 }
 
 /// Returns this machine's zone as text that [`time_zone`] can parse on another machine. An unknown `TZ` is passed on unchanged, so
@@ -90,14 +114,14 @@ pub fn format(time: u64, zone: &TimeZone, format: &str) -> String {
 ///
 /// # Errors
 /// If the text is no month.
-pub fn month(text: &str, zone: &TimeZone) -> Result<Range<u64>, String> {
+pub fn month(text: &str, zone: &TimeZone) -> Result<Range<u64>, CalendarError> {
     let bounds = || {
         let first: Date = format!("{text}-01").parse().ok()?;
         let [start, end] = [first, first.checked_add(1.month()).ok()?]
             .map(|day| day.to_zoned_datetime(zone.clone()).ok());
         Some(millis(&start?)..millis(&end?))
     };
-    bounds().ok_or_else(|| format!("invalid month {text:?}: expected one such as 2026-11"))
+    bounds().ok_or_else(|| CalendarError::InvalidMonth(text.into()))
 }
 
 /// The times at which a cron expression matches in a zone.
@@ -116,13 +140,9 @@ impl Recurrence {
     ///
     /// # Errors
     /// If it is invalid, or never matches.
-    pub fn parse(text: &str, zone: TimeZone) -> Result<Self, String> {
+    pub fn parse(text: &str, zone: TimeZone) -> Result<Self, CalendarError> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        let invalid = |why: &str| {
-            format!(
-                "invalid cron expression {text:?}: {why}; expected MINUTE HOUR DAY MONTH WEEKDAY, such as \"30 2 * * *\""
-            )
-        };
+        let invalid = |why| CalendarError::InvalidCron(text.clone(), why);
         let cron = parser(&text).parse(&text);
         let is_whole = text.starts_with('@') || (5..=6).contains(&text.split(' ').count());
         let cron = cron.map_err(|_| {
@@ -332,7 +352,7 @@ mod tests {
         ] {
             let error = Recurrence::parse(wrong, TimeZone::UTC).unwrap_err();
             assert!(
-                error.starts_with("invalid cron expression"),
+                error.to_string().starts_with("invalid cron expression"),
                 "{wrong}: {error}"
             );
         }

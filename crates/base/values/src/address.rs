@@ -1,8 +1,12 @@
 //! Parses the address of a target, or the `match` of an override: an IP address, a DNS name or a network.
 
+mod error;
+
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
+
+pub use self::error::AddressError;
 
 /// A target as it is written.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +29,7 @@ pub enum AddressKind<'a> {
 }
 
 /// Reads an address, a name or a network, with or without a port.
-pub fn parse(text: &str) -> Result<ParsedAddress<'_>, String> {
+pub fn parse(text: &str) -> Result<ParsedAddress<'_>, AddressError> {
     let (host, port) = split_port(text)?;
     let kind = match host.split_once('/') {
         Some(_) => AddressKind::Network(network(host)?),
@@ -38,40 +42,34 @@ pub fn parse(text: &str) -> Result<ParsedAddress<'_>, String> {
 }
 
 /// Splits a port from the text before it.
-fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
+fn split_port(text: &str) -> Result<(&str, Option<u16>), AddressError> {
     if text.is_empty() {
-        return Err("empty; write an address, a name or a network".into());
+        return Err(AddressError::Empty);
     }
     if let Some((_, rest)) = text.split_once("://") {
         let host = rest.split(['/', '?', '#']).next().unwrap_or(rest);
         // The user information can contain a password or a token, which the message must not repeat.
         let host = host.rsplit('@').next().unwrap_or(host);
-        return Err(format!("this is a URL; write only the host: {host:?}"));
+        return Err(AddressError::Url(host.into()));
     }
     if let Some((host, path)) = text.split_once('/')
         && path.starts_with(char::is_alphabetic)
     {
         // The path can contain a token, which the message must not repeat.
-        return Err(format!(
-            "only a URL can have a path; for probe: http, write http://{host}/PATH"
-        ));
+        return Err(AddressError::Path(host.into()));
     }
     let (host, port) = if let Some(rest) = text.strip_prefix('[') {
         let Some((host, rest)) = rest.split_once(']') else {
-            return Err(format!("{text:?} has no closing bracket; write [{rest}]"));
+            return Err(AddressError::UnclosedBracket(text.into(), rest.into()));
         };
         if host.parse::<Ipv6Addr>().is_err() && !host.contains('/') {
-            return Err(format!(
-                "invalid IPv6 address {host:?}; only IPv6 addresses have brackets"
-            ));
+            return Err(AddressError::NeedlessBrackets(host.into()));
         }
         match rest.strip_prefix(':') {
             Some(port) => (host, Some(port)),
             None if rest.is_empty() => (host, None),
             None => {
-                return Err(format!(
-                    "unexpected {rest:?} after the bracket; write a port as [{host}]:4862"
-                ));
+                return Err(AddressError::AfterBracket(host.into(), rest.into()));
             }
         }
     } else {
@@ -91,98 +89,76 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
     match port.map(|port| (port, port.parse::<u16>())) {
         None => Ok((host, None)),
         Some((digits, Ok(port))) if port > 0 && !digits.starts_with('+') => Ok((host, Some(port))),
-        Some((port, _)) => Err(format!("invalid port {port:?}: expected 1 to 65535")),
+        Some((port, _)) => Err(AddressError::Port(port.into())),
     }
 }
 
 /// Reads a CIDR network.
-fn network(text: &str) -> Result<IpNet, String> {
+fn network(text: &str) -> Result<IpNet, AddressError> {
     let (address, length) = text.split_once('/').unwrap_or((text, ""));
     let address: IpAddr = address
         .parse()
-        .map_err(|_| format!("invalid address {address:?}; write a network as 198.51.100.0/24"))?;
+        .map_err(|_| AddressError::NetworkAddress(address.into()))?;
     let longest = if address.is_ipv4() { 32 } else { 128 };
     let net = length
         .parse()
         .ok()
         .and_then(|length| IpNet::new(address, length).ok())
-        .ok_or_else(|| {
-            format!("invalid prefix length {length:?}: expected 0 to {longest}, as in {address}/{longest}")
-        })?;
+        .ok_or_else(|| AddressError::PrefixLength(length.into(), address, longest))?;
     if net.addr() != net.network() {
-        return Err(format!(
-            "{text} has host bits set; write {} for the network or {address} for the host",
-            net.trunc()
-        ));
+        return Err(AddressError::HostBits(text.into(), net.trunc(), address));
     }
     Ok(net)
 }
 
 /// Rejects addresses that cannot identify a single host, such as broadcast and multicast addresses.
-pub fn usable(ip: IpAddr) -> Result<IpAddr, String> {
-    let trouble = match ip {
-        IpAddr::V4(v4) if v4 == Ipv4Addr::BROADCAST => "is the broadcast address".into(),
-        IpAddr::V6(v6) if let Some(v4) = v6.to_ipv4_mapped() => {
-            format!("is an IPv4 address in IPv6 form; write {v4}")
-        }
-        IpAddr::V6(v6) if v6.is_unicast_link_local() => {
-            "is a link-local address, which may be a different host on each link; write its global address"
-                .into()
-        }
-        _ if ip.is_unspecified() => "is not the address of a host".into(),
-        _ if ip.is_multicast() => "is a multicast address; list the hosts one by one".into(),
+pub fn usable(ip: IpAddr) -> Result<IpAddr, AddressError> {
+    Err(match ip {
+        IpAddr::V4(v4) if v4 == Ipv4Addr::BROADCAST => AddressError::Broadcast,
+        IpAddr::V6(v6) if let Some(v4) = v6.to_ipv4_mapped() => AddressError::Mapped(ip, v4),
+        IpAddr::V6(v6) if v6.is_unicast_link_local() => AddressError::LinkLocal(ip),
+        _ if ip.is_unspecified() => AddressError::Unspecified(ip),
+        _ if ip.is_multicast() => AddressError::Multicast(ip),
         _ => return Ok(ip),
-    };
-    Err(format!("{ip} {trouble}"))
+    })
 }
 
 /// Rejects text that cannot be a DNS name (RFC 1035 §2.3.4). Underscores are allowed, because they are common in practice.
-fn name(text: &str) -> Result<&str, String> {
+fn name(text: &str) -> Result<&str, AddressError> {
     let bare = text.strip_suffix('.').unwrap_or(text);
     if text.contains('%') {
-        return Err(format!(
-            "{text:?} names an interface; write a global address"
-        ));
+        return Err(AddressError::Scope(text.into()));
     }
     if text.contains(':') {
-        return Err(format!(
-            "invalid IPv6 address {text:?}; write a port after brackets: [2001:db8::7]:4862"
-        ));
+        return Err(AddressError::Ipv6(text.into()));
     }
     let is_of_range = |c: u8| c.is_ascii_digit() || b".-*".contains(&c);
     if text.matches('.').count() >= 3 && text.contains(['-', '*']) && text.bytes().all(is_of_range)
     {
-        return Err(format!(
-            "{text:?} is a range; write a network such as 192.0.2.0/24, or each address"
-        ));
+        return Err(AddressError::Range(text.into()));
     }
     if let Some(ascii) = ascii_form(bare) {
-        return Err(format!(
-            "{text:?} is an internationalised name; write it as it is in DNS: {ascii}"
-        ));
+        return Err(AddressError::Internationalised(text.into(), ascii));
     }
     if let Some(c) = bare
         .chars()
         .find(|&c| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_' | '.'))
     {
-        return Err(format!("invalid host name {text:?}: {c:?} is not allowed"));
+        return Err(AddressError::Character(text.into(), c));
     }
     if bare.len() > 253 || bare.split('.').any(|l| l.is_empty() || l.len() > 63) {
-        return Err(format!(
-            "invalid host name {text:?}: expected parts of 1 to 63 characters, and at most 253 in total"
-        ));
+        return Err(AddressError::NameLength(text.into()));
     }
     let last = bare.rsplit('.').next().unwrap_or(bare);
     if last.bytes().all(|c| c.is_ascii_digit()) {
         let numbers: Result<Vec<u8>, _> = text.split('.').map(str::parse).collect();
         if let Ok(&[a, b, c, d]) = numbers.as_deref() {
-            return Err(format!(
-                "invalid IPv4 address {text:?}: some programs read leading zeros as octal; if they are not, write {a}.{b}.{c}.{d}"
+            return Err(AddressError::LeadingZeros(
+                text.into(),
+                Ipv4Addr::new(a, b, c, d),
             ));
         }
-        return Err(format!(
-            "invalid IPv4 address {text:?}: expected four numbers from 0 to 255"
-        ));
+        return Err(AddressError::Ipv4(text.into()));
     }
     Ok(text)
 }

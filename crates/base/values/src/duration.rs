@@ -9,6 +9,35 @@ const UNITS: [&str; 10] = [
     "ms", "s", "m", "h", "us", "sec", "min", "seconds", "minutes", "hours",
 ];
 
+/// Why a text is no duration. The first field of each variant is the text.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DurationError {
+    /// `M` could mean minutes or months.
+    #[error("ambiguous unit \"M\" in {0:?}: write m for minutes, or months")]
+    AmbiguousUnit(String),
+    /// This number has no unit.
+    #[error("missing unit in {0:?}: write {1}s or {1}ms")]
+    MissingUnit(String, String),
+    /// This unit is unknown, but resembles a known one.
+    #[error("unknown unit {1:?} in {0:?}; did you mean {2}?")]
+    MisspeltUnit(String, String, &'static str),
+    /// This unit is unknown.
+    #[error("unknown unit {1:?} in {0:?}; expected ms, s, m or h")]
+    UnknownUnit(String, String),
+    /// The duration cannot be represented.
+    #[error("{0:?} is too large, or finer than a nanosecond")]
+    OutOfRange(String),
+    /// Any other mistake.
+    #[error("invalid duration {0:?}: expected one like 5s, 250ms or 1m30s")]
+    Invalid(String),
+}
+
+impl From<DurationError> for String {
+    fn from(error: DurationError) -> Self {
+        error.to_string()
+    }
+}
+
 /// Formats a duration in the syntax of the configuration.
 pub fn show(duration: Duration) -> String {
     humantime::format_duration(duration)
@@ -33,29 +62,26 @@ pub fn rounded(millis: u64) -> String {
 }
 
 /// Parses a duration.
-pub fn parse(text: &str) -> Result<Duration, String> {
+pub fn parse(text: &str) -> Result<Duration, DurationError> {
     use humantime::DurationError as Error;
     // humantime reads `M` as months, but people mostly mean minutes.
     if text
         .split(|c: char| !c.is_alphabetic())
         .any(|unit| unit == "M")
     {
-        return Err(format!(
-            "ambiguous unit \"M\" in {text:?}: write m for minutes, or months"
-        ));
+        return Err(DurationError::AmbiguousUnit(text.into()));
     }
     humantime::parse_duration(text).map_err(|error| match error {
         // `0` parses, so only other numbers come here.
         Error::UnknownUnit { unit, .. } if unit.is_empty() => {
-            let number = text.trim();
-            format!("missing unit in {text:?}: write {number}s or {number}ms")
+            DurationError::MissingUnit(text.into(), text.trim().into())
         }
         Error::UnknownUnit { unit, .. } => match did_you_mean(&unit, UNITS) {
-            Some(close) => format!("unknown unit {unit:?} in {text:?}; did you mean {close}?"),
-            None => format!("unknown unit {unit:?} in {text:?}; expected ms, s, m or h"),
+            Some(close) => DurationError::MisspeltUnit(text.into(), unit, close),
+            None => DurationError::UnknownUnit(text.into(), unit),
         },
-        Error::NumberOverflow => format!("{text:?} is too large, or finer than a nanosecond"),
-        _ => format!("invalid duration {text:?}: expected one like 5s, 250ms or 1m30s"),
+        Error::NumberOverflow => DurationError::OutOfRange(text.into()),
+        _ => DurationError::Invalid(text.into()),
     })
 }
 
@@ -74,7 +100,7 @@ mod tests {
     #[test]
     fn capital_m_is_neither_minutes_nor_months() {
         for text in ["10M", "10 M", "1h30M", "1M30s", "0.5M"] {
-            let error = parse(text).unwrap_err();
+            let error = parse(text).unwrap_err().to_string();
             assert!(error.ends_with("write m for minutes, or months"), "{error}");
         }
         assert!(parse("2months").is_ok());
@@ -82,7 +108,7 @@ mod tests {
 
     #[test]
     fn invalid_durations_are_refused() {
-        let says = |text| parse(text).unwrap_err();
+        let says = |text| parse(text).unwrap_err().to_string();
         assert_eq!(says("5"), r#"missing unit in "5": write 5s or 5ms"#);
         assert_eq!(says("5S"), r#"unknown unit "S" in "5S"; did you mean s?"#);
         assert_eq!(

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use heartprobe_time::calendar::{CalendarError, time_zone};
 use jiff::{
     SignedDuration,
     civil::{self, DateTime, Time},
@@ -9,15 +10,49 @@ use jiff::{
     tz::{AmbiguousOffset, Offset, TimeZone},
 };
 
-use super::duration;
+use super::duration::{self, DurationError};
 
 const EXAMPLES: &str = "2026-01-31, 2026-01-31 03:00 or, as in RFC 3339, 2026-01-31T03:00:00Z";
 
 const DAY: Duration = Duration::from_hours(24);
 
+/// Why a text is no moment.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MomentError {
+    /// The text is neither a date nor a duration.
+    #[error("{0}; or a time such as {EXAMPLES}")]
+    Duration(DurationError),
+    /// The text looks like a date, but is invalid.
+    #[error("invalid date or time {0:?}: expected one such as {EXAMPLES}")]
+    Date(String),
+    /// The duration reaches too far into the past.
+    #[error("{0:?} ago is too long ago")]
+    TooEarly(String),
+    /// The duration reaches too far into the future.
+    #[error("{0:?} is too far ahead")]
+    TooLate(String),
+    /// The time is ambiguous. These are its two readings.
+    #[error("the clock change on that day skips or repeats this time: write {0} or {1}")]
+    ClockChange(String, String),
+    /// The variable `TZ` has this unknown value.
+    #[error(
+        "unknown time zone TZ={0}: correct it, or add an offset as in 2026-01-31T03:00:00+01:00"
+    )]
+    LocalZone(String),
+    /// The time zone that was asked for is unknown.
+    #[error(transparent)]
+    Zone(#[from] CalendarError),
+}
+
+impl From<MomentError> for String {
+    fn from(error: MomentError) -> Self {
+        error.to_string()
+    }
+}
+
 /// Parses a moment in the past, relative to `now`. A date without an offset is in UTC. A time of day needs an offset, and means its
 /// most recent occurrence.
-pub fn parse(text: &str, now: SystemTime) -> Result<SystemTime, String> {
+pub fn parse(text: &str, now: SystemTime) -> Result<SystemTime, MomentError> {
     if let Some(time) = last_time_of_day(text, now) {
         return Ok(time);
     }
@@ -25,14 +60,13 @@ pub fn parse(text: &str, now: SystemTime) -> Result<SystemTime, String> {
         // Nothing was recorded before the epoch.
         return Ok(UNIX_EPOCH + Duration::try_from(since_epoch(&date)).unwrap_or_default());
     }
-    let ago =
-        duration::parse(text).map_err(|error| format!("{error}; or a time such as {EXAMPLES}"))?;
+    let ago = duration::parse(text).map_err(MomentError::Duration)?;
     let moment = now.checked_sub(ago);
-    moment.ok_or_else(|| format!("{text:?} ago is too long ago"))
+    moment.ok_or_else(|| MomentError::TooEarly(text.into()))
 }
 
 /// Parses like [`parse`], but a duration counts forwards from `now`, and a time of day means its next occurrence.
-pub fn parse_future(text: &str, now: SystemTime) -> Result<SystemTime, String> {
+pub fn parse_future(text: &str, now: SystemTime) -> Result<SystemTime, MomentError> {
     if let Some(time) = last_time_of_day(text, now) {
         return Ok(time + DAY);
     }
@@ -43,37 +77,34 @@ pub fn parse_future(text: &str, now: SystemTime) -> Result<SystemTime, String> {
         .filter(|_| parse_date(text) == Ok(None));
     ahead
         .map_or(Some(moment), |ahead| now.checked_add(ahead))
-        .ok_or_else(|| format!("{text:?} is too far ahead"))
+        .ok_or_else(|| MomentError::TooLate(text.into()))
 }
 
 /// Validates a moment from the command line, and adds the local offset to a date that has none, because the monitor may be in another
 /// time zone. A relative time such as `2h` stays relative, so the two clocks need not agree.
-pub fn with_local_offset(text: &str) -> Result<String, String> {
+pub fn with_local_offset(text: &str) -> Result<String, MomentError> {
     with_offset(text, || {
         match (TimeZone::try_system(), std::env::var_os("TZ")) {
             (Ok(zone), _) => Ok(zone),
             // As in the C library, for containers without /etc/localtime.
             (Err(_), None) => Ok(TimeZone::UTC),
-            (Err(_), Some(name)) => Err(format!(
-                "unknown time zone TZ={}: correct it, or add an offset as in 2026-01-31T03:00:00+01:00",
-                name.display()
-            )),
+            (Err(_), Some(name)) => Err(MomentError::LocalZone(name.display().to_string())),
         }
     })
 }
 
 /// Works like [`with_local_offset`], but uses the named time zone if one is given.
-pub fn in_zone(text: &str, zone: Option<&str>) -> Result<String, String> {
+pub fn in_zone(text: &str, zone: Option<&str>) -> Result<String, MomentError> {
     match zone {
-        Some(_) => with_offset(text, || heartprobe_time::calendar::time_zone(zone)),
+        Some(_) => with_offset(text, || Ok(time_zone(zone)?)),
         None => with_local_offset(text),
     }
 }
 
 fn with_offset(
     text: &str,
-    zone: impl FnOnce() -> Result<TimeZone, String>,
-) -> Result<String, String> {
+    zone: impl FnOnce() -> Result<TimeZone, MomentError>,
+) -> Result<String, MomentError> {
     parse(text, SystemTime::now())?;
     let Ok(Some(date)) = parse_date(text) else {
         return Ok(text.to_owned());
@@ -97,17 +128,13 @@ fn with_offset(
             Ok(at(before))
         }
         AmbiguousOffset::Gap { before, after } | AmbiguousOffset::Fold { before, after } => {
-            Err(format!(
-                "the clock change on that day skips or repeats this time: write {} or {}",
-                at(before),
-                at(after)
-            ))
+            Err(MomentError::ClockChange(at(before), at(after)))
         }
     }
 }
 
 /// Reads a date; `None` if the text does not look like one.
-fn parse_date(text: &str) -> Result<Option<Pieces<'static>>, String> {
+fn parse_date(text: &str) -> Result<Option<Pieces<'static>>, MomentError> {
     let text = text.trim();
     let after_number = text.trim_start_matches(|c: char| c.is_ascii_digit());
     if after_number == text || !after_number.starts_with(['-', '/', ':']) {
@@ -115,9 +142,7 @@ fn parse_date(text: &str) -> Result<Option<Pieces<'static>>, String> {
     }
     match Pieces::parse(&join_offset(text)) {
         Ok(date) if date.time_zone_annotation().is_none() => Ok(Some(date.into_owned())),
-        _ => Err(format!(
-            "invalid date or time {text:?}: expected one such as {EXAMPLES}"
-        )),
+        _ => Err(MomentError::Date(text.into())),
     }
 }
 
@@ -202,7 +227,10 @@ mod tests {
             "2026-01-31T22:00Z +0100",
             "25.12.2026",
         ] {
-            assert!(at(text).unwrap_err().contains("RFC 3339"), "{text}");
+            assert!(
+                at(text).unwrap_err().to_string().contains("RFC 3339"),
+                "{text}"
+            );
         }
         assert!(at("500000000000years").is_err());
     }
@@ -232,7 +260,7 @@ mod tests {
             assert_eq!(berlin(text).as_deref(), Ok(sent));
         }
         for text in ["2026-03-29 02:30", "2026-10-25 02:30"] {
-            let error = berlin(text).unwrap_err();
+            let error = berlin(text).unwrap_err().to_string();
             assert!(
                 error.contains("02:30:00+01:00") && error.contains("02:30:00+02:00"),
                 "{error}"

@@ -7,13 +7,18 @@ const UNITS: [(&str, u64); 4] = [
     ("TB", 1 << 40),
 ];
 
+/// A text that is no size.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("invalid size {0:?}: expected one like 100MB or 2GB")]
+pub struct SizeError(String);
+
 /// Parses a size, and returns it in bytes.
-pub fn parse(text: &str) -> Result<u64, String> {
+pub fn parse(text: &str) -> Result<u64, SizeError> {
     let size = UNITS.iter().find_map(|(unit, bytes)| {
         let number: u64 = text.strip_suffix(unit)?.trim_end().parse().ok()?;
         number.checked_mul(*bytes)
     });
-    size.ok_or_else(|| format!("invalid size {text:?}: expected one like 100MB or 2GB"))
+    size.ok_or_else(|| SizeError(text.into()))
 }
 
 #[cfg(test)]

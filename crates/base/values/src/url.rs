@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::address::{self, AddressKind, ParsedAddress};
+use super::address::{self, AddressError, ParsedAddress};
 
 /// The parts of a URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,26 +15,44 @@ pub struct ProbeUrl<'a> {
     pub path: Option<Cow<'a, str>>,
 }
 
+/// Why a URL or its path cannot be probed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UrlError {
+    /// The host or the port is invalid.
+    #[error(transparent)]
+    Address(#[from] AddressError),
+    /// The URL has a user name or a password.
+    #[error("a URL must not have a user name; write it under http.basic_auth")]
+    UserName,
+    /// The path is relative.
+    #[error("a path begins with a slash, as in /healthz")]
+    RelativePath,
+    /// The path has characters that a request line cannot carry.
+    #[error("the path has spaces or other characters that need percent-encoding, as in %20")]
+    UnencodedPath,
+}
+
+impl From<UrlError> for String {
+    fn from(error: UrlError) -> Self {
+        error.to_string()
+    }
+}
+
 /// Returns the parts of a URL; `None` if this is no URL of HTTP or HTTPS.
-pub fn parse(text: &str) -> Option<Result<ProbeUrl<'_>, String>> {
+pub fn parse(text: &str) -> Option<Result<ProbeUrl<'_>, UrlError>> {
     let (scheme, rest) = text.split_once("://")?;
     let is_https = scheme.eq_ignore_ascii_case("https");
     (is_https || scheme.eq_ignore_ascii_case("http")).then(|| parse_rest(is_https, rest))
 }
 
-fn parse_rest(is_https: bool, rest: &str) -> Result<ProbeUrl<'_>, String> {
+fn parse_rest(is_https: bool, rest: &str) -> Result<ProbeUrl<'_>, UrlError> {
     let rest = rest.split('#').next().unwrap_or(rest);
     let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
     // A password can contain a slash, and would then look like a port.
-    let address = address::parse(authority)
-        .ok()
-        .filter(|_| !authority.contains('@'));
-    let address = match address {
-        Some(address) if !matches!(address.kind, AddressKind::Network(_)) => address,
-        _ if rest.contains('@') => {
-            return Err("a URL must not have a user name; write it under http.basic_auth".into());
-        }
-        _ => return Err(address::parse(authority).err().unwrap_or_default()),
+    let address = match address::parse(authority) {
+        Ok(address) if !authority.contains('@') => address,
+        Err(error) if !rest.contains('@') => return Err(error.into()),
+        _ => return Err(UrlError::UserName),
     };
     let path = match path {
         "" => None,
@@ -50,14 +68,12 @@ fn parse_rest(is_https: bool, rest: &str) -> Result<ProbeUrl<'_>, String> {
 }
 
 /// Checks that a path, with its query if any, is valid in an HTTP request line.
-pub fn check_path(path: &str) -> Result<(), String> {
+pub fn check_path(path: &str) -> Result<(), UrlError> {
     if !path.starts_with('/') {
-        return Err("a path begins with a slash, as in /healthz".into());
+        return Err(UrlError::RelativePath);
     }
     if !path.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(
-            "the path has spaces or other characters that need percent-encoding, as in %20".into(),
-        );
+        return Err(UrlError::UnencodedPath);
     }
     Ok(())
 }
@@ -100,7 +116,7 @@ mod tests {
             ("http://a.example:0/?sesame", "invalid port"),
             ("http:///sesame", "empty"),
         ] {
-            let error = parse(text).unwrap().unwrap_err();
+            let error = parse(text).unwrap().unwrap_err().to_string();
             assert!(error.contains(said) && !error.contains("sesame"), "{error}");
         }
     }

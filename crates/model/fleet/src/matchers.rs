@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     pattern::{Pattern, Progress, TooCostly},
-    selector::{self, Condition},
+    selector::{self, Condition, SelectorError},
 };
 use crate::{Fleet, Target};
 
@@ -138,7 +138,7 @@ impl LabelMatchers {
     /// If there are none, or too many.
     pub fn of_labels<'a>(
         labels: impl IntoIterator<Item = (&'a String, &'a String)>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SelectorError> {
         let conditions = labels
             .into_iter()
             .map(|(name, value)| format!("{name}={}", serde_json::Value::from(&**value)));
@@ -167,14 +167,11 @@ impl From<LabelMatchers> for String {
 }
 
 impl TryFrom<String> for LabelMatchers {
-    type Error = String;
+    type Error = SelectorError;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
         if text.len() > MAX_LENGTH {
-            let length = text.len();
-            return Err(format!(
-                "the selector has {length} bytes; at most {MAX_LENGTH} are allowed"
-            ));
+            return Err(SelectorError::TooLong(text.len(), MAX_LENGTH));
         }
         let network = text
             .trim()
@@ -183,17 +180,15 @@ impl TryFrom<String> for LabelMatchers {
         let text = network.map_or(text, |network| format!("{NETWORK}={}", network.trunc()));
         let conditions = selector::parse(&text)?;
         if conditions.len() > MAX_CONDITIONS {
-            let count = conditions.len();
-            return Err(format!(
-                "the selector has {count} conditions; at most {MAX_CONDITIONS} are allowed"
+            return Err(SelectorError::TooManyConditions(
+                conditions.len(),
+                MAX_CONDITIONS,
             ));
         }
         if let Some([first, second]) = selector::contradiction(&conditions) {
-            let name = first.name;
+            let name = first.name.into();
             let [first, second] = [first, second].map(|one| regex::escape(&one.value));
-            return Err(format!(
-                "{name} is given twice, but a target has only one value; for either of them write {name}=~{first}|{second}"
-            ));
+            return Err(SelectorError::Contradiction(name, first, second));
         }
         let patterns = conditions.iter().filter(|one| one.is_pattern()).count();
         let matcher = |condition: &Condition<'_>| {
@@ -216,7 +211,7 @@ impl TryFrom<String> for LabelMatchers {
         let conditions = conditions
             .iter()
             .map(matcher)
-            .collect::<Result<_, String>>()?;
+            .collect::<Result<_, SelectorError>>()?;
         Ok(Self { text, conditions })
     }
 }
@@ -266,7 +261,9 @@ mod tests {
     }
 
     fn refusal(text: &str) -> String {
-        LabelMatchers::try_from(text.to_owned()).unwrap_err()
+        LabelMatchers::try_from(text.to_owned())
+            .unwrap_err()
+            .to_string()
     }
 
     #[test]

@@ -34,6 +34,22 @@ const MAX_WORK: usize = 100_000_000;
 /// Maximum number of large character classes in a case-insensitive selector. Case-folding such a class takes milliseconds.
 const MAX_FOLDED_CLASSES: usize = 32;
 
+/// Why a regular expression is rejected. The first field of each variant is the expression.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PatternError {
+    /// It has this syntax error.
+    #[error("invalid regular expression {0:?}: {1}")]
+    Invalid(String, String),
+    /// It compiles to more than this many KiB.
+    #[error(
+        "regular expression {0:?} needs more than {1} KiB; write + or * for large counts such as {{100}}"
+    )]
+    TooLarge(String, usize),
+    /// It ignores case in this many large classes, which is above this limit.
+    #[error(r"regular expression {0:?} ignores case in {1} large classes such as \S or \pL; at most {2} are allowed, so remove (?i)")]
+    FoldedClasses(String, usize, usize),
+}
+
 /// A pattern has used up its work before all values were compared.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -69,7 +85,7 @@ impl fmt::Debug for Pattern {
 
 impl Pattern {
     /// Compiles a pattern. `patterns` is the number of patterns that share the selector's limits.
-    pub fn new(text: &str, patterns: usize) -> Result<Self, String> {
+    pub fn new(text: &str, patterns: usize) -> Result<Self, PatternError> {
         let syntax = parse(text, MAX_FOLDED_CLASSES / patterns)?;
         let memory = MAX_COMPILED / patterns;
         let config = thompson::Config::new()
@@ -78,12 +94,7 @@ impl Pattern {
         let nfa = thompson::Compiler::new()
             .configure(config)
             .build_from_hir(&syntax);
-        let nfa = nfa.map_err(|_| {
-            let memory = memory >> 10;
-            format!(
-                "regular expression {text:?} needs more than {memory} KiB; write + or * for large counts such as {{100}}"
-            )
-        })?;
+        let nfa = nfa.map_err(|_| PatternError::TooLarge(text.into(), memory >> 10))?;
         let config = DFA::config()
             .cache_capacity(MAX_CACHE / patterns)
             .skip_cache_capacity_check(true);
@@ -154,22 +165,24 @@ impl Pattern {
     }
 }
 
-fn parse(text: &str, max_folded_classes: usize) -> Result<Hir, String> {
+fn parse(text: &str, max_folded_classes: usize) -> Result<Hir, PatternError> {
     let anchored = format!("^(?s:{})$", from_go(text));
     let tree = ast::parse::Parser::new().parse(&anchored);
     let tree = tree.map_err(|error| invalid(text, error.kind()))?;
     let Ok(folded) = ast::visit(&tree, FoldedClasses::default());
     if folded > max_folded_classes {
-        return Err(format!(
-            r"regular expression {text:?} ignores case in {folded} large classes such as \S or \pL; at most {max_folded_classes} are allowed, so remove (?i)"
+        return Err(PatternError::FoldedClasses(
+            text.into(),
+            folded,
+            max_folded_classes,
         ));
     }
     let syntax = Translator::new().translate(&anchored, &tree);
     syntax.map_err(|error| invalid(text, error.kind()))
 }
 
-fn invalid(text: &str, reason: impl fmt::Display) -> String {
-    format!("invalid regular expression {text:?}: {reason}")
+fn invalid(text: &str, reason: impl fmt::Display) -> PatternError {
+    PatternError::Invalid(text.into(), reason.to_string())
 }
 
 /// Counts the large classes of a pattern that ignores case anywhere.
@@ -255,7 +268,7 @@ mod tests {
     fn case_is_folded_in_few_large_classes() {
         for class in [r"\p{Any}", r"[\Sa]", r"[\x00-\x{10ffff}]", "[[:^digit:]a]"] {
             let error = Pattern::new(&format!("(?i:{})", class.repeat(33)), 1).unwrap_err();
-            assert!(error.contains("33 large classes"), "{error}");
+            assert!(error.to_string().contains("33 large classes"), "{error}");
             Pattern::new(&class.repeat(33), 1).unwrap();
         }
     }

@@ -4,6 +4,8 @@ use std::{borrow::Cow, sync::LazyLock};
 
 use regex::Regex;
 
+use crate::pattern::PatternError;
+
 /// The name and the operator that begin a condition.
 const HEAD: &str = r"\s*([A-Za-z_][A-Za-z0-9_]*)\s*(=~|!~|!=|=)\s*";
 
@@ -19,6 +21,39 @@ static QUOTED: LazyLock<Regex> =
 
 pub(super) fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("a valid pattern")
+}
+
+/// Why a selector is rejected.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SelectorError {
+    /// This text does not begin with a condition.
+    #[error("expected NAME=VALUE, or with !=, =~ or !~, not {0:?}")]
+    NoCondition(String),
+    /// This unquoted value looks as if a comma were missing.
+    #[error(
+        "{0:?} seems to contain another condition: put a comma before it, or quotes around the value"
+    )]
+    MissingComma(String),
+    /// The selector has this many bytes, which is above this limit.
+    #[error("the selector has {0} bytes; at most {1} are allowed")]
+    TooLong(usize, usize),
+    /// The selector has this many conditions, which is above this limit.
+    #[error("the selector has {0} conditions; at most {1} are allowed")]
+    TooManyConditions(usize, usize),
+    /// This label must equal two different values, which are escaped for use in a pattern.
+    #[error(
+        "{0} is given twice, but a target has only one value; for either of them write {0}=~{1}|{2}"
+    )]
+    Contradiction(String, String, String),
+    /// A regular expression is rejected.
+    #[error(transparent)]
+    Pattern(#[from] PatternError),
+}
+
+impl From<SelectorError> for String {
+    fn from(error: SelectorError) -> Self {
+        error.to_string()
+    }
 }
 
 /// A condition on one label.
@@ -40,7 +75,7 @@ impl Condition<'_> {
 }
 
 /// Reads one or more conditions.
-pub fn parse(text: &str) -> Result<Vec<Condition<'_>>, String> {
+pub fn parse(text: &str) -> Result<Vec<Condition<'_>>, SelectorError> {
     let text = text.trim();
     let in_braces = text
         .strip_prefix('{')
@@ -50,9 +85,7 @@ pub fn parse(text: &str) -> Result<Vec<Condition<'_>>, String> {
     while conditions.is_empty() || !rest.trim_start().is_empty() {
         let Some((head, [name, operator])) = FIRST_HEAD.captures(rest).map(|head| head.extract())
         else {
-            return Err(format!(
-                "expected NAME=VALUE, or with !=, =~ or !~, not {rest:?}"
-            ));
+            return Err(SelectorError::NoCondition(rest.into()));
         };
         let (value, after) = split_value(&rest[head.len()..])?;
         conditions.push(Condition {
@@ -66,7 +99,7 @@ pub fn parse(text: &str) -> Result<Vec<Condition<'_>>, String> {
 }
 
 /// Returns the value that the text begins with, and the text after its comma.
-fn split_value(text: &str) -> Result<(Cow<'_, str>, &str), String> {
+fn split_value(text: &str) -> Result<(Cow<'_, str>, &str), SelectorError> {
     if let Some((whole, [quoted])) = QUOTED.captures(text).map(|found| found.extract()) {
         // PromQL writes `"a\\.b"`, people also `"a\.b"`: what is no valid escape stays.
         let value = serde_json::from_str::<String>(quoted);
@@ -78,9 +111,7 @@ fn split_value(text: &str) -> Result<(Cow<'_, str>, &str), String> {
         None => (text, ""),
     };
     if inner_name(value).is_some() {
-        return Err(format!(
-            "{value:?} seems to contain another condition: put a comma before it, or quotes around the value"
-        ));
+        return Err(SelectorError::MissingComma(value.into()));
     }
     Ok((value.trim_end().into(), rest))
 }
@@ -152,7 +183,7 @@ mod tests {
             ("rack!=r7 dc=ams", "put a comma before it"),
             ("rack!=r7;dc=ams", "put a comma before it"),
         ] {
-            let error = parse(text).unwrap_err();
+            let error = parse(text).unwrap_err().to_string();
             assert!(error.contains(said), "{text}: {error}");
         }
     }

@@ -126,7 +126,7 @@ pub(super) fn usable(
             ttl,
             doubt,
         }),
-        Some(reason) => Err(Unresolved::Unusable(reason)),
+        Some(reason) => Err(Unresolved::Unusable(reason.into())),
         None => Err(Unresolved::NoAddress),
     }
 }

@@ -40,7 +40,7 @@ fn valid_addresses_are_parsed() {
 
 #[test]
 fn invalid_addresses_are_refused() {
-    let says = |text| parse(text).unwrap_err();
+    let says = |text| parse(text).unwrap_err().to_string();
     for (text, said) in [
         ("", "empty; write an address, a name or a network"),
         ("a:0", r#"invalid port "0": expected 1 to 65535"#),
