@@ -55,7 +55,7 @@ pub fn read_cron(
     problems: &mut Problems,
 ) -> (TimeZone, Option<Recurrence>) {
     let zone = read_line(entries, "time_zone", path, problems, |name| {
-        time_zone(Some(name))
+        time_zone(Some(name)).map_err(String::from)
     });
     let zone = zone
         .or_else(|| time_zone(None).ok())
@@ -63,7 +63,7 @@ pub fn read_cron(
     (
         zone.clone(),
         read_line(entries, "cron", path, problems, |cron| {
-            Recurrence::parse(cron, zone)
+            Recurrence::parse(cron, zone).map_err(String::from)
         }),
     )
 }

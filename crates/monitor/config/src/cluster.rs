@@ -321,7 +321,7 @@ fn read_address(
             AddressKind::Name(name) => return Some((name.to_owned(), address.port)),
             AddressKind::Network(_) => "is a network; write the address of one monitor".to_owned(),
         },
-        Err(what) => what,
+        Err(what) => what.to_string(),
     };
     problems.add(node.place, path, what);
     None

@@ -111,7 +111,7 @@ pub(super) fn read_lists(
                 "{name:?} has a port; write it as port: .., or ask for SRV records, which have one"
             )),
             Ok(_) => Some(format!("{name} is not a DNS name; write it under targets")),
-            Err(what) => Some(what),
+            Err(what) => Some(what.to_string()),
         };
         if let Some(what) = what {
             problems.add(node.place, path, what);

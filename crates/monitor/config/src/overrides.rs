@@ -131,7 +131,7 @@ impl Overrides {
             Err(_) if text.contains(char::is_alphabetic) && !text.contains([':', '/']) => {
                 AddressKind::Name(text)
             }
-            Err(what) => return Err(what),
+            Err(what) => return Err(what.into()),
         };
         let numbers = match kind {
             AddressKind::Ip(ip, _) => self.networks.entry(ip.into()).or_default(),

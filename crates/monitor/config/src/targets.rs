@@ -202,10 +202,12 @@ impl Targets<'_> {
     /// Adds the targets of one item of the list.
     fn add(&mut self, item: &Item<'_>, problems: &mut Problems) -> Result<(), ItemError> {
         let &Item { text, place, .. } = item;
-        let url = url::parse(text).transpose().map_err(ItemError::Wrong)?;
+        let url = url::parse(text)
+            .transpose()
+            .map_err(|what| ItemError::Wrong(what.into()))?;
         let written = match &url {
             Some(url) => url.address.clone(),
-            None => address::parse(text).map_err(ItemError::Wrong)?,
+            None => address::parse(text).map_err(|what| ItemError::Wrong(what.into()))?,
         };
         // A URL is the name of its target, which everybody may see.
         let shown = url.as_ref().map(|_| redact(text));
@@ -332,7 +334,10 @@ impl Targets<'_> {
         let http = match effective.class.probe {
             Probe::Http => Some(effective.http.query(url).map_err(ItemError::Wrong)?),
             _ if url.is_some() => {
-                let what = address::parse(item.text).err().unwrap_or_default();
+                let what = address::parse(item.text)
+                    .err()
+                    .map(String::from)
+                    .unwrap_or_default();
                 return Err(ItemError::Wrong(format!("{what}, or probe: http")));
             }
             _ => None,

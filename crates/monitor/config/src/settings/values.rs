@@ -144,7 +144,7 @@ pub(super) fn source_address(
     let source = written
         .parse()
         .map_err(|_| what())
-        .and_then(heartprobe_values::address::usable);
+        .and_then(|ip| heartprobe_values::address::usable(ip).map_err(String::from));
     source
         .map_err(|what| problems.add(node.place, path, what))
         .ok()

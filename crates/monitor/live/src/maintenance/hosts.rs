@@ -49,7 +49,7 @@ impl Hosts {
         let text = &*literal::quote(text, fleet);
         let matchers = LabelMatchers::try_from(text.to_owned()).map_err(|error| {
             if text.contains('=') {
-                error
+                error.to_string()
             } else {
                 format!("no target and no group is called {text:?}; for labels write NAME=VALUE")
             }

@@ -129,6 +129,6 @@ impl TryFrom<String> for TimeParameter {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        moment::parse(&text, SystemTime::now()).map(Self::from)
+        Ok(moment::parse(&text, SystemTime::now())?.into())
     }
 }
