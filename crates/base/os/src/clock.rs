@@ -1,10 +1,12 @@
 //! The clocks, and whether the real-time clock is synchronised.
 
-use heartprobe_time::{BootTime, Moment};
+use std::time::Duration;
+
+use heartprobe_time::{BootTime, Moment, nanos};
 use rustix::time::{ClockId, clock_gettime};
 
 /// Two readings of a clock that are closer together than this were not interrupted.
-const TIGHT: u64 = 1_000;
+const TIGHT: Duration = Duration::from_micros(1);
 
 /// A clock, for code that also runs in virtual time.
 pub trait Clock {
@@ -70,7 +72,7 @@ fn offset_from(clock: ClockId) -> u64 {
         if width < best.0 {
             best = (width, real.wrapping_sub(before + width / 2));
         }
-        if width < TIGHT {
+        if width < nanos(TIGHT) {
             break;
         }
     }

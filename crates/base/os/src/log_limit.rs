@@ -1,9 +1,11 @@
 //! Limits repeated log messages: the first is logged at once, then at most one a minute, with a count.
 
-use heartprobe_time::Moment;
+use std::time::Duration;
+
+use heartprobe_time::{Moment, nanos};
 
 /// Minimum time between two messages of the same kind.
-const MESSAGE_INTERVAL: u64 = 60_000_000_000;
+const MESSAGE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Remembers for each kind of message when it was last logged, and how often it has occurred since.
 #[derive(Debug)]
@@ -35,7 +37,7 @@ impl<K: PartialEq> LogLimit<K> {
             return Some(1);
         };
         known.since += 1;
-        if now.since(known.logged_at) < MESSAGE_INTERVAL {
+        if now.since(known.logged_at) < nanos(MESSAGE_INTERVAL) {
             return None;
         }
         known.logged_at = now;
@@ -60,9 +62,12 @@ mod tests {
             assert_eq!(log_limit.count("full", Moment(10 + i)), None);
         }
         assert_eq!(
-            log_limit.count("full", Moment(MESSAGE_INTERVAL + 5)),
+            log_limit.count("full", Moment(nanos(MESSAGE_INTERVAL) + 5)),
             Some(11)
         );
-        assert_eq!(log_limit.count("full", Moment(MESSAGE_INTERVAL + 6)), None);
+        assert_eq!(
+            log_limit.count("full", Moment(nanos(MESSAGE_INTERVAL) + 6)),
+            None
+        );
     }
 }

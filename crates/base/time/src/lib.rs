@@ -14,6 +14,12 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+/// Returns a duration as the nanoseconds that [`Moment`] counts in. That is enough for 584 years.
+#[inline]
+pub const fn nanos(time: Duration) -> u64 {
+    time.as_nanos() as u64
+}
+
 /// A reading of `CLOCK_MONOTONIC` in nanoseconds. All verdicts use this clock. Rows and messages store it as a bare number.
 ///
 /// Durations that vary per ping are bare nanoseconds too, which saves a conversion for each ping. Constants are [`Duration`]s, whose
@@ -43,6 +49,15 @@ impl Add<u64> for Moment {
     }
 }
 
+impl Add<Duration> for Moment {
+    type Output = Self;
+
+    #[inline]
+    fn add(self, time: Duration) -> Self {
+        Self(self.0 + nanos(time))
+    }
+}
+
 /// The nanoseconds between two moments. The right-hand one must not be the later.
 impl Sub for Moment {
     type Output = u64;
@@ -69,7 +84,7 @@ impl Add<Duration> for BootTime {
     type Output = Self;
 
     fn add(self, time: Duration) -> Self {
-        Self(self.0 + time.as_nanos() as u64)
+        Self(self.0 + nanos(time))
     }
 }
 
@@ -77,6 +92,6 @@ impl Sub<Duration> for BootTime {
     type Output = Self;
 
     fn sub(self, time: Duration) -> Self {
-        Self(self.0.saturating_sub(time.as_nanos() as u64))
+        Self(self.0.saturating_sub(nanos(time)))
     }
 }

@@ -17,6 +17,7 @@ use std::{
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     thread::JoinHandle,
+    time::Duration,
 };
 
 use arc_swap::ArcSwap;
@@ -59,7 +60,7 @@ pub const OPTIONS: SocketOptions = SocketOptions {
 const MOST_READS: usize = 16;
 
 /// The longest time between two turns of the loop.
-const IDLE: u64 = 1_000_000_000;
+const IDLE: Duration = Duration::from_secs(1);
 
 /// The state that the loop shares with its owner.
 pub struct Shared {

@@ -5,9 +5,12 @@
 mod arrivals;
 mod peer;
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use probe_common::{
     limit::Limit,
     siphash::{Key, siphash24_bytes},
@@ -24,15 +27,15 @@ use crate::{
 pub const PORTS: usize = 8;
 
 /// The timeout of a ping, ns. It is a little less than the default interval, so that the next round can judge the ping.
-pub const TIMEOUT: u64 = 900 * MILLISECOND;
+pub const TIMEOUT: u64 = nanos(Duration::from_millis(900));
 
 const MILLISECOND: u64 = 1_000_000;
 
 /// A round or a pong that is later than this shows that the host was paused or starved.
-const STALL: u64 = 500 * MILLISECOND;
+const STALL: Duration = Duration::from_millis(500);
 
 /// An assignment is accepted only within this time of the report that it answers.
-const FRESH: u64 = 5_000;
+const FRESH: Duration = Duration::from_secs(5);
 
 /// The limits of sessions and peers. A cluster has up to 50 monitors.
 const MOST_SESSIONS: usize = 64;
@@ -187,7 +190,7 @@ impl MeshAgent {
         let mut sessions = self.sessions.iter();
         let known = sessions.position(|session| session.route.monitor == route.monitor);
         let is_replay = known.is_some_and(|at| self.sessions[at].header.time >= header.time);
-        if age.is_none_or(|age| age > FRESH) || is_replay {
+        if age.is_none_or(|age| Duration::from_millis(age) > FRESH) || is_replay {
             return;
         }
         let [least, most] =
@@ -252,7 +255,7 @@ impl MeshAgent {
     pub fn hear_ping(&mut self, ping: &Message, received: Moment, now: Moment) {
         if let Some(zone) = wire::zone_of_ping(ping).filter(|_| !self.sessions.is_empty()) {
             self.arrivals.note(ping, zone, received);
-            if now.since(received) > STALL {
+            if now.since(received) > nanos(STALL) {
                 self.interrupt();
             }
         }
@@ -270,7 +273,7 @@ impl MeshAgent {
     /// Judges the pings that have timed out, reports, and pings. All pongs that have arrived must have been heard before. Sessions
     /// end when they have expired, or when their key is not among `keys`.
     pub fn round(&mut self, now: Moment, keys: &[Key; 2], transport: &mut impl Transport) {
-        let is_late = now.since(self.next_round) > STALL;
+        let is_late = now.since(self.next_round) > nanos(STALL);
         if is_late {
             self.interrupt();
         }

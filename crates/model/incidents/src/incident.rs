@@ -4,6 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use heartprobe_fleet::TargetId;
@@ -18,7 +19,7 @@ const NAMED: usize = 200;
 const MILESTONES: usize = 100;
 
 /// Changes within this time are merged into one milestone.
-const MILESTONE_STEP: u64 = 10_000;
+const MILESTONE_STEP: Duration = Duration::from_secs(10);
 
 /// What the members of an incident have in common, besides their symptom and scope.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -265,7 +266,7 @@ impl Incident {
     pub(crate) fn add_milestone(&mut self, next: Milestone) {
         match &mut self.timeline[..] {
             [.., before, last]
-                if next.time < last.time + MILESTONE_STEP
+                if next.time < last.time + MILESTONE_STEP.as_millis() as u64
                     && (before.affected < last.affected) == (last.affected < next.affected) =>
             {
                 last.affected = next.affected;

@@ -3,14 +3,14 @@
 //! Each outage adds a penalty of 1, and half of the penalty decays in 10 minutes. Three outages within a quarter of an hour are
 //! flapping, and so is one every nine minutes. It ends 10 to 20 minutes after the last one.
 
-use std::{collections::HashMap, hash::Hash};
+use std::{collections::HashMap, hash::Hash, time::Duration};
 
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 
 use super::{cause::Cause, verdict::State};
 
 /// The half-life of a penalty.
-const HALF_LIFE: u64 = 600_000_000_000;
+const HALF_LIFE: Duration = Duration::from_mins(10);
 
 /// Flapping begins above this penalty.
 const BEGIN: f32 = 2.0;
@@ -35,7 +35,7 @@ struct Penalty {
 
 impl Penalty {
     fn value(&self, now: Moment) -> f32 {
-        let half_lives = now.since(self.at) as f32 / HALF_LIFE as f32;
+        let half_lives = now.since(self.at) as f32 / nanos(HALF_LIFE) as f32;
         self.value * (-half_lives).exp2()
     }
 }

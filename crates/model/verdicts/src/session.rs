@@ -18,32 +18,33 @@
 //! A beat can announce a restart. Then its service is `critical` until its next beat, and `dead` only after the time that it
 //! announced.
 
-use std::ops::RangeInclusive;
+use std::{ops::RangeInclusive, time::Duration};
 
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use probe_common::row::session::is_later;
 use serde::{Deserialize, Serialize};
 
 use super::verdict::State;
 
 /// The session timeout if neither the configuration nor the sender sets one.
-pub const USUAL_TIMEOUT: u64 = 15_000_000_000;
+pub const USUAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The range of timeouts that a sender can ask for, ns: the same as in the configuration.
-const ASKED: RangeInclusive<u64> = 100_000_000..=7 * 86_400 * 1_000_000_000;
+const ASKED: RangeInclusive<u64> =
+    nanos(Duration::from_millis(100))..=nanos(Duration::from_hours(7 * 24));
 
 /// How often to poll a service whose next beat would change its state. The kernel receives the beats of open sessions without waking
 /// the prober.
-const RECHECK: u64 = 200_000_000;
+const RECHECK: Duration = Duration::from_millis(200);
 
 /// The minimum timeout of a long session, such as that of a daily heartbeat. It is much longer than a short receive outage.
-const LONG_SESSION: u64 = 3_600 * 1_000_000_000;
+const LONG_SESSION: Duration = Duration::from_hours(1);
 
 /// The longest restart that a beat can announce.
-const LONGEST_RESTART: u64 = 86_400 * 1_000_000_000;
+const LONGEST_RESTART: Duration = Duration::from_hours(24);
 
 /// A missing beat counts as lost if it has not arrived this long after a later beat.
-pub const SETTLED: u64 = 2_000_000_000;
+pub const SETTLED: Duration = Duration::from_secs(2);
 
 /// The configured policy for the beats of a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -73,7 +74,7 @@ impl SessionPolicy {
     /// Returns the limits for a sender that asks for a session timeout of `asked` ms (0: for none).
     pub fn limits(self, asked: u32) -> SilenceLimits {
         let timeout = match (self.timeout, asked) {
-            (0, 0) => USUAL_TIMEOUT,
+            (0, 0) => nanos(USUAL_TIMEOUT),
             (0, asked) => (u64::from(asked) * 1_000_000).clamp(*ASKED.start(), *ASKED.end()),
             (timeout, _) => timeout,
         };
@@ -93,7 +94,7 @@ impl SessionPolicy {
 impl SilenceLimits {
     /// Returns whether this is a long session with about one beat per timeout, such as that of a daily heartbeat.
     pub const fn is_long_session(self) -> bool {
-        self.timeout >= LONG_SESSION && self.timeout > self.interval
+        self.timeout >= nanos(LONG_SESSION) && self.timeout > self.interval
     }
 
     /// Returns until when receive outages may have hidden the beat after `last`. `outage` is the end of the last receive outage, and
@@ -112,7 +113,7 @@ impl SilenceLimits {
     /// Returns the delay (ns) until the next check of a service whose newest beat is `age` ns old. There is one check per beat, once
     /// missing earlier beats count as lost, and another when the next beats are overdue.
     fn next_check(self, age: u64) -> u64 {
-        let mut settled = [SETTLED, self.interval + SETTLED].into_iter();
+        let mut settled = [nanos(SETTLED), self.interval + nanos(SETTLED)].into_iter();
         let next = settled.find(|&settled| settled > age);
         next.map_or(self.overdue, |next| next.min(self.overdue)) - age
     }
@@ -217,7 +218,7 @@ impl PlannedRestart {
 
 /// Converts the announced length of a restart from ms to ns, capped at [`LONGEST_RESTART`].
 fn restart_time(silence: u32) -> u64 {
-    (u64::from(silence) * 1_000_000).min(LONGEST_RESTART)
+    (u64::from(silence) * 1_000_000).min(nanos(LONGEST_RESTART))
 }
 
 /// Returns the new state of a service that was in state `before`, and the delay (ns) until the next check. The delay is `None` if only
@@ -234,7 +235,7 @@ pub fn judge(before: State, silence: Silence, limits: SilenceLimits) -> (State, 
         && restarts
         && age < allowed
     {
-        return (State::Critical, Some((allowed - age).min(RECHECK)));
+        return (State::Critical, Some((allowed - age).min(nanos(RECHECK))));
     }
     if let Some(age) = beat
         && age < limits.overdue
@@ -246,7 +247,7 @@ pub fn judge(before: State, silence: Silence, limits: SilenceLimits) -> (State, 
         return (before, None);
     }
     if outage {
-        return (State::Unknown, Some(RECHECK));
+        return (State::Unknown, Some(nanos(RECHECK)));
     }
     // An announced restart keeps running out during a receive outage.
     let announced = limits.announced.saturating_sub(beat.unwrap_or(counted));
@@ -256,12 +257,12 @@ pub fn judge(before: State, silence: Silence, limits: SilenceLimits) -> (State, 
     }
     if beat.is_some_and(|age| age >= allowed) && before != State::Pending {
         // The monitor could not receive during part of the silence.
-        return (State::Unknown, Some(to_end.min(RECHECK)));
+        return (State::Unknown, Some(to_end.min(nanos(RECHECK))));
     }
     match before {
         State::Up if counted < limits.overdue => (State::Up, Some(limits.overdue - counted)),
-        State::Up | State::Critical => (State::Critical, Some(to_end.min(RECHECK))),
-        State::Unknown => (before, Some(to_end.min(RECHECK))),
+        State::Up | State::Critical => (State::Critical, Some(to_end.min(nanos(RECHECK)))),
+        State::Unknown => (before, Some(to_end.min(nanos(RECHECK)))),
         _ => (before, Some(to_end)),
     }
 }

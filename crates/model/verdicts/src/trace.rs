@@ -2,7 +2,7 @@
 
 mod known;
 
-use std::{fmt, net::IpAddr};
+use std::{fmt, net::IpAddr, time::Duration};
 
 use heartprobe_time::Moment;
 
@@ -10,11 +10,11 @@ pub use self::known::KnownPaths;
 use super::rejection::RejectionReason;
 
 /// A hop that has not answered after this time is probed repeatedly.
-const PATIENCE: u64 = 500_000_000;
+const PATIENCE: Duration = Duration::from_millis(500);
 
 /// A hop counts as silent after this time. Linux sends only one ICMP error per second to an address, and the monitor's other pings can
 /// use that one up. So a hop is probed often, and for longer than a second.
-const TIMEOUT: u64 = 2_000_000_000;
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The sweep ends after this many silent hops in a row.
 const SILENT: usize = 3;

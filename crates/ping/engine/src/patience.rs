@@ -12,7 +12,7 @@ const PAUSE: Duration = Duration::from_micros(200);
 const LIMIT: Duration = Duration::from_millis(4);
 
 /// After a queue stayed full, the engines wait for no queue for this long: a stuck link must not delay the others.
-const BACKOFF: u64 = 100_000_000;
+const BACKOFF: Duration = Duration::from_millis(100);
 
 /// Whether waiting for a queue is worthwhile.
 #[derive(Debug, Default)]

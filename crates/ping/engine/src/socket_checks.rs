@@ -3,6 +3,8 @@
 //! Raw frames bypass netfilter, TC and whatever else the network stack does to a packet. So of any `dead_after` unanswered pings
 //! in a row, one is sent through a socket. A target that answers only those stays with the sockets for a while.
 
+use std::time::Duration;
+
 use heartprobe_os::log_limit::LogLimit;
 use heartprobe_time::Moment;
 use probe_common::{
@@ -15,7 +17,7 @@ use probe_common::{
 const EVIDENCE: u32 = 3;
 
 /// How often suspected targets are tried with raw frames again.
-const RETRY_INTERVAL: u64 = 3_600_000_000_000;
+const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Decides which pings are sent through sockets although raw frames are in use.
 #[derive(Debug)]
@@ -84,6 +86,8 @@ fn answers_only_checks(row: &Row) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use heartprobe_time::nanos;
+
     use super::*;
 
     /// Returns how pings leave (`r`aw or `s`ocket, capital if answered) to a host that answers as `answers(by_socket)` says.
@@ -121,7 +125,7 @@ mod tests {
         let by_socket = |by_socket| by_socket;
         assert_eq!(pings(&mut checks, &row, (10, 0), by_socket), "rSrSrSSSSS");
         assert!(!checks.is_due(TargetIndex(71), &Row::default(), Moment(0)));
-        let later = (3, RETRY_INTERVAL);
+        let later = (3, nanos(RETRY_INTERVAL));
         assert_eq!(pings(&mut checks, &row, later, |_| true), "RRR");
     }
 }

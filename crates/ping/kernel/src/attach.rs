@@ -2,7 +2,7 @@
 //!
 //! Many drivers reset the NIC when a native XDP program comes or goes. So nothing here detaches one that works.
 
-use std::os::fd::AsFd as _;
+use std::{os::fd::AsFd as _, time::Duration};
 
 use aya::programs::{SchedClassifier, TcAttachType};
 use heartprobe_os::clock;
@@ -16,7 +16,7 @@ use super::{
 };
 
 /// How long a TC filter keeps receiving after the last call of [`Kernel::repair`].
-const LEASE: u64 = 5_000_000_000;
+const LEASE: Duration = Duration::from_secs(5);
 
 /// Where a program receives pongs and beats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -193,7 +193,7 @@ impl Kernel {
         let mut receivers = self.interfaces.iter().map(|known| &known.receive.1);
         let has_filter = receivers.any(|receiver| matches!(receiver, Attachment::Filter(_)));
         let until = if has_filter {
-            clock::monotonic().0 + LEASE
+            (clock::monotonic() + LEASE).0
         } else {
             0
         };

@@ -1,10 +1,10 @@
 //! Checks each death by silence against this machine's links. Linux can report a lost carrier up to a second late, so a death waits
 //! until the links have been read again, usually for a millisecond. Pings and all other verdicts go on meanwhile.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use heartprobe_rows::in_flight::PingInFlight;
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::verdict::{PingState, State};
 use probe_common::index::{ServiceIndex, TargetIndex};
 
@@ -12,7 +12,7 @@ use super::Prober;
 
 /// The longest time that a death waits for the check. Reading links blocks while any process holds the lock of the network
 /// configuration.
-const PATIENCE: u64 = 2_000_000_000;
+const PATIENCE: Duration = Duration::from_secs(2);
 
 /// What has been silent for long enough to be dead.
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +43,7 @@ impl PendingDeaths {
 
     fn pop_due(&mut self, now: Moment) -> Option<(Silent, Moment)> {
         let checked = self.checked?;
-        let is_due = |found| found <= checked || now.since(found) >= PATIENCE;
+        let is_due = |found| found <= checked || now.since(found) >= nanos(PATIENCE);
         self.waiting.pop_front_if(|&mut (_, found)| is_due(found))
     }
 }

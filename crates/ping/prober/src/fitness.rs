@@ -1,5 +1,7 @@
 //! Decides whether the monitor itself can judge.
 
+use std::time::Duration;
+
 use heartprobe_metrics::Unfit;
 use heartprobe_os::log_limit::LogLimit;
 use heartprobe_rows::outages::Port;
@@ -9,7 +11,7 @@ use probe_common::{index::InterfaceIndex, row::Row};
 use super::Prober;
 
 /// How long the monitor stays unfit after a socket or an interface lost messages: long enough for a scrape to see it.
-const LOSSY: u64 = 15_000_000_000;
+const LOSSY: Duration = Duration::from_secs(15);
 
 /// What prevents the monitor from judging.
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 use std::hint::black_box;
 
 use heartprobe_rows::{engine::BATCH, in_flight::PingInFlight, outages::Port};
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
     confirm::SuspicionReason,
     verdict::{Outcome, PingState, State},
@@ -19,7 +19,7 @@ impl Prober {
     /// Judges every ping whose timeout ended before `read_until`, up to which all pongs have been read. Pings whose pongs may still be
     /// unread are judged in a later turn. Returns whether any ping was judged.
     pub(super) fn evaluate(&mut self, read_until: Moment, now: Moment) -> bool {
-        let read_until = read_until.saturating_sub(GRACE);
+        let read_until = read_until.saturating_sub(nanos(GRACE));
         if self.flights.next_end().is_none_or(|end| end > read_until) {
             return false;
         }

@@ -31,6 +31,7 @@ use std::{
     hint::black_box,
     net::SocketAddr,
     sync::Arc,
+    time::Duration,
 };
 
 use heartprobe_fleet::{Fleet, FleetChange, UnknownServices};
@@ -61,17 +62,17 @@ pub use self::{services::DirectoryChange, share::ProberShare};
 use crate::schedule::Schedule;
 
 /// How long after its timeout a ping is judged. Its pong may have arrived in time and still be passing through this machine.
-const GRACE: u64 = 5_000_000;
+const GRACE: Duration = Duration::from_millis(5);
 
 /// How long verdicts may wait for a turn that also sends pings. Otherwise each slot of the schedule would wake the loop twice: for its
 /// pings, and a timeout later for their verdicts.
-const JUDGE_DELAY: u64 = 32_000_000;
+const JUDGE_DELAY: Duration = Duration::from_millis(32);
 
 /// The longest time between two turns. The loop must show that it is alive, even if there is nothing to do.
-const IDLE: u64 = 200_000_000;
+const IDLE: Duration = Duration::from_millis(200);
 
 /// How often a new prober checks whether the others have released its targets.
-const SHARE_INTERVAL: u64 = 1_000_000;
+const SHARE_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Reports of the prober, in order.
 #[derive(Clone, Debug)]

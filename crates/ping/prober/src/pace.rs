@@ -1,15 +1,17 @@
 //! Measures whether the monitor keeps its schedule: an overloaded one pings its targets less often than configured.
 
+use std::time::Duration;
+
 use heartprobe_os::log_limit::LogLimit;
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 
 use super::Prober;
 
 /// The length of one measurement.
-const MEASURE: u64 = 5_000_000_000;
+const MEASURE: Duration = Duration::from_secs(5);
 
 /// How far the schedule must have advanced during a measurement. A stall alone gives no ratio.
-const PROGRESS: u64 = MEASURE / 10;
+const PROGRESS: Duration = Duration::from_millis(500);
 
 /// The monitor is behind its schedule if the time between two pings, divided by the interval, exceeds this ratio.
 const BEHIND: f64 = 1.1;
@@ -45,7 +47,7 @@ impl Pace {
     fn measure(&mut self, now: Moment, delay: u64) -> Option<f64> {
         let passed = now - self.since;
         let scheduled = passed.saturating_sub(delay - self.delay);
-        if passed < MEASURE || scheduled < PROGRESS {
+        if passed < nanos(MEASURE) || scheduled < nanos(PROGRESS) {
             return None;
         }
         self.ratio = passed as f64 / scheduled as f64;
@@ -77,19 +79,32 @@ mod tests {
 
     #[test]
     fn late_schedule_is_behind() {
-        let mut pace = Pace::new(Moment(MEASURE));
-        assert_eq!(pace.measure(Moment(MEASURE + 1), 0), None, "too soon");
-        assert_eq!(pace.measure(Moment(2 * MEASURE), MEASURE / 5), Some(1.25));
+        let mut pace = Pace::new(Moment(nanos(MEASURE)));
+        assert_eq!(
+            pace.measure(Moment(nanos(MEASURE) + 1), 0),
+            None,
+            "too soon"
+        );
+        assert_eq!(
+            pace.measure(Moment(2 * nanos(MEASURE)), nanos(MEASURE) / 5),
+            Some(1.25)
+        );
         assert!(pace.is_behind());
-        assert_eq!(pace.measure(Moment(3 * MEASURE), MEASURE / 5), Some(1.0));
+        assert_eq!(
+            pace.measure(Moment(3 * nanos(MEASURE)), nanos(MEASURE) / 5),
+            Some(1.0)
+        );
         assert!(!pace.is_behind());
     }
 
     #[test]
     fn stall_is_averaged_with_what_follows() {
         let mut pace = Pace::new(Moment(0));
-        assert_eq!(pace.measure(Moment(2 * MEASURE), 2 * MEASURE), None);
-        let now = 2 * MEASURE + PROGRESS;
-        assert_eq!(pace.measure(Moment(now), 2 * MEASURE), Some(21.0));
+        assert_eq!(
+            pace.measure(Moment(2 * nanos(MEASURE)), 2 * nanos(MEASURE)),
+            None
+        );
+        let now = 2 * nanos(MEASURE) + nanos(PROGRESS);
+        assert_eq!(pace.measure(Moment(now), 2 * nanos(MEASURE)), Some(21.0));
     }
 }

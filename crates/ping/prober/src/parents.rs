@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
     session::{Silence, SilenceLimits},
     verdict::{Outcome, PingState, State},
@@ -106,7 +106,7 @@ impl Prober {
         }
         let known = match self.silence_of_parents(class, MOST_LEVELS) {
             ParentSilence::Dead => return None,
-            ParentSilence::Missed => silence.counted + IDLE,
+            ParentSilence::Missed => silence.counted + nanos(IDLE),
             ParentSilence::None => {
                 let parents = parents.iter().flatten();
                 let noticed = parents.map(|&parent| self.time_to_notice(parent)).max();
@@ -128,7 +128,7 @@ impl Prober {
             overdue.min().unwrap_or(0)
         };
         // A ping can be sent late by `JUDGE_DELAY`, and judged late by `JUDGE_DELAY` and `GRACE`.
-        first + 2 * JUDGE_DELAY + GRACE
+        first + 2 * nanos(JUDGE_DELAY) + nanos(GRACE)
     }
 
     /// Returns the silence of the parent that is the least silent.

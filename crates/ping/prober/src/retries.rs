@@ -1,6 +1,6 @@
 //! Sends the retries that [`heartprobe_fleet::retry`] plans for silent targets.
 
-use std::{cmp::Reverse, collections::BinaryHeap};
+use std::{cmp::Reverse, collections::BinaryHeap, time::Duration};
 
 use heartprobe_fleet::retry::RetryBudget;
 use heartprobe_os::clock::Clock;
@@ -15,7 +15,7 @@ use probe_common::index::TargetIndex;
 use super::{Prober, send::PingReason};
 
 /// Retries that are due within this time are sent together. Otherwise each would wake the loop.
-const BATCHING: u64 = 2_000_000;
+const BATCHING: Duration = Duration::from_millis(2);
 
 /// Maximum number of retries handled per turn, so that scheduled pings do not wait for them.
 const MOST_A_TURN: usize = 1_024;

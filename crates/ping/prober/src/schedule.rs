@@ -9,25 +9,25 @@
 //! A monitor that cannot keep up delays the rest of its schedule. So every target is still pinged in turn and evenly, but less
 //! often, and no burst follows a stall.
 
-use std::ops::RangeInclusive;
+use std::{ops::RangeInclusive, time::Duration};
 
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use probe_common::index::TargetIndex;
 
 /// The minimum length of a slot.
-const SHORTEST_SLOT: u64 = 1_000_000;
+const SHORTEST_SLOT: Duration = Duration::from_millis(1);
 
 /// Slots are due together until they have this many pings, or span [`LONGEST_TICK`].
 const TICK_PINGS: usize = 64;
 
 /// The longest time between the first and the last of the slots that are due together.
-const LONGEST_TICK: u64 = 32_000_000;
+const LONGEST_TICK: Duration = Duration::from_millis(32);
 
 /// The maximum number of slots of a wheel: with an interval of an hour, a slot is about a second long.
 const MOST_SLOTS: u64 = 4096;
 
 /// How far pings may fall behind before the rest of the schedule is delayed.
-const MOST_LAG: u64 = 200_000_000;
+const MOST_LAG: Duration = Duration::from_millis(200);
 
 /// After this many pings the others wait for the next call: a monitor that is behind must not send more in one turn than its
 /// sockets hold, or they overflow and it never recovers.
@@ -145,7 +145,7 @@ impl Schedule {
     /// interval hands out about [`MOST_PINGS`] targets; further ones are due at the next call.
     pub fn due(&mut self, now: Moment, mut ping: impl FnMut(TargetIndex, Moment)) {
         let lag = self.next_due().map_or(0, |at| now.since(at));
-        self.delay += lag.saturating_sub(MOST_LAG);
+        self.delay += lag.saturating_sub(nanos(MOST_LAG));
         let delay = self.delay;
         for wheel in &mut self.wheels {
             wheel.due(now.0 - delay, &mut |target, at| {
@@ -168,7 +168,7 @@ impl Schedule {
 
 impl Wheel {
     fn new(interval: u64, now: u64) -> Self {
-        let slots = (interval / SHORTEST_SLOT).clamp(1, MOST_SLOTS) as usize;
+        let slots = (interval / nanos(SHORTEST_SLOT)).clamp(1, MOST_SLOTS) as usize;
         let mut wheel = Self {
             interval,
             slots: vec![Vec::new(); slots],
@@ -231,7 +231,7 @@ impl Wheel {
 
     fn set_tick(&mut self) {
         let enough = TICK_PINGS * self.slots.len() / self.targets.max(1);
-        let most = LONGEST_TICK * self.slots.len() as u64 / self.interval;
+        let most = nanos(LONGEST_TICK) * self.slots.len() as u64 / self.interval;
         self.tick = (enough as u64).min(most).max(1);
     }
 

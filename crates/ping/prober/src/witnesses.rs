@@ -5,6 +5,7 @@ use std::{
     collections::{HashMap, HashSet, VecDeque, hash_map::Entry},
     net::SocketAddr,
     sync::Arc,
+    time::Duration,
 };
 
 use heartprobe_rows::{
@@ -36,13 +37,13 @@ const RATE: u64 = 4_000;
 const DEAD: u32 = 8;
 
 /// How often reports are polled while some are outstanding.
-const REPORT_INTERVAL: u64 = 20_000_000;
+const REPORT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long to wait for a report: a little more than twice the longest ping timeout.
-const REQUEST_TIMEOUT: u64 = 10_000_000_000;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long to skip a host that answers pings but sent no report.
-const PAUSE_AFTER_SILENCE: u64 = 600_000_000_000;
+const PAUSE_AFTER_SILENCE: Duration = Duration::from_mins(10);
 
 /// The capacity that is kept allocated after an outage, in targets.
 const KEPT: usize = 64;

@@ -16,20 +16,20 @@ mod lost_frames;
 use std::{net::SocketAddr, time::Duration};
 
 use heartprobe_net::network::FrameLoss;
-use heartprobe_time::{BootTime, Moment};
+use heartprobe_time::{BootTime, Moment, nanos};
 use probe_common::{index::InterfaceIndex, row::Ingress};
 
 use self::lost_frames::LostFrames;
 
 /// How long an interface is distrusted after it comes up. The kernel resolves its neighbours again, at one request per second, and
 /// holds back pings meanwhile.
-const SETTLE: u64 = 2_000_000_000;
+const SETTLE: Duration = Duration::from_secs(2);
 
 /// The longest time between two turns of the monitor's loop that is not an outage. It turns at least five times a second.
 const MAX_TURN: Duration = Duration::from_secs(1);
 
 /// The longest outage that counts as short, ns. It can hide a beat of a long session only if that beat is due just then.
-pub const SHORT: u64 = 300_000_000_000;
+pub const SHORT: u64 = nanos(Duration::from_mins(5));
 
 /// How many removed interfaces are remembered: containers add and remove them often.
 const REMOVED: usize = 64;

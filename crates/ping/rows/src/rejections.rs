@@ -6,6 +6,7 @@
 use std::{
     collections::HashMap,
     net::{IpAddr, SocketAddr},
+    time::Duration,
 };
 
 use heartprobe_time::Moment;
@@ -50,7 +51,7 @@ struct LastRejection {
 
 /// The minimum time for which a rejection counts. Linux sends one such error per second to an address, so several pings can go
 /// unanswered between two errors.
-const HOLD: u64 = 3_000_000_000;
+const HOLD: Duration = Duration::from_secs(3);
 
 impl Rejections {
     /// Notes that an error for a ping to this address has arrived.
@@ -118,6 +119,8 @@ impl Rejections {
 
 #[cfg(test)]
 mod tests {
+    use heartprobe_time::nanos;
+
     use super::*;
 
     const SECOND: u64 = 1_000_000_000;
@@ -156,8 +159,11 @@ mod tests {
             assert_eq!(current(&rejections, Moment(u64::MAX)), Some(rejected));
         }
         rejections.miss(ping(1, 10), address);
-        assert_eq!(current(&rejections, Moment(7 + HOLD)), None);
-        assert_eq!(current(&rejections, Moment(6 + HOLD)), Some(rejected));
+        assert_eq!(current(&rejections, Moment(7 + nanos(HOLD))), None);
+        assert_eq!(
+            current(&rejections, Moment(6 + nanos(HOLD))),
+            Some(rejected)
+        );
     }
 
     #[test]
@@ -190,7 +196,7 @@ mod tests {
                 rejections.miss(ping(3, at + later), other_port);
             }
         }
-        let later = Moment(9 * SECOND + HOLD);
+        let later = Moment(9 * SECOND + nanos(HOLD));
         let current =
             |rejections: &Rejections, target| rejections.current(TargetIndex(target), 3, later);
         assert_eq!(current(&rejections, 2), Some(closed_port(2).0));

@@ -189,8 +189,7 @@ impl MonitorLink {
         let known = self.services.entry(service.to_owned()).or_default();
         let why = match answer {
             BeatAnswer::Acked(ack) => {
-                let usual = Duration::from_nanos(USUAL_TIMEOUT);
-                let until = sent + ack.session.unwrap_or(usual);
+                let until = sent + ack.session.unwrap_or(USUAL_TIMEOUT);
                 *known = ServiceAnswers {
                     interval: ack.interval,
                     refusals: 0,

@@ -5,10 +5,11 @@
 use std::{
     collections::VecDeque,
     net::{IpAddr, SocketAddr},
+    time::Duration,
 };
 
 use heartprobe_net::udp::ReceivedDatagram;
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use probe_common::{
     maps::{Reflection, Reflector},
     siphash::Key,
@@ -18,11 +19,9 @@ use probe_common::{
 
 use super::peer_ping::PeerPinger;
 
-const MILLISECOND: u64 = 1_000_000;
-
 /// How long a request is remembered. This is at least as long as a request is valid, and as a witness waits for a pong.
-const MEMORY: u64 = LONGEST_WAIT as u64 * MILLISECOND;
-const _: () = assert!(MEMORY >= 2 * TOLERANCE);
+const MEMORY: Duration = Duration::from_millis(LONGEST_WAIT as u64);
+const _: () = assert!(nanos(MEMORY) >= 2 * TOLERANCE);
 
 /// The most requests that are remembered: 256 a second.
 const MAX_REQUESTS: usize = 1_024;
@@ -123,7 +122,7 @@ impl Witness {
             local: datagram.local,
             pinged,
             at: datagram.received,
-            end: datagram.received + u64::from(request.timeout) * MILLISECOND,
+            end: datagram.received + Duration::from_millis(request.timeout.into()),
             is_open: true,
         };
         if !self.pinger.may_ping(pinged.ip(), datagram.source.ip())

@@ -25,7 +25,7 @@ fn configured_timeout_overrides_the_sender() {
         timeout: 0,
         ..POLICY
     };
-    assert_eq!(asks.limits(0).timeout, USUAL_TIMEOUT);
+    assert_eq!(asks.limits(0).timeout, nanos(USUAL_TIMEOUT));
     assert_eq!(asks.limits(30_000).timeout, 30 * SECOND);
     assert_eq!(
         asks.limits(1).timeout,
@@ -46,9 +46,12 @@ fn configured_timeout_overrides_the_sender() {
 fn missing_beats_are_critical_then_dead_until_the_next_beat() {
     let limits = POLICY.limits(0);
     let at = |before, age| judge(before, silence(Some(age), age), limits);
-    assert_eq!(at(State::Pending, 0), (State::Up, Some(SETTLED)));
+    assert_eq!(at(State::Pending, 0), (State::Up, Some(nanos(SETTLED))));
     assert_eq!(at(State::Up, 9 * SECOND), (State::Up, Some(SECOND)));
-    assert_eq!(at(State::Up, 10 * SECOND), (State::Critical, Some(RECHECK)));
+    assert_eq!(
+        at(State::Up, 10 * SECOND),
+        (State::Critical, Some(nanos(RECHECK)))
+    );
     assert_eq!(at(State::Critical, 15 * SECOND), (State::Dead, None));
     assert_eq!(at(State::Up, 16 * SECOND), (State::Dead, None));
     assert_eq!(at(State::Dead, SECOND).0, State::Up);
@@ -63,7 +66,7 @@ fn healthy_service_is_checked_once_per_beat() {
         let age = now % (5 * SECOND);
         let (state, again) = judge(State::Up, silence(Some(age), age), limits);
         assert_eq!(state, State::Up);
-        assert!(looks == 0 || age == SETTLED, "{age}");
+        assert!(looks == 0 || age == nanos(SETTLED), "{age}");
         now += again.unwrap();
         looks += 1;
     }
@@ -92,7 +95,7 @@ fn beats_lost_in_an_outage_are_not_missed() {
     let again = |counted| silence(Some(60 * SECOND), counted);
     assert_eq!(
         judge(State::Unknown, again(SECOND), limits),
-        (State::Unknown, Some(RECHECK))
+        (State::Unknown, Some(nanos(RECHECK)))
     );
     assert_eq!(judge(State::Up, again(SECOND), limits).0, State::Unknown);
     // After a short one there was no time to end in.
@@ -171,10 +174,13 @@ fn announced_restart_is_critical_until_it_expires() {
     plan.announce_for_other(u32::MAX, Moment(0));
     assert_eq!(
         (plan.until(7), plan.until(8)),
-        (Moment(LONGEST_RESTART), Moment(LONGEST_RESTART))
+        (
+            Moment(nanos(LONGEST_RESTART)),
+            Moment(nanos(LONGEST_RESTART))
+        )
     );
     plan.forget(false, Moment(9 * SECOND));
-    assert_eq!(plan.until(8), Moment(LONGEST_RESTART));
+    assert_eq!(plan.until(8), Moment(nanos(LONGEST_RESTART)));
     plan.forget(true, Moment(9 * SECOND));
     assert_eq!(
         (plan.until(7), plan.until(8)),

@@ -4,6 +4,7 @@
 use std::{
     collections::HashMap,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    time::Duration,
 };
 
 use super::{Moment, Routers};
@@ -12,7 +13,7 @@ use super::{Moment, Routers};
 const MOST_NETWORKS: usize = 4_096;
 
 /// How often a path is traced again.
-const REFRESH: u64 = 3_600_000_000_000;
+const REFRESH: Duration = Duration::from_hours(1);
 
 /// Paths by network: `/24` of IPv4, `/64` of IPv6.
 #[derive(Debug, Default)]

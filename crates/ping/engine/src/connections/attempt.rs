@@ -4,6 +4,7 @@ use std::{io, net::SocketAddr, time::Duration};
 
 use heartprobe_fleet::HttpQuery;
 use heartprobe_net::tcp::{ConnectOptions, Connection, Handshake};
+use heartprobe_time::nanos;
 use heartprobe_values::egress::Egress;
 use heartprobe_verdicts::{
     connection::{ConnectionResult, Failure},
@@ -14,7 +15,7 @@ use super::exchange::Exchange;
 use crate::socket::rejected;
 
 /// When Linux first retransmits a SYN.
-const FIRST_RETRANSMISSION: u64 = 1_000_000_000;
+const FIRST_RETRANSMISSION: Duration = Duration::from_secs(1);
 
 /// What to probe, and how.
 #[derive(Clone, Copy, Debug)]
@@ -141,7 +142,7 @@ impl Attempt {
     ) -> Option<Finding> {
         let result = self.next_result(has_error, elapsed, buffer)?;
         self.has_result = true;
-        self.is_used_up = has_error || elapsed.total >= FIRST_RETRANSMISSION;
+        self.is_used_up = has_error || elapsed.total >= nanos(FIRST_RETRANSMISSION);
         let certificate_expiry = self
             .exchange
             .as_ref()

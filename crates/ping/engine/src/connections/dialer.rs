@@ -1,22 +1,22 @@
 //! Many connections at once on one thread, each until its timeout.
 
-use std::{collections::VecDeque, io};
+use std::{collections::VecDeque, io, time::Duration};
 
 use heartprobe_net::{
     tcp::{Connection, Poller},
     udp::{Waker, wait},
 };
 use heartprobe_os::{clock, open_files};
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::connection::ConnectionResult;
 
 use super::attempt::{Attempt, ConnectionRequest, Elapsed, Finding, SocketKind};
 
 /// A longer gap between two polls of the connections counts as a stall of the monitor.
-const STALL: u64 = 20_000_000;
+const STALL: Duration = Duration::from_millis(20);
 
 /// The longest wait while connections are open. A stall can be detected only as far as it outlasts the wait.
-const LONGEST_WAIT: u64 = 50_000_000;
+const LONGEST_WAIT: Duration = Duration::from_millis(50);
 
 /// Enough for the probes that are due together.
 const MOST_SPARES: usize = 256;
@@ -326,7 +326,7 @@ impl<T> Dialer<T> {
     fn account(&mut self) -> Moment {
         let now = clock::monotonic();
         let delay = now.since(self.accounted);
-        if delay > STALL {
+        if delay > nanos(STALL) {
             self.stalled += delay;
         }
         self.accounted = now;

@@ -8,6 +8,7 @@ use std::{
         mpsc::{self, TryRecvError},
     },
     thread,
+    time::Duration,
 };
 
 use heartprobe_fleet::{Fleet, Probe, Target};
@@ -30,19 +31,19 @@ use super::{ConnectionRequest, Dialer, Finding, dialer::Priority};
 use crate::socket::log::log_connect_error;
 
 /// Ended connections are batched for this long, because each report wakes the prober.
-const REPORT_DELAY: u64 = 25_000_000;
+const REPORT_DELAY: Duration = Duration::from_millis(25);
 
 /// After reading answers to TCP probes, the thread sleeps this long. The kernel timestamps the answers, and reading many at once is
 /// cheaper than waking for each.
-const NAP: u64 = 4_000_000;
+const NAP: Duration = Duration::from_millis(4);
 
 /// Answers are read after every this many new HTTP probes, because their timeouts are running. TCP probes do the same while
 /// descriptors are short, so that none is aborted with an unread answer.
 const BURST: usize = 8;
 
 /// How long a full conntrack table excuses silence, and how often the table is checked.
-const CONNTRACK_EXCUSE: u64 = 5_000_000_000;
-const CONNTRACK_INTERVAL: u64 = 250_000_000;
+const CONNTRACK_EXCUSE: Duration = Duration::from_secs(5);
+const CONNTRACK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A probe that is due.
 #[derive(Clone, Copy, Debug)]

@@ -1,6 +1,6 @@
 //! The source addresses, interfaces and DSCPs of classes that set their own.
 
-use std::io;
+use std::{io, time::Duration};
 
 use heartprobe_fleet::{Class, Probe};
 use heartprobe_net::udp::{Via, is_deaf_to_udp};
@@ -10,7 +10,7 @@ use heartprobe_values::egress::Egress;
 use probe_common::index::ClassIndex;
 
 /// How long an interface's index is cached. Tunnels and dial-up links get a new index each time they come up.
-const REFRESH: u64 = 1_000_000_000;
+const REFRESH: Duration = Duration::from_secs(1);
 
 /// Empty while no class of datagrams sets anything.
 #[derive(Debug, Default)]

@@ -1,6 +1,6 @@
 //! The ICMP sockets of a prober, which are opened when a target needs them.
 
-use std::{io, ops::Range};
+use std::{io, ops::Range, time::Duration};
 
 use heartprobe_os::clock;
 use probe_common::maps::ProbeKind;
@@ -8,7 +8,7 @@ use probe_common::maps::ProbeKind;
 use super::{PingChannel, SocketEngine, log::log_icmp_error, ports};
 
 /// The time between two attempts to open ICMP sockets.
-const RETRY: u64 = 10_000_000_000;
+const RETRY: Duration = Duration::from_secs(10);
 
 impl SocketEngine {
     /// Returns the range of channels for this family and kind of probe. It may be empty.

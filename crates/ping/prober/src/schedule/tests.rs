@@ -147,7 +147,7 @@ proptest! {
         for (target, ms) in intervals.iter().enumerate() {
             let times = pings.remove(&(target as u32)).unwrap_or_default();
             // Its first may have been due in a tick that had begun before.
-            prop_assert!(times.len() as u64 >= (now - start).saturating_sub(LONGEST_TICK) / (ms * MS));
+            prop_assert!(times.len() as u64 >= (now - start).saturating_sub(nanos(LONGEST_TICK)) / (ms * MS));
             prop_assert!(times.windows(2).all(|w| w[1] - w[0] == ms * MS));
         }
     }
@@ -163,7 +163,7 @@ proptest! {
         while now < 5 * round {
             let turn = now;
             for (target, at) in collect(&mut schedule, turn) {
-                prop_assert!(at <= turn && turn - at <= MOST_LAG);
+                prop_assert!(at <= turn && turn - at <= nanos(MOST_LAG));
                 now += cost * MS;
                 prop_assert!(now - last[target as usize] <= round + 500 * MS);
                 last[target as usize] = now;
@@ -216,7 +216,7 @@ proptest! {
 
 #[test]
 fn very_large_fleet_is_spread_evenly_in_runs() {
-    let mut wheel = Wheel::new(100 * SHORTEST_SLOT, 0);
+    let mut wheel = Wheel::new(100 * nanos(SHORTEST_SLOT), 0);
     let slots: Vec<_> = (0..100_000)
         .map(|target| wheel.insert(TargetIndex(target)))
         .collect();

@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use heartprobe_fleet::Service;
 use heartprobe_rows::engine::Arrival;
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
     session::{CarriedSilence, SETTLED, Senders, SessionMemory, SessionPolicy, SilenceLimits},
     verdict::State,
@@ -258,9 +258,9 @@ impl ServiceSession {
     /// Marks gaps as final if later beats arrived long enough before `now`.
     pub(crate) fn settle(&mut self, last: NewestBeat, now: Moment) {
         let (seq, since) = self.newest;
-        if now.since(Moment(last.at)) >= SETTLED {
+        if now.since(Moment(last.at)) >= nanos(SETTLED) {
             self.settled = last.seq;
-        } else if now.since(since) >= SETTLED {
+        } else if now.since(since) >= nanos(SETTLED) {
             self.settled = seq;
             self.newest = (last.seq, now);
         }

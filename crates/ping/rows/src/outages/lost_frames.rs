@@ -1,13 +1,13 @@
 //! Single frames that this machine dropped on arrival. Each can explain one missing pong.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use heartprobe_net::network::FrameLoss;
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use probe_common::index::InterfaceIndex;
 
 /// How long a loss is remembered: longer than any ping is in flight.
-const KEPT: u64 = 10_000_000_000;
+const KEPT: Duration = Duration::from_secs(10);
 
 /// The recent losses that no ping has claimed, oldest first.
 #[derive(Debug, Default)]
@@ -15,7 +15,8 @@ pub(super) struct LostFrames(VecDeque<FrameLoss>);
 
 impl LostFrames {
     pub(super) fn add(&mut self, loss: FrameLoss) {
-        self.0.retain(|old| loss.until.since(old.until) < KEPT);
+        self.0
+            .retain(|old| loss.until.since(old.until) < nanos(KEPT));
         self.0.push_back(loss);
     }
 

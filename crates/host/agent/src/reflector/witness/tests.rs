@@ -4,7 +4,7 @@ use probe_common::{index::InterfaceIndex, witness::read_report};
 
 use super::*;
 
-const SECOND: u64 = 1_000 * MILLISECOND;
+const SECOND: u64 = 1_000_000_000;
 /// Added to the monotonic clock gives the real-time one.
 const OFFSET: u64 = 1_000_000 * SECOND;
 const KEYS: [Key; 2] = [Key::from_bytes([1; 16]), Key::from_bytes([2; 16])];
@@ -183,7 +183,7 @@ fn requests_are_limited_per_monitor_and_in_total() {
         assert_eq!(served(&mut trial, monitor), MOST_OF_ONE);
     }
     assert_eq!(served(&mut trial, 5), 0);
-    trial.now += MEMORY;
+    trial.now += nanos(MEMORY);
     while trial.witness.end_next(Moment(trial.now)).is_some() {}
     assert_eq!(served(&mut trial, 5), MOST_OF_ONE);
 }
