@@ -86,7 +86,11 @@ impl Drop for RunningCommand {
 /// Logs the first lines of an output stream under `name`. The rest is read and discarded, so that the command never blocks on the
 /// pipe.
 pub async fn log_output(name: String, pipe: impl AsyncRead + Unpin) {
-    first_lines(pipe, |line| tracing::info!("{name}: {line}")).await;
+    first_lines(
+        pipe,
+        |line| tracing::info!(output = %name, "{name}: {line}"),
+    )
+    .await;
 }
 
 async fn first_lines(pipe: impl AsyncRead + Unpin, mut log: impl FnMut(&str)) {

@@ -327,9 +327,9 @@ impl Agent {
         }
         let shown = show_duration(pace);
         if let Some((_, name)) = strictest {
-            tracing::info!("sending beats every {shown}, as {name} expects");
+            tracing::info!(monitor = %name, interval = %shown, "sending beats every {shown}, as {name} expects");
         } else {
-            tracing::info!("sending beats every {shown} again");
+            tracing::info!(interval = %shown, "sending beats every {shown} again");
         }
         self.beat = beats_every(pace);
     }
@@ -404,6 +404,7 @@ impl Agent {
             |monitor| self.monitors.iter().any(|known| known.name() == monitor),
         );
         tracing::info!(
+            host = %config.host,
             "sending beats of {} services to {} monitors as host {}",
             self.services.len(),
             self.monitors.len(),

@@ -135,6 +135,7 @@ impl BeatSockets {
                 };
                 if fate == BeatFate::Forged && forged.count((), datagram.received).is_some() {
                     tracing::warn!(
+                        source = %datagram.source.ip().to_canonical(),
                         "beats from {} have an invalid signature: the key there is neither the current nor the previous one of this monitor",
                         datagram.source.ip().to_canonical()
                     );

@@ -68,6 +68,7 @@ impl SocketChecks {
         self.pinned[word] |= bit;
         if let (Some((address, _)), Some(_)) = (row.address(), self.log_limit.count((), now)) {
             tracing::info!(
+                address = %address.ip(),
                 "{} missed three raw frames in a row, but answered the pings from sockets between them, so it gets only those for up to \
                  an hour. Heavy loss can cause that. If many hosts need NAT or another rule of this machine's firewall, set engine: socket",
                 address.ip()

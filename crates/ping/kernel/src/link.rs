@@ -170,7 +170,7 @@ pub(super) fn xdp(
         XdpMode::Generic => try_mode(Mode::Generic),
         XdpMode::Auto => match try_mode(Mode::Native) {
             Err(AttachError::Refused { error, .. }) => {
-                tracing::info!("{interface}: no native XDP: {error}{}", advice(&error));
+                tracing::info!(%interface, "{interface}: no native XDP: {error}{}", advice(&error));
                 try_mode(Mode::Generic)
             }
             result => result,

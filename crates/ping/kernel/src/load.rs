@@ -137,7 +137,7 @@ fn refused(program: &'static str, error: &io::Error, log: &str) -> LoadError {
     if error.raw_os_error() == Some(libc::EPERM) || !is_trusted() {
         return LoadError::Privilege;
     }
-    tracing::debug!("the verifier's log of `{program}`:\n{log}");
+    tracing::debug!(%program, "the verifier's log of `{program}`:\n{log}");
     LoadError::Refused {
         program,
         kernel: running(),

@@ -76,6 +76,7 @@ impl Prober {
             if self.fitness.log_limit.count(lost, now).is_some() {
                 let number = port.number;
                 tracing::warn!(
+                    port = number,
                     "UDP port {number} receives more messages than the monitor can read: {what}"
                 );
             }

@@ -66,6 +66,7 @@ impl Prober {
         self.metrics.set_interval_ratio(prober, ratio);
         if self.pace.is_behind() && self.pace.log_limit.count((), now).is_some() {
             tracing::warn!(
+                ratio = format_args!("{ratio:.1}"),
                 "behind schedule: each target is pinged every {ratio:.1} intervals, and it takes as much longer to detect that one is \
                  dead. If this goes on, use longer intervals or more probers"
             );

@@ -84,12 +84,13 @@ impl FrameLosses {
         let is_lossy = before.is_some_and(|(_, before)| now.is_lossy_since(before));
         if is_lossy && self.lossy.insert(link.index) {
             tracing::warn!(
+                %interface,
                 "{interface} loses frames, because this machine does not fetch them in time: silent hosts may be alive, so none is held to be \
                  dead. Give the machine more CPU time, or the interface a larger ring: ethtool -G {interface} rx 4096. \
                  Stop the monitor first if it uses AF_XDP on i40e or ice"
             );
         } else if !is_lossy && self.lossy.remove(&link.index) {
-            tracing::info!("{interface} loses no frames any more");
+            tracing::info!(%interface, "{interface} loses no frames any more");
         }
         is_lossy
     }

@@ -228,11 +228,11 @@ impl LookupTask {
         self.changed = None;
         let moved = std::mem::take(&mut self.moved);
         for (name, address) in moved.iter().take(MOST_LOGGED) {
-            tracing::info!("{name} is now at {address}");
+            tracing::info!(%name, %address, "{name} is now at {address}");
         }
         if moved.len() > MOST_LOGGED {
             let more = moved.len() - MOST_LOGGED;
-            tracing::info!("{more} more names have new addresses");
+            tracing::info!(count = more, "{more} more names have new addresses");
         }
         self.found.send_replace(Arc::new(self.names.addresses()));
     }
@@ -243,6 +243,7 @@ impl LookupTask {
         if failed > 0 {
             let summary = summary(self.names.failures());
             tracing::warn!(
+                failed,
                 "{failed} of {} names not resolved: {summary}",
                 self.names.iter().len()
             );

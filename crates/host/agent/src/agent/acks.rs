@@ -23,6 +23,7 @@ impl Agent {
             let refused = |error| {
                 let path = path.display();
                 tracing::warn!(
+                    %path,
                     "cannot open {path}: {error}; only heartprobe guard needs this socket. Create its directory, or change the key \
                      \"socket\""
                 );

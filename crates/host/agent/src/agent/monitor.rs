@@ -117,13 +117,13 @@ impl MonitorLink {
         match socket.send(beat, address) {
             Ok(()) => {
                 if std::mem::take(&mut self.unreachable) {
-                    tracing::info!("sending beats to {name} again");
+                    tracing::info!(monitor = %name, "sending beats to {name} again");
                 }
                 true
             }
             Err(error) => {
                 if !std::mem::replace(&mut self.unreachable, true) {
-                    tracing::warn!("cannot send beats to {name} at {address}: {error}");
+                    tracing::warn!(monitor = %name, %address, "cannot send beats to {name} at {address}: {error}");
                 }
                 self.endpoint.fails();
                 false
@@ -200,7 +200,7 @@ impl MonitorLink {
                     },
                 };
                 if std::mem::take(&mut self.silent) {
-                    tracing::info!("{} acks beats again", self.name());
+                    tracing::info!(monitor = self.name(), "{} acks beats again", self.name());
                 }
                 return;
             }
@@ -213,14 +213,18 @@ impl MonitorLink {
         let name = self.name();
         match why {
             BeatFate::Stranger => tracing::warn!(
+                monitor = %name, %service,
                 "{name} does not know the service {service} of this host: add it to the monitor's configuration, or correct host: \
                  in the configuration of this agent"
             ),
             BeatFate::Rival => tracing::warn!(
+                monitor = %name, %service,
                 "{name} receives beats of {service} from another sender with this host's name: if one is a clone, give each its \
                  own name with host:"
             ),
-            why => tracing::warn!("{name} refuses the beats of {service}: {}", why.name()),
+            why => {
+                tracing::warn!(monitor = %name, %service, "{name} refuses the beats of {service}: {}", why.name())
+            }
         }
     }
 
@@ -234,6 +238,7 @@ impl MonitorLink {
         self.endpoint.fails();
         if !std::mem::replace(&mut self.silent, true) {
             tracing::warn!(
+                monitor = self.name(),
                 "no ack from {} for {} s: it is down, does not know this host or service, or has another key",
                 self.name(),
                 limit.as_secs_f64()

@@ -140,17 +140,17 @@ pub(super) async fn run(name: String, config: RestartConfig, counters: [IntCount
     let RestartConfig { command, limits } = config;
     let argv = command.argv.join(" ");
     let failures = limits.failures;
-    tracing::warn!("restarting {name} by {argv}: at least {failures} checks in a row have failed");
+    tracing::warn!(service = %name, "restarting {name} by {argv}: at least {failures} checks in a row have failed");
     let errors = format!("restart of {name}");
     let restarted = timeout(limits.wait, command.run_and_log(Some(errors))).await;
     let restarted = restarted
         .unwrap_or_else(|_| Err(format!("not done within {}", show_duration(limits.wait))));
     match &restarted {
-        Ok(()) => tracing::info!("{name} was restarted"),
+        Ok(()) => tracing::info!(service = %name, "{name} was restarted"),
         Err(why) => {
             let is_systemd = argv.starts_with("systemctl ");
             let advice = if is_systemd { SYSTEMD_ADVICE } else { "" };
-            tracing::error!("cannot restart {name}: {argv}: {why}{advice}");
+            tracing::error!(service = %name, "cannot restart {name}: {argv}: {why}{advice}");
         }
     }
     counters[usize::from(restarted.is_ok())].inc();

@@ -205,6 +205,7 @@ impl ServiceWatch {
                 let most = restart.limits.per_hour;
                 let next = show_duration(Duration::from_secs((next - now).as_secs()));
                 tracing::error!(
+                    service = %name,
                     "{name} was restarted {most} times within an hour, no restart for {next}"
                 );
             }
@@ -213,6 +214,7 @@ impl ServiceWatch {
                 let available =
                     memory.map_or("an unknown share".into(), |share| format!("{share}%"));
                 tracing::error!(
+                    service = %name,
                     "{name} is not restarted: {available} of the memory is available, and min_available_memory is {needed}%"
                 );
             }
@@ -242,15 +244,17 @@ impl ServiceWatch {
             return;
         }
         match outcome {
-            Ok(()) => tracing::info!("{name} works, sending beats ({})", watched.check),
+            Ok(()) => {
+                tracing::info!(service = %name, "{name} works, sending beats ({})", watched.check)
+            }
             Err(Failure::Broken(why)) if watched.reports_at_once => {
-                tracing::warn!("{name} does not work, reporting its failure: {why}");
+                tracing::warn!(service = %name, "{name} does not work, reporting its failure: {why}");
             }
             Err(Failure::Broken(why)) => {
-                tracing::warn!("{name} does not work, no more beats: {why}");
+                tracing::warn!(service = %name, "{name} does not work, no more beats: {why}");
             }
             Err(Failure::Unclear(why)) => {
-                tracing::warn!("cannot check {name}, no more beats: {why}");
+                tracing::warn!(service = %name, "cannot check {name}, no more beats: {why}");
             }
         }
     }

@@ -171,7 +171,7 @@ async fn follow_name(
         match &found {
             Ok(address) => {
                 if known.is_some_and(|known| known != *address) {
-                    tracing::info!("{}: sending beats to {address} from now on", name.text);
+                    tracing::info!(monitor = %name.text, %address, "{}: sending beats to {address} from now on", name.text);
                     next_switch = Instant::now() + RETRY_INTERVAL;
                 }
                 (known, unknown) = (Some(*address), false);

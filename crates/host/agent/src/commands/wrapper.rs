@@ -115,7 +115,7 @@ impl Wrapped {
 /// Logs why a command cannot be started, and returns the exit code that shells have for that.
 pub fn not_started(command: &std::process::Command, error: &io::Error) -> u8 {
     let program = command.get_program().display();
-    tracing::error!("cannot run {program}: {error}; check its name and permissions");
+    tracing::error!(%program, "cannot run {program}: {error}; check its name and permissions");
     let found = error.kind() != io::ErrorKind::NotFound;
     if found { 126 } else { 127 }
 }

@@ -75,7 +75,7 @@ impl KernelReflector {
                 want => want,
             };
             let mode = reflector.kernel.attach(interface, want)?.name();
-            tracing::info!("the kernel answers pings on {interface}, XDP {mode}");
+            tracing::info!(%interface, %mode, "the kernel answers pings on {interface}, XDP {mode}");
         }
         Ok(reflector)
     }

@@ -85,6 +85,7 @@ impl Egresses {
             {
                 let interface = known.egress.interface.as_deref().unwrap_or_default();
                 tracing::warn!(
+                    %interface,
                     "cannot use source_interface {interface}: {error}; its pings count as unsent, not as missed"
                 );
             }

@@ -23,6 +23,7 @@ pub fn log_send_error(errno: i32, error: &io::Error, to: Option<SocketAddr>, tim
     let to = to.map(|to| to.ip().to_string()).unwrap_or_default();
     let times = again(times);
     tracing::warn!(
+        address = %to, errno,
         "cannot send to {to}: {error}: {advice}; its pings count as unsent, not as missed{times}"
     );
 }
@@ -33,6 +34,7 @@ pub fn log_connect_error(errno: i32, error: &io::Error, to: SocketAddr, times: u
     let advice = match errno {
         libc::EMFILE | libc::ENFILE => {
             tracing::warn!(
+                errno,
                 "TCP and HTTP probes are out of descriptors: {error}; raise LimitNOFILE (ulimit -Hn), or shorten the timeout. Until then \
                  some count as unsent, and silent hosts may be unknown instead of dead{times}"
             );
@@ -46,6 +48,7 @@ pub fn log_connect_error(errno: i32, error: &io::Error, to: SocketAddr, times: u
         _ => send_advice(errno),
     };
     tracing::warn!(
+        address = %to, errno,
         "cannot connect to {to}: {error}: {advice}; its probes count as unsent, not as missed{times}"
     );
 }
@@ -84,6 +87,7 @@ pub fn log_icmp_error(is_ipv6: bool, error: &io::Error) {
         _ => "look into the kernel's log".to_owned(),
     };
     tracing::warn!(
+        %family,
         "cannot ping {family} hosts by ICMP: {error}: {advice}. Until then these pings count as unsent, not as missed"
     );
 }
@@ -92,7 +96,7 @@ pub fn log_icmp_error(is_ipv6: bool, error: &io::Error) {
 pub fn log_rejection(rejection: &Rejection, probe: ProbeKind, times: u64) {
     let destination = shown(rejection.destination, probe);
     let (advice, times) = (rejection.advice(), again(times));
-    tracing::warn!("pings to {destination} are rejected: {advice}{times}");
+    tracing::warn!(address = %destination, "pings to {destination} are rejected: {advice}{times}");
 }
 
 /// Logs the source of a forged pong, and the likely cause.
@@ -108,12 +112,14 @@ pub fn log_forged(
     let row = pong.and_then(|pong| table.rows().get(pong.target().get()));
     let Some((address, port)) = row.and_then(Row::address) else {
         tracing::warn!(
+            %source,
             "pongs from {source} have an invalid signature: somebody forges them, or they are changed on the way{times}"
         );
         return;
     };
     let pinged = shown(SocketAddr::new(address.ip(), port), probe);
     tracing::warn!(
+        %source, address = %pinged,
         "{source} answers pings that were sent to {pinged}: such pongs do not count. Look for NAT on the way{times}"
     );
 }
@@ -143,6 +149,7 @@ pub fn unusable_answer(
 pub fn log_unusable(datagram: &ReceivedDatagram<'_>, probe: ProbeKind, cause: &str, times: u64) {
     let (source, times) = (shown(datagram.source, probe), again(times));
     tracing::warn!(
+        %source,
         "answers from {source} {cause}: they do not count. If that host is a target, give it another kind of probe{times}"
     );
 }

@@ -89,7 +89,7 @@ pub(super) async fn report(
         _ = stop.recv() => vec![Err("interrupted".to_owned())],
     };
     for error in results.iter().filter_map(|result| result.as_ref().err()) {
-        tracing::error!("cannot report job {job} on {host} to a monitor: {error}");
+        tracing::error!(%job, %host, "cannot report job {job} on {host} to a monitor: {error}");
     }
     Ok(code
         .unwrap_or(u8::from(results.iter().any(Result::is_err)))

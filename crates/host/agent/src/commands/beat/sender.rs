@@ -170,7 +170,7 @@ impl Sender {
                     self.record_answer(&message, from);
                     if let Some(expected) = self.expected.filter(|&expected| expected < tick.period()) {
                         let shown = show_duration(expected);
-                        tracing::info!("sending beats every {shown}, as a monitor expects");
+                        tracing::info!(interval = %shown, "sending beats every {shown}, as a monitor expects");
                         tick = beats_every(expected);
                     }
                 }
@@ -345,10 +345,13 @@ impl Sender {
                         Some(BeatFate::Rival) => "another sender uses the same names",
                         _ => "it has received later ones from this host",
                     };
-                    tracing::error!("{name} refused the beat: {why}");
+                    tracing::error!(monitor = %name, "{name} refused the beat: {why}");
                 }
-                Ok(()) if to.sent == 0 => tracing::error!("no beat sent to {name}"),
+                Ok(()) if to.sent == 0 => {
+                    tracing::error!(monitor = %name, "no beat sent to {name}")
+                }
                 Ok(()) if wants_ack && to.acked != to.sent => tracing::error!(
+                    monitor = %name,
                     "no ack from {name}: it is down, does not know this service of this host, or has another key"
                 ),
                 Ok(()) => {}

@@ -80,7 +80,7 @@ impl Textfile {
             }
             Err(error) if !self.failing => {
                 let path = self.path.display();
-                tracing::warn!("cannot write {path}: {error}; choose another with --textfile");
+                tracing::warn!(%path, "cannot write {path}: {error}; choose another with --textfile");
             }
             Err(_) => {}
         }
