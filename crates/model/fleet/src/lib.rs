@@ -106,6 +106,17 @@ pub struct Group {
     pub gone: bool,
 }
 
+impl Group {
+    /// Returns a group without labels.
+    pub fn named(name: &str) -> Self {
+        Self {
+            name: name.into(),
+            labels: Arc::default(),
+            gone: false,
+        }
+    }
+}
+
 /// A group with one policy: the settings of a target.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[expect(
@@ -373,11 +384,7 @@ impl Fleet {
     /// Returns a fleet with one group and one class, which has these targets.
     pub fn of_group(name: &str, targets: Vec<Option<Target>>) -> Self {
         Self {
-            groups: vec![Group {
-                name: name.into(),
-                labels: Arc::default(),
-                gone: false,
-            }],
+            groups: vec![Group::named(name)],
             classes: vec![Class::default()],
             targets,
             ..Self::default()

@@ -113,7 +113,7 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Group, Name, Target, TargetId};
+    use crate::{Name, Target, TargetId};
 
     #[test]
     fn target_is_never_its_own_parent() {
@@ -133,16 +133,8 @@ mod tests {
             ..Target::default()
         };
         let fleet = Fleet {
-            groups: vec![Group {
-                name: "g".into(),
-                labels: std::sync::Arc::default(),
-                gone: false,
-            }],
             classes: parents.map(class).to_vec(),
-            targets: (0..parents.len())
-                .map(|class| Some(target(class)))
-                .collect(),
-            ..Fleet::default()
+            ..Fleet::of_group("g", (0..parents.len()).map(target).map(Some).collect())
         };
         let found = [0, 1, 2, 3, 4].map(|class| fleet.parents(ClassIndex(class)));
         let second = [Some(TargetIndex(1))];

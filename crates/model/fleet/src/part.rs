@@ -131,7 +131,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        Capacity, Class, ExpectedService, Group, Name, plan,
+        Capacity, Class, ExpectedService, Name, plan,
         shares::{Assignment, member},
     };
 
@@ -145,23 +145,16 @@ mod tests {
                 critical_after: 2,
             },
         };
-        let group = Group {
-            name: "web".into(),
-            labels: [].into(),
-            gone: false,
-        };
         let target = |host: &u8| Target {
             name: Name::Given(format!("host-{host}").into()),
             ..Target::default()
         };
         let fleet = Fleet {
-            groups: vec![group],
             classes: vec![Class {
                 services: [service].into(),
                 ..Class::default()
             }],
-            targets: hosts.iter().map(target).map(Some).collect(),
-            ..Fleet::default()
+            ..Fleet::of_group("web", hosts.iter().map(target).map(Some).collect())
         };
         Arc::new(fleet.succeed(old, &[]))
     }

@@ -197,11 +197,7 @@ mod tests {
     fn fleet(groups: &[(&str, u64, &[u8])]) -> Fleet {
         let mut fleet = Fleet::default();
         for (number, &(name, interval, hosts)) in groups.iter().enumerate() {
-            fleet.groups.push(Group {
-                name: name.into(),
-                labels: [].into(),
-                gone: false,
-            });
+            fleet.groups.push(Group::named(name));
             fleet.classes.push(Class {
                 group: number as u32,
                 interval: Duration::from_secs(interval),

@@ -100,11 +100,7 @@ impl Fleet {
             .iter()
             .position(|group| &*group.name == AUTO_GROUP);
         let group = configured.unwrap_or_else(|| {
-            self.groups.push(Group {
-                name: AUTO_GROUP.into(),
-                labels: [].into(),
-                gone: false,
-            });
+            self.groups.push(Group::named(AUTO_GROUP));
             self.groups.len() - 1
         }) as u32;
         let class = ClassIndex(self.classes.len() as u16);

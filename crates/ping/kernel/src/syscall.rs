@@ -43,29 +43,29 @@ pub(super) fn set_inner_map(
 }
 
 /// `BPF_PROG_TEST_RUN` and its flag, of linux/bpf.h.
-const BPF_PROG_TEST_RUN: libc::c_int = 10;
+pub(super) const BPF_PROG_TEST_RUN: libc::c_int = 10;
 const BPF_F_TEST_XDP_LIVE_FRAMES: u32 = 1 << 1;
 
 /// `test` of `union bpf_attr`.
 #[repr(C)]
 #[derive(Default)]
-struct TestRun {
-    program: RawFd,
-    returned: u32,
-    data_size_in: u32,
-    data_size_out: u32,
-    data_in: u64,
-    data_out: u64,
-    repeat: u32,
-    duration: u32,
-    context_size_in: u32,
-    context_size_out: u32,
-    context_in: u64,
-    context_out: u64,
-    flags: u32,
-    cpu: u32,
-    batch_size: u32,
-    reserved: u32,
+pub(super) struct TestRun {
+    pub program: RawFd,
+    pub returned: u32,
+    pub data_size_in: u32,
+    pub data_size_out: u32,
+    pub data_in: u64,
+    pub data_out: u64,
+    pub repeat: u32,
+    pub duration: u32,
+    pub context_size_in: u32,
+    pub context_size_out: u32,
+    pub context_in: u64,
+    pub context_out: u64,
+    pub flags: u32,
+    pub cpu: u32,
+    pub batch_size: u32,
+    pub reserved: u32,
 }
 
 /// `struct xdp_md`: offsets into the data.

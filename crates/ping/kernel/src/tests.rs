@@ -22,7 +22,7 @@ use std::{
 };
 
 use probe_common::{
-    maps::Histogram,
+    maps::{Histogram, ProbeKind, Reflector},
     ports::{self, Ports},
     siphash::Key,
     wire::Kind,
@@ -84,6 +84,35 @@ pub(super) fn privileged<T>(loaded: Result<T, LoadError>) -> Option<T> {
 
 pub(super) fn keys() -> [Key; 2] {
     [1, 2].map(|byte| Key::from_bytes([byte; 16]))
+}
+
+/// Returns the settings of a monitor with this many rows for targets.
+pub(super) fn settings(rows: u32) -> Settings {
+    Settings {
+        keys: keys(),
+        epoch: EPOCH,
+        rows,
+        ports: PORTS,
+    }
+}
+
+/// Returns the settings of a reflector that answers only heartprobe's own pings.
+pub(super) fn reflector() -> Reflector {
+    Reflector {
+        keys: keys(),
+        port: NonZeroU16::new(4862),
+        ..Reflector::default()
+    }
+}
+
+/// Returns a class whose pongs are late after 1 s and stale after 4 s.
+fn class(group: u32, probe: ProbeKind) -> ProbePolicy {
+    ProbePolicy {
+        timeout_ns: 4_000_000_000,
+        late_after_ns: 1_000_000_000,
+        group,
+        probe,
+    }
 }
 
 /// Returns all addresses of both families.

@@ -114,14 +114,6 @@ impl GroupCounters {
 mod tests {
     use super::*;
 
-    fn group(name: &str) -> Group {
-        Group {
-            name: name.into(),
-            labels: [].into(),
-            gone: false,
-        }
-    }
-
     fn counts(counters: &CountersByGroup) -> Vec<(String, u64)> {
         let groups = counters.groups();
         groups
@@ -133,13 +125,13 @@ mod tests {
     #[test]
     fn reload_keeps_the_counters_of_remaining_groups() {
         let counters = CountersByGroup::default();
-        counters.set_groups(&[group("web"), group("db")]);
+        counters.set_groups(&[Group::named("web"), Group::named("db")]);
         counters.count(0, State::Dead);
         counters.count(1, State::Dead);
         counters.count(1, State::Dead);
         counters.count(1, State::Up);
         counters.count_missed(1);
-        counters.set_groups(&[group("db"), group("mail")]);
+        counters.set_groups(&[Group::named("db"), Group::named("mail")]);
         assert_eq!(counters.groups()[0].missed(), 1);
         counters.count(0, State::Dead);
         assert_eq!(counts(&counters), [("db".into(), 3), ("mail".into(), 0)]);
@@ -148,13 +140,13 @@ mod tests {
     #[test]
     fn groups_continue_the_counts_of_an_earlier_run() {
         let before = CountersByGroup::default();
-        before.set_groups(&[group("web"), group("db")]);
+        before.set_groups(&[Group::named("web"), Group::named("db")]);
         before.count(1, State::Dead);
         before.count_missed(1);
         let totals = before.groups()[1].totals();
         let after = CountersByGroup::default();
         after.set_totals([("db".into(), totals), ("mail".into(), totals)].into_iter());
-        after.set_groups(&[group("db"), group("web")]);
+        after.set_groups(&[Group::named("db"), Group::named("web")]);
         after.count(0, State::Dead);
         assert_eq!(counts(&after), [("db".into(), 2), ("web".into(), 0)]);
         assert_eq!(after.groups()[0].missed(), 1);

@@ -253,7 +253,7 @@ impl Prober {
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_fleet::{Group, Name, Target, UnknownServices, difference};
+    use heartprobe_fleet::{Name, Target, UnknownServices, difference};
     use heartprobe_metrics::MonitorMetrics;
     use heartprobe_rows::{Observed, table::Table};
     use probe_common::ports::Ports;
@@ -267,17 +267,7 @@ mod tests {
             address: Some(([192, 0, 2, number], 4862).into()),
             ..Target::default()
         };
-        let group = Group {
-            name: "g".into(),
-            labels: Arc::default(),
-            gone: false,
-        };
-        let desired = Fleet {
-            groups: vec![group],
-            classes: vec![Class::default()],
-            targets: (0..200).map(|number| Some(target(number))).collect(),
-            ..Fleet::default()
-        };
+        let desired = Fleet::of_group("g", (0..200).map(target).map(Some).collect());
         let fleet = Arc::new(desired.succeed(&Fleet::default(), &[]));
         let observed = Observed::new(Arc::new(Table::in_memory(200).unwrap()), 200, 1);
         let observed = Arc::new(observed);

@@ -58,6 +58,10 @@ fn dead_switch_is_one_death() {
     }
 }
 
+const fn link_down(link: usize) -> Trouble {
+    Trouble::LinkDown { link, fails: true }
+}
+
 /// Returns an event from one second to another.
 fn event(from: u64, until: u64, cause: Trouble) -> Incident {
     Incident {
@@ -69,14 +73,10 @@ fn event(from: u64, until: u64, cause: Trouble) -> Incident {
 
 #[test]
 fn shorter_session_timeout_counts_from_the_end_of_an_outage() {
-    let link_down = Trouble::LinkDown {
-        link: 0,
-        fails: true,
-    };
     hold(Scenario::history(
         [usual_settings(60), usual_settings(3)],
         &[
-            event(50, 1_000, link_down),
+            event(50, 1_000, link_down(0)),
             event(100, 1_100, Trouble::ServiceOff(0, 0)),
             event(990, 1_100, Trouble::Retuned(0)),
         ],
@@ -97,28 +97,18 @@ fn hourly_heartbeat() -> [Class; 2] {
 
 #[test]
 fn short_outages_between_hourly_beats_delay_no_death() {
-    let link_down = |until| {
-        let cause = Trouble::LinkDown {
-            link: 0,
-            fails: true,
-        };
-        event(1_200, until, cause)
-    };
+    let outage = |until| event(1_200, until, link_down(0));
     let stopped = event(100, 4_850, Trouble::ServiceOff(0, 0));
     let pause = event(1_800, 1_802, Trouble::Stall(0));
     let deaths = |events: &[Incident]| hold(Scenario::history(hourly_heartbeat(), events)).deaths;
-    assert_eq!(deaths(&[stopped, link_down(1_202), pause]), 1);
-    assert_eq!(deaths(&[stopped, link_down(1_800)]), 0, "a long one");
+    assert_eq!(deaths(&[stopped, outage(1_202), pause]), 1);
+    assert_eq!(deaths(&[stopped, outage(1_800)]), 0, "a long one");
 }
 
 #[test]
 fn long_session_survives_a_beat_that_was_lost_in_an_outage() {
-    let link_down = Trouble::LinkDown {
-        link: 0,
-        fails: true,
-    };
     let events = [
-        event(3_590, 3_610, link_down),
+        event(3_590, 3_610, link_down(0)),
         event(7_300, 7_400, Trouble::Twice(0)),
     ];
     assert_eq!(
@@ -133,25 +123,18 @@ fn link_that_carries_only_beats_may_fail() {
         pinged: false,
         ..usual_settings(3)
     };
-    let link_down = Trouble::LinkDown {
-        link: 1,
-        fails: true,
-    };
     // Pings would leave by link 0.
-    let mut scenario = Scenario::history([settings.clone(), settings], &[event(50, 80, link_down)]);
+    let mut scenario =
+        Scenario::history([settings.clone(), settings], &[event(50, 80, link_down(1))]);
     scenario.hosts[0].number = 4;
     hold(scenario);
 }
 
 #[test]
 fn service_that_never_sent_beats_may_use_a_failed_link() {
-    let link_down = Trouble::LinkDown {
-        link: 1,
-        fails: true,
-    };
     let events = [
         event(50, 400, Trouble::Off(0)),
-        event(100, 120, link_down),
+        event(100, 120, link_down(1)),
         // At its new address it is another host to the monitor.
         event(110, 400, Trouble::Moved(0)),
     ];
@@ -165,13 +148,9 @@ fn service_that_never_sent_beats_may_use_a_failed_link() {
 #[test]
 fn host_whose_beats_arrived_survives_an_outage() {
     let settings = usual_settings(15);
-    let link_down = Trouble::LinkDown {
-        link: 0,
-        fails: true,
-    };
     let events = [
         event(50, 400, Trouble::Blocked(0)),
-        event(200, 300, link_down),
+        event(200, 300, link_down(0)),
     ];
     let scenario = Scenario::history([settings.clone(), settings], &events);
     assert_eq!(hold(scenario).deaths, 0);

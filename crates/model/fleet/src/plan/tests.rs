@@ -53,11 +53,7 @@ fn fleet(wanted: &DesiredGroups) -> Fleet {
     let mut labels = LabelSets::default();
     for (name, (interval, hosts)) in wanted {
         let number = fleet.classes.len() as u16;
-        fleet.groups.push(Group {
-            name: name.as_str().into(),
-            labels: [].into(),
-            gone: false,
-        });
+        fleet.groups.push(Group::named(name.as_str()));
         let policy = SessionPolicy {
             timeout: 0,
             interval: 0,

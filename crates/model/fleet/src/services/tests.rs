@@ -2,32 +2,17 @@ use super::*;
 
 /// Returns a fleet of one pinged group with these services, of the hosts with these names and last bytes of their addresses.
 fn fleet(services: &[&str], hosts: &[(&str, u8)]) -> Fleet {
-    let mut fleet = Fleet {
-        groups: vec![Group {
-            name: "web".into(),
-            labels: [].into(),
-            gone: false,
-        }],
-        ..Fleet::default()
-    };
     let expected = |name: &&str| ExpectedService {
         name: (*name).into(),
         policy: AS_ASKED,
     };
-    fleet.classes.push(Class {
-        services: services.iter().map(expected).collect(),
-        ..Class::default()
-    });
-    fleet.targets = hosts
-        .iter()
-        .map(|&(name, last)| {
-            Some(Target {
-                name: Name::Given(name.into()),
-                address: Some(([192, 0, 2, last], 4862).into()),
-                ..Target::default()
-            })
-        })
-        .collect();
+    let target = |&(name, last): &(&str, u8)| Target {
+        name: Name::Given(name.into()),
+        address: Some(([192, 0, 2, last], 4862).into()),
+        ..Target::default()
+    };
+    let mut fleet = Fleet::of_group("web", hosts.iter().map(target).map(Some).collect());
+    fleet.classes[0].services = services.iter().map(expected).collect();
     fleet
 }
 

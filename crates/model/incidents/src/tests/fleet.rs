@@ -22,14 +22,9 @@ pub fn site(number: u32) -> Range<u32> {
 /// Returns hosts named by their numbers. With `has_switches`, the first host of each rack is the parent of the others.
 pub fn fleet(hosts: u32, has_switches: bool) -> Arc<Fleet> {
     let mut random = SmallRng::seed_from_u64(1);
-    let group = Group {
-        name: "all".into(),
-        labels: [].into(),
-        gone: false,
-    };
     let mut fleet = Fleet {
         version: 1,
-        groups: vec![group],
+        groups: vec![Group::named("all")],
         classes: vec![Class::default()],
         ..Fleet::default()
     };

@@ -3,7 +3,6 @@
 use probe_common::{
     beat::{BeatFate, BeatFates},
     index::RowIndex,
-    maps::Settings,
     row::Row,
     wire::{Message, Packet},
 };
@@ -22,14 +21,7 @@ struct BeatReceiver {
 impl BeatReceiver {
     fn new() -> Option<Self> {
         let mut kernel = privileged(Kernel::load(sizes(1, 1, 1)))?;
-        kernel
-            .set_settings(&Settings {
-                keys: keys(),
-                epoch: EPOCH,
-                rows: 1,
-                ports: PORTS,
-            })
-            .unwrap();
+        kernel.set_settings(&settings(1)).unwrap();
         kernel.pages().insert_service(WHO, RowIndex(1)).unwrap();
         let table = kernel.table();
         table.rows()[1].assign_service(WHO);
@@ -182,13 +174,7 @@ fn services_are_found_in_pages_that_are_added_later() {
         return;
     };
     kernel.set_programs(loader.load().unwrap());
-    let settings = Settings {
-        keys: keys(),
-        epoch: EPOCH,
-        rows: 1,
-        ports: PORTS,
-    };
-    kernel.set_settings(&settings).unwrap();
+    kernel.set_settings(&settings(1)).unwrap();
     let monitor = BeatReceiver {
         table: kernel.table(),
         kernel,

@@ -8,6 +8,8 @@ use std::{
 
 use probe_common::{stamp::StampPacket, wire::Packet};
 
+use crate::syscall::{BPF_PROG_TEST_RUN, TestRun, bpf};
+
 /// A UDP datagram or an ICMP echo message in an Ethernet frame; each field may be what it should not be.
 #[derive(Clone, Debug)]
 pub struct TestFrame {
@@ -179,25 +181,6 @@ pub fn sum(bytes: &[u8]) -> u16 {
     sum as u16
 }
 
-/// `test` of `union bpf_attr`, as far as it is needed.
-#[repr(C)]
-#[derive(Default)]
-struct FrameRun {
-    program: i32,
-    returned: u32,
-    size_in: u32,
-    size_out: u32,
-    data_in: u64,
-    data_out: u64,
-    repeat: u32,
-    duration: u32,
-    context_size_in: u32,
-    context_size_out: u32,
-    context_in: u64,
-}
-
-const BPF_PROG_TEST_RUN: libc::c_int = 10;
-
 /// Runs a program over a frame: what it returned, and the frame as it left it.
 pub fn run(program: BorrowedFd<'_>, frame: &[u8]) -> io::Result<(u32, Vec<u8>)> {
     test(program, frame, &[], 1)
@@ -253,10 +236,10 @@ fn test(
     repeat: u32,
 ) -> io::Result<(u32, Vec<u8>)> {
     let mut out = vec![0; frame.len() + 128];
-    let mut test = FrameRun {
+    let mut test = TestRun {
         program: program.as_raw_fd(),
-        size_in: frame.len() as u32,
-        size_out: out.len() as u32,
+        data_size_in: frame.len() as u32,
+        data_size_out: out.len() as u32,
         data_in: frame.as_ptr() as u64,
         data_out: out.as_mut_ptr() as u64,
         repeat,
@@ -266,20 +249,9 @@ fn test(
         } else {
             context.as_ptr() as u64
         },
-        ..FrameRun::default()
+        ..TestRun::default()
     };
-    // SAFETY: all pointers, with their sizes, are to memory that outlives the call.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_bpf,
-            BPF_PROG_TEST_RUN,
-            &raw mut test,
-            size_of::<FrameRun>(),
-        )
-    };
-    if result < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    out.truncate(test.size_out as usize);
+    bpf(BPF_PROG_TEST_RUN, &mut test)?;
+    out.truncate(test.data_size_out as usize);
     Ok((test.returned, out))
 }

@@ -1,11 +1,7 @@
 use std::net::UdpSocket;
 
 use aya::programs::TcAttachType;
-use probe_common::{
-    index::ClassIndex,
-    maps::{Fate, Reflector, Settings},
-    wire::Message,
-};
+use probe_common::{index::ClassIndex, maps::Fate, wire::Message};
 
 use super::{
     network::{in_namespace, ip, is_up, tc, wait_for},
@@ -181,25 +177,14 @@ fn round_trips(want: Option<XdpMode>) {
     ) else {
         return;
     };
-    let settings = Settings {
-        keys: keys(),
-        epoch: EPOCH,
-        rows: 2,
-        ports: PORTS,
-    };
-    monitor.set_settings(&settings).unwrap();
+    monitor.set_settings(&settings(2)).unwrap();
     let class = ProbePolicy {
         timeout_ns: u32::MAX,
         late_after_ns: u32::MAX,
         ..ProbePolicy::default()
     };
     monitor.set_classes(&[class]).unwrap();
-    let reflector = Reflector {
-        keys: keys(),
-        port: NonZeroU16::new(4862),
-        ..Reflector::default()
-    };
-    host.set(&reflector).unwrap();
+    host.set(&reflector()).unwrap();
     host.set_addresses(everything()).unwrap();
     let table = monitor.table();
     in_namespace(move || {

@@ -5,7 +5,7 @@ use std::{cell::Cell, collections::HashMap, fmt::Write as _};
 use probe_common::{
     beat::BeatFate,
     index::{ClassIndex, RowIndex},
-    maps::{Fate, ProbeKind, Reflection, Reflector, Settings},
+    maps::{Fate, ProbeKind, Reflection, Reflector},
     row::{PingAnswer, Row},
     stamp::STAMP_PORT,
     wire::{LEN, Message, Packet},
@@ -109,18 +109,8 @@ fn monitor_receives_random_frames_as_its_sockets_do() {
     let Some(mut kernel) = privileged(Kernel::load(sizes(TARGETS, 3, 1))) else {
         return;
     };
-    let settings = Settings {
-        keys: keys(),
-        epoch: EPOCH,
-        rows: TARGETS,
-        ports: PORTS,
-    };
-    let classes = ProbeKind::WORDS.map(|(_, probe)| ProbePolicy {
-        timeout_ns: 4_000_000_000,
-        late_after_ns: 1_000_000_000,
-        group: 0,
-        probe,
-    });
+    let settings = settings(TARGETS);
+    let classes = ProbeKind::WORDS.map(|(_, probe)| class(0, probe));
     kernel.set_settings(&settings).unwrap();
     kernel.set_classes(&classes).unwrap();
     kernel
@@ -281,12 +271,7 @@ fn random_frames_leave_unchanged_unless_they_are_pings() {
     let Some(mut kernel) = privileged(Kernel::load(sizes(1, 1, 1))) else {
         return;
     };
-    let settings = Settings {
-        keys: keys(),
-        epoch: EPOCH,
-        rows: 1,
-        ports: PORTS,
-    };
+    let settings = settings(1);
     kernel.set_settings(&settings).unwrap();
     let program = kernel.stamp().try_clone_to_owned().unwrap();
     let stamped = Cell::new(0);

@@ -18,20 +18,8 @@ struct PongReceiver {
 impl PongReceiver {
     fn new() -> Option<Self> {
         let mut kernel = privileged(Kernel::load(sizes(3, 2, 1)))?;
-        kernel
-            .set_settings(&Settings {
-                keys: keys(),
-                epoch: EPOCH,
-                rows: 2,
-                ports: PORTS,
-            })
-            .unwrap();
-        let class = ProbePolicy {
-            timeout_ns: 4_000_000_000,
-            late_after_ns: 1_000_000_000,
-            group: 1,
-            ..ProbePolicy::default()
-        };
+        kernel.set_settings(&settings(2)).unwrap();
+        let class = class(1, ProbeKind::default());
         kernel
             .set_classes(&[ProbePolicy::default(), class])
             .unwrap();
@@ -86,7 +74,12 @@ fn pong(target: usize, seq: u32, ago: u64) -> Message {
     ping.pong(0x0102_0304, 99, 5, 6)
 }
 
-/// Returns the frame that brings it to the monitor.
+/// Returns every valid form of a frame, including those with IP options.
+fn all_shapes(frame: &TestFrame) -> Vec<TestFrame> {
+    [shapes(frame), with_options(frame)].concat()
+}
+
+/// Returns the frame that brings a message to the monitor.
 fn frame(message: &Message) -> TestFrame {
     let (monitor, host) = ends()[message.target as usize % 2];
     TestFrame::new(host, monitor, &message.encode(&keys()[0]))
@@ -100,16 +93,11 @@ fn pongs_in_any_frame_are_consumed() {
     let mut expected = Fates::default();
     for target in 0..2 {
         let row = monitor.row(target);
-        let count = {
-            let any = frame(&pong(target, 1, 0));
-            shapes(&any).len() + with_options(&any).len()
-        };
+        let count = all_shapes(&frame(&pong(target, 1, 0))).len();
         for shape in 0..count {
             let seq = row.open();
             let any = frame(&pong(target, seq, 0));
-            let frame = [shapes(&any), with_options(&any)]
-                .concat()
-                .swap_remove(shape);
+            let frame = all_shapes(&any).swap_remove(shape);
             assert_eq!(monitor.run(&frame.bytes()), XDP_DROP, "{frame:?}");
             assert_eq!(row.answer(seq), PingAnswer::Good, "{frame:?}");
             assert_eq!(row.pong().0, seq);
@@ -134,21 +122,14 @@ fn only_echo_replies_to_this_monitor_are_consumed() {
         let ping = Message::ping(target as u32, seq, EPOCH, now());
         frame(&ping).echo(true)
     };
-    let class = ProbePolicy {
-        timeout_ns: 4_000_000_000,
-        late_after_ns: 1_000_000_000,
-        group: 1,
-        probe: ProbeKind::Icmp,
-    };
+    let class = class(1, ProbeKind::Icmp);
     monitor.kernel.set_classes(&[class, class]).unwrap();
     for target in 0..2 {
         let row = monitor.row(target);
         let any = reply(target, 1);
-        for shape in 0..[shapes(&any), with_options(&any)].concat().len() {
+        for shape in 0..all_shapes(&any).len() {
             let any = reply(target, row.open());
-            let frame = [shapes(&any), with_options(&any)]
-                .concat()
-                .swap_remove(shape);
+            let frame = all_shapes(&any).swap_remove(shape);
             assert_eq!(monitor.run(&frame.bytes()), XDP_DROP, "{frame:?}");
             assert_eq!(row.answer(row.sent()), PingAnswer::Good, "{frame:?}");
         }
@@ -197,12 +178,7 @@ fn stamp_answers_are_received_with_their_times() {
     let Some(mut monitor) = PongReceiver::new() else {
         return;
     };
-    let class = ProbePolicy {
-        timeout_ns: 4_000_000_000,
-        late_after_ns: 1_000_000_000,
-        group: 1,
-        probe: ProbeKind::Stamp,
-    };
+    let class = class(1, ProbeKind::Stamp);
     monitor.kernel.set_classes(&[class, class]).unwrap();
     let wall = 1_790_000_000_000_000_000;
     let answer = |target: usize, seq, key: &Key, ago| {
@@ -214,11 +190,9 @@ fn stamp_answers_are_received_with_their_times() {
         let row = monitor.row(target);
         let key = keys()[target];
         let any = answer(target, 1, &key, 0);
-        for shape in 0..[shapes(&any), with_options(&any)].concat().len() {
+        for shape in 0..all_shapes(&any).len() {
             let any = answer(target, row.open(), &key, 0);
-            let frame = [shapes(&any), with_options(&any)]
-                .concat()
-                .swap_remove(shape);
+            let frame = all_shapes(&any).swap_remove(shape);
             assert_eq!(monitor.run(&frame.bytes()), XDP_DROP, "{frame:?}");
             assert_eq!(row.answer(row.sent()), PingAnswer::Good, "{frame:?}");
         }
@@ -434,12 +408,7 @@ fn pongs_of_groups_without_a_histogram_pass() {
         return;
     };
     let mut set_group = |group| {
-        let class = ProbePolicy {
-            timeout_ns: 4_000_000_000,
-            late_after_ns: 1_000_000_000,
-            group,
-            ..ProbePolicy::default()
-        };
+        let class = class(group, ProbeKind::default());
         monitor.kernel.set_classes(&[class, class]).unwrap();
         let seq = monitor.row(0).open();
         let action = monitor.run(&frame(&pong(0, seq, 0)).bytes());

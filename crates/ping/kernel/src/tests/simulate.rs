@@ -70,10 +70,8 @@ fn each_host_answers_according_to_its_part() {
         return;
     };
     let reflector = Reflector {
-        keys: keys(),
-        port: NonZeroU16::new(4862),
         stamp_port: NonZeroU16::new(STAMP_PORT),
-        ..Reflector::default()
+        ..reflector()
     };
     kernel.set_reflector(&reflector).unwrap();
     let mut expected = [0; Reply::ALL.len()];
@@ -131,12 +129,7 @@ fn packets_to_other_hosts_pass() {
     let right = TestFrame::new(monitor, first, &ping);
     passes(&kernel, &right.bytes());
 
-    let reflector = Reflector {
-        keys: keys(),
-        port: NonZeroU16::new(4862),
-        ..Reflector::default()
-    };
-    kernel.set_reflector(&reflector).unwrap();
+    kernel.set_reflector(&reflector()).unwrap();
     let well = Simulation {
         faulty: [0; 5],
         ..simulation(first)

@@ -7,14 +7,7 @@ const NEXT: u32 = u32::MAX;
 
 fn kernel() -> Option<Kernel> {
     let mut kernel = privileged(Kernel::load(sizes(1, 1, 1)))?;
-    kernel
-        .set_settings(&Settings {
-            keys: keys(),
-            epoch: EPOCH,
-            rows: 1,
-            ports: PORTS,
-        })
-        .unwrap();
+    kernel.set_settings(&settings(1)).unwrap();
     Some(kernel)
 }
 

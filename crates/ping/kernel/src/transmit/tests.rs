@@ -3,7 +3,6 @@
 use std::{
     env, fs,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    num::NonZeroU16,
     sync::mpsc::{self, TryRecvError},
     thread,
 };
@@ -12,7 +11,7 @@ use heartprobe_net::namespace::Namespace;
 use heartprobe_rows::table::Table;
 use probe_common::{
     index::{ClassIndex, HopIndex, TargetIndex},
-    maps::{Fate, Hop, ProbeKind, ProbePolicy, Reflector, Settings},
+    maps::{Fate, Hop, ProbeKind, ProbePolicy},
     ping::{LONGEST_FRAME, PingFrame},
     row::PingAnswer,
     stamp::{STAMP, StampPacket},
@@ -29,7 +28,7 @@ use crate::{
         frames::{TestFrame, run_as_live},
         keys,
         network::inside,
-        now, privileged, sizes,
+        now, privileged, reflector, settings, sizes,
     },
 };
 pub(super) use crate::{
@@ -85,15 +84,6 @@ impl PingSender {
         let row = &self.table.rows()[target as usize];
         row.assign(Some((address.ip().into(), address.port())), ClassIndex(0));
         row.set_hop(HopIndex(hop));
-    }
-}
-
-fn settings(rows: u32) -> Settings {
-    Settings {
-        keys: keys(),
-        epoch: EPOCH,
-        rows,
-        ports: PORTS,
     }
 }
 
@@ -291,12 +281,7 @@ impl Pair {
             "link add probe0 address 02:00:00:00:00:01 type veth peer name probe1 address 02:00:00:00:00:02 netns {name}"
         ));
         ip("link set probe0 addrgenmode none up");
-        let reflector = Reflector {
-            keys: keys(),
-            port: NonZeroU16::new(4862),
-            ..Reflector::default()
-        };
-        host.set(&reflector).unwrap();
+        host.set(&reflector()).unwrap();
         host.set_addresses(everything()).unwrap();
         let host = inside(&namespace, move || {
             ip("link set probe1 addrgenmode none up");

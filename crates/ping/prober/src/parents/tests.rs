@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use heartprobe_fleet::{Class, Fleet, Group, Name, Target, TargetId, UnknownServices, difference};
+use heartprobe_fleet::{Class, Fleet, Name, Target, TargetId, UnknownServices, difference};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_rows::{Observed, table::Table};
 use heartprobe_verdicts::cause::Cause;
@@ -41,16 +41,9 @@ impl Chain {
             class: ClassIndex(level as u16),
             ..Target::default()
         };
-        let group = Group {
-            name: "g".into(),
-            labels: Arc::default(),
-            gone: false,
-        };
         let desired = Fleet {
-            groups: vec![group],
             classes: times.iter().enumerate().map(class).collect(),
-            targets: (0..times.len()).map(|level| Some(target(level))).collect(),
-            ..Fleet::default()
+            ..Fleet::of_group("g", (0..times.len()).map(target).map(Some).collect())
         };
         let table = Arc::new(Table::in_memory(times.len() as u32).unwrap());
         let mut prober = Prober::new(

@@ -37,20 +37,19 @@ fn troubled(seed: u64, class: &Class, seconds: u64, trouble: impl Fn(u32) -> Tro
     }
 }
 
+/// Returns the deaths when all hosts of this class lose 30 % of their pings.
+fn deaths_by_loss(class: &Class) -> u64 {
+    hold(troubled(1, class, 300, |host| Trouble::Loss(host, 30))).deaths
+}
+
 #[test]
 fn loss_causes_no_death_from_the_moment_it_begins() {
     for probe in [Probe::Heartprobe, Probe::Icmp] {
         let deaths = |retries| {
-            hold(troubled(
-                1,
-                &Class {
-                    probe,
-                    ..settings(retries)
-                },
-                300,
-                |host| Trouble::Loss(host, 30),
-            ))
-            .deaths
+            deaths_by_loss(&Class {
+                probe,
+                ..settings(retries)
+            })
         };
         assert!(deaths(false) > 150);
         assert_eq!(deaths(true), 0, "{probe:?}");
@@ -61,16 +60,10 @@ fn loss_causes_no_death_from_the_moment_it_begins() {
 fn loss_causes_no_death_with_confirmation() {
     let confirm_interval = Some(std::time::Duration::from_millis(500));
     let deaths = |retries| {
-        hold(troubled(
-            1,
-            &Class {
-                confirm_interval,
-                ..settings(retries)
-            },
-            300,
-            |host| Trouble::Loss(host, 30),
-        ))
-        .deaths
+        deaths_by_loss(&Class {
+            confirm_interval,
+            ..settings(retries)
+        })
     };
     assert!(deaths(false) > 150);
     assert_eq!(deaths(true), 0);

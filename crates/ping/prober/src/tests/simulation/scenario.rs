@@ -417,11 +417,7 @@ impl Scenario {
 
     /// Returns what is configured at a moment, with the addresses that DNS tells then.
     pub fn fleet(&self, at: u64) -> Fleet {
-        let group = |number: usize| Group {
-            name: format!("g{number}").into(),
-            labels: Arc::default(),
-            gone: false,
-        };
+        let group = |number: usize| Group::named(&format!("g{number}"));
         let groups = 0..self.groups.len();
         let hosts = self.hosts.iter();
         let target = |host: &HostPlan| Target {
