@@ -6,14 +6,11 @@ use heartprobe_fleet::Fleet;
 use heartprobe_history::PastEvent;
 use heartprobe_incidents::{IncidentKind, replay::Outage};
 use heartprobe_os::stdout;
-use heartprobe_verdicts::{cause::Cause, verdict::State};
+use heartprobe_verdicts::{availability::BOOT_TIME, cause::Cause, verdict::State};
 use heartprobe_web::api::events::EventPage;
 
 use super::{ALWAYS, Outages};
 use crate::commands::api::{ApiClient, query};
-
-/// A new host that answers within this time was booting, ms.
-const BOOT_TIME: u64 = 300_000;
 
 pub(super) async fn read(
     client: &ApiClient,

@@ -263,12 +263,7 @@ impl<'a> Assignment<'a> {
     }
 
     /// Searches for the scopes of `bad` hosts, among the hosts that were still well.
-    pub fn ask<T>(
-        &self,
-        topic: &Topic,
-        bad: &[TargetIndex],
-        search: fn(&Domains, &Question<'_>) -> T,
-    ) -> T {
+    pub fn ask(&self, topic: &Topic, bad: &[TargetIndex]) -> (Vec<Finding>, Vec<TargetIndex>) {
         let as_bad = (self.ledger.open.iter())
             .filter(|open| open.headline().kind < topic.kind || topic.matches(open.headline()));
         let explained: Vec<_> = as_bad.flat_map(OpenIncident::affected).collect();
@@ -289,7 +284,7 @@ impl<'a> Assignment<'a> {
         if bad.len() < 3 && bad.iter().all(|&host| domains.as_parent(host).is_none()) {
             return (Vec::new(), bad.to_vec());
         }
-        let (mut findings, mut singles) = self.ask(topic, bad, search);
+        let (mut findings, mut singles) = self.ask(topic, bad);
         let is_one_machine =
             |finding: &mut Finding| self.machines(topic, &finding.hosts).len() == 1;
         singles.extend(

@@ -14,7 +14,6 @@ use super::{
 };
 use crate::{
     Headline, IncidentScope, Pattern,
-    search::search,
     text::{names, number},
     tracker::{
         Clock,
@@ -90,7 +89,7 @@ impl Assignment<'_> {
             return None;
         }
         let all = self.union(&earlier, new);
-        let found = self.ask(topic, &all, search).0;
+        let found = self.ask(topic, &all).0;
         if let Some(found) = found.into_iter().find(|found| has_any(new, &found.hosts)) {
             earlier.retain(|&at| self.ledger.open[at].has_any(&found.hosts));
             return (earlier.len() >= LEAST_EARLIER).then_some((found.scope, earlier));

@@ -3,6 +3,7 @@
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Fleet, Origin};
+use heartprobe_verdicts::availability::BOOT_TIME;
 use probe_common::index::TargetIndex;
 
 use super::{follow, troubles::Troubles};
@@ -10,9 +11,6 @@ use crate::{
     HostCondition,
     tracker::{Clock, Step},
 };
-
-/// How long a target that discovery adds has to answer.
-const BOOT_TIME: Duration = Duration::from_mins(5);
 
 #[derive(Debug)]
 pub(super) struct Newcomers {
@@ -78,7 +76,7 @@ impl Newcomers {
                 Some(_) => continue,
             };
             let has_grace = may_boot && target.origin != Origin::Configured;
-            let grace = if has_grace { BOOT_TIME } else { Duration::ZERO };
+            let grace = Duration::from_millis(if has_grace { BOOT_TIME } else { 0 });
             self.unjudged.push((host, clock + grace));
         }
         self.unjudged.sort_unstable();
