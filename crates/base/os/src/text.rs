@@ -45,7 +45,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, DecodeError> {
 }
 
 /// Decodes like [`decode`], but changes no character except for the byte order mark.
-pub fn decode_verbatim(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
+fn decode_verbatim(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     let unit = match bytes {
         [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => u16::from_be_bytes,

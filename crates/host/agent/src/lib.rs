@@ -3,12 +3,12 @@
 
 #![forbid(unsafe_code)]
 
-pub mod agent;
+mod agent;
 pub mod beats;
-pub mod checks;
+mod checks;
 pub mod commands;
 pub mod config;
-pub mod liveness;
+mod liveness;
 pub mod program;
 pub mod reflector;
 pub mod status;

@@ -18,7 +18,7 @@ mod opinion;
 mod pace;
 mod parents;
 mod retries;
-pub mod schedule;
+mod schedule;
 mod send;
 mod services;
 mod sessions;

@@ -4,7 +4,7 @@
 //! Each entry has one writer, and is read without a lock.
 
 pub mod engine;
-pub mod findings;
+mod findings;
 pub mod histograms;
 pub mod in_flight;
 mod observed;
