@@ -23,7 +23,7 @@ use crate::{
     wire::{Assignment, Body, Header, Report},
 };
 
-/// Pings leave from so many source ports in turn, and so take several paths.
+/// Pings leave from this many source ports in turn, and so take several paths.
 pub const PORTS: usize = 8;
 
 /// The timeout of a ping, ns. It is a little less than the default interval, so that the next round can judge the ping.
@@ -141,7 +141,7 @@ impl MeshAgent {
         (!self.sessions.is_empty()).then_some(self.next_round)
     }
 
-    /// Takes in a verified message, and returns the answer. Peers that `may_ping` rejects are left out.
+    /// Processes a verified message, and returns the answer. Peers that `may_ping` rejects are left out.
     pub fn hear(
         &mut self,
         (header, body): (Header, Body),
@@ -242,7 +242,7 @@ impl MeshAgent {
         }
     }
 
-    /// Takes in a verified pong from `source`, which the kernel received at that moment.
+    /// Processes a verified pong from `source`, which the kernel received at that moment.
     pub fn hear_pong(&mut self, pong: &Message, source: SocketAddr, received: Moment) {
         let mut peers = self.peers.iter_mut();
         if let Some(peer) = peers.find(|peer| peer.number == pong.target && peer.address == source)

@@ -85,7 +85,7 @@ pub struct Fleet {
     pub labels: Vec<LabelSet>,
     /// By target number; `None` if the number is free.
     pub targets: Vec<Option<Target>>,
-    /// By service number, likewise.
+    /// By service number; `None` if the number is free.
     pub services: Vec<Option<Service>>,
     /// Finds targets by their ids.
     pub index: Index,

@@ -75,7 +75,7 @@ pub enum HostCondition {
     Unknown,
     /// Not dead yet. It opens no incident, but helps to find the scope of one.
     Silent,
-    /// Likewise for a symptom that has not lasted long enough yet. For other kinds it counts as healthy.
+    /// Has a symptom that is too recent to open an incident, but helps to find a scope. For other kinds it counts as healthy.
     Suspect(IncidentKind),
     /// Needs an incident.
     Symptom(Symptom),

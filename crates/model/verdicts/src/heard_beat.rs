@@ -56,7 +56,7 @@ mod tests {
         for (new, is_newer) in [
             (beat(9, 6, 7, 101), true),
             (beat(9, 5, 7, 100), false),
-            // Another run of a job, or an agent that was restarted.
+            // A sender that runs once for each beat, or an agent that was restarted.
             (beat(4, 1, 7, 101), true),
             (beat(4, 9, 7, 99), false),
         ] {

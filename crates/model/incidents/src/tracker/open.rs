@@ -11,7 +11,7 @@ use crate::{Headline, Incident, Milestone, Pattern, text::Locale};
 /// How many references it keeps.
 pub(super) const REFERENCES: usize = 10;
 
-/// Growth is news at this factor, and by at least so many members.
+/// Growth pages again once it reaches both this factor and the following number of new members.
 const GROWTH_FACTOR: u32 = 4;
 const LEAST_GROWTH: u32 = 10;
 

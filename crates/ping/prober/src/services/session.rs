@@ -102,7 +102,8 @@ impl ServiceSession {
         }
     }
 
-    /// Continues the session that an earlier run of the monitor knew, at `now`. Its newest beat is in the row; so many were lost.
+    /// Continues the session that an earlier run of the monitor knew, at `now`. `row` has its newest beat, and `lost` beats
+    /// were lost so far.
     pub(super) fn resume(&mut self, memory: Arc<SessionMemory>, row: &Row, lost: u32, now: Moment) {
         let newest = row.newest_beat();
         self.memory = memory;
@@ -271,7 +272,7 @@ impl ServiceSession {
         self.missing(row, row.gaps(self.settled))
     }
 
-    /// Returns how many of its beats are missing, except for so many that may still arrive.
+    /// Returns how many of its beats are missing, except for the latest `may_arrive`, which may still be in transit.
     pub(super) fn missing(&self, row: &Row, may_arrive: u32) -> u32 {
         if self.memory.epoch == 0 {
             return 0;

@@ -221,7 +221,7 @@ fn reported_failure_lasts_until_the_next_good_beat() {
     assert_eq!(world.receive(failed(4), 9), BeatFate::Duplicate, "a replay");
     assert!(!has_failed(&world));
 
-    // A job's next run is another sender, and the report of the last one is stale then.
+    // Each run of `heartprobe beat` is another sender, which makes the report of the last one stale.
     let next = beat(NAMES[0], 5, 1, 6);
     assert_eq!(world.receive(next.with_failure(), 9), BeatFate::Ok);
     assert!(has_failed(&world));

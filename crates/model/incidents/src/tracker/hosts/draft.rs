@@ -10,7 +10,7 @@ use crate::{
     tracker::open::{OpenIncident, REFERENCES},
 };
 
-/// A page names its hosts if they are at most so many, or if its scope does not tell which they are.
+/// A page names its hosts if there are at most this many, or if its scope does not tell which they are.
 pub(super) const FEW: usize = 8;
 
 impl Assignment<'_> {

@@ -78,12 +78,12 @@ fn next_boot_and_next_run_of_a_job_count_at_once() {
     assert_eq!(world.receive_at(failed, 1, 5_005), BeatFate::Ok);
     assert!(world.has_failed_now());
 
-    // A job runs every day, on any machine.
+    // The service beats once a day, from any machine.
     let mut world = BeatWorld::new();
-    let mut job = service(0, NAMES[0]);
-    job.policy.timeout = 26 * 3_600 * SECOND;
-    job.policy.interval = 24 * 3_600 * SECOND;
-    world.set(0, Some(&job));
+    let mut daily = service(0, NAMES[0]);
+    daily.policy.timeout = 26 * 3_600 * SECOND;
+    daily.policy.interval = 24 * 3_600 * SECOND;
+    world.set(0, Some(&daily));
     for (day, boot) in (1..).zip([3, 4, 3, 5]) {
         let second = day * 86_400;
         let run = Message {

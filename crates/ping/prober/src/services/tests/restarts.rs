@@ -58,8 +58,8 @@ fn short_stop_of_the_monitor_hides_only_a_beat_that_was_due() {
             ..
         } = &mut after;
         sessions.restore(rows, FIRST, NAMES[0], &saved);
-        let job = Some((&daily, None, ClassIndex(0)));
-        services.set(FIRST, job, restarted, rows, sessions);
+        let configured = Some((&daily, None, ClassIndex(0)));
+        services.set(FIRST, configured, restarted, rows, sessions);
         let newest = sessions.row(rows, FIRST).newest_beat();
         let known = services.get(FIRST).unwrap();
         let limits = known.limits(newest, State::Up);

@@ -198,7 +198,7 @@ pub fn is_service_justified(
             // Silence that a link of the monitor's own caused is nobody's.
             let [from, until] = host.cut_off;
             let was_silent = beating.heard + limits.timeout <= from + RECHECK;
-            // Nor does a short one matter to a job whose next beat was not due yet.
+            // Nor does a short one matter to a long session whose next beat was not due yet.
             let is_early = limits.timeout >= 3_600 * SECOND
                 && until - from <= 300 * SECOND
                 && until + limits.timeout < beating.heard + 2 * limits.interval;
