@@ -157,7 +157,13 @@ fn configurations_in_pages_are_valid() {
 fn source_files_named_in_pages_exist() {
     let folders = [
         "",
-        "crates",
+        "crates/base",
+        "crates/model",
+        "crates/ping",
+        "crates/host",
+        "crates/monitor",
+        "crates/features",
+        "crates/commands",
         "probe-user/src",
         "probe-common/src",
         "tests/e2e",
