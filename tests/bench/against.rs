@@ -11,7 +11,6 @@ use heartprobe_tests::{
 use crate::{
     Plan,
     fleet::{Engine, Fleet},
-    million::reload,
     progress, rate,
     scrape::scrape,
     table::{self, median, megabytes, time},
@@ -176,7 +175,8 @@ fn measure(
         |detail| candidate.top.to_owned() + &Fleet::config(targets, engine, interval, detail);
     let daemon = candidate.run(fleet, &config("groups"));
     let inside = rate::measure(&daemon, engine, targets, interval, plan.window);
-    reload(&fleet.net, &daemon, &config("all"));
+    daemon.configure(&config("all"));
+    daemon.reload_and_wait();
     // Some builds answer a reload before their scrapes show it.
     let complete = || {
         let answer = scrape(&fleet.net.monitor, Daemon::web(), "identity");
@@ -188,7 +188,7 @@ fn measure(
     });
     [
         inside.line.own / inside.line.pings,
-        inside.lag.mean(),
+        inside.counts.lag.mean(),
         median(scrapes.collect()),
         inside.memory.own + inside.memory.maps,
     ]

@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use heartprobe_rig::usage::memory;
 use heartprobe_tests::{
     beats::Hearing,
     daemon::{folder, heartprobe},
@@ -18,6 +19,7 @@ use heartprobe_tests::{
 
 use crate::{
     Plan,
+    cost::cpu_time,
     table::{self, digits, megabytes},
 };
 
@@ -57,14 +59,14 @@ pub fn run(plan: &Plan) {
         };
         listen(Instant::now() + SETTLE);
         assert!(process.ended().is_none(), "{}", process.stderr());
-        let (before, begin) = (run_time(process.id()), Instant::now());
+        let used = || cpu_time(process.id()).expect("it runs");
+        let (before, begin) = (used(), Instant::now());
         listen(begin + window);
-        let share = run_time(process.id()).saturating_sub(before).as_secs_f64()
-            / begin.elapsed().as_secs_f64();
+        let share = (used() - before) / begin.elapsed().as_secs_f64();
         rows.add_row([
             name.to_owned(),
-            megabytes(status(process.id(), "VmRSS:")),
-            megabytes(status(process.id(), "RssAnon:")),
+            megabytes(memory(process.id(), "VmRSS:") as f64),
+            megabytes(memory(process.id(), "RssAnon:") as f64),
             digits(100.0 * share),
             beats.to_string(),
         ]);
@@ -126,24 +128,4 @@ fn page() -> SocketAddr {
         }
     });
     at
-}
-
-/// Returns how long all threads of a process have run so far; more exact than the ticks of its stat.
-pub fn run_time(pid: u32) -> Duration {
-    let tasks = fs::read_dir(format!("/proc/{pid}/task"))
-        .into_iter()
-        .flatten();
-    let nanos = tasks.flatten().filter_map(|task| {
-        let times = fs::read_to_string(task.path().join("schedstat")).ok()?;
-        times.split(' ').next()?.parse::<u64>().ok()
-    });
-    Duration::from_nanos(nanos.sum())
-}
-
-/// Returns a line of a process's status that is in kB, in bytes.
-pub fn status(pid: u32, field: &str) -> f64 {
-    let text = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let line = text.lines().find_map(|line| line.strip_prefix(field));
-    let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<f64>().ok());
-    1024.0 * kilobytes.unwrap_or_default()
 }

@@ -6,7 +6,7 @@ use crate::{
     cost::Baseline,
     fleet::Engine,
     rate::Inside,
-    table::{self, digits},
+    table::{self, bound, digits},
 };
 
 /// One aim: in words, what was measured in words, and whether that reaches it.
@@ -34,13 +34,13 @@ fn of_run(run: &Inside, baseline: Baseline) -> Vec<Aim> {
         None => "program alone",
     };
     let share = format!("{} %, {of}", digits(cores * 100.0));
-    let late = run.lag.share_above(LAG);
+    let late = run.counts.lag.fraction_above(LAG);
     let lag = (
         "lag behind schedule under 2 ms at p99".into(),
         format!(
             "{} targets: p99 {}",
             run.line.targets,
-            run.lag.quantile(0.99)
+            bound(run.counts.lag.quantile(0.99))
         ),
         late <= 0.01,
     );
@@ -53,17 +53,13 @@ fn of_run(run: &Inside, baseline: Baseline) -> Vec<Aim> {
         (1_000_000.., seconds) => vec![
             (
                 format!("a million at {seconds} s for 60 s: nothing lost, all sent"),
-                format!(
-                    "{} lost, {} unsent",
-                    digits(run.line.lost),
-                    digits(run.unsent)
-                ),
-                run.line.lost + run.unsent == 0.0,
+                format!("{} lost, {} unsent", run.counts.missed, run.counts.unsent),
+                run.counts.missed + run.counts.unsent == 0,
             ),
             (
                 "a million: no false verdict".into(),
-                digits(run.false_verdicts),
-                run.false_verdicts == 0.0,
+                run.counts.changes().to_string(),
+                run.counts.changes() == 0,
             ),
             (
                 "a million under one core, kernel and all".into(),

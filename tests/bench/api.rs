@@ -39,7 +39,7 @@ pub fn run() {
     daemon.until(
         "the silent hosts are dead",
         Duration::from_mins(1),
-        |scrape| scrape.sum("heartprobe_targets", &[("state", "dead")]) >= 254,
+        |scrape| scrape.targets("dead") >= 254,
     );
     let mut answers = table::new(&["", "time", "at the most", "size"]);
     for (what, path) in QUESTIONS {

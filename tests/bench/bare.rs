@@ -6,9 +6,10 @@ mod xdp_socket;
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
+use heartprobe_rig::usage::Usage;
 use heartprobe_tests::{
     daemon::Daemon,
     frame::{Datagram, Wrapping},
@@ -24,7 +25,7 @@ use probe_common::{
 
 use self::xdp_socket::{TX_RING, XdpSocket};
 use crate::{
-    cost::{self, Machine},
+    cost,
     fleet::{Engine, Fleet},
     line::Line,
 };
@@ -90,13 +91,14 @@ fn measure(
     mut send: impl FnMut(&[Vec<u8>]) -> usize,
 ) -> Line {
     let used = || cost::cpu_time(std::process::id()).unwrap_or_default();
-    let (machine, before, mut sent) = (Machine::now(), used(), 0);
-    while machine.elapsed() < window.as_secs_f64() {
+    let (begin, machine, before, mut sent) = (Instant::now(), Usage::now(&[]), used(), 0);
+    while begin.elapsed() < window {
         sent += frames
             .chunks(TX_RING as usize)
             .map(&mut send)
             .sum::<usize>();
     }
+    let cost = Usage::now(&[]).since(&machine);
     Line {
         name,
         targets: TARGETS,
@@ -104,7 +106,7 @@ fn measure(
         pings: sent as f64,
         lost: 0.0,
         own: used() - before,
-        machine: machine.busy(),
-        seconds: machine.elapsed(),
+        machine: cost.machine,
+        seconds: cost.seconds,
     }
 }

@@ -5,17 +5,17 @@ use std::{
     net::UdpSocket,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
-    thread::{self, JoinHandle},
+    thread,
     time::{Duration, Instant},
 };
 
 use heartprobe_tests::{
     daemon::Daemon,
-    memory::Memory,
     net::Net,
     service::{FATES, monotonic, new_epoch},
+    worker::Worker,
 };
 use probe_common::{
     siphash::{Key, identity},
@@ -24,13 +24,12 @@ use probe_common::{
 
 use crate::{
     Plan,
-    cost::{self, Baseline, Cost, Machine},
-    counts::Counts,
+    cost::Baseline,
     fleet::{Engine, Fleet},
     progress,
-    rate::warm_up,
-    scrape::scrape,
-    table::{self, digits, median, megabytes, time},
+    rate::{self, Inside},
+    scrape::median_scrape,
+    table::{self, digits, megabytes, time},
 };
 
 /// Hosts that beat, each for every one of these services.
@@ -57,10 +56,7 @@ const SCRAPES: usize = 5;
 
 /// Measures and prints.
 pub fn run(plan: &Plan, baseline: Baseline) {
-    let pinged = { plan.sizes.iter().copied() }
-        .filter(|&size| size <= PINGED)
-        .max()
-        .unwrap_or(PINGED);
+    let pinged = plan.largest(PINGED);
     let window = plan.window.max(WINDOW);
     let mut of_beats = table::new(&[
         "",
@@ -99,7 +95,7 @@ pub fn run(plan: &Plan, baseline: Baseline) {
                     beats.sent.saturating_sub(beats.recorded).to_string(),
                     beats.otherwise(),
                     beats.up.to_string(),
-                    digits(run.false_verdicts),
+                    run.inside.counts.changes().to_string(),
                 ]);
             }
             of_pings.add_row(run.row(name, baseline));
@@ -125,14 +121,7 @@ pub fn run(plan: &Plan, baseline: Baseline) {
 /// What became of a run.
 struct Run {
     beats: Option<Beats>,
-    pings: f64,
-    missed: f64,
-    unsent: f64,
-    false_verdicts: f64,
-    own: Cost,
-    machine: f64,
-    seconds: f64,
-    memory: Memory,
+    inside: Inside,
     groups: f64,
     all: f64,
 }
@@ -164,19 +153,25 @@ impl Beats {
 
 impl Run {
     fn row(&self, name: String, baseline: Baseline) -> [String; 9] {
+        let Inside {
+            cost,
+            counts,
+            memory,
+            ..
+        } = &self.inside;
         let share = |cores: f64| digits(cores * 100.0);
         [
             name,
-            format!("{:.0}", self.pings / self.seconds),
-            digits(self.missed),
-            digits(self.unsent),
-            share(self.own.all() / self.seconds),
+            format!("{:.0}", counts.rate()),
+            counts.missed.to_string(),
+            counts.unsent.to_string(),
+            share(cost.own() / cost.seconds),
             if baseline.is_quiet() {
-                share((self.machine / self.seconds - baseline.cores).max(0.0))
+                share((cost.machine / cost.seconds - baseline.cores).max(0.0))
             } else {
                 "-".into()
             },
-            megabytes(self.memory.own),
+            megabytes(memory.own),
             time(self.groups),
             time(self.all),
         ]
@@ -196,21 +191,11 @@ fn measure(fleet: &Fleet, engine: Engine, pinged: u32, with_beats: bool, window:
     thread::sleep(SETTLE);
     let sender = with_beats.then(|| Sender::start(&fleet.net));
     let up = pinged + if with_beats { HOSTS } else { 0 };
-    warm_up(&daemon, up, EACH);
-    let used = || cost::of_process(daemon.id()).unwrap_or_default();
-    let before = Counts::of(&daemon);
-    let (machine, own) = (Machine::now(), used());
-    thread::sleep(window);
-    let (busy, seconds, own) = (machine.busy(), machine.elapsed(), used().since(own));
-    let after = Counts::of(&daemon);
-    let memory = Memory::of(daemon.id()).unwrap_or_default();
-    let scrapes = || {
-        let scrapes = (0..SCRAPES).map(|_| {
-            let scrape = scrape(&fleet.net.monitor, Daemon::web(), "identity");
-            scrape.expect("it serves").0
-        });
-        median(scrapes.collect())
-    };
+    let inside = rate::measure(&daemon, engine, up, EACH, window);
+    let up = daemon
+        .scrape()
+        .sum("heartprobe_services", &[("state", "up")]);
+    let scrapes = || median_scrape(&fleet.net.monitor, Daemon::web(), "identity", SCRAPES).0;
     let groups = scrapes();
     // What was sent last is on its way until then.
     let beats = sender.map(|sender| {
@@ -221,26 +206,16 @@ fn measure(fleet: &Fleet, engine: Engine, pinged: u32, with_beats: bool, window:
             sent,
             recorded: scrape.beats("ok"),
             fates: scrape.fates(),
-            up: after.services_up,
+            up,
         }
     });
     daemon.reload(&config("all"));
     daemon.until("all have series", Duration::from_secs(10), |scrape| {
         scrape.all("heartprobe_target_state", &[]).next().is_some()
     });
-    let each = |of: fn(&Counts) -> f64| of(&after) - of(&before);
-    let apart = (after.at - before.at).as_secs_f64();
     Run {
         beats,
-        // The two scrapes are further apart than the window is long, by what it takes to read them.
-        pings: each(|counts| counts.judged) / apart * seconds,
-        missed: each(|counts| counts.missed),
-        unsent: each(|counts| counts.unsent),
-        false_verdicts: each(|counts| counts.changes),
-        own,
-        machine: busy,
-        seconds,
-        memory,
+        inside,
         groups,
         all: scrapes(),
     }
@@ -262,9 +237,8 @@ fn host(number: u32) -> String {
 
 /// All services in one thread, spread evenly over the second.
 pub struct Sender {
-    stop: Arc<AtomicBool>,
     sent: Arc<AtomicU64>,
-    thread: JoinHandle<()>,
+    worker: Worker,
 }
 
 impl Sender {
@@ -276,28 +250,21 @@ impl Sender {
             Ok::<_, std::io::Error>(socket)
         });
         let socket = socket.expect("the fleet's end of the wire has that address");
-        let (stop, sent) = (
-            Arc::new(AtomicBool::new(false)),
-            Arc::new(AtomicU64::new(0)),
-        );
-        let (stopped, count) = (stop.clone(), sent.clone());
+        let sent = Arc::new(AtomicU64::new(0));
         Self {
-            stop,
+            worker: send(socket, sent.clone()),
             sent,
-            thread: thread::spawn(move || send(&socket, &stopped, &count)),
         }
     }
 
     /// Returns how many it has sent in all.
     pub fn stop(self) -> u64 {
-        self.stop.store(true, Relaxed);
-        // Its panic has been printed already.
-        let _ = self.thread.join();
+        drop(self.worker);
         self.sent.load(Relaxed)
     }
 }
 
-fn send(socket: &UdpSocket, stop: &AtomicBool, sent: &AtomicU64) {
+fn send(socket: UdpSocket, sent: Arc<AtomicU64>) -> Worker {
     let epoch = new_epoch();
     let mut beats: Vec<_> = (1..=HOSTS)
         .flat_map(|number| SERVICES.map(|service| (identity(&host(number)), identity(service))))
@@ -308,7 +275,7 @@ fn send(socket: &UdpSocket, stop: &AtomicBool, sent: &AtomicU64) {
         .collect();
     let begin = Instant::now();
     let mut number: u64 = 0;
-    while !stop.load(Relaxed) {
+    Worker::repeat(move || {
         let due = begin.elapsed().as_secs_f64() / EACH.as_secs_f64() * beats.len() as f64;
         while number < due as u64 {
             let at = (number % beats.len() as u64) as usize;
@@ -324,5 +291,5 @@ fn send(socket: &UdpSocket, stop: &AtomicBool, sent: &AtomicU64) {
             number += 1;
         }
         thread::sleep(STEP);
-    }
+    })
 }

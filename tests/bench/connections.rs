@@ -1,10 +1,8 @@
 //! What TCP and HTTP probes cost, beside `blackbox_exporter` and the same servers.
 
-use std::{
-    fs, thread,
-    time::{Duration, Instant},
-};
+use std::{fs, thread, time::Duration};
 
+use heartprobe_rig::metrics::Counts;
 use heartprobe_tests::{
     daemon::{Daemon, folder},
     privilege,
@@ -13,7 +11,7 @@ use heartprobe_tests::{
 
 use crate::{
     Plan, cost,
-    fleet::{Fleet, blocks},
+    fleet::{Fleet, groups},
     peers::blackbox::{self, Module},
     progress,
     table::{self, digits},
@@ -70,16 +68,6 @@ const KINDS: [Kind; 3] = [
 /// Until all targets are judged.
 const START: Duration = Duration::from_mins(1);
 
-/// What heartprobe did in the window.
-struct Own {
-    probes: f64,
-    cpu: f64,
-    seconds: f64,
-    /// Since its start.
-    missed: u64,
-    unsent: u64,
-}
-
 /// Measures both and prints the table.
 pub fn run(plan: &Plan) {
     let fleet = Fleet::without_reflector();
@@ -107,12 +95,12 @@ pub fn run(plan: &Plan) {
             identity,
         );
         progress(kind.name, kind.targets);
-        let own = own(&fleet, &kind, &with_ca(kind.keys), plan.window);
-        let each = own.cpu / own.probes;
+        let ([probes, seconds, cpu], own) = own(&fleet, &kind, &with_ca(kind.keys), plan.window);
+        let each = cpu / probes;
         let mut row = vec![
             kind.name.to_owned(),
             kind.targets.to_string(),
-            digits((own.probes / own.seconds).round()),
+            digits((probes / seconds).round()),
             own.missed.to_string(),
             own.unsent.to_string(),
             table::time(each),
@@ -144,36 +132,27 @@ pub fn run(plan: &Plan) {
     );
 }
 
-fn own(fleet: &Fleet, kind: &Kind, keys: &str, window: Duration) -> Own {
-    let networks: Vec<_> = blocks(kind.targets)
-        .iter()
-        .map(ToString::to_string)
-        .collect();
-    let (networks, port) = (networks.join(", "), kind.port);
-    let config = format!(
-        "metrics: {{detail: groups}}\ngroups: [{{name: bench, {keys}, port: {port}, targets: [{networks}]}}]\n"
-    );
+/// Returns the probes that were answered in the window, its length and CPU time in seconds, and the counts since the start.
+fn own(fleet: &Fleet, kind: &Kind, keys: &str, window: Duration) -> ([f64; 3], Counts) {
+    let (port, groups) = (kind.port, groups(kind.targets));
+    let config =
+        format!("metrics: {{detail: groups}}\ndefaults: {{{keys}, port: {port}}}\n{groups}");
     let daemon = Daemon::run(&fleet.net.monitor, &config);
     daemon.until("all are judged", START, |scrape| {
-        let count = |state| scrape.sum("heartprobe_targets", &[("state", state)]);
-        count("up") > 0 && count("pending") == 0
+        scrape.targets("up") > 0 && scrape.targets("pending") == 0
     });
     let look = || {
         (
-            daemon.scrape(),
+            daemon.counts(),
             cost::cpu_time(daemon.id()).expect("it runs"),
-            Instant::now(),
         )
     };
-    let before = look();
+    let (before, first) = look();
     thread::sleep(window);
-    let after = look();
-    let [first, last] = [&before.0, &after.0].map(|scrape| scrape.fate("ok") + scrape.fate("late"));
-    Own {
-        probes: (last - first) as f64,
-        cpu: after.1 - before.1,
-        seconds: (after.2 - before.2).as_secs_f64(),
-        missed: after.0.sum("heartprobe_pings_missed_total", &[]),
-        unsent: after.0.sum("heartprobe_pings_unsent_total", &[]),
-    }
+    let (after, last) = look();
+    let counts = after.since(&before);
+    (
+        [counts.pongs as f64, counts.time.as_secs_f64(), last - first],
+        after,
+    )
 }

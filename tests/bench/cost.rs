@@ -1,49 +1,8 @@
 //! What something cost: processor time of a process and of the whole machine.
 
-use std::{
-    fs, thread,
-    time::{Duration, Instant},
-};
+use std::{fs, thread, time::Duration};
 
-/// Processor time in seconds.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Cost {
-    /// In user space.
-    pub user: f64,
-    /// In the kernel, on behalf of the process.
-    pub system: f64,
-}
-
-impl Cost {
-    /// Both.
-    pub fn all(self) -> f64 {
-        self.user + self.system
-    }
-
-    /// Returns the difference from `before`.
-    pub fn since(self, before: Self) -> Self {
-        Self {
-            user: self.user - before.user,
-            system: self.system - before.system,
-        }
-    }
-}
-
-/// Ticks a second in procfs: `USER_HZ` is 100 on every architecture that Rust's std runs on.
-const HZ: f64 = 100.0;
-
-/// Returns what a process has used so far, all its threads together, to 10 ms; `None` if it is gone. The kernel's split into user
-/// and system is an estimate.
-pub fn of_process(pid: u32) -> Option<Cost> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name, in parentheses, may hold spaces.
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    let ticks = |field: usize| fields.get(field)?.parse::<f64>().ok();
-    Some(Cost {
-        user: ticks(11)? / HZ,
-        system: ticks(12)? / HZ,
-    })
-}
+use heartprobe_rig::usage::{self, Cost, Usage, cores};
 
 /// Processor time that a process has used so far, all its threads together, to the nanosecond; `None` if it is gone.
 pub fn cpu_time(pid: u32) -> Option<f64> {
@@ -59,42 +18,21 @@ pub fn cpu_time(pid: u32) -> Option<f64> {
     (error == 0 && failed == 0).then_some(time.tv_sec as f64 + time.tv_nsec as f64 * 1e-9)
 }
 
-/// A moment of the whole machine.
-#[derive(Clone, Copy, Debug)]
-pub struct Machine {
-    at: Instant,
-    idle: f64,
+/// Returns for how long the threads of a process with this name have run, s.
+pub fn thread_time(pid: u32, name: &str) -> f64 {
+    let threads = usage::threads(pid).into_iter();
+    let named = threads.filter(|thread| thread.0 == name);
+    named
+        .map(|(_, seconds)| seconds)
+        .reduce(|sum, seconds| sum + seconds)
+        .unwrap_or(f64::NAN)
 }
 
-impl Machine {
-    /// Now.
-    pub fn now() -> Self {
-        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-        let line = stat.lines().next().unwrap_or_default();
-        let ticks: Vec<f64> = line
-            .split_whitespace()
-            .skip(1)
-            .flat_map(str::parse)
-            .collect();
-        // The kernel times idleness exactly, and samples the rest: so busy is what idle is not.
-        let idle = ticks.get(3..5).map_or(0.0, |idle| idle.iter().sum::<f64>());
-        Self {
-            at: Instant::now(),
-            idle: idle / HZ,
-        }
-    }
-
-    /// Seconds since then.
-    pub fn elapsed(self) -> f64 {
-        self.at.elapsed().as_secs_f64()
-    }
-
-    /// Processor seconds used on all cores since then.
-    pub fn busy(self) -> f64 {
-        let now = Self::now();
-        let all = now.at.duration_since(self.at).as_secs_f64() * cores() as f64;
-        (all - (now.idle - self.idle)).max(0.0)
-    }
+/// Waits for `window`, and returns what these processes and the machine used meanwhile.
+pub fn over(window: Duration, processes: &[u32]) -> Cost {
+    let before = Usage::now(processes);
+    thread::sleep(window);
+    Usage::now(processes).since(&before)
 }
 
 /// What the machine does by itself, which is not part of what is measured.
@@ -114,9 +52,8 @@ impl Baseline {
     pub fn measure(time: Duration) -> Self {
         const LOOKS: u32 = 5;
         let looks = (0..LOOKS).map(|_| {
-            let machine = Machine::now();
-            thread::sleep(time / LOOKS);
-            machine.busy() / machine.elapsed()
+            let cost = over(time / LOOKS, &[]);
+            cost.machine / cost.seconds
         });
         let looks: Vec<f64> = looks.collect();
         let (least, most) = looks
@@ -134,11 +71,6 @@ impl Baseline {
     pub fn is_quiet(self) -> bool {
         self.cores < QUIET
     }
-}
-
-/// Cores that this process may use.
-pub fn cores() -> usize {
-    thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Returns the machine in one line.

@@ -1,31 +1,15 @@
 //! A fleet of any size: a prefix that the kernel's reflector answers for on the other side of the wire.
 
-use std::{
-    fmt::{self, Write as _},
-    net::Ipv4Addr,
-    time::Duration,
-};
+use std::{net::Ipv4Addr, time::Duration};
 
+pub use heartprobe_rig::fleet::MOST;
+use heartprobe_rig::{fleet, usage::cores};
 use heartprobe_tests::{
     daemon::{Daemon, heartprobe},
     net::{Net, WIRE},
     privilege,
-    process::{Process, poll},
+    process::{Process, eventually},
 };
-
-use crate::cost;
-
-/// As many as one monitor takes: 2^20.
-pub const MOST: u32 = 1 << 20;
-
-/// The fleet's addresses: where each prefix begins and how long it is. The benchmarking range (RFC 2544) holds no million, so
-/// the rest is private (RFC 1918); the namespaces know no way out for either.
-const PREFIXES: [([u8; 4], u32); 4] = [
-    ([198, 19, 0, 0], 1 << 16),
-    ([198, 18, 128, 0], 1 << 15),
-    ([198, 18, 64, 0], 1 << 14),
-    ([10, 0, 0, 0], 1 << 21),
-];
 
 /// Two namespaces, and everyone in the one answers.
 pub struct Fleet {
@@ -139,26 +123,17 @@ impl Fleet {
         let net = Net::new();
         // A queue for each CPU, as a NIC has.
         net.unplug();
-        net.plug_with_queues(cost::cores());
-        net.fleet.ip("route del blackhole 198.18.64.0/18");
-        for prefix in ["198.18.128.0/17", "198.18.64.0/18", "10.0.0.0/11"] {
-            net.fleet.ip(&format!("route add local {prefix} dev lo"));
-            net.monitor
-                .ip(&format!("route replace {prefix} via 198.18.0.2"));
-        }
+        net.plug_with_queues(cores());
+        net.fleet.ip("route add local 10.0.0.0/11 dev lo");
+        net.monitor.ip("route add 10.0.0.0/11 via 198.18.0.2");
         Self {
             reflector: None,
             net,
         }
     }
 
-    /// Returns a daemon that pings this many of the fleet, each once an interval, with series for groups alone.
-    pub fn monitor(&self, targets: u32, engine: Engine, interval: Duration) -> Daemon<'_> {
-        self.monitor_with(targets, engine, interval, "groups")
-    }
-
-    /// The same with other `metrics.detail`.
-    pub fn monitor_with(
+    /// Returns a daemon that pings this many of the fleet, each once an interval, with this `metrics.detail`.
+    pub fn monitor(
         &self,
         targets: u32,
         engine: Engine,
@@ -171,19 +146,13 @@ impl Fleet {
 
     /// That daemon's configuration; other groups can be added at its end.
     pub fn config(targets: u32, engine: Engine, interval: Duration, detail: &str) -> String {
-        let mut config = engine.config().to_owned();
-        let _ = write!(
-            config,
-            "metrics: {{detail: {detail}}}\n\
-             defaults: {{interval: {}ms, timeout: {}ms}}\n\
-             groups:\n- name: fleet\n  targets:\n",
+        format!(
+            "{}metrics: {{detail: {detail}}}\ndefaults: {{interval: {}ms, timeout: {}ms}}\n{}",
+            engine.config(),
             interval.as_millis(),
-            interval.as_millis().min(900)
-        );
-        for block in blocks(targets) {
-            let _ = writeln!(config, "  - {block}");
-        }
-        config
+            interval.as_millis().min(900),
+            groups(targets)
+        )
     }
 }
 
@@ -191,93 +160,31 @@ fn reflector(net: &Net, mode: &str) -> Process {
     let mut command = heartprobe();
     command.args(["reflect", "--xdp", WIRE, "--xdp-mode", mode]);
     let reflector = Process::start(&net.fleet, &mut command);
-    let said = || {
-        reflector
-            .stderr()
-            .contains("the kernel answers")
-            .then_some(())
-    };
+    let answers = || reflector.stderr().contains("the kernel answers");
     assert!(
-        poll(Duration::from_secs(20), said).is_some(),
+        eventually(Duration::from_secs(20), answers),
         "{}",
         reflector.stderr()
     );
     reflector
 }
 
-/// Neighbouring addresses.
-#[derive(Clone, Copy, Debug)]
-pub struct Block {
-    first: Ipv4Addr,
-    /// 32 for a single address, up to 30 otherwise: a block of two has no host.
-    length: u8,
-}
-
-/// Blocks that hold so many hosts together, the largest first.
-pub fn blocks(hosts: u32) -> Vec<Block> {
-    let mut used = [0; PREFIXES.len()];
-    let mut blocks = Vec::new();
-    let mut rest = hosts;
-    while rest > 0 {
-        // Two addresses of a block are not hosts: its network's, and the broadcast address.
-        let length = (12..=30)
-            .find(|length| (1 << (32 - length)) - 2 <= rest)
-            .unwrap_or(32);
-        let size = 1 << (32 - length);
-        let room = PREFIXES.iter().zip(&mut used);
-        let Some(((prefix, _), used)) = { room }.find(|((_, all), used)| **used + size <= *all)
-        else {
-            break;
-        };
-        let block = Block {
-            first: (Ipv4Addr::from(*prefix).to_bits() + *used).into(),
-            length,
-        };
-        *used += size;
-        rest -= block.hosts().count() as u32;
-        blocks.push(block);
-    }
-    blocks
-}
-
-impl Block {
-    /// Its hosts.
-    pub fn hosts(self) -> impl Iterator<Item = Ipv4Addr> {
-        let (first, size) = (self.first.to_bits(), 1 << (32 - self.length));
-        let hosts = if size == 1 { 0..1 } else { 1..size - 1 };
-        hosts.map(move |host| Ipv4Addr::from_bits(first + host))
+/// Returns the first address of a fleet. The benchmarking range (RFC 2544) holds no million, so large fleets have private
+/// addresses (RFC 1918). The namespaces have no route out for either.
+const fn first(hosts: u32) -> Ipv4Addr {
+    if hosts <= 1 << 16 {
+        Ipv4Addr::new(198, 19, 0, 0)
+    } else {
+        Ipv4Addr::new(10, 0, 0, 0)
     }
 }
 
-impl fmt::Display for Block {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.first)?;
-        match self.length {
-            32 => Ok(()),
-            length => write!(f, "/{length}"),
-        }
-    }
+/// Returns the addresses of a fleet of this size.
+pub fn addresses(hosts: u32) -> impl Iterator<Item = Ipv4Addr> {
+    (0..hosts).map(move |host| Ipv4Addr::from_bits(first(hosts).to_bits() + host))
 }
 
-#[cfg(test)]
-mod tests {
-    use std::collections::HashSet;
-
-    use super::*;
-
-    #[test]
-    fn blocks_have_exactly_the_requested_hosts() {
-        let sizes = (1..300)
-            .chain((1_000..150_000).step_by(997))
-            .chain([999_999, 1_000_000, MOST]);
-        for hosts in sizes {
-            let blocks = blocks(hosts);
-            let all: HashSet<_> = blocks.iter().flat_map(|block| block.hosts()).collect();
-            assert_eq!(all.len(), hosts as usize, "{blocks:?}");
-            for block in blocks {
-                let mask = u32::MAX.checked_shr(block.length.into()).unwrap_or(0);
-                assert_eq!(block.first.to_bits() & mask, 0, "{block}");
-            }
-        }
-    }
+/// Returns the end of a configuration with a fleet of this size. More groups can be appended.
+pub fn groups(hosts: u32) -> String {
+    fleet::groups(&fleet::targets(first(hosts).into(), hosts))
 }

@@ -3,18 +3,16 @@
 use std::{thread, time::Duration};
 
 use heartprobe_tests::{
-    daemon::Daemon,
+    daemon::{Daemon, State},
     junk::{Flood, Junk, PING_PORT},
-    metrics::Scrape,
 };
 
 use crate::{
     Plan, beats,
-    counts::Counts,
     fleet::{Engine, Fleet},
     progress,
     rate::warm_up,
-    table::{self, digits},
+    table,
 };
 
 /// Hosts that are pinged.
@@ -48,8 +46,8 @@ pub fn run(plan: &Plan) {
         let sender = beats::Sender::start(&fleet.net);
         let mut measure = |name: &str, window: Duration, flood: &dyn Fn() -> Option<Flood>| {
             warm_up(&daemon, PINGED + beats::HOSTS, EACH);
-            let row = FloodResult::measure(&daemon, window, flood);
-            table.add_row(row.cells(format!("{}: {name}", engine.name())));
+            let name = format!("{}: {name}", engine.name());
+            table.add_row(row(name, &daemon, window, flood));
         };
         let short = plan.window / 5;
         let junk = |kinds: &[Junk]| Some(Flood::start(&fleet.net, kinds));
@@ -68,53 +66,28 @@ pub fn run(plan: &Plan) {
     );
 }
 
-/// What became of pings and verdicts during a flood.
-struct FloodResult {
-    seconds: f64,
-    junk: f64,
-    pings: f64,
-    missed: f64,
-    overflows: u64,
-    unknown: u64,
-    changes: f64,
-}
-
-impl FloodResult {
-    fn measure(
-        daemon: &Daemon<'_>,
-        window: Duration,
-        flood: impl FnOnce() -> Option<Flood>,
-    ) -> Self {
-        let look = || (Counts::of(daemon), daemon.scrape());
-        let overflows = |scrape: &Scrape| scrape.sum("heartprobe_receive_overflows_total", &[]);
-        let (before, first) = look();
-        let flood = flood();
-        thread::sleep(window);
-        let junk = flood.as_ref().map_or(0, Flood::sent);
-        drop(flood);
-        thread::sleep(SETTLE);
-        let (after, last) = look();
-        let unknown = last.changes_to("unknown") - first.changes_to("unknown");
-        Self {
-            seconds: window.as_secs_f64(),
-            junk: junk as f64,
-            pings: (after.judged - before.judged) / (after.at - before.at).as_secs_f64(),
-            missed: after.missed - before.missed,
-            overflows: overflows(&last) - overflows(&first),
-            unknown,
-            changes: after.changes - before.changes - unknown as f64,
-        }
-    }
-
-    fn cells(&self, name: String) -> [String; 7] {
-        [
-            name,
-            format!("{:.0}", self.junk / self.seconds),
-            format!("{:.0}", self.pings),
-            digits(self.missed),
-            self.overflows.to_string(),
-            self.unknown.to_string(),
-            digits(self.changes),
-        ]
-    }
+/// Returns the row of the table that tells what became of pings and verdicts during a flood.
+fn row(
+    name: String,
+    daemon: &Daemon<'_>,
+    window: Duration,
+    flood: &dyn Fn() -> Option<Flood>,
+) -> [String; 7] {
+    let before = daemon.counts();
+    let flood = flood();
+    thread::sleep(window);
+    let junk = flood.as_ref().map_or(0, Flood::sent);
+    drop(flood);
+    thread::sleep(SETTLE);
+    let counts = daemon.counts().since(&before);
+    let unknown = counts.changes_to[State::Unknown as usize];
+    [
+        name,
+        format!("{:.0}", junk as f64 / window.as_secs_f64()),
+        format!("{:.0}", counts.rate()),
+        counts.missed.to_string(),
+        counts.overflows.to_string(),
+        unknown.to_string(),
+        (counts.changes() - unknown).to_string(),
+    ]
 }

@@ -11,15 +11,14 @@ use std::{
 use heartprobe_latency::{FOLDER, Store, Summary, TIERS};
 use heartprobe_tests::{
     browser::Browser,
-    daemon::{Daemon, folder, heartprobe},
+    daemon::{Daemon, folder, reflect},
     net::Net,
     privilege,
-    process::Process,
 };
 use probe_common::siphash::identity;
 
 use crate::{
-    cost::cpu_time,
+    cost::{cpu_time, thread_time},
     progress,
     table::{self, median, time},
 };
@@ -95,24 +94,6 @@ fn size(path: &Path) -> u64 {
     }
 }
 
-/// Returns the CPU time of a process's thread, s.
-fn thread_time(process: u32, name: &str) -> Option<f64> {
-    let mut threads = fs::read_dir(format!("/proc/{process}/task"))
-        .ok()?
-        .flatten()
-        .map(|entry| entry.path());
-    let thread = threads.find(|thread| {
-        fs::read_to_string(thread.join("comm")).is_ok_and(|own| own.trim() == name)
-    })?;
-    let nanos: f64 = fs::read_to_string(thread.join("schedstat"))
-        .ok()?
-        .split(' ')
-        .next()?
-        .parse()
-        .ok()?;
-    Some(nanos / 1e9)
-}
-
 /// Measures and prints.
 pub fn run() {
     if let Err(missing) = privilege::check(&["chromium", "chromedriver"]) {
@@ -123,14 +104,16 @@ pub fn run() {
     let (net, files) = (Net::new(), folder());
     let store = files.path().join(FOLDER);
     let hour = fill(&store);
-    let _reflector = Process::start(&net.fleet, heartprobe().arg("reflect"));
+    let _reflector = reflect(&net.fleet);
     let targets: Vec<_> = (0..HOSTS).map(address).collect();
     let config = format!("groups: [{{name: web, targets: [{}]}}]", targets.join(", "));
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     thread::sleep(Duration::from_secs(10));
     let times = || {
-        [cpu_time(daemon.id()), thread_time(daemon.id(), "latency")]
-            .map(|time| time.unwrap_or(f64::NAN))
+        [
+            cpu_time(daemon.id()).expect("it runs"),
+            thread_time(daemon.id(), "latency"),
+        ]
     };
     let before = times();
     thread::sleep(WINDOW);
@@ -146,7 +129,7 @@ pub fn run() {
             let script = DRAW
                 .replace("TARGET", &address(host))
                 .replace("SINCE", since);
-            browser.run(&format!("return (async () => {{ {script} }})()"))
+            browser.run_async(&script)
         };
         let drawn: Vec<_> = (0..HOSTS).step_by(1_111).map(draw).collect();
         let seconds: Vec<_> = drawn

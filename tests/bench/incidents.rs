@@ -4,26 +4,28 @@ use std::{
     fs,
     io::{BufRead as _, BufReader, Write as _},
     net::{Ipv4Addr, SocketAddr, TcpListener},
-    path::{Path, PathBuf},
     thread,
     time::{Duration, Instant},
 };
 
 use heartprobe_tests::{
     daemon::{Daemon, folder, heartprobe},
-    http, privilege,
+    http,
+    metrics::Scrape,
+    privilege,
     process::poll,
     prometheus::{Prometheus, alertmanager},
+    repository,
 };
 use serde_json::{Value, json};
 
 use crate::{
     Plan,
     aims::Aims,
-    counts::Counts,
+    cost::thread_time,
     fleet::{Engine, Fleet},
     progress,
-    table::{self, digits, time},
+    table::{self, bound, digits, time},
 };
 
 const RACK: u32 = 64;
@@ -151,23 +153,6 @@ fn inventory(targets: u32) -> String {
     items.collect::<Value>().to_string()
 }
 
-fn deployed(file: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../deploy")
-        .join(file)
-}
-
-/// Returns the CPU time of the thread of incidents, s.
-fn incident_cpu(daemon: &Daemon<'_>) -> f64 {
-    let threads = fs::read_dir(format!("/proc/{}/task", daemon.id())).expect("the monitor runs");
-    let nanoseconds = threads.flatten().find_map(|thread| {
-        let read = |file| fs::read_to_string(thread.path().join(file)).ok();
-        read("comm").filter(|name| name.trim() == "incidents")?;
-        read("schedstat")?.split(' ').next()?.parse::<f64>().ok()
-    });
-    nanoseconds.expect("the monitor has a thread for incidents") * 1e-9
-}
-
 /// Answers Alertmanager's pending requests, and returns whether one was for the pager.
 fn is_paged(receiver: &TcpListener) -> bool {
     let mut is_paged = false;
@@ -189,13 +174,9 @@ fn rule_time(fleet: &Fleet) -> f64 {
         "/metrics",
     )
     .expect("Prometheus runs");
-    let groups = page
-        .body
-        .lines()
-        .filter(|line| line.starts_with("prometheus_rule_group_last_duration_seconds"));
-    groups
-        .filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok())
-        .sum()
+    let scrape = Scrape::parse(&page.body);
+    let groups = scrape.all("prometheus_rule_group_last_duration_seconds", &[]);
+    groups.map(|group| group.value).sum()
 }
 
 fn measure(targets: u32) -> Outage {
@@ -216,15 +197,7 @@ fn measure(targets: u32) -> Outage {
         engine.config()
     );
     let daemon = Daemon::run_measured(heartprobe(), true, files, namespace, &config);
-    let summary = || {
-        serde_json::from_str::<Value>(
-            &daemon
-                .get("/api/v1/summary")
-                .expect("the monitor runs")
-                .body,
-        )
-        .expect("JSON")
-    };
+    let summary = || daemon.json("summary");
     poll(WITHIN, || {
         (summary()["groups"][0]["targets"]["up"] == targets).then_some(())
     })
@@ -237,7 +210,7 @@ fn measure(targets: u32) -> Outage {
     let data = folder();
     let _alertmanager = alertmanager(
         namespace,
-        &deployed("alertmanager/alertmanager.yml"),
+        &repository("deploy/alertmanager/alertmanager.yml"),
         data.path(),
     );
     let _prometheus = Prometheus::start_with_config(
@@ -246,15 +219,15 @@ fn measure(targets: u32) -> Outage {
             "global: {{scrape_interval: 15s, evaluation_interval: 15s}}\nrule_files: ['{}']\n\
              alerting: {{alertmanagers: [{{static_configs: [{{targets: ['127.0.0.1:9093']}}]}}]}}\n\
              scrape_configs: [{{job_name: heartprobe, static_configs: [{{targets: ['{}']}}]}}]\n",
-            deployed("prometheus/heartprobe.rules.yml").display(),
+            repository("deploy/prometheus/heartprobe.rules.yml").display(),
             Daemon::web()
         ),
     );
-    let (start, cpu) = (Counts::of(&daemon), incident_cpu(&daemon));
+    let (start, cpu) = (daemon.counts(), thread_time(daemon.id(), "incidents"));
     thread::sleep(IDLE);
     let mut outage = Outage {
         hosts: site_size(targets).min(targets),
-        idle: (incident_cpu(&daemon) - cpu) / IDLE.as_secs_f64(),
+        idle: (thread_time(daemon.id(), "incidents") - cpu) / IDLE.as_secs_f64(),
         ..Outage::default()
     };
     assert!(
@@ -263,7 +236,7 @@ fn measure(targets: u32) -> Outage {
         daemon.log()
     );
 
-    let before = Counts::of(&daemon);
+    let before = daemon.counts();
     fleet
         .net
         .fleet
@@ -290,9 +263,9 @@ fn measure(targets: u32) -> Outage {
     }
     outage.lag = [
         before.lag.since(&start.lag),
-        Counts::of(&daemon).lag.since(&before.lag),
+        daemon.counts().lag.since(&before.lag),
     ]
-    .map(|lag| lag.quantile(0.99));
+    .map(|lag| bound(lag.quantile(0.99)));
     outage.rules = rule_time(&fleet);
     outage
 }

@@ -1,13 +1,11 @@
 //! What each kind of probe costs, in the simulated fleet: one program answers them all.
 
-use std::process::Stdio;
-
-use heartprobe_tests::daemon::heartprobe;
 use probe_common::maps::ProbeKind;
 
 use crate::{
     Plan,
     aims::Aims,
+    outage::simulate,
     progress,
     table::{self, digits},
 };
@@ -83,21 +81,11 @@ pub fn run(plan: &Plan) {
 }
 
 fn measure(plan: &Plan, kind: &str, targets: u32) -> Result<KindCost, String> {
-    let mut command = heartprobe();
-    command
-        .args(["simulate", "--interval=1s", "--timeout=900ms"])
-        .args(["--dead=0", "--flapping=0", "--lossy=0", "--late=0"])
-        .arg(format!("--targets={targets}"))
-        .arg(format!("--for={}s", plan.window.as_secs()))
-        .arg(format!("--probe={kind}"))
-        .stdin(Stdio::null());
-    let output = command.output().map_err(|error| error.to_string())?;
-    let report = String::from_utf8_lossy(&output.stdout);
-    cost(&report).ok_or_else(|| {
-        let errors = String::from_utf8_lossy(&output.stderr);
-        let error = errors.lines().find(|line| line.starts_with("error"));
-        error.unwrap_or("no report").into()
-    })
+    let report = simulate(&format!(
+        "--interval=1s --targets={targets} --for={}s --probe={kind}",
+        plan.window.as_secs()
+    ))?;
+    cost(&report).ok_or_else(|| "no report".into())
 }
 
 /// Reads what the report of a simulation says.

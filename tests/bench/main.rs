@@ -10,10 +10,8 @@ mod bare;
 mod beats;
 mod connections;
 mod cost;
-mod counts;
 mod fleet;
 mod flood;
-mod histogram;
 mod history;
 mod incidents;
 mod kinds;
@@ -91,7 +89,7 @@ impl Plan {
                     plan.sizes = sizes.map_err(|_| USAGE)?;
                 }
                 "--only" => {
-                    let part = arguments.next().filter(|p| PARTS.contains(&p.as_str()));
+                    let part = arguments.next().filter(|p| is_part(p));
                     plan.only = Some(part.ok_or(USAGE)?);
                 }
                 "--reliability" => plan.reliability = true,
@@ -131,6 +129,12 @@ impl Plan {
         self.only.is_some() || self.sizes.iter().any(|&size| size > 100_000)
     }
 
+    /// Returns the largest of its sizes up to `most`, or `most` if all are larger.
+    fn largest(&self, most: u32) -> u32 {
+        let sizes = self.sizes.iter().copied().filter(|&size| size <= most);
+        sizes.max().unwrap_or(most)
+    }
+
     /// Returns the selected engines that this machine has.
     fn engines(&self) -> impl Iterator<Item = Engine> {
         let is_selected = |engine: &Engine| self.engine.is_none_or(|only| only == *engine);
@@ -153,27 +157,33 @@ fn progress(what: &str, targets: u32) {
     eprintln!("measuring {what}: {targets} targets");
 }
 
-const PARTS: [&str; 19] = [
-    "rate",
-    "probers",
-    "peers",
-    "connections",
-    "outage",
-    "incidents",
-    "history",
-    "report",
-    "rtt",
-    "scrape",
-    "beats",
-    "flood",
-    "agent",
-    "mesh",
-    "million",
-    "restart",
-    "api",
-    "page",
-    "cluster",
+/// The name of a part, whether it needs the time of a full run, and its measurement.
+type Part = (&'static str, bool, fn(&Plan, Baseline));
+
+/// The parts that add nothing to the plot, in the order in which they run.
+const PARTS: [Part; 17] = [
+    ("probers", true, |plan, _| probers::run(plan)),
+    ("connections", true, |plan, _| connections::run(plan)),
+    ("outage", false, |plan, _| outage::run(plan)),
+    ("incidents", true, |plan, _| incidents::run(plan)),
+    ("report", true, |_, _| report::run()),
+    ("history", true, |_, _| history::run()),
+    ("rtt", false, |plan, _| rtt::run(plan)),
+    ("scrape", false, |plan, _| scrape::run(plan)),
+    ("beats", false, beats::run),
+    ("flood", false, |plan, _| flood::run(plan)),
+    ("agent", false, |plan, _| agent::run(plan)),
+    ("mesh", true, |plan, _| mesh::run(plan)),
+    ("million", true, |_, _| million::run()),
+    ("restart", true, |plan, _| restart::run(plan)),
+    ("api", true, |_, _| api::run()),
+    ("page", false, |_, _| page::run()),
+    ("cluster", false, |plan, _| against::run_cluster(plan)),
 ];
+
+fn is_part(name: &str) -> bool {
+    ["rate", "peers"].contains(&name) || PARTS.iter().any(|part| part.0 == name)
+}
 
 fn main() -> ExitCode {
     let plan = match Plan::from_arguments(std::env::args().skip(1)) {
@@ -228,61 +238,10 @@ fn main() -> ExitCode {
         eprintln!("error: {}: {error}", path.display());
         return ExitCode::FAILURE;
     }
-    run_other_parts(&plan, baseline);
+    for (name, needs_full, measure) in PARTS {
+        if plan.has(name) && (!needs_full || plan.is_full()) {
+            measure(&plan, baseline);
+        }
+    }
     ExitCode::SUCCESS
-}
-
-/// Measures the parts that add nothing to the plot.
-fn run_other_parts(plan: &Plan, baseline: Baseline) {
-    if plan.has("probers") && plan.is_full() {
-        probers::run(plan);
-    }
-    if plan.has("connections") && plan.is_full() {
-        connections::run(plan);
-    }
-    if plan.has("outage") {
-        outage::run(plan);
-    }
-    if plan.has("incidents") && plan.is_full() {
-        incidents::run(plan);
-    }
-    if plan.has("report") && plan.is_full() {
-        report::run();
-    }
-    if plan.has("history") && plan.is_full() {
-        history::run();
-    }
-    if plan.has("rtt") {
-        rtt::run(plan);
-    }
-    if plan.has("scrape") {
-        scrape::run(plan);
-    }
-    if plan.has("beats") {
-        beats::run(plan, baseline);
-    }
-    if plan.has("flood") {
-        flood::run(plan);
-    }
-    if plan.has("agent") {
-        agent::run(plan);
-    }
-    if plan.has("mesh") && plan.is_full() {
-        mesh::run(plan);
-    }
-    if plan.has("million") && plan.is_full() {
-        million::run();
-    }
-    if plan.has("restart") && plan.is_full() {
-        restart::run(plan);
-    }
-    if plan.has("api") && plan.is_full() {
-        api::run();
-    }
-    if plan.has("page") {
-        page::run();
-    }
-    if plan.has("cluster") {
-        against::run_cluster(plan);
-    }
 }

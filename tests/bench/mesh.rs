@@ -11,6 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use heartprobe_rig::usage;
 use heartprobe_tests::{
     daemon::{Daemon, folder},
     memory::Memory,
@@ -24,11 +25,10 @@ use serde_json::json;
 use self::agents::{FIRST, RACK, SimulatedAgents};
 use crate::{
     Plan,
-    agent::{run_time, status},
-    counts::Counts,
+    cost::{cpu_time, thread_time},
     fleet::Fleet,
     progress,
-    table::{self, digits, megabytes, time},
+    table::{self, bound, digits, megabytes, time},
 };
 
 const SITES: u32 = 5;
@@ -45,20 +45,6 @@ pub fn run(plan: &Plan) {
         monitor(hosts);
     }
     real_agents();
-}
-
-/// Returns for how long a thread of a process has run.
-fn thread_time(pid: u32, name: &str) -> f64 {
-    let tasks = fs::read_dir(format!("/proc/{pid}/task"))
-        .into_iter()
-        .flatten()
-        .flatten();
-    let times = tasks.filter_map(|task| {
-        let read = |file| fs::read_to_string(task.path().join(file)).ok();
-        let nanos = read("schedstat")?.split(' ').next()?.parse::<f64>().ok();
-        nanos.filter(|_| read("comm").is_some_and(|comm| comm.trim_end() == name))
-    });
-    times.sum::<f64>() / 1e9
 }
 
 /// Confines this thread, and the threads and processes that it starts from now on.
@@ -136,9 +122,7 @@ fn monitor(hosts: u32) {
                 .scrape()
                 .sum("heartprobe_mesh_agents", &[("state", "reporting")])
         };
-        daemon.until("all are up", WITHIN, |scrape| {
-            scrape.sum("heartprobe_targets", &[("state", "up")]) == u64::from(hosts)
-        });
+        daemon.until_targets(u64::from(hosts), "up", WITHIN);
         poll(WITHIN / 2, || {
             thread::sleep(Duration::from_secs(1));
             (mesh.is_empty() || reporting() == u64::from(hosts)).then_some(())
@@ -151,15 +135,16 @@ fn monitor(hosts: u32) {
         let read = || {
             [
                 reports(),
-                100.0 * thread_time(pid, "mesh"),
-                100.0 * run_time(pid).as_secs_f64(),
+                // Without a mesh there may be no such thread.
+                100.0 * thread_time(pid, "mesh").max(0.0),
+                100.0 * cpu_time(pid).expect("it runs"),
             ]
         };
-        let (before, first) = (Counts::of(daemon), read());
+        let (before, first) = (daemon.counts(), read());
         thread::sleep(window);
-        let (after, last) = (Counts::of(daemon), read());
-        let [reports, own, all] = [0, 1, 2]
-            .map(|at| digits((last[at] - first[at]) / (after.at - before.at).as_secs_f64()));
+        let (counts, last) = (daemon.counts().since(&before), read());
+        let [reports, own, all] =
+            [0, 1, 2].map(|at| digits((last[at] - first[at]) / counts.time.as_secs_f64()));
         memory.push(Memory::of(pid).unwrap_or_default().own);
         let series = daemon
             .metrics()
@@ -173,8 +158,8 @@ fn monitor(hosts: u32) {
             own,
             all,
             megabytes(memory[memory.len() - 1]),
-            after.lag.since(&before.lag).quantile(0.99),
-            (after.missed - before.missed).to_string(),
+            bound(counts.lag.quantile(0.99)),
+            counts.missed.to_string(),
             series.to_string(),
         ]);
     }
@@ -216,7 +201,7 @@ fn real_agents() {
             |of: &dyn Fn(u32) -> f64| sites.agents.iter().map(|agent| of(agent.id())).sum::<f64>();
         let read = || {
             [
-                100.0 * sum(&|pid| run_time(pid).as_secs_f64()),
+                100.0 * sum(&|pid| cpu_time(pid).expect("it runs")),
                 sites.sent_bytes() as f64 / 1e3,
             ]
         };
@@ -227,7 +212,7 @@ fn real_agents() {
         rows.add_row([
             name.to_owned(),
             cpu,
-            megabytes(sum(&|pid| status(pid, "RssAnon:")) / HOSTS as f64),
+            megabytes(sum(&|pid| usage::memory(pid, "RssAnon:") as f64) / HOSTS as f64),
             sent,
         ]);
     }

@@ -3,20 +3,23 @@
 
 use std::{
     fmt::Write as _,
-    fs,
     net::Ipv4Addr,
     thread,
     time::{Duration, Instant},
 };
 
-use heartprobe_tests::{daemon::Daemon, http, memory::Memory, net::Net};
+use heartprobe_rig::usage::memory;
+use heartprobe_tests::{
+    daemon::{Daemon, State},
+    memory::Memory,
+    net::Net,
+};
 
 use crate::{
     fleet::{Engine, Fleet},
-    histogram::Histogram,
     rate::warm_up,
-    scrape::scrape,
-    table::{self, digits, median, megabytes, time},
+    scrape::{median_scrape, scrape},
+    table::{self, bound, digits, megabytes, time},
 };
 
 /// As many as one monitor takes.
@@ -167,18 +170,17 @@ fn meanwhile() -> comfy_table::Table {
         "false verdicts",
     ]);
     let mut row = |what: &str, event: &dyn Fn() -> f64| {
-        let before = Pings::of(&daemon);
+        let before = daemon.counts();
         let took = event();
         thread::sleep(SETTLE);
-        let pings = Pings::of(&daemon);
-        let lag = pings.lag.since(&before.lag);
+        let counts = daemon.counts().since(&before);
         table.add_row([
             what.into(),
             time(took),
-            lag.quantile(0.99),
-            lag.quantile(1.0),
-            digits(pings.unsent - before.unsent),
-            digits(pings.false_verdicts - before.false_verdicts),
+            bound(counts.lag.quantile(0.99)),
+            bound(counts.lag.quantile(1.0)),
+            counts.unsent.to_string(),
+            (counts.changes() - counts.changes_to[State::Up as usize]).to_string(),
         ]);
     };
     row("nothing else", &|| 0.0);
@@ -198,40 +200,20 @@ fn meanwhile() -> comfy_table::Table {
         ("all as at first", &usual, 0),
     ] {
         let config = config("groups", settings, changed);
-        row(&format!("reload: {what}"), &|| {
-            reload(net, &daemon, &config)
-        });
+        row(&format!("reload: {what}"), &|| reload(&daemon, &config));
     }
     for detail in ["exceptions", "all"] {
         for (coding, name) in [("identity", "plain"), ("gzip", "gzip")] {
             row(&format!("scrape: {detail}, {name}"), &|| {
-                reload(net, &daemon, &config(detail, &usual, 0));
+                reload(&daemon, &config(detail, &usual, 0));
                 let (took, _) = scrape(&net.monitor, Daemon::web(), coding).expect("it serves");
                 // What counts pings is a scrape, too.
-                reload(net, &daemon, &config("groups", &usual, 0));
+                reload(&daemon, &config("groups", &usual, 0));
                 took
             });
         }
     }
     table
-}
-
-/// What the daemon has counted of its pings since its start.
-struct Pings {
-    lag: Histogram,
-    unsent: f64,
-    false_verdicts: f64,
-}
-
-impl Pings {
-    fn of(daemon: &Daemon<'_>) -> Self {
-        let scrape = daemon.scrape();
-        Self {
-            lag: Histogram::of(&scrape, "heartprobe_ping_lag_seconds"),
-            unsent: scrape.sum("heartprobe_pings_unsent_total", &[]) as f64,
-            false_verdicts: (scrape.changes() - scrape.changes_to("up")) as f64,
-        }
-    }
 }
 
 /// Hosts among so many addresses in blocks.
@@ -245,8 +227,8 @@ fn start_and_reload(net: &Net, written: Written) -> [String; 6] {
     let start = begin.elapsed().as_secs_f64();
     let own = || Memory::of(daemon.id()).unwrap_or_default().own;
     let settled = own();
-    let same = reload(net, &daemon, &written.config("exceptions", 0));
-    let other = reload(net, &daemon, &written.config("exceptions", CHANGED));
+    let same = reload(&daemon, &written.config("exceptions", 0));
+    let other = reload(&daemon, &written.config("exceptions", CHANGED));
     let a_target = |bytes: f64| format!("{} bytes", digits((bytes / f64::from(ROWS)).round()));
     [
         written.name().into(),
@@ -259,41 +241,27 @@ fn start_and_reload(net: &Net, written: Written) -> [String; 6] {
 }
 
 /// Returns how long the daemon takes to read this configuration, in seconds.
-pub fn reload(net: &Net, daemon: &Daemon<'_>, config: &str) -> f64 {
+fn reload(daemon: &Daemon<'_>, config: &str) -> f64 {
     daemon.configure(config);
     let begin = Instant::now();
-    let answer = http::post(&net.monitor, Daemon::web(), "/-/reload", "");
-    assert!(
-        answer.is_ok_and(|answer| answer.status == 200),
-        "{}",
-        daemon.log()
-    );
+    daemon.reload_and_wait();
     begin.elapsed().as_secs_f64()
 }
 
 /// Returns the most that was ever resident (`VmHWM` of proc(5)) less what of it is the table's, bytes.
 pub fn peak(pid: u32) -> f64 {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    let kibibytes = line.and_then(|line| line.split_whitespace().next()?.parse::<f64>().ok());
-    kibibytes.unwrap_or_default() * 1024.0 - Memory::of(pid).unwrap_or_default().table
+    memory(pid, "VmHWM:") as f64 - Memory::of(pid).unwrap_or_default().table
 }
 
 fn of_scrape(net: &Net, daemon: &Daemon<'_>, detail: &str, coding: &str) -> [String; 5] {
     let own = || Memory::of(daemon.id()).unwrap_or_default().own;
     let before = own();
-    let mut times = Vec::new();
-    let mut size = 0;
-    for _ in 0..SCRAPES {
-        let (time, body) = scrape(&net.monitor, Daemon::web(), coding).expect("it serves");
-        times.push(time);
-        size = body.len();
-    }
+    let (took, size) = median_scrape(&net.monitor, Daemon::web(), coding, SCRAPES);
     [
         detail.into(),
         if coding == "gzip" { "gzip" } else { "plain" }.into(),
         megabytes(size as f64),
-        time(median(times)),
+        time(took),
         megabytes((own() - before).max(0.0)),
     ]
 }

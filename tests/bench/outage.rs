@@ -2,7 +2,7 @@
 //!
 //! `heartprobe simulate` does it; here its report is shown and held against what was aimed at.
 
-use std::{process::Stdio, time::Duration};
+use std::time::Duration;
 
 use heartprobe_tests::daemon::heartprobe;
 
@@ -21,31 +21,35 @@ pub fn run(plan: &Plan) {
     let targets = plan.sizes.iter().copied().max().unwrap_or(DEAD).max(DEAD);
     progress("an outage", targets);
     let seconds = targets.div_ceil(Engine::fastest().0.most());
-    let mut command = heartprobe();
-    command
-        .args(["simulate", "--timeout=900ms"])
-        .arg(format!("--for={}s", 10 + 10 * seconds))
-        .arg(format!("--interval={seconds}s"))
-        // All others are well: every other change of a verdict is false.
-        .args(["--dead=0", "--flapping=0", "--lossy=0", "--late=0"])
-        .arg(format!("--targets={targets}"))
-        .arg(format!("--outage={DEAD}@5s+{}s", 10 * seconds))
-        .arg(format!("--look={}ms", LOOK.as_millis()))
-        .stdin(Stdio::null());
-    let output = match command.output() {
-        Ok(output) => output,
+    let report = simulate(&format!(
+        "--targets={targets} --for={}s --interval={seconds}s --outage={DEAD}@5s+{}s --look={}ms",
+        10 + 10 * seconds,
+        10 * seconds,
+        LOOK.as_millis()
+    ));
+    let report = match report {
+        Ok(report) => report,
         Err(error) => return println!("Outage: not measured: {error}\n"),
-    };
-    let said = String::from_utf8_lossy(&output.stdout);
-    let Some((_, report)) = said.split_once("\n\n") else {
-        let errors = String::from_utf8_lossy(&output.stderr);
-        let error = errors.lines().find(|line| line.starts_with("error"));
-        return println!("Outage: not measured: {}\n", error.unwrap_or("no report"));
     };
     let report: Vec<_> = report.lines().map(|line| format!("    {line}")).collect();
     let report = report.join("\n");
     println!("Outage: {DEAD} of {targets} hosts die at once\n\n{report}\n");
     println!("{}", Aims(aims(&report)));
+}
+
+/// Returns the report of a simulation with these arguments, in which no other host fails: every other change of a verdict is false.
+pub fn simulate(arguments: &str) -> Result<String, String> {
+    let all =
+        format!("simulate --timeout=900ms --dead=0 --flapping=0 --lossy=0 --late=0 {arguments}");
+    let output = heartprobe().args(all.split(' ')).output();
+    let output = output.map_err(|error| error.to_string())?;
+    let [printed, errors] =
+        [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    let Some((_, report)) = printed.split_once("\n\n") else {
+        let error = errors.lines().find(|line| line.starts_with("error"));
+        return Err(error.unwrap_or("no report").into());
+    };
+    Ok(report.to_owned())
 }
 
 /// Returns what the report tells of them.

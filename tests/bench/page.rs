@@ -75,7 +75,7 @@ pub fn run() {
         seconds(&loaded)
     };
     let loaded = open();
-    let steps = run_script(&browser, SCROLL);
+    let steps = browser.run_async(SCROLL);
     let mut rows = table::new(&["zoom", "frames a second", "longest frame"]);
     for (step, measured) in (1..).zip(steps.as_array().into_iter().flatten()) {
         rows.add_row([
@@ -88,7 +88,7 @@ pub fn run() {
     open();
     let deaths = dying.iter().map(|(host, _)| {
         host.now(silent());
-        seconds(&run_script(&browser, DEATH))
+        seconds(&browser.run_async(DEATH))
     });
     let deaths: Vec<_> = deaths.collect();
     let longest = deaths.iter().copied().fold(0.0, f64::max);
@@ -100,11 +100,6 @@ pub fn run() {
         time(longest)
     );
     println!("Aims: loaded in 3 s, a death shown within 1 s, 30 frames a second.\n");
-}
-
-/// Runs the body of an asynchronous function on the page.
-fn run_script(browser: &Browser<'_>, script: &str) -> Value {
-    browser.run(&format!("return (async () => {{ {script} }})()"))
 }
 
 /// Returns a time that a browser tells in ms.

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use heartprobe_rig::usage::cores;
 use heartprobe_tests::daemon::Daemon;
 
 use crate::{
     Plan,
     aims::Aims,
-    bare, cost,
+    bare,
     fleet::{self, Engine, Fleet},
     line::Line,
     progress, rate,
@@ -81,7 +82,7 @@ pub fn run(plan: &Plan) {
             .chain(bare)
         {
             // A virtual machine may count more idle time than the monitor left it.
-            let idle = cost::cores() as f64 - line.machine.max(line.own) / line.seconds;
+            let idle = cores() as f64 - line.machine.max(line.own) / line.seconds;
             table.add_row([
                 line.name.into(),
                 probers.into(),

@@ -2,18 +2,17 @@
 
 use std::{thread, time::Duration};
 
+use heartprobe_rig::{metrics::Counts, usage::Cost};
 use heartprobe_tests::{daemon::Daemon, memory::Memory};
 
 use crate::{
     Plan,
     aims::Aims,
-    cost::{self, Baseline, Cost, Machine},
-    counts::Counts,
+    cost::{self, Baseline},
     fleet::{Engine, Fleet},
-    histogram::Histogram,
     line::{self, Line, period},
     progress,
-    table::{self, digits, megabytes},
+    table::{self, bound, digits, megabytes},
 };
 
 /// A million for this long, whatever the window.
@@ -28,12 +27,9 @@ pub struct Inside {
     pub line: Line,
     pub interval: Duration,
     /// Its processor time.
-    pub own: Cost,
-    /// Pings that were due and not sent.
-    pub unsent: f64,
-    /// Verdicts that changed in the window, though no host did.
-    pub false_verdicts: f64,
-    pub lag: Histogram,
+    pub cost: Cost,
+    /// What it counted in the window. No host changes, so every change of a verdict is false.
+    pub counts: Counts,
     pub memory: Memory,
 }
 
@@ -57,7 +53,7 @@ pub fn run(plan: &Plan, baseline: Baseline) -> Vec<Line> {
             };
             let window = if targets < MILLION { plan.window } else { LONG };
             progress(engine.name(), targets);
-            let daemon = fleet.monitor(targets, engine, interval);
+            let daemon = fleet.monitor(targets, engine, interval, "groups");
             all.push(measure(
                 &daemon,
                 engine,
@@ -103,12 +99,12 @@ fn details(all: &[Inside]) -> comfy_table::Table {
             inside.line.name.into(),
             inside.line.targets.to_string(),
             inside.line.each.clone(),
-            digits(inside.unsent),
-            digits(inside.false_verdicts),
-            each(inside.own.user),
-            each(inside.own.system),
-            inside.lag.quantile(0.5),
-            inside.lag.quantile(0.99),
+            inside.counts.unsent.to_string(),
+            inside.counts.changes().to_string(),
+            each(inside.cost.user),
+            each(inside.cost.system),
+            bound(inside.counts.lag.quantile(0.5)),
+            bound(inside.counts.lag.quantile(0.99)),
             megabytes(inside.memory.own),
             megabytes(inside.memory.table),
         ]);
@@ -125,32 +121,26 @@ pub fn measure(
     window: Duration,
 ) -> Inside {
     warm_up(daemon, targets, interval);
-    let used = || cost::of_process(daemon.id()).unwrap_or_default();
     let exact = || cost::cpu_time(daemon.id()).unwrap_or_default();
-    let before = Counts::of(daemon);
-    let (machine, own, all_own) = (Machine::now(), used(), exact());
-    thread::sleep(window);
-    let (busy, seconds, own) = (machine.busy(), machine.elapsed(), used().since(own));
-    let all_own = exact() - all_own;
-    let after = Counts::of(daemon);
-    // The two scrapes are further apart than the window is long, by what it takes to read them.
-    let rate = (after.judged - before.judged) / (after.at - before.at).as_secs_f64();
+    let (before, used) = (daemon.counts(), exact());
+    let cost = cost::over(window, &[daemon.id()]);
+    let own = exact() - used;
+    let counts = daemon.counts().since(&before);
     Inside {
         line: Line {
             name: engine.name(),
             targets,
             each: period(interval.as_secs_f64()),
-            pings: rate * seconds,
-            lost: after.missed - before.missed,
-            own: all_own,
-            machine: busy,
-            seconds,
+            // The two scrapes are further apart than the window is long, by what it takes to read them.
+            pings: counts.rate() * cost.seconds,
+            lost: counts.missed as f64,
+            own,
+            machine: cost.machine,
+            seconds: cost.seconds,
         },
         interval,
-        own,
-        unsent: after.unsent - before.unsent,
-        false_verdicts: after.changes - before.changes,
-        lag: after.lag.since(&before.lag),
+        cost,
+        counts,
         memory: Memory::of(daemon.id()).unwrap_or_default(),
     }
 }
@@ -162,7 +152,7 @@ pub fn warm_up(daemon: &Daemon<'_>, targets: u32, interval: Duration) {
     daemon.until(
         "all are up",
         3 * interval + Duration::from_secs(30),
-        |scrape| scrape.sum("heartprobe_targets", &[("state", "up")]) >= u64::from(targets),
+        |scrape| scrape.targets("up") >= u64::from(targets),
     );
     thread::sleep(interval.min(SETTLES));
 }

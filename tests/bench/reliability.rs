@@ -9,7 +9,7 @@ use std::{
     path::Path,
     process::Command,
     sync::{
-        Mutex, PoisonError,
+        Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     thread::{self, sleep},
@@ -24,12 +24,14 @@ use heartprobe_tests::{
     privilege,
     process::Process,
     prometheus::Prometheus,
+    repository,
+    worker::locked,
 };
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{
-    fleet::{Block, Fleet, blocks},
+    fleet::{self, Fleet},
     peers::{blackbox, exporter::Exporter, smokeping},
     table,
 };
@@ -67,7 +69,7 @@ const FAULTS: [Fault; 5] = [
     ("1 % loss", |scene| {
         let rng = Mutex::new(SmallRng::seed_from_u64(1));
         scene.hosts.now(move |request| {
-            let mut rng = rng.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut rng = locked(&rng);
             if rng.random_bool(0.01) {
                 vec![]
             } else {
@@ -185,7 +187,7 @@ struct Fping {
 pub fn run() -> Result<(), String> {
     privilege::check(&["prometheus", blackbox::PROGRAM, smokeping::PROGRAM])?;
     let fleet = Fleet::without_reflector();
-    let addresses: Vec<_> = blocks(HOSTS).into_iter().flat_map(Block::hosts).collect();
+    let addresses: Vec<_> = fleet::addresses(HOSTS).collect();
     let hosts = EchoHosts::start(&fleet.net.fleet, answer);
     let folder = tempfile::tempdir().map_err(|error| error.to_string())?;
     let file = |name: &str, text: &str| {
@@ -204,12 +206,9 @@ pub fn run() -> Result<(), String> {
         list("  ")
     );
     let daemon = Daemon::run(&fleet.net.monitor, &config);
-    let config = file("blackbox.yml", "modules: {icmp: {prober: icmp}}\n")?;
-    let blackbox = Exporter::start(&fleet, blackbox::PROGRAM, &config, 9115)?;
-    let config = file(
-        "smokeping.yml",
-        &format!("targets:\n- hosts:\n{}", list("  ")),
-    )?;
+    let config = "modules: {icmp: {prober: icmp}}\n";
+    let blackbox = Exporter::start(&fleet, blackbox::PROGRAM, config, 9115)?;
+    let config = format!("targets:\n- hosts:\n{}", list("  "));
     let smokeping = Exporter::start(&fleet, smokeping::PROGRAM, &config, 9374)?;
     let rules = file("peers.yml", PEER_RULES)?;
     let prometheus = Prometheus::start_with_config(
@@ -302,8 +301,7 @@ fn now() -> f64 {
 
 fn prometheus_config(rules: &Path, hosts: &str, [blackbox, smokeping]: &[String; 2]) -> String {
     let (each, rules) = (EACH.as_secs(), rules.display());
-    let own =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/prometheus/heartprobe.rules.yml");
+    let own = repository("deploy/prometheus/heartprobe.rules.yml");
     format!(
         "global: {{scrape_interval: {each}s, scrape_timeout: {each}s, evaluation_interval: {each}s}}
 rule_files: ['{}', '{rules}']
@@ -350,11 +348,7 @@ impl Scene<'_> {
     /// Sends a signal to all monitors.
     fn signal(&self, signal: Signal) {
         self.fping.paused.store(signal == Signal::STOP, Relaxed);
-        let fping = self
-            .fping
-            .running
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let fping = locked(&self.fping.running);
         for id in self.monitors.iter().copied().chain(*fping) {
             let id = Pid::from_raw(id as i32).expect("a process id");
             kill_process(id, signal).expect("it has not been waited for");
@@ -375,13 +369,13 @@ impl Fping {
             let mut command = Command::new("fping");
             command.args(["-u", "-f"]).arg(hosts);
             let mut process = {
-                let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut running = locked(&self.running);
                 let process = Process::start(&fleet.net.monitor, &mut command);
                 *running = Some(process.id());
                 process
             };
             loop {
-                let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut running = locked(&self.running);
                 if process.ended().is_some() {
                     *running = None;
                     break;

@@ -12,9 +12,8 @@ use heartprobe_history as history;
 use heartprobe_history::{PastEvent, record::Record};
 use heartprobe_live::events::Subject;
 use heartprobe_tests::{
-    daemon::{Daemon, folder, heartprobe},
+    daemon::{Daemon, folder, heartprobe, reflect},
     net::Net,
-    process::Process,
 };
 use heartprobe_verdicts::verdict::State;
 use serde_json::json;
@@ -124,11 +123,9 @@ pub fn run() {
         format!("{{name: {name}, interval: 30s, file_sd_configs: [{{files: [hosts.json]}}]}}")
     });
     let config = format!("groups: [{}]", groups.join(", "));
-    let _reflector = Process::start(&net.fleet, heartprobe().arg("reflect"));
+    let _reflector = reflect(&net.fleet);
     let daemon = Daemon::run_in(files, &net.monitor, &config);
-    daemon.until("all are up", Duration::from_mins(3), |scrape| {
-        scrape.sum("heartprobe_targets", &[("state", "up")]) == u64::from(HOSTS)
-    });
+    daemon.until_targets(u64::from(HOSTS), "up", Duration::from_mins(3));
 
     let mut rows = table::new(&["", "takes", "lines"]);
     let mut measure = |name: &str, work: &dyn Fn() -> usize| {

@@ -4,9 +4,8 @@
 use std::{
     collections::BTreeSet,
     net::Ipv4Addr,
-    path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicU32, Ordering::Relaxed},
     },
     thread,
@@ -19,6 +18,8 @@ use heartprobe_tests::{
     metrics::Scrape,
     privilege,
     prometheus::Prometheus,
+    repository,
+    worker::locked,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -124,12 +125,11 @@ pub fn run(plan: &Plan) {
 }
 
 fn prometheus_config() -> String {
-    let rules = "../deploy/prometheus/heartprobe.rules.yml";
     format!(
         "global: {{scrape_interval: 5s, evaluation_interval: 5s}}\n\
          rule_files: ['{}']\n\
          scrape_configs: [{{job_name: heartprobe, static_configs: [{{targets: ['{}']}}]}}]\n",
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(rules).display(),
+        repository("deploy/prometheus/heartprobe.rules.yml").display(),
         Daemon::web()
     )
 }
@@ -167,7 +167,7 @@ impl Watched {
     }
 
     fn pings(&self) -> MutexGuard<'_, Vec<Vec<Instant>>> {
-        self.pings.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.pings)
     }
 
     /// Returns how often those that live have answered since then.

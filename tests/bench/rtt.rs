@@ -4,14 +4,18 @@
 
 use std::{process::Command, thread, time::Duration};
 
+use heartprobe_rig::{
+    metrics,
+    quantiles::{Histogram, quantile},
+    usage::cores,
+};
 use heartprobe_tests::process::Process;
 
 use crate::{
-    Plan, cost,
+    Plan,
     fleet::{Engine, Fleet},
-    histogram::Histogram,
     peers::fping,
-    table::{self, time},
+    table::{self, bound, time},
 };
 
 /// Small enough that an idle machine is idle.
@@ -36,17 +40,13 @@ pub fn run(plan: &Plan) {
         };
         for engine in Engine::of_this_machine() {
             let times = heartprobe(engine, busy, plan.window);
-            let quantiles = SHARES.map(|share| times.quantile(share));
+            let quantiles = SHARES.map(|share| bound(times.quantile(share)));
             add(engine.name(), times.count(), times.mean(), quantiles);
         }
         let fleet = Fleet::without_reflector();
         let _work = work(&fleet, busy, plan.window);
         let times = fping::round_trips(&fleet, TARGETS, plan.window);
-        let last = times.len().saturating_sub(1) as f64;
-        let quantiles = SHARES.map(|share| {
-            let seconds = times.get((share * last) as usize);
-            seconds.map_or("-".into(), |&seconds| time(seconds))
-        });
+        let quantiles = SHARES.map(|share| quantile(&times, share).map_or("-".into(), time));
         let count = times.len() as f64;
         add("fping", count, times.iter().sum::<f64>() / count, quantiles);
     }
@@ -54,16 +54,23 @@ pub fn run(plan: &Plan) {
     println!(
         "heartprobe's mean is exact, its percentiles are bounds of its histogram's buckets; fping's are of every answer. Busy:\n\
          {} processes of ordinary priority that only count.\n",
-        cost::cores()
+        cores()
     );
 }
 
 fn heartprobe(engine: Engine, busy: bool, window: Duration) -> Histogram {
     let fleet = Fleet::of(engine);
-    let daemon = fleet.monitor(TARGETS, engine, EACH);
+    let daemon = fleet.monitor(TARGETS, engine, EACH, "groups");
     let _work = work(&fleet, busy, window);
     thread::sleep(WARM_UP);
-    let times = || Histogram::of(&daemon.scrape(), "heartprobe_rtt_seconds");
+    let times = || {
+        let (text, mut times) = (daemon.metrics(), Histogram::default());
+        let read = metrics::read(text.as_bytes(), |sample| {
+            times.add("heartprobe_rtt_seconds", sample)
+        });
+        read.expect("its metrics are valid");
+        times
+    };
     let before = times();
     thread::sleep(window);
     times().since(&before)
@@ -73,7 +80,7 @@ fn heartprobe(engine: Engine, busy: bool, window: Duration) -> Histogram {
 /// with the bench in any case.
 fn work(fleet: &Fleet, wanted: bool, window: Duration) -> Vec<Process> {
     let most = (WARM_UP + 3 * window).as_secs();
-    let count = if wanted { cost::cores() } else { 0 };
+    let count = if wanted { cores() } else { 0 };
     let start = |_| {
         let mut shell = Command::new("sh");
         shell

@@ -3,12 +3,13 @@
 use std::{
     fs::File,
     io::{self, Read as _, Write as _},
-    net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
+    net::{Ipv4Addr, SocketAddr, TcpListener},
     process::{Command, Stdio},
     thread,
     time::{Duration, Instant},
 };
 
+use heartprobe_rig::{http, usage::Usage};
 use heartprobe_tests::{
     daemon::Daemon,
     memory::Memory,
@@ -16,8 +17,7 @@ use heartprobe_tests::{
 };
 
 use crate::{
-    Plan,
-    cost::of_process,
+    Plan, cost,
     fleet::{Engine, Fleet},
     table::{self, digits, median, megabytes, time},
 };
@@ -38,10 +38,7 @@ const SETTLE: Duration = Duration::from_secs(3);
 
 /// Measures at the largest size and prints the tables.
 pub fn run(plan: &Plan) {
-    let targets = { plan.sizes.iter().copied() }
-        .filter(|&size| size <= MOST)
-        .max()
-        .unwrap_or(MOST);
+    let targets = plan.largest(MOST);
     let mut scrapes = table::new(&[
         "/metrics",
         "size",
@@ -54,12 +51,12 @@ pub fn run(plan: &Plan) {
     for engine in Engine::extremes() {
         let fleet = Fleet::of(engine);
         let least = {
-            let daemon = fleet.monitor_with(1, engine, EACH, "all");
+            let daemon = fleet.monitor(1, engine, EACH, "all");
             thread::sleep(SETTLE);
             scrape(&fleet.net.monitor, Daemon::web(), "identity").expect("it serves");
             Memory::of(daemon.id()).unwrap_or_default()
         };
-        let daemon = fleet.monitor_with(targets, engine, EACH, "all");
+        let daemon = fleet.monitor(targets, engine, EACH, "all");
         thread::sleep(SETTLE);
         let before = Memory::of(daemon.id()).unwrap_or_default();
         if engine == Engine::fastest().0 {
@@ -112,19 +109,11 @@ fn with_histograms(targets: u32) -> io::Result<[String; 5]> {
 
 /// Size, time, the daemon's own processor time, and the time of the bare bytes.
 fn row(net: &Net, daemon: &Daemon<'_>, coding: &str) -> io::Result<[String; 5]> {
-    let used = || of_process(daemon.id()).unwrap_or_default();
-    let mut times = Vec::new();
-    let mut size = 0;
-    let (before, start) = (used(), Instant::now());
-    for _ in 0..SCRAPES {
-        let (time, body) = scrape(&net.monitor, Daemon::web(), coding)?;
-        times.push(time);
-        size = body.len();
-    }
+    let (before, start) = (Usage::now(&[daemon.id()]), Instant::now());
+    let (took, size) = median_scrape(&net.monitor, Daemon::web(), coding, SCRAPES);
+    let with_scrapes = Usage::now(&[daemon.id()]).since(&before);
     // What pings take meanwhile is seen in a pause that is as long.
-    let (after, pause) = (used(), start.elapsed());
-    thread::sleep(pause);
-    let own = after.since(before).all() - used().since(after).all();
+    let own = with_scrapes.own() - cost::over(start.elapsed(), &[daemon.id()]).own();
     let (_, plain) = scrape(&net.monitor, Daemon::web(), "identity")?;
     let bare = match coding {
         "gzip" => bare_gzip(&plain)?,
@@ -133,7 +122,7 @@ fn row(net: &Net, daemon: &Daemon<'_>, coding: &str) -> io::Result<[String; 5]> 
     Ok([
         if coding == "gzip" { "gzip" } else { "plain" }.into(),
         megabytes(size as f64),
-        time(median(times)),
+        time(took),
         time(own.max(0.0) / SCRAPES as f64),
         time(bare),
     ])
@@ -142,12 +131,27 @@ fn row(net: &Net, daemon: &Daemon<'_>, coding: &str) -> io::Result<[String; 5]> 
 /// Returns one scrape: how long until its last byte, in seconds, and its bytes.
 pub fn scrape(namespace: &Namespace, at: SocketAddr, coding: &str) -> io::Result<(f64, Vec<u8>)> {
     let begin = Instant::now();
-    let mut stream = namespace.enter(|| TcpStream::connect(at))?;
-    let request = format!("GET /metrics HTTP/1.0\r\nAccept-Encoding: {coding}\r\n\r\n");
-    stream.write_all(request.as_bytes())?;
-    let mut body = Vec::new();
-    stream.read_to_end(&mut body)?;
+    let (stream, mut body) = (http::connect(namespace.shared(), at)?, Vec::new());
+    let header = format!("Accept-Encoding: {coding}\r\n");
+    let mut response = http::request(stream, "GET /metrics", &header, "")?;
+    response.body.read_to_end(&mut body)?;
     Ok((begin.elapsed().as_secs_f64(), body))
+}
+
+/// Returns the median time of `count` scrapes, s, and the size of the last one.
+pub fn median_scrape(
+    namespace: &Namespace,
+    at: SocketAddr,
+    coding: &str,
+    count: usize,
+) -> (f64, usize) {
+    let mut size = 0;
+    let times = (0..count).map(|_| {
+        let (time, body) = scrape(namespace, at, coding).expect("it serves");
+        size = body.len();
+        time
+    });
+    (median(times.collect()), size)
 }
 
 /// Returns what the same bytes take from a server that has them ready.
@@ -158,11 +162,11 @@ fn bare_socket(namespace: &Namespace, body: Vec<u8>) -> io::Result<f64> {
         // The client tells of what goes wrong here.
         while let Ok((mut stream, _)) = listener.accept() {
             let _ = stream.read(&mut [0; 1024]);
+            let _ = stream.write_all(b"HTTP/1.0 200 OK\r\n\r\n");
             let _ = stream.write_all(&body);
         }
     });
-    let times = (0..SCRAPES).map(|_| Ok(scrape(namespace, at, "identity")?.0));
-    Ok(median(times.collect::<io::Result<_>>()?))
+    Ok(median_scrape(namespace, at, "identity", SCRAPES).0)
 }
 
 /// Returns what `gzip -1` takes for the same bytes.

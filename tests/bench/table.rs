@@ -36,6 +36,15 @@ pub fn digits(number: f64) -> String {
     }
 }
 
+/// Returns the bound of a histogram's bucket, in seconds.
+pub fn bound(seconds: Option<f64>) -> String {
+    match seconds {
+        None => "-".into(),
+        Some(bound) if bound.is_infinite() => "above all".into(),
+        Some(bound) => format!("< {}", time(bound)),
+    }
+}
+
 /// Returns the middle one.
 pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
@@ -50,6 +59,8 @@ mod tests {
     fn figures_are_short() {
         assert_eq!(time(0.000_012_34), "12.3 µs");
         assert_eq!(time(0.005), "5 ms");
+        let bounds = [Some(0.1), Some(f64::INFINITY), None];
+        assert_eq!(bounds.map(bound), ["< 100 ms", "above all", "-"]);
         assert_eq!(megabytes(53_000_000.0), "53 MB");
         assert_eq!(digits(median(vec![3.25, 1.0, 2.5])), "2.50");
     }

@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    path::Path,
     process::Command,
     time::{Duration, Instant},
 };
@@ -14,7 +13,7 @@ use heartprobe_tests::{
     dns::Dns,
     net::{Net, WIRE},
     process::{Process, poll},
-    require_root,
+    repository, require_root,
 };
 use rustix::process::Signal;
 
@@ -250,7 +249,7 @@ fn beats_of_other_clients_are_accepted() {
         EXAMPLES.join(", ")
     );
     let daemon = Daemon::run_in(files, &net.monitor, &config);
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples");
+    let examples = repository("examples");
     for name in EXAMPLES {
         let mut command = Command::new(examples.join(name));
         command

@@ -1,18 +1,11 @@
 //! What is shipped to alert by: the rules for Prometheus, and the example for Alertmanager.
 
-use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
+use std::{collections::BTreeSet, fs, process::Command};
 
-use heartprobe_tests::require_root;
-
-/// Returns a file of the repository.
-fn path(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .join("..")
-        .join(name)
-}
+use heartprobe_tests::{repository, require_root};
 
 fn read(name: &str) -> String {
-    fs::read_to_string(path(name)).unwrap()
+    fs::read_to_string(repository(name)).unwrap()
 }
 
 fn rules() -> String {
@@ -31,7 +24,7 @@ fn names_after<'a>(text: &'a str, mark: &'a str) -> impl Iterator<Item = &'a str
 fn check(program: &str, folder: &str, arguments: &[&str]) {
     let output = Command::new(program)
         .args(arguments)
-        .current_dir(path("deploy").join(folder))
+        .current_dir(repository("deploy").join(folder))
         .output()
         .unwrap();
     let said = [output.stdout, output.stderr].concat();

@@ -93,9 +93,7 @@ fn kernel_engine_leaves_an_interface_to_the_sockets_while_it_fails() {
     require_root!("ethtool");
     require_live_frames!();
     let net = Net::new();
-    let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &format!("engine: kernel\n{}", fleet(&[HOST])));
-    daemon.until_state(HOST, State::Up);
+    let (_host, daemon) = Host::watched(&net, HOST, &format!("engine: kernel\n{}", fleet(&[HOST])));
     for (takes, engine) in [(false, "socket"), (true, "kernel")] {
         set_driver(&net, takes);
         daemon.until(engine, AGAIN + after(1), |scrape| transmits(scrape, engine));

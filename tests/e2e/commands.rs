@@ -491,7 +491,7 @@ fn demo_runs_without_setup_and_shows_every_state() {
     assert!(hundreds.is_some(), "{}{}", demo.stdout(), demo.stderr());
     for state in ["up", "overloaded", "critical", "dead"] {
         let seen = poll(Duration::from_secs(30), || {
-            scrape().filter(|scrape| scrape.sum("heartprobe_targets", &[("state", state)]) > 0)
+            scrape().filter(|scrape| scrape.targets(state) > 0)
         });
         assert!(seen.is_some(), "nobody is {state}\n{}", demo.stderr());
     }

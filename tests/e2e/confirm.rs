@@ -49,9 +49,7 @@ fn until_pinged(host: &Host, pings: u64) {
 fn silent_host_is_dead_long_before_three_intervals() {
     require_root!();
     let net = Net::new();
-    let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &config(3));
-    daemon.until_state(HOST, State::Up);
+    let (host, daemon) = Host::watched(&net, HOST, &config(3));
     // The worst moment is right after a ping.
     until_pinged(&host, host.pings() + 1);
     sleep(TIMEOUT);
@@ -113,9 +111,7 @@ fn answering_host_gets_no_more_pings() {
 fn slow_host_gets_no_more_pings() {
     require_root!();
     let net = Net::new();
-    let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &config(3));
-    daemon.until_state(HOST, State::Up);
+    let (host, daemon) = Host::watched(&net, HOST, &config(3));
     host.now(slow(LATE));
     daemon.until("it is overloaded", INTERVAL * 2 + SLACK, |scrape| {
         scrape.state(HOST) == Some(State::Overloaded)

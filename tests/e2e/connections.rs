@@ -210,9 +210,7 @@ fn certificates_are_verified_and_their_expiry_is_a_metric() {
     expect(&daemon, valid, State::Zombie, "for another name");
     daemon
         .reload(&config("insecure_skip_verify: true").replace("detail: all", "detail: exceptions"));
-    daemon.until("both are up", after(8), |scrape| {
-        scrape.sum("heartprobe_targets", &[("state", "up")]) == 2
-    });
+    daemon.until_targets(2, "up", after(8));
     assert_eq!(expiries()[0], Some(VALID_UNTIL));
     daemon.reload(&config("server_name: 127.0.0.1"));
     expect(&daemon, valid, State::Zombie, "unknown authority");
@@ -260,8 +258,7 @@ fn silent_hosts_leave_descriptors_for_healthy_ones() {
     daemon.until_logged("in an outage, TCP and HTTP probes hold");
     daemon.until_logged("out of descriptors");
     daemon.until("each has its verdict", after(240), |scrape| {
-        ["up", "dead"].map(|state| scrape.sum("heartprobe_targets", &[("state", state)]))
-            == [28, 510]
+        ["up", "dead"].map(|state| scrape.targets(state)) == [28, 510]
     });
     daemon.holds("198.19.1.1:8080", State::Up, 8);
 }
@@ -278,17 +275,13 @@ fn host_that_limits_its_rejections_is_a_zombie_on_all_ports() {
         .collect();
     let targets: Vec<_> = targets.iter().map(String::as_str).collect();
     let daemon = Daemon::run(&net.monitor, &group(&["probe: tcp"], &targets));
-    daemon.until("all are zombies", after(20), |scrape| {
-        scrape.sum("heartprobe_targets", &[("state", "zombie")]) == 20
-    });
+    daemon.until_targets(20, "zombie", after(20));
     let scrape = daemon.holds(targets[0], State::Zombie, 16);
     assert_eq!(scrape.changes_to("dead"), 0, "{}", daemon.log());
 
     net.fleet
         .ip("route add table local blackhole 198.19.0.1/32");
-    daemon.until("all are dead", after(30), |scrape| {
-        scrape.sum("heartprobe_targets", &[("state", "dead")]) == 20
-    });
+    daemon.until_targets(20, "dead", after(30));
 }
 
 #[test]
@@ -324,9 +317,7 @@ fn stalled_monitor_blames_no_server() {
         &net.monitor,
         &(group(&["probe: http"], &["198.19.0.0/26:8080"]) + tcp),
     );
-    daemon.until("all are up", after(8), |scrape| {
-        scrape.sum("heartprobe_targets", &[("state", "up")]) == 124
-    });
+    daemon.until_targets(124, "up", after(8));
     for _ in 0..4 {
         daemon.signal(Signal::STOP);
         thread::sleep(2 * TIMEOUT);

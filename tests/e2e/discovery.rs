@@ -23,8 +23,7 @@ const DEFAULTS: &str = "defaults: {interval: 250ms, timeout: 200ms, late_after: 
 
 /// Returns what the API reports of a list.
 fn report(daemon: &Daemon<'_>, source: &str) -> Value {
-    let report = daemon.get("/api/v1/monitor").unwrap();
-    let report: Value = serde_json::from_str(&report.body).unwrap();
+    let report = daemon.json("monitor");
     let mut lists = report["sources"].as_array().unwrap().iter();
     lists.find(|list| list["source"] == source).unwrap().clone()
 }

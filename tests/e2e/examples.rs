@@ -2,7 +2,7 @@
 
 use std::{fs, path::PathBuf, process::Command, time::Duration};
 
-use heartprobe_tests::{beats::Hearing, config::SLACK, process::Process};
+use heartprobe_tests::{beats::Hearing, config::SLACK, process::Process, repository};
 use probe_common::{
     siphash::{Key, identity},
     wire::{HEALTH_UNKNOWN, Message},
@@ -16,11 +16,7 @@ fn key() -> Key {
 }
 
 fn example(name: &str) -> Command {
-    Command::new(
-        PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-            .join("../examples")
-            .join(name),
-    )
+    Command::new(repository("examples").join(name))
 }
 
 /// Returns a folder with the key file in it, and the file's path.

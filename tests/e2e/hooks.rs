@@ -92,10 +92,8 @@ fn driver_without_xdp_stays_at_tc_and_the_log_says_why() {
 fn flood_calls_for_native_xdp() {
     require_root!();
     let net = Net::new();
-    let _host = Host::start(&net.fleet, HOST);
     let config = format!("source_port: {PING_PORT}\n{}", fleet(&[HOST]));
-    let daemon = Daemon::run(&net.monitor, &config);
-    daemon.until_state(HOST, State::Up);
+    let (_host, daemon) = Host::watched(&net, HOST, &config);
     let flood = Flood::start(&net, &[Junk::ForgedPongs]);
     let scrape = daemon.until("native XDP", Duration::from_mins(1), |scrape| {
         scrape.engine("receive") == Some("xdp-native")
@@ -110,9 +108,7 @@ fn flood_calls_for_native_xdp() {
 fn xdp_stays_attached_without_carrier_and_routes() {
     require_root!();
     let net = Net::new();
-    let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &format!("xdp: native\n{}", fleet(&[HOST])));
-    daemon.until_state(HOST, State::Up);
+    let (_host, daemon) = Host::watched(&net, HOST, &format!("xdp: native\n{}", fleet(&[HOST])));
     let program = xdp_program(&net.monitor).expect("XDP is attached");
 
     net.fleet.ip(&format!("link set {WIRE} down"));

@@ -191,9 +191,7 @@ fn second_pong_of_a_ping_is_a_duplicate() {
 fn replayed_pong_does_not_keep_a_host_alive() {
     require_root!();
     let net = Net::new();
-    let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
-    daemon.until_state(HOST, State::Up);
+    let (host, daemon) = Host::watched(&net, HOST, &fleet(&[HOST]));
     host.now(replay());
     daemon.until_state(HOST, State::Dead);
     let scrape = daemon.holds(HOST, State::Dead, 3);
@@ -224,10 +222,8 @@ fn flood_of_all_kinds_of_junk_changes_no_verdict() {
     require_root!();
     let net = Net::new();
     let dead = "198.19.0.2";
-    let _host = Host::start(&net.fleet, HOST);
     let config = format!("source_port: {PING_PORT}\n{}", fleet(&[HOST, dead]));
-    let daemon = Daemon::run(&net.monitor, &config);
-    daemon.until_state(HOST, State::Up);
+    let (_host, daemon) = Host::watched(&net, HOST, &config);
     let before = daemon.until_state(dead, State::Dead);
     let flood = Flood::start(&net, &Junk::ALL);
     daemon.until("all fates", after(20), |scrape| {

@@ -55,9 +55,7 @@ pub fn until_open(daemon: &Daemon<'_>, expected: &[&str]) -> Vec<Value> {
 }
 
 pub fn until_all_up(daemon: &Daemon<'_>, fleet: &Racks<'_>) {
-    daemon.until("all are up", WITHIN, |scrape| {
-        scrape.sum("heartprobe_targets", &[("state", "up")]) == u64::from(fleet.targets())
-    });
+    daemon.until_targets(u64::from(fleet.targets()), "up", WITHIN);
 }
 
 /// Unlike [`Daemon::until_state`], this allows for the interval of [`FAST`].

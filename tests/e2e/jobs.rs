@@ -108,13 +108,11 @@ fn curl(namespace: &Namespace, path: &str) -> u16 {
 fn failed_job_has_an_incident_and_leaves_its_host_up() {
     require_root!("chromium", "chromedriver");
     let net = Net::new();
-    let _host = Host::start(&net.fleet, HOST);
     let config = format!(
         "{}\njobs: [{{name: backup, host: {HOST}, every: 7d, max_duration: 2s}}]",
         fleet(&[HOST])
     );
-    let daemon = Daemon::run(&net.monitor, &config);
-    daemon.until_state(HOST, State::Up);
+    let (_host, daemon) = Host::watched(&net, HOST, &config);
     assert_eq!(
         run(&net, beat(HOST, "backup", &["true"])),
         (Some(0), String::new())

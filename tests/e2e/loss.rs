@@ -189,9 +189,7 @@ fn black_hole_is_one_incident_with_the_largest_size_that_passes() {
         fleet.configure(files.path())
     );
     let daemon = Daemon::run_in(files, &net.monitor, &config);
-    daemon.until("all are up", WITHIN, |scrape| {
-        scrape.sum("heartprobe_targets", &[("state", "up")]) == u64::from(fleet.targets() + 3)
-    });
+    daemon.until_targets(u64::from(fleet.targets() + 3), "up", WITHIN);
     fleet.lose(&format!("ip daddr {} meta length > 1400", rack(1)), 100);
     fleet.lose("ip daddr 198.19.201.1 meta length > 1492", 100);
     let back = "add chain inet loss out { type filter hook output priority 0; }; add rule inet loss out ip6 saddr 2001:db8:1::1 meta length > 1280 drop";

@@ -84,12 +84,7 @@ fn cut_off_rack_is_one_incident_that_everything_shows() {
         (&"critical".into(), &4.into())
     );
     assert_eq!(incident["labels"]["site"], "fra");
-    assert_eq!(
-        daemon
-            .scrape()
-            .sum("heartprobe_targets", &[("state", "up")]),
-        HOSTS as u64
-    );
+    assert_eq!(daemon.scrape().targets("up"), HOSTS as u64);
 
     let status = printed(&net.monitor, "status --nagios");
     assert!(
@@ -215,9 +210,7 @@ fn nothing_is_sent_without_the_setting_and_hosts_can_refuse() {
         _ => "",
     });
     let daemon = start(&net, "");
-    daemon.until("all are up", WITHIN, |scrape| {
-        scrape.sum("heartprobe_targets", &[("state", "up")]) == HOSTS as u64
-    });
+    daemon.until_targets(HOSTS as u64, "up", WITHIN);
     assert!(
         !daemon.metrics().contains("heartprobe_mesh")
             && !daemon.threads().contains(&"mesh".to_owned())

@@ -4,13 +4,8 @@
 use std::{
     fs,
     io::{BufRead, BufReader, Read, Write},
-    net::{SocketAddr, TcpListener, TcpStream},
-    path::Path,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    thread::{self, JoinHandle},
+    net::{SocketAddr, TcpStream},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -21,7 +16,8 @@ use heartprobe_tests::{
     process::{Process, poll},
     prometheus::{Prometheus, alertmanager},
     racks::{FRA, Racks, host, rack},
-    require_root,
+    repository, require_root,
+    worker::Worker,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -42,9 +38,7 @@ actions: [{name: chat, trigger: incidents, webhook: {url: 'http://127.0.0.1:9080
 
 /// Returns a file of the repository with its durations divided.
 fn sped_up(file: &str) -> String {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../deploy")
-        .join(file);
+    let file = repository("deploy").join(file);
     let text = fs::read_to_string(file).unwrap();
     let is_of_word = |char: char| char.is_ascii_alphanumeric() || char == '_';
     let words = text.split_inclusive(|char| !is_of_word(char));
@@ -77,8 +71,7 @@ struct Receivers {
     heard: Arc<Mutex<Vec<Notification>>>,
     /// How many of the pager's were expected so far.
     expected: usize,
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -92,24 +85,13 @@ struct Notification {
 impl Receivers {
     fn start(namespace: &Namespace) -> Self {
         let at = SocketAddr::from(([127, 0, 0, 1], 9080));
-        let listener = namespace.enter(|| TcpListener::bind(at)).unwrap();
-        listener.set_nonblocking(true).unwrap();
         let heard = Arc::<Mutex<Vec<_>>>::default();
-        let stop = Arc::<AtomicBool>::default();
-        let (writer, stopped) = (heard.clone(), stop.clone());
-        let thread = thread::spawn(move || {
-            while !stopped.load(Relaxed) {
-                match listener.accept() {
-                    Ok((stream, _)) => writer.lock().unwrap().extend(receive(stream)),
-                    Err(_) => thread::sleep(Duration::from_millis(10)),
-                }
-            }
-        });
+        let writer = heard.clone();
+        let hear = move |stream| writer.lock().unwrap().extend(receive(stream));
         Self {
             heard,
             expected: 0,
-            stop,
-            thread: Some(thread),
+            _worker: heartprobe_tests::http::serve(namespace, at, hear),
         }
     }
 
@@ -192,16 +174,6 @@ impl Receivers {
             "{:#?}",
             self.of("pager")
         );
-    }
-}
-
-impl Drop for Receivers {
-    fn drop(&mut self) {
-        self.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
     }
 }
 

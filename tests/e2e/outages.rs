@@ -137,9 +137,7 @@ fn target_without_a_route_is_unknown_and_logged_once() {
 fn ping_that_this_machine_refuses_is_unsent_and_not_rejected() {
     require_root!();
     let net = Net::new();
-    let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &format!("xdp: off\n{}", fleet(&[HOST])));
-    daemon.until_state(HOST, State::Up);
+    let (_host, daemon) = Host::watched(&net, HOST, &format!("xdp: off\n{}", fleet(&[HOST])));
     net.monitor.ip(&format!("link set {WIRE} mtu 80"));
     daemon.until_state(HOST, State::Unknown);
     daemon.until_logged("MTU is below 92 bytes");
@@ -327,9 +325,7 @@ fn failing_verifier_delays_nothing() {
 fn netlink_state_is_read_again_after_an_overflow() {
     require_root!();
     let net = Net::new();
-    let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
-    daemon.until_state(HOST, State::Up);
+    let (_host, daemon) = Host::watched(&net, HOST, &fleet(&[HOST]));
     daemon.signal(Signal::STOP);
     let changes = tempfile::NamedTempFile::new().expect("a file for ip");
     let change = |number: u32| {
@@ -353,9 +349,7 @@ fn netlink_state_is_read_again_after_an_overflow() {
 fn detached_xdp_program_is_attached_again() {
     require_root!();
     let net = Net::new();
-    let _host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &format!("xdp: native\n{}", fleet(&[HOST])));
-    daemon.until_state(HOST, State::Up);
+    let (_host, daemon) = Host::watched(&net, HOST, &format!("xdp: native\n{}", fleet(&[HOST])));
     assert!(xdp_mode(&net.monitor).is_some());
     take_xdp_off(daemon.id());
     daemon.until_logged("detached heartprobe's eBPF programs");

@@ -3,10 +3,9 @@
 use heartprobe_tests::{
     behaviour::{answer, silent},
     config::{after, fleet},
-    daemon::{Daemon, State, heartprobe},
+    daemon::{Daemon, State, reflect},
     net::{Net, WIRE},
     peer::Host,
-    process::Process,
     require_root,
     service::Service,
 };
@@ -95,7 +94,7 @@ fn gateway_is_suspected_if_all_hosts_behind_it_are_silent() {
     let net = Net::new();
     net.fleet.ip(&format!("addr add 198.18.0.3/24 dev {WIRE}"));
     net.monitor.ip("route add 198.19.1.0/24 via 198.18.0.3");
-    let _hosts = Process::start(&net.fleet, heartprobe().arg("reflect"));
+    let _hosts = reflect(&net.fleet);
     // Half of each group is behind each gateway.
     let config = "\
 defaults: {interval: 1s, timeout: 500ms}

@@ -79,9 +79,7 @@ fn broken_path_is_reported_with_its_port_while_the_host_stays_up() {
 fn stale_connection_does_not_keep_a_recovered_host_dead() {
     require_root!();
     let net = Net::new();
-    let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
-    daemon.until_state(HOST, State::Up);
+    let (host, daemon) = Host::watched(&net, HOST, &fleet(&[HOST]));
     // The firewall remembers each port that it saw while the host was away, and lets nothing of it through for ever.
     let stale = Arc::new(Mutex::new(HashSet::new()));
     let firewall = stale.clone();

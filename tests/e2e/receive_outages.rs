@@ -134,10 +134,8 @@ fn flood_affects_no_verdict_with_xdp() {
 fn monitor_without_xdp_reports_lost_pongs() {
     require_root!();
     let net = Net::new();
-    let _host = Host::start(&net.fleet, HOST);
     let config = format!("xdp: off\nsource_port: 40000\n{}", fleet(&[HOST]));
-    let daemon = Daemon::run(&net.monitor, &config);
-    daemon.until_state(HOST, State::Up);
+    let (_host, daemon) = Host::watched(&net, HOST, &config);
     let overflowed = poll(after(8), || {
         flood(&net, &daemon, 40_000);
         (overflows(&daemon.scrape()) > 0).then_some(())

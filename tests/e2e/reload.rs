@@ -77,9 +77,7 @@ fn service_survives_renaming_its_group() {
 fn failed_reload_changes_nothing_and_names_the_error() {
     require_root!();
     let net = Net::new();
-    let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
-    daemon.until_state(HOST, State::Up);
+    let (host, daemon) = Host::watched(&net, HOST, &fleet(&[HOST]));
     daemon.reload("groups:\n  - name: test\n    targts: [198.19.0.9]\n");
     daemon.until_logged("heartprobe.yml:3:");
     daemon.holds(HOST, State::Up, 3);

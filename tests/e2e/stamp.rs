@@ -2,11 +2,6 @@
 
 use std::{
     net::{SocketAddr, UdpSocket},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    thread::{self, JoinHandle},
     time::{Duration, SystemTime},
 };
 
@@ -16,47 +11,22 @@ use heartprobe_tests::{
     net::{Namespace, Net, WIRE},
     process::Process,
     require_root,
+    worker::{NAP, Worker},
 };
 
 const HOSTS: [&str; 2] = ["198.19.0.1", "2001:db8:1::1"];
 
-/// Answers at port 862 until it is dropped.
-struct Reflector {
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Reflector {
-    fn start(namespace: &Namespace, host: &str) -> Self {
-        let socket = namespace.enter(|| UdpSocket::bind((host, 862)));
-        let socket = socket.expect("the port is free");
-        let patience = Some(Duration::from_millis(20));
-        socket.set_read_timeout(patience).expect("it is not zero");
-        let stop = Arc::new(AtomicBool::new(false));
-        let stopped = stop.clone();
-        let thread = thread::spawn(move || {
-            let mut ping = [0; 100];
-            while !stopped.load(Relaxed) {
-                if let Ok((44, from)) = socket.recv_from(&mut ping) {
-                    let _ = socket.send_to(&answer(&ping[..44]), from);
-                }
-            }
-        });
-        Self {
-            stop,
-            thread: Some(thread),
+/// Answers at port 862 until the result is dropped.
+fn router(namespace: &Namespace, host: &str) -> Worker {
+    let socket = namespace.enter(|| UdpSocket::bind((host, 862)));
+    let socket = socket.expect("the port is free");
+    socket.set_read_timeout(Some(NAP)).expect("it is not zero");
+    Worker::repeat(move || {
+        let mut ping = [0; 100];
+        if let Ok((44, from)) = socket.recv_from(&mut ping) {
+            let _ = socket.send_to(&answer(&ping[..44]), from);
         }
-    }
-}
-
-impl Drop for Reflector {
-    fn drop(&mut self) {
-        self.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
-    }
+    })
 }
 
 /// Returns the answer of a stateless reflector (RFC 8762 §4.3.1).
@@ -74,7 +44,7 @@ fn answer(ping: &[u8]) -> Vec<u8> {
 fn routers_are_pinged_by_stamp() {
     require_root!();
     let net = Net::new();
-    let mut reflectors = HOSTS.map(|host| Some(Reflector::start(&net.fleet, host)));
+    let mut reflectors = HOSTS.map(|host| Some(router(&net.fleet, host)));
     let config = fleet(&HOSTS).replace("late_after:", "probe: stamp, late_after:");
     let daemon = Daemon::run(&net.monitor, &config);
     for target in ["198.19.0.1:862", "[2001:db8:1::1]:862"] {

@@ -95,9 +95,7 @@ fn critical_host_is_not_up() {
 fn dead_host_is_critical_first_and_recovers() {
     require_root!();
     let net = Net::new();
-    let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
-    daemon.until_state(HOST, State::Up);
+    let (host, daemon) = Host::watched(&net, HOST, &fleet(&[HOST]));
 
     host.now(silent());
     let death = Instant::now();
@@ -129,9 +127,7 @@ fn dead_host_is_critical_first_and_recovers() {
 fn slow_host_is_overloaded_until_it_recovers() {
     require_root!();
     let net = Net::new();
-    let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
-    daemon.until_state(HOST, State::Up);
+    let (host, daemon) = Host::watched(&net, HOST, &fleet(&[HOST]));
 
     host.now(slow(LATE));
     let overloaded = daemon.until_state(HOST, State::Overloaded);
@@ -213,9 +209,7 @@ fn single_lost_pong_changes_nothing() {
 fn late_pong_is_stale_and_its_ping_missed() {
     require_root!();
     let net = Net::new();
-    let host = Host::start(&net.fleet, HOST);
-    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
-    daemon.until_state(HOST, State::Up);
+    let (host, daemon) = Host::watched(&net, HOST, &fleet(&[HOST]));
     host.now(slow(TIMEOUT + LATE));
     daemon.until_state(HOST, State::Dead);
     let scrape = daemon.holds(HOST, State::Dead, 4);

@@ -3,13 +3,12 @@
 use std::{
     fs,
     io::{BufRead as _, BufReader, Read as _, Write as _},
-    net::{SocketAddr, TcpListener, TcpStream},
+    net::{SocketAddr, TcpStream},
     path::Path,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, AtomicU16, Ordering::Relaxed},
     },
-    thread::{self, JoinHandle},
     time::Duration,
 };
 
@@ -23,6 +22,7 @@ use heartprobe_tests::{
     process::poll,
     prometheus::alertmanager_at,
     require_root,
+    worker::Worker,
 };
 use ring::hmac;
 use rustix::process::Signal;
@@ -48,54 +48,33 @@ struct Receiver {
     forged: Arc<AtomicBool>,
     /// What it answers.
     status: Arc<AtomicU16>,
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
 }
 
 impl Receiver {
     fn start(namespace: &Namespace) -> Self {
         let at = SocketAddr::from(([127, 0, 0, 1], 9080));
-        let listener = namespace.enter(|| TcpListener::bind(at)).unwrap();
-        listener.set_nonblocking(true).unwrap();
         let accepted: Arc<Mutex<Vec<_>>> = Arc::default();
-        let (forged, stop) = (
-            Arc::new(AtomicBool::new(false)),
-            Arc::new(AtomicBool::new(false)),
-        );
+        let forged = Arc::new(AtomicBool::new(false));
         let status = Arc::new(AtomicU16::new(200));
-        let (all, wrong, end, answer) = (
-            accepted.clone(),
-            forged.clone(),
-            stop.clone(),
-            status.clone(),
-        );
-        let thread = thread::spawn(move || {
-            let mut hanging = Vec::new();
-            while !end.load(Relaxed) {
-                let Ok((stream, _)) = listener.accept() else {
-                    thread::sleep(Duration::from_millis(5));
-                    continue;
-                };
-                let status = answer.load(Relaxed);
-                if status == HANG {
-                    hanging.push(stream);
-                    continue;
-                }
-                let Some((id, signed, message)) = receive(stream, status) else {
-                    continue;
-                };
+        let (all, wrong, answer) = (accepted.clone(), forged.clone(), status.clone());
+        let mut hanging = Vec::new();
+        let hear = move |stream| {
+            let status = answer.load(Relaxed);
+            if status == HANG {
+                hanging.push(stream);
+            } else if let Some((id, signed, message)) = receive(stream, status) {
                 wrong.fetch_or(!signed, Relaxed);
                 if status == 200 {
                     all.lock().unwrap().push((id, message));
                 }
             }
-        });
+        };
         Self {
             accepted,
             forged,
             status,
-            stop,
-            thread: Some(thread),
+            _worker: http::serve(namespace, at, hear),
         }
     }
 
@@ -117,16 +96,6 @@ impl Receiver {
         poll(WITHIN, || (accepted() == changes).then_some(()))
             .unwrap_or_else(|| panic!("{:?}\n{}", accepted(), daemon.log()));
         assert!(!self.forged.load(Relaxed));
-    }
-}
-
-impl Drop for Receiver {
-    fn drop(&mut self) {
-        self.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
     }
 }
 

@@ -129,9 +129,7 @@ fn host_in_two_groups_is_one_witness() {
     let again = format!("  - {{name: again, targets: [{witness}]}}\n");
     let config = fleet(&[HOST, witness]) + &again;
     let daemon = Daemon::run(&net.monitor, &config);
-    daemon.until("all are up", after(4), |scrape| {
-        scrape.sum("heartprobe_targets", &[("state", "up")]) == 3
-    });
+    daemon.until_targets(3, "up", after(4));
     host.now(answer_all_but(&[MONITOR]));
     let line = daemon.until_logged("up -> critical: reached from ");
     let once = format!("reached from {witness}, not from here");

@@ -10,20 +10,20 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_tests::net::Namespace;
+use heartprobe_tests::{
+    net::Namespace,
+    service::monotonic,
+    worker::{NAP, locked},
+};
 use probe_common::{
     maps::Reflector,
     siphash::Key,
     wire::{HEALTH_UNKNOWN, LEN, Packet, REFLECTOR_PORT},
 };
-use rustix::{
-    net::sockopt::set_socket_recv_buffer_size_force,
-    process::setpriority_process,
-    time::{ClockId, clock_gettime},
-};
+use rustix::{net::sockopt::set_socket_recv_buffer_size_force, process::setpriority_process};
 use socket2::{Domain, Protocol, Socket, Type};
 
-use crate::truth::{Truth, locked};
+use crate::truth::Truth;
 
 /// The first address; all of 198.19.0.0/16 is local on the fleet's side.
 const FIRST: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 1);
@@ -37,9 +37,6 @@ const UDP: usize = 8;
 
 /// An answer that takes longer is late: the monitor may rightly miss it.
 const LATE: Duration = Duration::from_millis(100);
-
-/// How long the thread waits for a ping before it looks whether it is to stop.
-const NAP: Duration = Duration::from_millis(20);
 
 /// Hosts with neighbouring addresses.
 pub struct Hosts {
@@ -127,9 +124,7 @@ impl Hosts {
             };
             // As on a real network, what does not get through is lost.
             let _ = socket.send_to(&answer, &to.into());
-            let now = clock_gettime(ClockId::Monotonic);
-            let now = Duration::new(now.tv_sec as u64, now.tv_nsec as u32);
-            let took = now.saturating_sub(Duration::from_nanos(sent));
+            let took = Duration::from_nanos(monotonic().saturating_sub(sent));
             if took > LATE {
                 truth.answered_late(took);
             }

@@ -155,7 +155,7 @@ fn soak(time: Duration, seed: u64, targets: Targets) -> Report {
             });
             // At once, because the monitor reads all newer events before older ones.
             let now = truth.now();
-            report::add_events(&mut recorded, &net.monitor, &truth, targets, read);
+            report::add_events(&mut recorded, monitor.daemon(), &truth, targets, read);
             read = now;
             let id = monitor.daemon().id();
             let memory = Memory::of(id).unwrap_or_default();
@@ -173,7 +173,7 @@ fn soak(time: Duration, seed: u64, targets: Targets) -> Report {
         let _ = deaths.join();
         // Hosts that are dead now must be up in the end.
         thread::sleep(rules.recovers() + rules.grace);
-        report::add_events(&mut recorded, &net.monitor, &truth, targets, read);
+        report::add_events(&mut recorded, monitor.daemon(), &truth, targets, read);
         watch_ends.store(true, Relaxed);
         let seen = watching.join().expect("a panic ends the soak");
         let report = Report::new(&truth, rules, &seen, &recorded, &injected);

@@ -10,7 +10,6 @@ use std::{
 use heartprobe_tests::{
     daemon::{Daemon, heartprobe},
     dns::Dns,
-    http,
     net::{Net, WIRE},
     process::Process,
 };
@@ -123,9 +122,7 @@ impl<'a> Monitor<'a> {
         self.version.label += 1;
         let config = self.targets.configuration(self.rules, &self.version);
         self.daemon().configure(&config);
-        let answer = http::post(&self.net.monitor, Daemon::web(), "/-/reload", "");
-        let answer = answer.expect("the daemon answers");
-        assert_eq!(answer.status, 200, "{}\n{}", answer.body, self.log());
+        self.daemon().reload_and_wait();
     }
 
     /// Replaces the file that lists hosts by one with those that are wanted.

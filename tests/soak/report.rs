@@ -7,13 +7,9 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use heartprobe_tests::{
-    daemon::{Daemon, State},
-    http,
-    net::Namespace,
-};
+use heartprobe_rig::quantiles::quantile;
+use heartprobe_tests::daemon::{Daemon, State};
 use heartprobe_verdicts::audit::{Mistake, Span};
-use serde_json::Value;
 
 use crate::{
     judge::{Detection, Judge, Rules, Sighting},
@@ -157,18 +153,14 @@ impl fmt::Display for Report {
                 .map(|found| found.delay)
                 .collect();
             delays.sort();
-            let at = |share: usize| {
-                let delay =
-                    delays.get((delays.len() * share / 100).min(delays.len().saturating_sub(1)));
-                delay.map_or(f64::NAN, Duration::as_secs_f64)
-            };
+            let at = |share| quantile(&delays, share).map_or(f64::NAN, |delay| delay.as_secs_f64());
             writeln!(
                 f,
                 "{} deaths found {name}: p50 {:.1} s, p99 {:.1} s, max {:.1} s",
                 delays.len(),
-                at(50),
-                at(99),
-                at(100)
+                at(0.5),
+                at(0.99),
+                at(1.0)
             )?;
         }
         Ok(())
@@ -178,7 +170,7 @@ impl fmt::Display for Report {
 /// Adds all changes of targets to critical and dead that the monitor has recorded since this time; a few may be there twice.
 pub fn add_events(
     events: &mut RecordedEvents,
-    monitor: &Namespace,
+    monitor: &Daemon<'_>,
     truth: &Truth,
     targets: Targets,
     since_time: Duration,
@@ -188,9 +180,8 @@ pub fn add_events(
     let began = now.saturating_sub(truth.now());
     let mut after = String::new();
     loop {
-        let path = format!("/api/v1/events?state=critical,dead&since={age}s&limit=1000{after}");
-        let page = http::get(monitor, Daemon::web(), &path).expect("the monitor answers");
-        let page: Value = serde_json::from_str(&page.body).expect("it answers in JSON");
+        let path = format!("events?state=critical,dead&since={age}s&limit=1000{after}");
+        let page = monitor.json(&path);
         for event in page["events"].as_array().expect("a list of events") {
             let text = |field: &str| event[field].as_str().unwrap_or_default();
             let state = match text("to") {

@@ -2,10 +2,11 @@
 
 use std::{
     ops::Range,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::Mutex,
     time::{Duration, Instant},
 };
 
+use heartprobe_tests::worker::locked;
 use heartprobe_verdicts::audit::Span;
 
 /// Whom a disturbance affects that affects all targets.
@@ -93,9 +94,4 @@ impl Truth {
     pub fn late(&self) -> Vec<Span> {
         locked(&self.late).clone()
     }
-}
-
-/// Nobody panics while holding these: that would end the soak.
-pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

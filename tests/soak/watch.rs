@@ -6,11 +6,8 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_tests::{
-    daemon::{Daemon, State},
-    http,
-    net::Namespace,
-};
+use heartprobe_rig::monitor;
+use heartprobe_tests::{daemon::State, net::Namespace};
 use heartprobe_verdicts::audit::Span;
 use serde_json::Value;
 
@@ -91,8 +88,8 @@ impl<'a> Watcher<'a> {
     }
 
     fn get(&self, path: &str) -> Option<Value> {
-        let page = http::get(self.monitor, Daemon::web(), path).ok()?;
-        (page.status == 200).then(|| serde_json::from_str(&page.body).ok())?
+        let page = monitor::get(self.monitor.shared(), path).ok()?;
+        serde_json::from_str(&std::io::read_to_string(page).ok()?).ok()
     }
 }
 

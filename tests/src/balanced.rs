@@ -3,12 +3,12 @@
 
 use std::{
     io::{BufRead as _, BufReader, Write as _},
-    net::{SocketAddr, TcpListener, TcpStream},
+    net::{SocketAddr, TcpStream},
     sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
-    thread::{self, JoinHandle},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -16,13 +16,11 @@ use crate::{
     http,
     net::Namespace,
     process::{Process, poll},
+    worker::{Worker, locked},
 };
 
 /// The port of the web servers.
 pub const WEB_PORT: u16 = 8080;
-
-/// How long a server without requests waits before it looks whether it is to stop.
-const NAP: Duration = Duration::from_millis(5);
 
 /// Until requests go where they should, on a busy machine.
 const SETTLED: Duration = Duration::from_secs(30);
@@ -34,56 +32,30 @@ const PAUSE: Duration = Duration::from_millis(5);
 #[derive(Debug)]
 pub struct WebServer {
     served: Arc<AtomicU64>,
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
 }
 
 impl WebServer {
     /// Starts it at an address of the namespace.
     pub fn start(namespace: &Namespace, address: &str) -> Self {
         let at = SocketAddr::new(address.parse().expect("an IP address"), WEB_PORT);
-        let listener = namespace.enter(|| TcpListener::bind(at));
-        let listener = listener.unwrap_or_else(|error| panic!("{at}: {error}"));
-        listener
-            .set_nonblocking(true)
-            .expect("a socket can be that");
-        let (served, stop) = (
-            Arc::new(AtomicU64::new(0)),
-            Arc::new(AtomicBool::new(false)),
-        );
-        let (count, end, name) = (served.clone(), stop.clone(), address.to_owned());
-        let serve = move || {
-            while !end.load(Relaxed) {
-                let Ok((stream, _)) = listener.accept() else {
-                    thread::sleep(NAP);
-                    continue;
-                };
-                // A client that is gone needs no answer.
-                if answer(stream, &name).is_ok() {
-                    count.fetch_add(1, Relaxed);
-                }
+        let served = Arc::new(AtomicU64::new(0));
+        let (count, name) = (served.clone(), address.to_owned());
+        let serve = move |stream| {
+            // A client that is gone needs no answer.
+            if answer(stream, &name).is_ok() {
+                count.fetch_add(1, Relaxed);
             }
         };
         Self {
             served,
-            stop,
-            thread: Some(thread::spawn(serve)),
+            _worker: http::serve(namespace, at, serve),
         }
     }
 
     /// Returns how many requests it has answered.
     pub fn served(&self) -> u64 {
         self.served.load(Relaxed)
-    }
-}
-
-impl Drop for WebServer {
-    fn drop(&mut self) {
-        self.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
     }
 }
 
@@ -106,8 +78,7 @@ fn answer(stream: TcpStream, page: &str) -> std::io::Result<()> {
 #[derive(Debug)]
 pub struct Client {
     answers: Arc<Mutex<Vec<ClientAnswer>>>,
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
 }
 
 /// What became of a request.
@@ -123,34 +94,27 @@ impl Client {
     /// Starts it in a namespace, with requests to this server.
     pub fn start(namespace: &Namespace, server: SocketAddr) -> Self {
         let answers: Arc<Mutex<Vec<ClientAnswer>>> = Arc::default();
-        let stop = Arc::new(AtomicBool::new(false));
-        let (all, end) = (answers.clone(), stop.clone());
+        let all = answers.clone();
         let ask = move || {
-            while !end.load(Relaxed) {
-                let page = match http::get_here(server, "/") {
-                    Ok(answer) if answer.status == 200 => Ok(answer.body),
-                    Ok(answer) => Err(answer.status.to_string()),
-                    Err(error) => Err(error.to_string()),
-                };
-                let at = Instant::now();
-                let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
-                all.push(ClientAnswer { at, page });
-                drop(all);
-                thread::sleep(PAUSE);
-            }
+            let page = match http::get_here(server, "/") {
+                Ok(answer) if answer.status == 200 => Ok(answer.body),
+                Ok(answer) => Err(answer.status.to_string()),
+                Err(error) => Err(error.to_string()),
+            };
+            let at = Instant::now();
+            locked(&all).push(ClientAnswer { at, page });
+            thread::sleep(PAUSE);
         };
         Self {
             answers,
-            stop,
             // The thread opens its sockets where it was born.
-            thread: Some(namespace.enter(|| thread::spawn(ask))),
+            _worker: namespace.enter(|| Worker::repeat(ask)),
         }
     }
 
     /// Returns what became of the requests since then.
     pub fn since(&self, since: Instant) -> Vec<ClientAnswer> {
-        let answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-        answers
+        locked(&self.answers)
             .iter()
             .filter(|answer| answer.at >= since)
             .cloned()
@@ -174,16 +138,6 @@ impl Client {
         };
         poll(SETTLED, settled)
             .unwrap_or_else(|| panic!("not served by {servers:?}: {:?}", self.since(start)));
-    }
-}
-
-impl Drop for Client {
-    fn drop(&mut self) {
-        self.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
     }
 }
 

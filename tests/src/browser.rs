@@ -107,6 +107,11 @@ impl<'net> Browser<'net> {
             .unwrap_or_else(|error| panic!("{script}: {error}"))
     }
 
+    /// Runs the body of an asynchronous function on the page, and returns its result.
+    pub fn run_async(&self, script: &str) -> Value {
+        self.run(&format!("return (async () => {{ {script} }})()"))
+    }
+
     fn execute(&self, script: &str) -> Result<Value, String> {
         let path = format!("{}/execute/sync", self.session);
         self.ask("POST", &path, &json!({"script": script, "args": []}))

@@ -2,6 +2,7 @@
 
 use std::{fs, process::Command, time::Duration};
 
+use heartprobe_rig::monitor;
 use tempfile::TempDir;
 
 use crate::{
@@ -83,16 +84,7 @@ impl Cluster {
 
 /// Returns the configuration of a monitor. `addresses` are those of all monitors, as it knows them; `rest` has the groups.
 pub fn configure(number: usize, addresses: &[String], rest: &str) -> String {
-    let monitors = addresses.iter().enumerate();
-    let monitors = monitors.map(|(number, address)| format!("mon-{number}: \"{address}\""));
-    format!(
-        "cluster:\n\
-         \x20 name: mon-{number}\n\
-         \x20 monitors: {{{}}}\n\
-         \x20 keys: {{current: cluster-key}}\n\
-         {rest}",
-        monitors.collect::<Vec<_>>().join(", ")
-    )
+    monitor::cluster(addresses, number, "cluster-key") + rest
 }
 
 /// Makes a folder with the key of a cluster, which consists of this hexadecimal digit.

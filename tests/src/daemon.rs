@@ -9,15 +9,21 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_rig::{
+    metrics::{self, Counts},
+    monitor, usage,
+};
 use rustix::process::Signal;
+use serde_json::Value;
 use tempfile::TempDir;
 
+pub use crate::metrics::State;
 use crate::{
     config::{self, after},
     http::{self, Response},
     metrics::Scrape,
     net::Namespace,
-    process::{Process, poll},
+    process::{Process, eventually, poll},
 };
 
 /// Until the daemon stands: programs loaded, sockets open, page served.
@@ -28,30 +34,6 @@ const SLOW_START: Duration = Duration::from_mins(1);
 
 /// The user `nobody`.
 const NOBODY: u32 = 65534;
-
-/// A target's state, by the number that `heartprobe_target_state` carries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "docs/metrics.md describes them")]
-pub enum State {
-    Pending = 0,
-    Up = 1,
-    Overloaded = 2,
-    Critical = 3,
-    Dead = 4,
-    Zombie = 5,
-    Unknown = 6,
-}
-
-impl State {
-    /// Returns the one with this number.
-    pub fn of(number: u64) -> Option<Self> {
-        use State::{Critical, Dead, Overloaded, Pending, Unknown, Up, Zombie};
-        let states = [Pending, Up, Overloaded, Critical, Dead, Zombie, Unknown];
-        states
-            .into_iter()
-            .find(|&state| u64::from(state as u8) == number)
-    }
-}
 
 /// A running `heartprobe run`, killed when this is dropped.
 #[derive(Debug)]
@@ -98,6 +80,11 @@ pub fn heartprobe_with_capabilities() -> Command {
     command
 }
 
+/// Starts `heartprobe reflect`, which answers for all addresses of the namespace.
+pub fn reflect(namespace: &Namespace) -> Process {
+    Process::start(namespace, heartprobe().arg("reflect"))
+}
+
 /// Returns a folder for a daemon's files, which `nobody` can read.
 pub fn folder() -> TempDir {
     let folder = tempfile::tempdir().expect("a folder for the configuration");
@@ -133,19 +120,13 @@ impl<'net> Daemon<'net> {
 
     /// Returns the same by a build that is to be measured. Old ones have no `--storage.path`.
     pub fn run_measured(
-        mut program: Command,
+        program: Command,
         has_storage: bool,
         folder: TempDir,
         namespace: &'net Namespace,
         config: &str,
     ) -> Self {
-        let daemon = if has_storage {
-            Self::launch(namespace, folder, config, program)
-        } else {
-            program.arg("run");
-            Self::start(namespace, folder, config, program)
-        };
-        daemon.ready_within(SLOW_START)
+        Self::start(namespace, folder, config, program, has_storage).ready_within(SLOW_START)
     }
 
     /// Ends it by this signal, and starts it again with the same files.
@@ -173,13 +154,9 @@ impl<'net> Daemon<'net> {
     }
 
     fn until_serving(self) -> Self {
-        let page = || {
-            self.get("/api/v1/monitor")
-                .ok()
-                .filter(|page| page.status == 200)
-        };
+        let serves = || monitor::get(self.namespace.shared(), "/api/v1/monitor").is_ok();
         assert!(
-            poll(START, page).is_some(),
+            eventually(START, serves),
             "the daemon does not answer\n{}",
             self.log()
         );
@@ -208,21 +185,21 @@ impl<'net> Daemon<'net> {
         Self::launch(namespace, folder(), config, program)
     }
 
-    fn launch(
+    fn launch(namespace: &'net Namespace, folder: TempDir, config: &str, program: Command) -> Self {
+        Self::start(namespace, folder, config, program, true)
+    }
+
+    fn start(
         namespace: &'net Namespace,
         folder: TempDir,
         config: &str,
         mut program: Command,
+        has_storage: bool,
     ) -> Self {
-        program.args(["run", "--storage.path"]).arg(folder.path());
-        Self::start(namespace, folder, config, program)
-    }
-
-    /// Writes the configuration, and starts `run`, a command that only lacks it.
-    fn start(namespace: &'net Namespace, folder: TempDir, config: &str, mut run: Command) -> Self {
         let file = folder.path().join("heartprobe.yml");
         fs::write(&file, config::with_engine(config)).expect("the folder is ours");
-        let process = Process::start(namespace, run.arg("--config.file").arg(file));
+        monitor::add_arguments(&mut program, &file, has_storage.then(|| folder.path()));
+        let process = Process::start(namespace, &mut program);
         Self {
             namespace,
             process,
@@ -235,13 +212,11 @@ impl<'net> Daemon<'net> {
     }
 
     fn ready_within(mut self, time: Duration) -> Self {
-        let ready = poll(time, || {
-            let page = self.get("/-/ready");
-            (self.process.ended().is_some() || page.is_ok_and(|page| page.status == 200))
-                .then_some(())
+        let ready = eventually(time, || {
+            self.process.ended().is_some() || monitor::is_ready(self.namespace.shared())
         });
         assert!(
-            ready.is_some() && self.process.ended().is_none(),
+            ready && self.process.ended().is_none(),
             "the daemon did not become ready\n{}",
             self.log()
         );
@@ -255,12 +230,26 @@ impl<'net> Daemon<'net> {
 
     /// Returns where it serves its pages, inside its namespace.
     pub fn web() -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], 9862))
+        monitor::WEB
     }
 
     /// Asks it for a page.
     pub fn get(&self, path: &str) -> std::io::Result<Response> {
         http::get(self.namespace, Self::web(), path)
+    }
+
+    /// Returns what its API answers at `/api/v1/{path}`; panics unless that succeeds.
+    pub fn json(&self, path: &str) -> Value {
+        let page = self.get(&format!("/api/v1/{path}")).expect("it answers");
+        assert_eq!(page.status, 200, "{path}: {}", page.body);
+        serde_json::from_str(&page.body).expect("it answers in JSON")
+    }
+
+    /// Returns what it has counted of its pings since its start.
+    pub fn counts(&self) -> Counts {
+        let (text, mut counts) = (self.metrics(), Counts::now());
+        metrics::read(text.as_bytes(), |sample| counts.add(sample)).expect("its metrics are valid");
+        counts
     }
 
     /// Its metrics as text.
@@ -314,6 +303,13 @@ impl<'net> Daemon<'net> {
     pub fn until_state(&self, target: &str, state: State) -> Scrape {
         self.until(&format!("{target} is {state:?}"), after(4), |scrape| {
             scrape.state(target) == Some(state)
+        })
+    }
+
+    /// Waits until exactly `count` targets are in this state.
+    pub fn until_targets(&self, count: u64, state: &str, within: Duration) -> Scrape {
+        self.until(&format!("{count} targets are {state}"), within, |scrape| {
+            scrape.targets(state) == count
         })
     }
 
@@ -391,6 +387,13 @@ impl<'net> Daemon<'net> {
         self.signal(Signal::HUP);
     }
 
+    /// Has it read its configuration again, and returns when it has; panics if it refuses.
+    pub fn reload_and_wait(&self) {
+        let answer = http::post(self.namespace, Self::web(), "/-/reload", "");
+        let answer = answer.expect("it answers");
+        assert_eq!(answer.status, 200, "{}\n{}", answer.body, self.log());
+    }
+
     /// Replaces its configuration, and does not tell it.
     pub fn configure(&self, config: &str) {
         self.write("heartprobe.yml", &config::with_engine(config));
@@ -400,8 +403,7 @@ impl<'net> Daemon<'net> {
     pub fn until_action_is_saved(&self, rule: &str, subject: &str) {
         let file = self.folder.path().join(format!("actions/{rule}.json"));
         let saved = || {
-            let all: Vec<serde_json::Value> =
-                serde_json::from_slice(&fs::read(&file).ok()?).ok()?;
+            let all: Vec<Value> = serde_json::from_slice(&fs::read(&file).ok()?).ok()?;
             all.into_iter().find(|orders| {
                 orders["newest"].to_string().contains(subject)
                     && orders["waiting"].as_array().is_some_and(Vec::is_empty)
@@ -418,11 +420,8 @@ impl<'net> Daemon<'net> {
 
     /// Returns the names of its threads.
     pub fn threads(&self) -> Vec<String> {
-        let tasks = fs::read_dir(format!("/proc/{}/task", self.id())).expect("it runs");
-        let names = tasks
-            .flatten()
-            .filter_map(|task| fs::read_to_string(task.path().join("comm")).ok());
-        names.map(|name| name.trim_end().to_owned()).collect()
+        let threads = usage::threads(self.id()).into_iter();
+        threads.map(|(name, _)| name).collect()
     }
 
     /// Sends it a signal.
@@ -433,44 +432,5 @@ impl<'net> Daemon<'net> {
     /// Waits for its end.
     pub fn exit(&mut self, within: Duration) -> ExitStatus {
         self.process.exit(within)
-    }
-}
-
-impl Scrape {
-    /// Returns the state of a target; `None` if it is not among the targets.
-    pub fn state(&self, target: &str) -> Option<State> {
-        State::of(self.count("heartprobe_target_state", &[("target", target)])?)
-    }
-
-    /// Missed pings in a row of a target.
-    pub fn missed(&self, target: &str) -> Option<u64> {
-        self.count("heartprobe_target_missed", &[("target", target)])
-    }
-
-    /// Pings sent to a target.
-    pub fn pings(&self, target: &str) -> Option<u64> {
-        self.count("heartprobe_target_pings_total", &[("target", target)])
-    }
-
-    /// Pongs of a target that counted.
-    pub fn pongs(&self, target: &str) -> Option<u64> {
-        self.count("heartprobe_target_pongs_total", &[("target", target)])
-    }
-
-    /// Returns how many pongs met this fate.
-    pub fn fate(&self, fate: &str) -> u64 {
-        let labels = [("fate", fate)];
-        let count = self.count("heartprobe_pongs_total", &labels);
-        count.unwrap_or_else(|| panic!("no heartprobe_pongs_total of {fate}"))
-    }
-
-    /// Returns how often a target changed to this state.
-    pub fn changes_to(&self, state: &str) -> u64 {
-        self.sum("heartprobe_state_changes_total", &[("state", state)])
-    }
-
-    /// Returns how often a target changed its state.
-    pub fn changes(&self) -> u64 {
-        self.sum("heartprobe_state_changes_total", &[])
     }
 }

@@ -7,11 +7,9 @@ use std::{
     net::{Ipv4Addr, UdpSocket},
     process::Command,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
-    thread::{self, JoinHandle},
-    time::Duration,
 };
 
 use tempfile::TempDir;
@@ -19,10 +17,8 @@ use tempfile::TempDir;
 use crate::{
     daemon::{folder, heartprobe},
     net::Namespace,
+    worker::{NAP, Worker, locked},
 };
-
-/// How long the server waits for a question before it looks whether it is to stop.
-const NAP: Duration = Duration::from_millis(20);
 
 /// Seconds for which resolvers may keep what exists.
 const TTL: u32 = 1;
@@ -34,7 +30,7 @@ const NEGATIVE_TTL: u32 = 3600;
 #[derive(Debug)]
 pub struct Dns {
     shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
     etc: TempDir,
 }
 
@@ -42,7 +38,6 @@ pub struct Dns {
 struct Shared {
     records: Mutex<HashMap<String, Ipv4Addr>>,
     is_silent: AtomicBool,
-    stop: AtomicBool,
 }
 
 impl Dns {
@@ -58,7 +53,7 @@ impl Dns {
         let own = shared.clone();
         let dns = Self {
             shared,
-            thread: Some(thread::spawn(move || serve(&socket, &own))),
+            _worker: Worker::repeat(move || serve(&socket, &own)),
             etc: folder(),
         };
         dns.write("resolv.conf", "nameserver 127.0.0.1\n");
@@ -68,7 +63,7 @@ impl Dns {
     /// Gives a name this address.
     pub fn set(&self, name: &str, address: &str) {
         let address = address.parse().expect("an IPv4 address");
-        self.shared.records().insert(name.to_owned(), address);
+        locked(&self.shared.records).insert(name.to_owned(), address);
     }
 
     /// Answers no question from now on, or answers again.
@@ -104,35 +99,15 @@ impl Dns {
     }
 }
 
-impl Drop for Dns {
-    fn drop(&mut self) {
-        self.shared.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
-    }
-}
-
-impl Shared {
-    fn records(&self) -> MutexGuard<'_, HashMap<String, Ipv4Addr>> {
-        self.records.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
+/// Answers the next question.
 fn serve(socket: &UdpSocket, shared: &Shared) {
     let mut buffer = [0; 512];
-    while !shared.stop.load(Relaxed) {
-        let Ok((length, from)) = socket.recv_from(&mut buffer) else {
-            continue;
-        };
-        if shared.is_silent.load(Relaxed) {
-            continue;
-        }
-        if let Some(answer) = answer(&buffer[..length], &shared.records()) {
-            // Who asked may have given up.
-            let _ = socket.send_to(&answer, from);
-        }
+    if let Ok((length, from)) = socket.recv_from(&mut buffer)
+        && !shared.is_silent.load(Relaxed)
+        && let Some(answer) = answer(&buffer[..length], &locked(&shared.records))
+    {
+        // The client may have given up.
+        let _ = socket.send_to(&answer, from);
     }
 }
 

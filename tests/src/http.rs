@@ -1,26 +1,18 @@
-//! The least HTTP client that the tests need: requests over a connection opened inside a namespace.
+//! HTTP requests and servers inside a namespace.
 
 use std::{
-    io::{self, Read, Write},
-    net::{SocketAddr, TcpStream},
+    io::{self, Read as _},
+    net::{SocketAddr, TcpListener, TcpStream},
+    thread,
     time::Duration,
 };
 
-use crate::net::Namespace;
+use heartprobe_rig::http::{self, TIMEOUT};
 
-/// Ends a request that hangs. Scrapes and reloads run at a low priority, so on a busy machine they can take many seconds.
-const TIMEOUT: Duration = Duration::from_mins(1);
+use crate::{net::Namespace, worker::Worker};
 
-/// An answer.
-#[derive(Debug)]
-pub struct Response {
-    /// The status code.
-    pub status: u16,
-    /// What stands between the status line and the body.
-    pub headers: String,
-    /// The body.
-    pub body: String,
-}
+/// A response with its whole body.
+pub type Response = http::Response<String>;
 
 /// Asks the server at `at` inside `namespace` for `path`.
 pub fn get(namespace: &Namespace, at: SocketAddr, path: &str) -> io::Result<Response> {
@@ -30,10 +22,8 @@ pub fn get(namespace: &Namespace, at: SocketAddr, path: &str) -> io::Result<Resp
 /// Asks the server at `at`, outside of any namespace, for `path`.
 pub fn get_here(at: SocketAddr, path: &str) -> io::Result<Response> {
     exchange(
-        "GET",
         TcpStream::connect_timeout(&at, TIMEOUT)?,
-        at,
-        path,
+        &format!("GET {path}"),
         "",
     )
 }
@@ -60,48 +50,37 @@ fn request(
     path: &str,
     body: &str,
 ) -> io::Result<Response> {
-    let stream = namespace.enter(|| TcpStream::connect_timeout(&at, TIMEOUT))?;
-    exchange(method, stream, at, path, body)
+    exchange(
+        http::connect(namespace.shared(), at)?,
+        &format!("{method} {path}"),
+        body,
+    )
 }
 
-fn exchange(
-    method: &str,
-    mut stream: TcpStream,
-    at: SocketAddr,
-    path: &str,
-    body: &str,
-) -> io::Result<Response> {
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    // Version 1.0: the server closes when it is done, and sends no chunks.
-    write!(
-        stream,
-        "{method} {path} HTTP/1.0\r\nHost: {at}\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    )?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    parse(&answer).ok_or_else(|| io::Error::other(format!("not an HTTP answer: {answer:.80}")))
-}
-
-fn parse(answer: &str) -> Option<Response> {
-    let (head, body) = answer.split_once("\r\n\r\n")?;
-    let (status, headers) = head.split_once("\r\n")?;
-    Some(Response {
-        status: status.split(' ').nth(1)?.parse().ok()?,
-        headers: headers.to_ascii_lowercase(),
-        body: body.into(),
+fn exchange(stream: TcpStream, line: &str, body: &str) -> io::Result<Response> {
+    let mut response = http::request(stream, line, "", body)?;
+    let mut body = String::new();
+    response.body.read_to_string(&mut body)?;
+    Ok(Response {
+        status: response.status,
+        headers: response.headers,
+        body,
     })
 }
 
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn response_is_parsed() {
-        let answer =
-            super::parse("HTTP/1.0 200 OK\r\nContent-Type: x\r\n\r\nbody\r\n\r\n").unwrap();
-        assert_eq!(answer.status, 200);
-        assert_eq!(answer.headers, "content-type: x");
-        assert_eq!(answer.body, "body\r\n\r\n");
-        assert!(super::parse("nonsense").is_none());
-    }
+/// Listens at `at` inside `namespace`, and passes each connection to `answer`. The port is closed when the result is dropped.
+pub fn serve(
+    namespace: &Namespace,
+    at: SocketAddr,
+    mut answer: impl FnMut(TcpStream) + Send + 'static,
+) -> Worker {
+    let listener = namespace.enter(|| TcpListener::bind(at));
+    let listener = listener.unwrap_or_else(|error| panic!("{at}: {error}"));
+    listener
+        .set_nonblocking(true)
+        .expect("a socket can be that");
+    Worker::repeat(move || match listener.accept() {
+        Ok((stream, _)) => answer(stream),
+        Err(_) => thread::sleep(Duration::from_millis(5)),
+    })
 }

@@ -3,17 +3,18 @@
 use std::{
     io::Read,
     net::{Ipv4Addr, SocketAddr},
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    thread::{self, JoinHandle},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-use crate::{frame::fold, net::Namespace, process::poll};
+use crate::{
+    frame::fold,
+    net::Namespace,
+    process::poll,
+    worker::{NAP, Worker, locked},
+};
 
 /// An ICMP message over IPv4, and who sent it to whom.
 #[derive(Clone, Debug)]
@@ -32,13 +33,12 @@ type Replies = Box<dyn Fn(&IcmpMessage) -> Vec<IcmpMessage> + Send>;
 /// Answers echo requests to all IPv4 addresses of a namespace, until it is dropped.
 pub struct EchoHosts {
     shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
 }
 
 struct Shared {
     replies: Mutex<Replies>,
     requests: Mutex<Vec<IcmpMessage>>,
-    stop: AtomicBool,
 }
 
 impl IcmpMessage {
@@ -92,19 +92,17 @@ impl EchoHosts {
         let shared = Arc::new(Shared {
             replies: Mutex::new(Box::new(replies)),
             requests: Mutex::default(),
-            stop: AtomicBool::new(false),
         });
         let own = shared.clone();
         Self {
             shared,
-            thread: Some(thread::spawn(move || own.serve(&socket))),
+            _worker: Worker::repeat(move || own.serve(&socket)),
         }
     }
 
     /// Replies like this from now on.
     pub fn now(&self, replies: impl Fn(&IcmpMessage) -> Vec<IcmpMessage> + Send + 'static) {
-        let current = self.shared.replies.lock();
-        *current.unwrap_or_else(PoisonError::into_inner) = Box::new(replies);
+        *locked(&self.shared.replies) = Box::new(replies);
     }
 
     /// Returns the requests so far, as soon as `enough` says so; panics if they have not come in time.
@@ -113,53 +111,33 @@ impl EchoHosts {
         within: Duration,
         enough: impl Fn(&[IcmpMessage]) -> bool,
     ) -> Vec<IcmpMessage> {
-        let seen = || {
-            let requests = self.shared.requests.lock();
-            requests.unwrap_or_else(PoisonError::into_inner).clone()
-        };
+        let seen = || locked(&self.shared.requests).clone();
         poll(within, || Some(seen()).filter(|requests| enough(requests)))
             .unwrap_or_else(|| panic!("not enough in {within:?}: {:?}", seen()))
     }
 }
 
-impl Drop for EchoHosts {
-    fn drop(&mut self) {
-        self.shared.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
-    }
-}
-
 impl Shared {
+    /// Answers the next request.
     fn serve(&self, mut socket: &Socket) {
         let mut buffer = [0; 2048];
-        while !self.stop.load(Relaxed) {
-            let Ok(length) = socket.read(&mut buffer) else {
-                continue;
-            };
-            let Some(request) = request(&buffer[..length]) else {
-                continue;
-            };
-            let replies = self.replies.lock();
-            let replies = replies.unwrap_or_else(PoisonError::into_inner)(&request);
-            for reply in replies {
-                // As on a real network, what does not get through is lost.
-                let _ = reply.send(socket);
-            }
-            let requests = self.requests.lock();
-            requests
-                .unwrap_or_else(PoisonError::into_inner)
-                .push(request);
+        let length = socket.read(&mut buffer).unwrap_or(0);
+        let Some(request) = request(&buffer[..length]) else {
+            return;
+        };
+        let replies = locked(&self.replies)(&request);
+        for reply in replies {
+            // As on a real network, what does not get through is lost.
+            let _ = reply.send(socket);
         }
+        locked(&self.requests).push(request);
     }
 }
 
 fn open() -> std::io::Result<Socket> {
     let socket = Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::ICMPV4))?;
     socket.set_header_included_v4(true)?;
-    socket.set_read_timeout(Some(Duration::from_millis(20)))?;
+    socket.set_read_timeout(Some(NAP))?;
     Ok(socket)
 }
 

@@ -5,9 +5,8 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
-    thread::{self, JoinHandle},
 };
 
 use probe_common::{
@@ -19,6 +18,7 @@ use crate::{
     frame::{Datagram, Wrapping, fold},
     net::{Namespace, Net},
     packet::Frames,
+    worker::Worker,
 };
 
 /// The first port that pings must leave from: `source_port` in the monitor's configuration.
@@ -166,9 +166,8 @@ fn set_checksum(bytes: &mut [u8], at: usize) {
 /// A thread that sends junk until this is dropped.
 #[derive(Debug)]
 pub struct Flood {
-    stop: Arc<AtomicBool>,
     sent: Arc<AtomicU64>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
 }
 
 impl Flood {
@@ -193,37 +192,22 @@ impl Flood {
 
     fn send(from: &Namespace, frames: Vec<Vec<u8>>) -> Self {
         let wire = Frames::open(from);
-        let stop = Arc::new(AtomicBool::new(false));
         let sent = Arc::new(AtomicU64::new(0));
-        let (stopped, count) = (stop.clone(), sent.clone());
-        let thread = thread::spawn(move || {
-            for batch in frames.chunks(BATCH).cycle() {
-                if stopped.load(Relaxed) {
-                    break;
-                }
+        let count = sent.clone();
+        let send = move || {
+            for batch in frames.chunks(BATCH) {
                 count.fetch_add(wire.send_all(batch) as u64, Relaxed);
             }
-        });
+        };
         Self {
-            stop,
             sent,
-            thread: Some(thread),
+            _worker: Worker::repeat(send),
         }
     }
 
     /// Returns how many frames it has sent so far.
     pub fn sent(&self) -> u64 {
         self.sent.load(Relaxed)
-    }
-}
-
-impl Drop for Flood {
-    fn drop(&mut self) {
-        self.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
     }
 }
 

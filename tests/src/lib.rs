@@ -41,3 +41,11 @@ pub mod service;
 pub mod sites;
 pub mod systemd;
 pub mod tunnel;
+pub mod worker;
+
+use std::path::{Path, PathBuf};
+
+/// Returns the place of a file in the repository.
+pub fn repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+}

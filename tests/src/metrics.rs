@@ -1,6 +1,32 @@
 //! The Prometheus text format, as far as the daemon writes it, read into samples.
 
+use heartprobe_rig::metrics;
+
 use crate::http::Response;
+
+/// A target's state, by the number that `heartprobe_target_state` carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "docs/metrics.md describes them")]
+pub enum State {
+    Pending = 0,
+    Up = 1,
+    Overloaded = 2,
+    Critical = 3,
+    Dead = 4,
+    Zombie = 5,
+    Unknown = 6,
+}
+
+impl State {
+    /// Returns the one with this number.
+    pub fn of(number: u64) -> Option<Self> {
+        use State::{Critical, Dead, Overloaded, Pending, Unknown, Up, Zombie};
+        let states = [Pending, Up, Overloaded, Critical, Dead, Zombie, Unknown];
+        states
+            .into_iter()
+            .find(|&state| u64::from(state as u8) == number)
+    }
+}
 
 /// One scrape of `/metrics`.
 #[derive(Clone, Debug, Default)]
@@ -33,14 +59,20 @@ impl Scrape {
 
     /// Reads the text; panics at a line that is not of the format.
     pub fn parse(text: &str) -> Self {
-        let lines = text
-            .lines()
-            .filter(|line| !line.is_empty() && !line.starts_with('#'));
-        Self(
-            lines
-                .map(|line| sample(line).unwrap_or_else(|| panic!("not a sample: {line}")))
-                .collect(),
-        )
+        let mut samples = Vec::new();
+        let read = metrics::read(text.as_bytes(), |sample| {
+            let labels = sample.labels.iter();
+            samples.push(Sample {
+                name: sample.name.into(),
+                labels: labels
+                    .map(|(name, value)| ((*name).into(), value.to_string()))
+                    .collect(),
+                value: sample.value,
+            });
+            Some(())
+        });
+        read.unwrap_or_else(|error| panic!("{error}"));
+        Self(samples)
     }
 
     /// Returns the samples of a metric that carry all these labels, whatever others they have.
@@ -88,6 +120,50 @@ impl Scrape {
     }
 }
 
+impl Scrape {
+    /// Returns the state of a target; `None` if it is not among the targets.
+    pub fn state(&self, target: &str) -> Option<State> {
+        State::of(self.count("heartprobe_target_state", &[("target", target)])?)
+    }
+
+    /// Returns how many targets are in this state.
+    pub fn targets(&self, state: &str) -> u64 {
+        self.sum("heartprobe_targets", &[("state", state)])
+    }
+
+    /// Missed pings in a row of a target.
+    pub fn missed(&self, target: &str) -> Option<u64> {
+        self.count("heartprobe_target_missed", &[("target", target)])
+    }
+
+    /// Pings sent to a target.
+    pub fn pings(&self, target: &str) -> Option<u64> {
+        self.count("heartprobe_target_pings_total", &[("target", target)])
+    }
+
+    /// Pongs of a target that counted.
+    pub fn pongs(&self, target: &str) -> Option<u64> {
+        self.count("heartprobe_target_pongs_total", &[("target", target)])
+    }
+
+    /// Returns how many pongs met this fate.
+    pub fn fate(&self, fate: &str) -> u64 {
+        let labels = [("fate", fate)];
+        let count = self.count("heartprobe_pongs_total", &labels);
+        count.unwrap_or_else(|| panic!("no heartprobe_pongs_total of {fate}"))
+    }
+
+    /// Returns how often a target changed to this state.
+    pub fn changes_to(&self, state: &str) -> u64 {
+        self.sum("heartprobe_state_changes_total", &[("state", state)])
+    }
+
+    /// Returns how often a target changed its state.
+    pub fn changes(&self) -> u64 {
+        self.sum("heartprobe_state_changes_total", &[])
+    }
+}
+
 impl Sample {
     /// Returns the value of a label.
     pub fn label(&self, name: &str) -> Option<&str> {
@@ -96,18 +172,6 @@ impl Sample {
             .find(|(label, _)| label == name)
             .map(|(_, value)| value.as_str())
     }
-}
-
-fn sample(line: &str) -> Option<Sample> {
-    let sample = heartprobe_values::sample::Sample::parse(line)?;
-    let labels = sample.labels.into_iter();
-    Some(Sample {
-        name: sample.name.into(),
-        labels: labels
-            .map(|(name, value)| (name.into(), value.into()))
-            .collect(),
-        value: sample.value,
-    })
 }
 
 #[cfg(test)]

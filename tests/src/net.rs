@@ -9,12 +9,11 @@
 //! | 198.19.0.0/16, 2001:db8:1::/48 | the fleet: every address is local there, for sockets to bind to |
 //! | 198.18.64.0/18, 2001:db8:2::/48 | nobody but a [`crate::raw::Responder`]: the fleet's kernel is silent |
 
-use std::{fs, path::Path, process::Command, sync::Arc};
+use std::{path::Path, process::Command, sync::Arc};
 
 use heartprobe_net::namespace;
-
-/// The name of the wire's end in both namespaces.
-pub const WIRE: &str = "hp0";
+pub use heartprobe_rig::fleet::WIRE;
+use heartprobe_rig::fleet::{connect, sysctl};
 
 /// Two namespaces with a wire between them, gone when this is dropped.
 #[derive(Debug)]
@@ -70,14 +69,7 @@ impl Net {
     /// The same for a wire with so many queues in each direction.
     pub fn plug_with_queues(&self, queues: usize) {
         let (monitor, fleet) = (&self.monitor, &self.fleet);
-        let end = format!("{WIRE} numtxqueues {queues} numrxqueues {queues}");
-        monitor.ip(&format!(
-            "link add {end} type veth peer name {end} netns {}",
-            fleet.name()
-        ));
-        for side in [monitor, fleet] {
-            side.ip(&format!("link set {WIRE} up"));
-        }
+        monitor.connect(fleet, WIRE, queues);
         // With it the fleet's end takes frames from the monitor's XDP, as network cards do.
         fleet.run("ethtool", &["-K", WIRE, "gro", "on"]);
         // Now that both ends are up: an IPv6 address given before answers nobody for the first second.
@@ -150,13 +142,17 @@ impl Namespace {
     /// Returns a new namespace with a wire to this one. Its end is called [`WIRE`], and this one's `interface`.
     pub fn attach(&self, interface: &str) -> Self {
         let added = Self::new();
-        added.ip(&format!(
-            "link add {WIRE} type veth peer name {interface} netns {}",
-            self.name()
-        ));
-        added.ip(&format!("link set {WIRE} up"));
-        self.ip(&format!("link set {interface} up"));
+        added.connect(self, interface, 1);
         added
+    }
+
+    fn connect(&self, far: &Self, interface: &str, queues: usize) {
+        connect(&self.0, &far.0, interface, queues).unwrap_or_else(|error| panic!("{error}"));
+    }
+
+    /// Returns it as the functions of [`heartprobe_rig`] take it.
+    pub fn shared(&self) -> &namespace::Namespace {
+        &self.0
     }
 
     fn new() -> Self {
@@ -197,9 +193,7 @@ impl Namespace {
 
     /// Sets a parameter of the namespace's network stack, named by its path.
     pub fn sysctl(&self, parameter: &str, value: &str) {
-        let path = Path::new("/proc/sys").join(parameter);
-        self.enter(|| fs::write(&path, value))
-            .unwrap_or_else(|error| panic!("{parameter}: {error}"));
+        sysctl(&self.0, parameter, value).unwrap_or_else(|error| panic!("{parameter}: {error}"));
     }
 
     /// Returns whether the namespace has such a parameter.

@@ -5,10 +5,9 @@ use std::{
     io,
     net::{IpAddr, SocketAddr, UdpSocket},
     sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
-    thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
@@ -19,23 +18,21 @@ use probe_common::{
 
 use crate::{
     behaviour::{Behaviour, Ping, Reply, answer},
-    net::Namespace,
+    daemon::{Daemon, State},
+    net::{Namespace, Net},
+    worker::{NAP, Worker, locked},
 };
-
-/// How long a host without anything to do waits before it looks whether it is to stop.
-const NAP: Duration = Duration::from_millis(20);
 
 /// A host that answers until told otherwise; stops when dropped.
 #[derive(Debug)]
 pub struct Host {
     shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
 }
 
 struct Shared {
     behaviour: Mutex<Behaviour>,
     pings: AtomicU64,
-    stop: AtomicBool,
 }
 
 impl Host {
@@ -44,34 +41,38 @@ impl Host {
         Self::with_key(namespace, address, Key::default())
     }
 
+    /// Starts a host of an unkeyed fleet and a monitor with this configuration, and waits until the host is up.
+    pub fn watched<'net>(net: &'net Net, address: &str, config: &str) -> (Self, Daemon<'net>) {
+        let host = Self::start(&net.fleet, address);
+        let daemon = Daemon::run(&net.monitor, config);
+        daemon.until_state(address, State::Up);
+        (host, daemon)
+    }
+
     /// Returns a host that takes pings with this key alone, and answers with it.
     pub fn with_key(namespace: &Namespace, address: &str, key: Key) -> Self {
         let ip: IpAddr = address.parse().expect("an IP address");
         let at = SocketAddr::new(ip, REFLECTOR_PORT);
-        let sockets = namespace
+        let mut sockets = namespace
             .enter(|| Sockets::new(at))
             .unwrap_or_else(|error| panic!("{at}: {error}"));
         let shared = Arc::new(Shared {
             behaviour: Mutex::new(answer()),
             pings: AtomicU64::new(0),
-            stop: AtomicBool::new(false),
         });
         let own = shared.clone();
         // Strangers' sockets are opened when a behaviour first needs them: the thread has to be born in the namespace.
-        let thread = namespace.enter(|| thread::spawn(move || own.serve(at, key, sockets)));
+        let mut waiting = Vec::new();
+        let turn = move || own.serve(at, key, &mut sockets, &mut waiting);
         Self {
             shared,
-            thread: Some(thread),
+            _worker: namespace.enter(|| Worker::repeat(turn)),
         }
     }
 
     /// From now on the host behaves like this.
     pub fn now(&self, behaviour: Behaviour) {
-        *self
-            .shared
-            .behaviour
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = behaviour;
+        *locked(&self.shared.behaviour) = behaviour;
     }
 
     /// Returns how many rightly signed pings have reached it.
@@ -80,47 +81,34 @@ impl Host {
     }
 }
 
-impl Drop for Host {
-    fn drop(&mut self) {
-        self.shared.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
-    }
-}
-
 impl Shared {
-    fn serve(&self, at: SocketAddr, key: Key, mut sockets: Sockets) {
-        let mut waiting: Vec<(Instant, SocketAddr, Reply)> = Vec::new();
-        while !self.stop.load(Relaxed) {
-            let now = Instant::now();
-            for (_, to, reply) in waiting.extract_if(.., |(due, ..)| *due <= now) {
-                // As on a real network, a reply that does not get through is lost.
-                let _ = sockets.send(&reply, to);
-            }
-            let due = waiting
-                .iter()
-                .map(|(due, ..)| due.saturating_duration_since(now))
-                .min();
-            let Some((packet, from)) = sockets.receive(due.unwrap_or(NAP).min(NAP)) else {
-                continue;
-            };
-            let Some(ping) = ping(&packet, key, at, from) else {
-                continue;
-            };
-            self.pings.fetch_add(1, Relaxed);
-            let received = Instant::now();
-            let mut behaviour = self
-                .behaviour
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
-            waiting.extend(
-                behaviour(&ping)
-                    .into_iter()
-                    .map(|reply| (received + reply.after, from, reply)),
-            );
+    /// Sends the replies that are due, and takes in the next ping.
+    fn serve(
+        &self,
+        at: SocketAddr,
+        key: Key,
+        sockets: &mut Sockets,
+        waiting: &mut Vec<(Instant, SocketAddr, Reply)>,
+    ) {
+        let now = Instant::now();
+        for (_, to, reply) in waiting.extract_if(.., |(due, ..)| *due <= now) {
+            // As on a real network, a reply that does not get through is lost.
+            let _ = sockets.send(&reply, to);
         }
+        let due = waiting
+            .iter()
+            .map(|(due, ..)| due.saturating_duration_since(now))
+            .min();
+        let Some((packet, from)) = sockets.receive(due.unwrap_or(NAP).min(NAP)) else {
+            return;
+        };
+        let Some(ping) = ping(&packet, key, at, from) else {
+            return;
+        };
+        self.pings.fetch_add(1, Relaxed);
+        let received = Instant::now();
+        let replies = locked(&self.behaviour)(&ping).into_iter();
+        waiting.extend(replies.map(|reply| (received + reply.after, from, reply)));
     }
 }
 

@@ -4,21 +4,17 @@ use std::{
     io::{BufRead, BufReader, Read},
     mem,
     process::{Child, Command, ExitStatus, Stdio},
-    sync::{Arc, Mutex, PoisonError, mpsc},
+    sync::{Arc, Mutex, mpsc},
     thread::{self, JoinHandle},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use heartprobe_net::namespace::kill_with_thread;
+pub use heartprobe_rig::monitor::poll;
+use heartprobe_rig::monitor::terminate;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::net::Namespace;
-
-/// How often a condition is looked at that something waits for.
-const POLL: Duration = Duration::from_millis(20);
-
-/// How long a process may take to end its own ones.
-const TERMINATES_WITHIN: Duration = Duration::from_secs(5);
+use crate::{net::Namespace, worker::locked};
 
 /// A running process.
 #[derive(Debug)]
@@ -135,9 +131,8 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if self.has_children && self.ended().is_none() {
-            self.signal(Signal::TERM);
-            let _ = poll(TERMINATES_WITHIN, || self.ended());
+        if self.has_children {
+            let _ = terminate(&mut self.child);
         }
         // A process that has already ended is not a failure.
         let _ = self.child.kill();
@@ -156,31 +151,19 @@ impl Lines {
                 .read_until(b'\n', &mut line)
                 .is_ok_and(|length| length > 0)
             {
-                let mut to = to.0.lock().unwrap_or_else(PoisonError::into_inner);
-                to.push_str(&String::from_utf8_lossy(&line));
+                locked(&to.0).push_str(&String::from_utf8_lossy(&line));
                 line.clear();
             }
         })
     }
 
     fn so_far(&self) -> String {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        locked(&self.0).clone()
     }
 }
 
-/// Looks repeatedly until there is something to see; `None` if there was nothing in time.
-pub fn poll<T>(within: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + within;
-    loop {
-        // The time is taken first: what is looked at after the deadline is looked at once more.
-        let last = Instant::now() >= deadline;
-        let seen = look();
-        if seen.is_some() || last {
-            return seen;
-        }
-        thread::sleep(POLL);
-    }
+/// Waits until `condition` holds, and returns whether it did in time.
+#[must_use]
+pub fn eventually(within: Duration, mut condition: impl FnMut() -> bool) -> bool {
+    poll(within, || condition().then_some(())).is_some()
 }

@@ -4,7 +4,7 @@ use std::{fmt::Write as _, fs, path::Path};
 
 use serde_json::json;
 
-use crate::{daemon::heartprobe, net::Net, process::Process};
+use crate::{daemon::reflect, net::Net, process::Process};
 
 const SITES: [&str; 3] = ["fra", "ams", "lon"];
 const ROLES: [&str; 4] = ["web", "db", "cache", "batch"];
@@ -43,7 +43,7 @@ impl<'net> Racks<'net> {
             net,
             count: racks,
             hosts_per_rack,
-            _reflector: Process::start(&net.fleet, heartprobe().arg("reflect")),
+            _reflector: reflect(&net.fleet),
         }
     }
 

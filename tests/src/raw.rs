@@ -2,11 +2,7 @@
 //! socket sends.
 
 use std::{
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    thread::{self, JoinHandle},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -21,6 +17,7 @@ use crate::{
     net::Namespace,
     packet::Frames,
     process::poll,
+    worker::{NAP, Worker, locked},
 };
 
 /// A ping as it arrived on the wire.
@@ -41,8 +38,7 @@ pub struct Captured {
 #[derive(Debug)]
 pub struct Responder {
     captured: Arc<Mutex<Vec<Captured>>>,
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
 }
 
 impl Responder {
@@ -63,49 +59,30 @@ impl Responder {
 
     fn start(frames: Frames, wrapping: Option<Wrapping>) -> Self {
         let captured = Arc::new(Mutex::new(Vec::new()));
-        let stop = Arc::new(AtomicBool::new(false));
-        let (to, stopped) = (captured.clone(), stop.clone());
-        let thread = thread::spawn(move || {
-            while !stopped.load(Relaxed) {
-                let Some(ping) = next_ping(&frames) else {
-                    continue;
-                };
-                if let Some(wrapping) = &wrapping {
-                    // As on a real network, a frame that does not get through is lost.
-                    let _ = frames.send(&ping.pong().frame(wrapping));
-                }
-                to.lock().unwrap_or_else(PoisonError::into_inner).push(ping);
+        let seen = captured.clone();
+        let turn = move || {
+            let Some(ping) = next_ping(&frames) else {
+                return;
+            };
+            if let Some(wrapping) = &wrapping {
+                // As on a real network, a frame that does not get through is lost.
+                let _ = frames.send(&ping.pong().frame(wrapping));
             }
-        });
+            locked(&seen).push(ping);
+        };
         Self {
             captured,
-            stop,
-            thread: Some(thread),
+            _worker: Worker::repeat(turn),
         }
     }
 
     /// Returns the pings seen so far, as soon as there are so many; panics if they have not come in time.
     pub fn pings(&self, at_least: usize, within: Duration) -> Vec<Captured> {
-        let seen = || {
-            self.captured
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clone()
-        };
+        let seen = || locked(&self.captured).clone();
         poll(within, || {
             Some(seen()).filter(|pings| pings.len() >= at_least)
         })
         .unwrap_or_else(|| panic!("{} pings in {within:?}, not {at_least}", seen().len()))
-    }
-}
-
-impl Drop for Responder {
-    fn drop(&mut self) {
-        self.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
     }
 }
 
@@ -128,7 +105,7 @@ impl Captured {
 }
 
 fn next_ping(frames: &Frames) -> Option<Captured> {
-    let frame = frames.receive(Duration::from_millis(20))?;
+    let frame = frames.receive(NAP)?;
     let datagram = Datagram::parse(&frame.bytes)?;
     let packet = Packet::from_bytes(&datagram.payload).ok()?;
     let message = packet.message().ok()?;

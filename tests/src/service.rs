@@ -5,10 +5,10 @@ use std::{
     hash::{BuildHasher as _, Hasher as _, RandomState},
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
-    thread::{self, JoinHandle},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -16,19 +16,16 @@ use probe_common::{
     siphash::{Key, identity},
     wire::{BEAT_PORT, Kind, Message, Packet},
 };
-use rustix::time::{ClockId, clock_gettime};
 
 use crate::{
     daemon::{Daemon, State},
     metrics::Scrape,
     net::Namespace,
+    worker::{NAP, Worker, locked},
 };
 
 /// Between two beats of a service that is told nothing else.
 pub const BEAT: Duration = Duration::from_millis(100);
-
-/// How long a service without anything to do waits before it looks whether it is to stop.
-const NAP: Duration = Duration::from_millis(20);
 
 /// A service, to be started.
 #[derive(Clone, Debug)]
@@ -43,7 +40,7 @@ pub struct Service {
 #[derive(Debug)]
 pub struct Sender {
     shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
 }
 
 #[derive(Debug)]
@@ -54,7 +51,6 @@ struct Shared {
     beats: Mutex<Beats>,
     acks: AtomicU64,
     wrong: AtomicU64,
-    stop: AtomicBool,
 }
 
 /// What was sent, and what comes next.
@@ -154,12 +150,11 @@ impl Service {
             }),
             acks: AtomicU64::new(0),
             wrong: AtomicU64::new(0),
-            stop: AtomicBool::new(false),
         });
-        let own = shared.clone();
+        let (own, mut due) = (shared.clone(), Instant::now());
         Sender {
             shared,
-            thread: Some(thread::spawn(move || own.serve())),
+            _worker: Worker::repeat(move || own.serve(&mut due)),
         }
     }
 }
@@ -239,36 +234,24 @@ impl Sender {
     }
 }
 
-impl Drop for Sender {
-    fn drop(&mut self) {
-        self.shared.stop.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its panic has been printed already.
-            let _ = thread.join();
-        }
-    }
-}
-
 impl Shared {
     fn beats(&self) -> MutexGuard<'_, Beats> {
-        self.beats.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.beats)
     }
 
-    fn serve(&self) {
-        let mut due = Instant::now();
-        while !self.stop.load(Relaxed) {
-            if let Some(interval) = self.interval
-                && Instant::now() >= due
-            {
-                let mut beats = self.beats();
-                if beats.going {
-                    self.beat(&mut beats);
-                }
-                // One that could not keep up does not beat twice at once.
-                due = (due + interval).max(Instant::now());
+    /// Beats if that is due, and listens until the next beat.
+    fn serve(&self, due: &mut Instant) {
+        if let Some(interval) = self.interval
+            && Instant::now() >= *due
+        {
+            let mut beats = self.beats();
+            if beats.going {
+                self.beat(&mut beats);
             }
-            self.listen(due.saturating_duration_since(Instant::now()));
+            // One that could not keep up does not beat twice at once.
+            *due = (*due + interval).max(Instant::now());
         }
+        self.listen(due.saturating_duration_since(Instant::now()));
     }
 
     fn beat(&self, beats: &mut Beats) -> Message {
@@ -318,8 +301,7 @@ impl Beats {
 
 /// ns of the monotonic clock, which all namespaces share.
 pub fn monotonic() -> u64 {
-    let now = clock_gettime(ClockId::Monotonic);
-    now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
+    heartprobe_os::clock::monotonic().0
 }
 
 /// Returns a random one, never 0.

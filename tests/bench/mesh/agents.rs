@@ -4,9 +4,9 @@ use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU32, Ordering::Relaxed},
+        atomic::{AtomicU32, Ordering::Relaxed},
     },
-    thread::{self, JoinHandle},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -15,7 +15,7 @@ use heartprobe_mesh_agent::{
     wire::{Arrival, Body, Header, LONGEST, PeerReport, Report},
 };
 use heartprobe_net::udp::{Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions};
-use heartprobe_tests::net::Namespace;
+use heartprobe_tests::{net::Namespace, worker::Worker};
 use probe_common::{maps::Reflector, siphash::Key, wire::Packet};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 
@@ -40,13 +40,8 @@ const PEERS: usize = 12;
 
 /// The thread, which ends when this is dropped.
 pub struct SimulatedAgents {
-    control: Arc<Control>,
-    thread: Option<JoinHandle<()>>,
-}
-
-struct Control {
-    stop: AtomicBool,
-    cut_rack: AtomicU32,
+    cut_rack: Arc<AtomicU32>,
+    _worker: Worker,
 }
 
 #[derive(Clone, Default)]
@@ -93,27 +88,16 @@ impl SimulatedAgents {
             random: SmallRng::seed_from_u64(1),
             cut: (u32::MAX, 0),
         };
-        let control = Arc::new(Control {
-            stop: false.into(),
-            cut_rack: u32::MAX.into(),
-        });
-        let own = control.clone();
+        let cut_rack = Arc::new(AtomicU32::new(u32::MAX));
         Self {
-            control,
-            thread: Some(thread::spawn(move || simulation.run(&own))),
+            _worker: simulation.start(cut_rack.clone()),
+            cut_rack,
         }
     }
 
     /// Cuts a rack off from all others.
     pub fn cut_off(&self, rack: u32) {
-        self.control.cut_rack.store(rack, Relaxed);
-    }
-}
-
-impl Drop for SimulatedAgents {
-    fn drop(&mut self) {
-        self.control.stop.store(true, Relaxed);
-        let _ = self.thread.take().map(JoinHandle::join);
+        self.cut_rack.store(rack, Relaxed);
     }
 }
 
@@ -125,13 +109,13 @@ fn host_at(ip: IpAddr) -> Option<u32> {
 }
 
 impl Simulation {
-    fn run(mut self, control: &Control) {
+    fn start(mut self, cut_rack: Arc<AtomicU32>) -> Worker {
         let (began, hosts) = (Instant::now(), self.sessions.len() as u64);
         let (mut inbox, mut next) = (Inbox::<LONGEST>::with_room(BATCH), 0);
-        while !control.stop.load(Relaxed) {
+        Worker::repeat(move || {
             let now = began.elapsed().as_millis() as u64 + 1;
-            if self.cut.0 != control.cut_rack.load(Relaxed) {
-                self.cut = (control.cut_rack.load(Relaxed), now);
+            if self.cut.0 != cut_rack.load(Relaxed) {
+                self.cut = (cut_rack.load(Relaxed), now);
             }
             let received = self.socket.receive(&mut inbox).unwrap_or(0);
             for datagram in inbox.datagrams() {
@@ -147,7 +131,7 @@ impl Simulation {
                 thread::sleep(Duration::from_millis(1));
             }
             next = due;
-        }
+        })
     }
 
     fn hear(&mut self, datagram: &ReceivedDatagram<'_>, now: u64) {

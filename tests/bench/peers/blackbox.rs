@@ -1,7 +1,6 @@
 //! `blackbox_exporter`: probes a target when it is asked to, once.
 
 use std::{
-    fs,
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     net::{SocketAddr, TcpStream},
     sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
@@ -9,11 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tempfile::NamedTempFile;
-
 use super::exporter::Exporter;
 use crate::{
-    fleet::{Block, Fleet, blocks},
+    fleet::{Fleet, addresses},
     line::Line,
 };
 
@@ -58,13 +55,8 @@ pub fn measure_module(
     window: Duration,
 ) -> Result<Line, String> {
     let config = format!("modules: {{bench: {{timeout: 900ms, {}}}}}\n", module.keys);
-    let file = NamedTempFile::new().map_err(|error| error.to_string())?;
-    fs::write(file.path(), config).map_err(|error| error.to_string())?;
-    let exporter = Exporter::start(fleet, PROGRAM, file.path(), 9115)?;
-    let ([before, after], hosts) = (
-        module.around,
-        blocks(targets).into_iter().flat_map(Block::hosts),
-    );
+    let exporter = Exporter::start(fleet, PROGRAM, &config, 9115)?;
+    let ([before, after], hosts) = (module.around, addresses(targets));
     let hosts: Vec<_> = hosts.map(|host| format!("{before}{host}{after}")).collect();
     let asked = Asked::default();
     let workers = WORKERS.min(hosts.len());

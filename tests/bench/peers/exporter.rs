@@ -1,10 +1,9 @@
 //! What the two exporters have in common: programs that run until they are ended, and serve metrics.
 
 use std::{
+    fs,
     net::{Ipv4Addr, SocketAddr},
-    path::Path,
     process::Command,
-    thread,
     time::{Duration, Instant},
 };
 
@@ -12,9 +11,10 @@ use heartprobe_tests::{
     http,
     process::{Process, poll},
 };
+use tempfile::NamedTempFile;
 
 use crate::{
-    cost::{self, Machine},
+    cost,
     fleet::Fleet,
     line::{Line, period},
 };
@@ -30,11 +30,13 @@ pub struct Exporter {
 
 impl Exporter {
     /// Starts it with this configuration and waits until it serves.
-    pub fn start(fleet: &Fleet, program: &str, config: &Path, port: u16) -> Result<Self, String> {
+    pub fn start(fleet: &Fleet, program: &str, config: &str, port: u16) -> Result<Self, String> {
         let at = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        let file = NamedTempFile::new().expect("room for a file");
+        fs::write(file.path(), config).expect("room for a file");
         let mut command = Command::new(program);
         command
-            .arg(format!("--config.file={}", config.display()))
+            .arg(format!("--config.file={}", file.path().display()))
             .arg(format!("--web.listen-address={at}"));
         let process = Process::start(&fleet.net.monitor, &mut command);
         let exporter = Self { process, at };
@@ -59,14 +61,11 @@ impl Exporter {
         window: Duration,
         counts: impl Fn() -> (f64, f64),
     ) -> Line {
-        let used = || cost::of_process(self.process.id()).unwrap_or_default();
         let before = (Instant::now(), counts());
-        let (machine, own) = (Machine::now(), used());
-        thread::sleep(window);
-        let (busy, seconds, own) = (machine.busy(), machine.elapsed(), used().since(own));
+        let cost = cost::over(window, &[self.id()]);
         let after = (Instant::now(), counts());
         // Between the counts lies a little more than the window.
-        let share = seconds / (after.0 - before.0).as_secs_f64();
+        let share = cost.seconds / (after.0 - before.0).as_secs_f64();
         let pings = (after.1.0 - before.1.0) * share;
         let answered = (after.1.1 - before.1.1) * share;
         Line {
@@ -75,9 +74,9 @@ impl Exporter {
             each: period(1.0),
             pings,
             lost: (pings - answered).max(0.0),
-            own: own.all(),
-            machine: busy,
-            seconds,
+            own: cost.own(),
+            machine: cost.machine,
+            seconds: cost.seconds,
         }
     }
 }

@@ -2,12 +2,13 @@
 
 use std::{fmt::Write as _, fs, process::Command, time::Duration};
 
+use heartprobe_rig::usage::Usage;
 use heartprobe_tests::process::{Process, poll};
 use tempfile::NamedTempFile;
 
 use crate::{
-    cost::{self, Cost, Machine},
-    fleet::{Block, Fleet, blocks},
+    cost,
+    fleet::{Fleet, addresses},
     line::{Line, period},
 };
 
@@ -22,15 +23,14 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
     let list = hosts_file(targets);
     let mut command = command(&list, targets, each, rounds);
     command.arg("-q");
-    let machine = Machine::now();
+    let machine = Usage::now(&[]);
     let mut process = Process::start(&fleet.net.monitor, &mut command);
-    let mut own = Cost::default();
+    let mut own = 0.0;
     let ended = poll(window * 10 + Duration::from_mins(1), || {
-        own = cost::of_process(process.id()).unwrap_or(own);
+        own = cost::cpu_time(process.id()).unwrap_or(own);
         process.ended()
     });
-    let seconds = machine.elapsed();
-    let machine = machine.busy();
+    let cost = Usage::now(&[]).since(&machine);
     if ended.is_none() {
         return Err("it does not end".into());
     }
@@ -49,9 +49,9 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
         each: period(each),
         pings: sent,
         lost: sent - received,
-        own: own.all(),
-        machine,
-        seconds,
+        own,
+        machine: cost.machine,
+        seconds: cost.seconds,
     })
 }
 
@@ -70,7 +70,7 @@ pub fn round_trips(fleet: &Fleet, targets: u32, window: Duration) -> Vec<f64> {
 /// Returns a file for its `-f`.
 fn hosts_file(targets: u32) -> NamedTempFile {
     let mut text = String::new();
-    for host in blocks(targets).into_iter().flat_map(Block::hosts) {
+    for host in addresses(targets) {
         let _ = writeln!(text, "{host}");
     }
     let list = NamedTempFile::new().expect("room for a list");

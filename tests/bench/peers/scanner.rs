@@ -2,18 +2,14 @@
 
 use std::{fs, process::Command, thread, time::Duration};
 
+use heartprobe_rig::usage::Usage;
 use heartprobe_tests::{
     net::{Namespace, WIRE},
     process::{Process, poll},
 };
 use rustix::process::Signal;
-use serde_json::Value;
 
-use crate::{
-    cost::{self, Cost, Machine},
-    fleet::Fleet,
-    line::Line,
-};
+use crate::{cost, fleet::Fleet, line::Line};
 
 /// For how long a scanner waits for answers after its last ping, s.
 pub const COOLDOWN: u32 = 1;
@@ -60,16 +56,16 @@ impl Scan {
         let monitor = &fleet.net.monitor;
         let wanted = u64::from(self.addresses());
         let before = sent(monitor);
-        let machine = Machine::now();
+        let machine = Usage::now(&[]);
         let mut process = Process::start(monitor, command);
-        let mut own = Cost::default();
+        let mut own = 0.0;
         let takes = Duration::from_secs_f64(f64::from(self.addresses()) / f64::from(self.rate));
         let is_sent = || sent(monitor) - before >= wanted;
         poll(2 * takes + 4 * PATIENCE, || {
-            own = cost::of_process(process.id()).unwrap_or(own);
+            own = cost::cpu_time(process.id()).unwrap_or(own);
             (process.ended().is_some() || is_sent()).then_some(())
         });
-        let (busy, seconds) = (machine.busy(), machine.elapsed());
+        let cost = Usage::now(&[]).since(&machine);
         thread::sleep(Duration::from_secs(COOLDOWN.into()));
         // masscan waits on for frames that never come, now and then also when it is told to end: then it is killed.
         if poll(PATIENCE / 5, || process.ended()).is_none() {
@@ -86,9 +82,9 @@ impl Scan {
             each: "once".into(),
             pings,
             lost: (pings - answered()).max(0.0),
-            own: own.all(),
-            machine: busy,
-            seconds,
+            own,
+            machine: cost.machine,
+            seconds: cost.seconds,
         })
     }
 }
@@ -109,7 +105,6 @@ fn sent(namespace: &Namespace) -> u64 {
 
 /// Returns the hardware address of the fleet's end of the wire: these programs make their frames themselves.
 pub fn gateway(fleet: &Fleet) -> String {
-    let shown = fleet.net.fleet.ip(&format!("-j link show {WIRE}"));
-    let shown: Value = serde_json::from_str(&shown).expect("ip prints JSON");
-    shown[0]["address"].as_str().unwrap_or_default().to_owned()
+    let bytes = fleet.net.fleet.mac().map(|byte| format!("{byte:02x}"));
+    bytes.join(":")
 }

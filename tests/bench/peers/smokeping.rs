@@ -1,13 +1,12 @@
 //! `smokeping_prober`: a program that pings by itself, and serves histograms.
 
-use std::{fmt::Write as _, fs, thread, time::Duration};
+use std::{fmt::Write as _, thread, time::Duration};
 
 use heartprobe_tests::{http, metrics::Scrape};
-use tempfile::NamedTempFile;
 
 use super::exporter::Exporter;
 use crate::{
-    fleet::{Block, Fleet, blocks},
+    fleet::{Fleet, addresses},
     line::Line,
 };
 
@@ -20,12 +19,10 @@ const START: Duration = Duration::from_millis(10);
 pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, String> {
     let mut config =
         "targets:\n- interval: 1s\n  network: ip4\n  protocol: icmp\n  hosts:\n".to_owned();
-    for host in blocks(targets).into_iter().flat_map(Block::hosts) {
+    for host in addresses(targets) {
         let _ = writeln!(config, "  - {host}");
     }
-    let file = NamedTempFile::new().map_err(|error| error.to_string())?;
-    fs::write(file.path(), config).map_err(|error| error.to_string())?;
-    let exporter = Exporter::start(fleet, PROGRAM, file.path(), 9374)?;
+    let exporter = Exporter::start(fleet, PROGRAM, &config, 9374)?;
     thread::sleep(START * targets + Duration::from_secs(1));
     Ok(exporter.watch("smokeping_prober", targets, window, || {
         let answer = http::get(&fleet.net.monitor, exporter.at, "/metrics");

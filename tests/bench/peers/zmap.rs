@@ -2,6 +2,7 @@
 
 use std::{fs, process::Command, time::Duration};
 
+use heartprobe_rig::usage::cores;
 use heartprobe_tests::net::WIRE;
 use tempfile::NamedTempFile;
 
@@ -9,14 +10,14 @@ use super::{
     UNLIMITED,
     scanner::{self, COOLDOWN, Scan},
 };
-use crate::{cost, fleet::Fleet, line::Line};
+use crate::{fleet::Fleet, line::Line};
 
 /// Asks so many addresses a second for about `window`.
 pub fn measure(fleet: &Fleet, rate: u32, window: Duration) -> Result<Line, String> {
     let scan = Scan::of(rate, window);
     let answers = NamedTempFile::new().map_err(|error| error.to_string())?;
     // Each thread spins between its pings, so one is cheapest while it can keep the rate.
-    let threads = if rate == UNLIMITED { cost::cores() } else { 1 };
+    let threads = if rate == UNLIMITED { cores() } else { 1 };
     let mut command = Command::new("zmap");
     command
         .args(["--quiet", "--probe-module=icmp_echoscan"])

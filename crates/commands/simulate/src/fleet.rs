@@ -1,29 +1,27 @@
 //! The simulated fleet: its addresses, its connections to the monitors, and their configuration.
 
 use std::{
-    fmt::Write as _,
     fs::File,
     io::{self, Write as _},
     net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket},
 };
 
 use heartprobe_net::{namespace::Namespace, network::enable_gro};
-use ipnet::{IpNet, Ipv4Net, Ipv4Subnets, Ipv6Net, Ipv6Subnets};
+use heartprobe_rig::{
+    fleet::{WIRE, connect, groups, sysctl, targets},
+    monitor,
+    usage::cores,
+};
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use rustix::{
     fs::{Mode, OFlags, openat},
     mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen},
 };
 
-/// The name of the interface that leads a monitor to the fleet.
-const WIRE: &str = "hp0";
-
 /// Returns the name of the fleet's interface that leads to the monitor with this number.
 pub fn wire(monitor: usize) -> String {
     format!("hp{monitor}")
 }
-
-/// The maximum number of targets of a monitor.
-pub const MOST: u32 = 1 << 20;
 
 /// How long frames wait for the fleet while others arrive, ns: a usual `rx-usecs`.
 const MODERATION_NS: u32 = 50_000;
@@ -36,7 +34,7 @@ const BENCHMARKING: u32 = 1 << 17;
 pub struct SimulatedFleet {
     /// A prefix that contains all addresses.
     pub prefix: IpNet,
-    /// Number of hosts, from the first address on: 1 to [`MOST`].
+    /// Number of hosts, from the first address on: 1 to [`heartprobe_rig::fleet::MOST`].
     pub hosts: u32,
 }
 
@@ -92,7 +90,7 @@ impl SimulatedFleet {
         };
         fleet.ip(&format!("{family} route add local {prefix} dev lo"))?;
         for setting in settings {
-            fleet.enter(|| std::fs::write(format!("/proc/sys/net/{setting}"), "1"))?;
+            sysctl(fleet, &format!("net/{setting}"), "1")?;
         }
         Ok(())
     }
@@ -103,16 +101,10 @@ impl SimulatedFleet {
         monitor: &Namespace,
         fleet: &Namespace,
     ) -> anyhow::Result<()> {
-        let (there, wire) = (fleet.path(), wire(number));
-        // A queue for each CPU, as a NIC has.
-        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-        let queues = format!("numtxqueues {cpus} numrxqueues {cpus}");
-        monitor.ip(&format!(
-            "link add {WIRE} {queues} type veth peer name {wire} {queues} netns {there}"
-        ))?;
+        let wire = wire(number);
         monitor.ip("link set lo up")?;
-        monitor.ip(&format!("link set {WIRE} up"))?;
-        fleet.ip(&format!("link set {wire} up"))?;
+        // A queue for each CPU, as a NIC has.
+        connect(monitor, fleet, &wire, cores())?;
         let [own, gateway] = self.ends(number);
         let (length, options, monitors) = if own.is_ipv6() {
             (64, " nodad", "2001:db8::/48")
@@ -133,58 +125,19 @@ impl SimulatedFleet {
         Ok(())
     }
 
-    /// Returns all hosts as targets of a configuration, in the largest possible networks.
-    pub fn targets(&self) -> Vec<String> {
-        let mut targets = Vec::new();
-        match self.prefix.addr() {
-            IpAddr::V4(first) => {
-                let last = Ipv4Addr::from_bits(first.to_bits() + (self.hosts - 1));
-                for block in Ipv4Subnets::new(first, last, 0) {
-                    targets.push(block.to_string());
-                    // Network and broadcast addresses are not part of a network in the configuration, but they are hosts here.
-                    if block.prefix_len() <= 30 {
-                        targets.push(block.network().to_string());
-                        targets.push(block.broadcast().to_string());
-                    }
-                }
-            }
-            IpAddr::V6(first) => {
-                let last = Ipv6Addr::from_bits(first.to_bits() + u128::from(self.hosts - 1));
-                let blocks = Ipv6Subnets::new(first, last, 0);
-                targets.extend(blocks.map(|block| block.to_string()));
-            }
-        }
-        targets
-    }
-
     /// Returns the part of a monitor's configuration that names the others, of so many in all. Without others there is none.
     pub fn cluster(&self, monitors: usize, own: usize, key: &str) -> String {
         if monitors == 1 {
             return String::new();
         }
-        let members = (0..monitors).map(|number| {
-            let [address, _] = self.ends(number);
-            format!("mon-{number}: \"{address}\"")
-        });
-        let members: Vec<_> = members.collect();
-        format!(
-            "cluster:\n  name: mon-{own}\n  monitors: {{{}}}\n  keys: {{current: {key}}}\n",
-            members.join(", ")
-        )
+        let addresses: Vec<_> = (0..monitors).map(|number| self.ends(number)[0]).collect();
+        monitor::cluster(&addresses, own, key)
     }
 
     /// Returns a configuration that probes the fleet, with these lines at the top.
     pub fn configuration(&self, top: &[String]) -> String {
-        let mut text = String::new();
-        for line in top {
-            // Writing to a string never fails.
-            let _ = writeln!(text, "{line}");
-        }
-        text.push_str("groups:\n- name: fleet\n  targets:\n");
-        for target in self.targets() {
-            let _ = writeln!(text, "  - \"{target}\"");
-        }
-        text
+        let top: String = top.iter().flat_map(|line| [line, "\n"]).collect();
+        top + &groups(&targets(self.prefix.addr(), self.hosts))
     }
 }
 

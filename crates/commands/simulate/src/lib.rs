@@ -11,7 +11,6 @@ mod report;
 mod run;
 mod scrape;
 mod storage;
-mod usage;
 
 use std::{process::ExitCode, str::FromStr, time::Duration};
 
@@ -22,6 +21,7 @@ use heartprobe_os::{
     program::{refuse, runtime, stop_signal},
     stdout,
 };
+use heartprobe_rig::fleet::MOST;
 use heartprobe_values::duration::{parse as parse_duration, show as show_duration};
 use heartprobe_verdicts::verdict::Policy;
 use probe_common::{
@@ -30,11 +30,7 @@ use probe_common::{
     simulation::{HostRole, Simulation, stride},
 };
 
-use self::{
-    fleet::{MOST, SimulatedFleet},
-    judge::JudgeRules,
-    run::SimulationPlan,
-};
+use self::{fleet::SimulatedFleet, judge::JudgeRules, run::SimulationPlan};
 
 /// Probe a simulated fleet of any size on this machine, and judge the verdicts
 ///

@@ -5,13 +5,13 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_rig::{metrics::Counts, quantiles::quantile, usage::Usage};
 use heartprobe_verdicts::verdict::State;
 use probe_common::simulation::{HostRole, Reply, Simulation};
 
 use super::{
     judge::{Judge, JudgeRules, Mistakes},
     scrape::Scrape,
-    usage::Usage,
 };
 
 /// The maximum number of false verdicts in the report.
@@ -38,11 +38,15 @@ impl SimulationCounts {
         self.replies.iter().sum()
     }
 
+    fn since(&self, before: &Self) -> Counts {
+        self.scrape.counts.since(&before.scrape.counts)
+    }
+
     /// Returns how many missed pings the simulation did not cause: they were lost on the way, or their pongs were. Unanswered
     /// pings that are not judged yet are subtracted, so the result can be negative.
     pub fn unaccounted(&self) -> i64 {
         let silent = self.replies[Reply::None as usize] + self.too_late;
-        self.scrape.missed as i64 - silent as i64
+        self.scrape.counts.missed as i64 - silent as i64
     }
 
     /// Returns the same since an earlier value, as far as it is known.
@@ -81,14 +85,14 @@ pub fn line(
 ) -> String {
     let seconds = now.usage.at.saturating_sub(before.usage.at).max(1) as f64 / 1e9;
     let rate = |now: u64, before: u64| now.saturating_sub(before) as f64 / seconds;
-    let [own, machine] = now.usage.cores_since(&before.usage);
+    let [own, machine] = now.usage.since(&before.usage).cores();
     let mut line = format!(
         "{:>4} s {:>9.0} {:>9.0} {:>6} {:>6} {:>8} {:>7.1}% {:>7.1}% {:>5} MB",
         time.div_euclid(1_000_000_000),
         rate(now.pings(), before.pings()),
-        rate(now.scrape.pongs, before.scrape.pongs),
+        rate(now.scrape.counts.pongs, before.scrape.counts.pongs),
         lost,
-        now.scrape.unsent,
+        now.scrape.counts.unsent,
         lag(now, before),
         own * 100.0,
         machine * 100.0,
@@ -109,7 +113,7 @@ pub fn line(
 }
 
 fn lag(now: &SimulationCounts, before: &SimulationCounts) -> String {
-    match now.scrape.lag.p99_since(&before.scrape.lag) {
+    match now.since(before).lag.quantile(0.99) {
         None => "-".into(),
         Some(bound) if bound.is_finite() => format!("<{}", short(bound)),
         Some(_) => "> all".into(),
@@ -157,10 +161,7 @@ impl SimulationReport<'_> {
 
     fn unsent(&self) -> u64 {
         let [before, _] = self.counts;
-        self.closed
-            .scrape
-            .unsent
-            .saturating_sub(before.scrape.unsent)
+        self.closed.since(before).unsent
     }
 
     /// Returns the number of pings as a share of the configured number.
@@ -271,13 +272,8 @@ impl SimulationReport<'_> {
         ] {
             let mut times = times.clone();
             times.sort_unstable();
-            let share = |share: f64| match times.len() {
-                0 => "-".to_owned(),
-                count => {
-                    let rank = (share * count as f64).ceil() as usize;
-                    short(times[rank.clamp(1, count) - 1] as f64 / 1e9)
-                }
-            };
+            let share =
+                |share| quantile(&times, share).map_or("-".into(), |time| short(time as f64 / 1e9));
             writeln!(
                 f,
                 "           {} {}: p50 {}, p99 {}, max {} (policy: {})",
@@ -298,7 +294,7 @@ impl SimulationReport<'_> {
         let [before, now] = self.counts;
         let seconds = self.seconds().max(1e-9);
         let pings = now.pings().saturating_sub(before.pings());
-        let pongs = now.scrape.pongs.saturating_sub(before.scrape.pongs);
+        let pongs = now.since(before).pongs;
         let silent = now.replies[Reply::None as usize] - before.replies[Reply::None as usize];
         writeln!(
             f,
@@ -330,7 +326,7 @@ impl SimulationReport<'_> {
     fn cost(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [before, now] = self.counts;
         let pings = now.pings().saturating_sub(before.pings()).max(1);
-        let [own, machine] = now.usage.cores_since(&before.usage);
+        let [own, machine] = now.usage.since(&before.usage).cores();
         let each = |cores: f64| cores * self.seconds() / pings as f64 * 1e6;
         writeln!(
             f,

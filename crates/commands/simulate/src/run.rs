@@ -19,6 +19,7 @@ use heartprobe_cluster::OBSERVERS;
 use heartprobe_kernel::simulate::SimulateKernel;
 use heartprobe_net::namespace::Namespace;
 use heartprobe_os::{clock, stdout};
+use heartprobe_rig::usage::Usage;
 use heartprobe_yaml::keys::new_key;
 use probe_common::{
     maps::{ProbeKind, Reflector},
@@ -38,7 +39,6 @@ use super::{
     late::{self, LateHosts},
     monitor::MonitorProcess,
     report::{self, SimulationCounts, SimulationReport},
-    usage::Usage,
 };
 
 /// Time between two lines of output, ns. Slightly less than a second, because the checks are not exact.
@@ -278,7 +278,8 @@ impl<'a> RunningSimulation<'a> {
         }
         counts.replies = self.kernel.replies();
         counts.too_late = self.late.too_late();
-        counts.usage = Usage::now(self.monitors.iter().map(MonitorProcess::id));
+        let processes: Vec<_> = self.monitors.iter().map(MonitorProcess::id).collect();
+        counts.usage = Usage::now(&processes);
         Ok(())
     }
 

@@ -6,6 +6,7 @@ use std::{
 };
 
 use heartprobe_os::clock;
+use heartprobe_rig::metrics::{self, Counts};
 use heartprobe_values::sample::Sample;
 use heartprobe_verdicts::verdict::State;
 use probe_common::{address::Address, simulation::Simulation};
@@ -15,16 +16,10 @@ use probe_common::{address::Address, simulation::Simulation};
 pub struct Scrape {
     /// When the scrape was requested and when it was read, ns of the monotonic clock. Its values are from the time in between.
     pub between: [u64; 2],
-    /// Pongs that counted.
-    pub pongs: u64,
-    /// Pings that were missed.
-    pub missed: u64,
-    /// Pings that were due and not sent.
-    pub unsent: u64,
+    /// The counters of all monitors together.
+    pub counts: Counts,
     /// The engines for pings and pongs.
     pub engine: String,
-    /// How late pings left.
-    pub lag: Lag,
     /// By number of the host. Hosts without series are up, and while monitors do not agree yet, a host is not.
     pub states: Vec<State>,
     /// Pings sent, by number of the host; 0 without series.
@@ -36,8 +31,7 @@ impl Scrape {
     pub fn begin(&mut self, fleet: &Simulation) {
         let hosts = fleet.hosts as usize;
         self.between = [clock::monotonic().0; 2];
-        (self.pongs, self.missed, self.unsent) = (0, 0, 0);
-        self.lag = Lag::default();
+        self.counts = Counts::now();
         self.engine.clear();
         self.states.clear();
         self.states.resize(hosts, State::Up);
@@ -49,21 +43,11 @@ impl Scrape {
     ///
     /// # Errors
     /// Errors of `text`, and lines that are not in the format.
-    pub fn read(&mut self, fleet: &Simulation, mut text: impl BufRead) -> io::Result<()> {
-        let mut line = String::new();
-        while text.read_line(&mut line)? > 0 {
-            let sample = line.trim_end();
-            if !sample.starts_with('#') && self.take(fleet, sample).is_none() {
-                let what = format!("not a metric: {sample:.80}");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, what));
-            }
-            line.clear();
-        }
-        Ok(())
+    pub fn read(&mut self, fleet: &Simulation, text: impl BufRead) -> io::Result<()> {
+        metrics::read(text, |sample| self.take(fleet, sample))
     }
 
-    fn take(&mut self, fleet: &Simulation, line: &str) -> Option<()> {
-        let sample = Sample::parse(line)?;
+    fn take(&mut self, fleet: &Simulation, sample: &Sample<'_>) -> Option<()> {
         let host = || {
             let target = sample.label("target")?;
             // STAMP has another port than the usual one, so it is a part of the name.
@@ -82,54 +66,13 @@ impl Scrape {
                 }
             }
             "heartprobe_target_pings_total" => self.pings[host()?] = count as u32,
-            "heartprobe_pongs_total" if ["ok", "late"].contains(&sample.label("fate")?) => {
-                self.pongs += count;
-            }
-            "heartprobe_pings_missed_total" => self.missed += count,
-            "heartprobe_pings_unsent_total" => self.unsent += count,
             "heartprobe_engine_info" => {
                 let [transmit, receive] = ["transmit", "receive"].map(|name| sample.label(name));
                 self.engine = format!("transmit {}, receive {}", transmit?, receive?);
             }
-            "heartprobe_ping_lag_seconds_bucket" => {
-                let bound = sample.label("le")?.parse().ok()?;
-                self.lag.add(bound, count);
-            }
-            _ => {}
+            _ => self.counts.add(sample)?,
         }
         Some(())
-    }
-}
-
-/// A histogram of how late pings left: upper bounds in seconds, and how many pings are below each.
-#[derive(Clone, Debug, Default)]
-pub struct Lag(Vec<(f64, u64)>);
-
-impl Lag {
-    fn add(&mut self, bound: f64, pings: u64) {
-        match self
-            .0
-            .iter_mut()
-            .find(|(known, _)| known.total_cmp(&bound).is_eq())
-        {
-            Some((_, count)) => *count += pings,
-            None => self.0.push((bound, pings)),
-        }
-    }
-
-    /// Returns the bound in seconds that 99 % of the pings since `before` kept; `None` without pings.
-    pub fn p99_since(&self, before: &Self) -> Option<f64> {
-        let since = |at: usize| {
-            let (bound, count) = self.0[at];
-            let then = before.0.get(at).map_or(0, |&(_, count)| count);
-            (bound, count.saturating_sub(then))
-        };
-        let (_, all) = since(self.0.len().checked_sub(1)?);
-        let reached = |&(_, count): &(f64, u64)| all > 0 && count as f64 >= 0.99 * all as f64;
-        (0..self.0.len())
-            .map(since)
-            .find(reached)
-            .map(|(bound, _)| bound)
     }
 }
 
@@ -173,9 +116,10 @@ heartprobe_pings_unsent_total 1e3
         assert_eq!(scrape.states, [State::Up, State::Dead, State::Up]);
         assert_eq!(scrape.pings, [0, 17, 0]);
         assert_eq!(scrape.engine, "transmit kernel, receive xdp-native");
-        assert_eq!((scrape.pongs, scrape.missed, scrape.unsent), (7, 3, 1000));
-        assert_eq!(scrape.lag.p99_since(&Lag::default()), Some(0.01));
-        assert_eq!(scrape.lag.p99_since(&scrape.lag), None);
+        let counts = scrape.counts;
+        assert_eq!((counts.pongs, counts.missed, counts.unsent), (7, 3, 1000));
+        assert_eq!(counts.lag.quantile(0.99), Some(0.01));
+        assert_eq!(counts.since(&counts).lag.quantile(0.99), None);
     }
 
     #[test]
@@ -186,8 +130,9 @@ heartprobe_pings_unsent_total 1e3
         let other = TEXT.replace("198.18.0.1\"} 4", "198.18.0.2\"} 3");
         scrape.read(&fleet(), other.as_bytes()).unwrap();
         assert_eq!(scrape.states, [State::Up, State::Dead, State::Critical]);
-        assert_eq!((scrape.pongs, scrape.missed, scrape.unsent), (14, 6, 2000));
-        assert_eq!(scrape.lag.0[0], (0.001, 1960));
+        let counts = scrape.counts;
+        assert_eq!((counts.pongs, counts.missed, counts.unsent), (14, 6, 2000));
+        assert_eq!(counts.lag.buckets[0], (0.001, 1960));
     }
 
     #[test]
