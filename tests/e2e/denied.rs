@@ -62,12 +62,14 @@ const TELLING: [(&str, &str); 12] = [
 
 #[test]
 fn denied_system_call_causes_a_fallback_or_a_clear_error() {
+    require_root!();
     try_all(|command, call| TELLING.contains(&(command, call)));
 }
 
 #[test]
 #[ignore = "takes minutes"]
 fn each_system_call_may_be_denied() {
+    require_root!();
     try_all(|_, _| true);
 }
 
@@ -75,10 +77,8 @@ fn each_system_call_may_be_denied() {
 fn monitor_without_new_threads_continues_and_recovers() {
     require_root!();
     let net = Net::new();
-    let _host = Host::start(&net.fleet, HOST);
     let config = format!("engine: socket\nxdp: off\n{}", fleet(&[HOST]));
-    let daemon = Daemon::run(&net.monitor, &config);
-    daemon.until_state(HOST, State::Up);
+    let (_host, daemon) = Host::watched(&net, HOST, &config);
 
     let threads = "clone,clone3";
     let mut strace = strace(threads, &format!("inject={threads}:error=EAGAIN"));
@@ -192,7 +192,6 @@ fn strace(calls: &str, inject: &str) -> Command {
 
 /// Denies each of the calls that the commands make and `wanted` names, and panics with all that went wrong.
 fn try_all(wanted: impl Fn(&str, &str) -> bool) {
-    require_root!();
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
     let mut trials = Vec::new();

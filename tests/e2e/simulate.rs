@@ -23,6 +23,16 @@ fn simulate(arguments: &[&str]) -> Command {
     command
 }
 
+/// Runs a simulation that must end with exit code 0. Returns its report, and all that it printed.
+fn succeeds(words: &str, arguments: &[&str]) -> (String, String) {
+    let net = Net::new();
+    let mut process = Process::start(&net.monitor, simulate(arguments).args(words.split(' ')));
+    let code = process.exit(WITHIN).code();
+    let all = process.stdout() + &process.stderr();
+    assert_eq!(code, Some(0), "{all}");
+    (process.stdout(), all)
+}
+
 /// Returns the line of the report that begins with this word.
 fn line<'a>(report: &'a str, word: &str) -> &'a str {
     let line = report.lines().find(|line| line.starts_with(word));
@@ -57,34 +67,11 @@ fn is_running(process: Pid) -> bool {
 #[test]
 fn every_simulated_fate_is_reported_correctly() {
     require_root!();
-    let net = Net::new();
-    let mut command = simulate(&[
-        "--targets",
-        "2000",
-        "--interval",
-        "500ms",
-        "--for",
-        "8s",
-        "--look",
-        "250ms",
-        "--dead",
-        "20",
-        "--flapping",
-        "20",
-        "--lossy",
-        "5%",
-        "--loss",
-        "20%",
-        "--late",
-        "20",
-        "--outage",
-        "100@1s+6s",
-    ]);
-    let mut process = Process::start(&net.monitor, &mut command);
-    let code = process.exit(WITHIN).code();
-    let report = process.stdout();
-    let all = format!("{report}{}", process.stderr());
-    assert_eq!(code, Some(0), "{all}");
+    let (report, all) = succeeds(
+        "--targets 2000 --interval 500ms --for 8s --look 250ms --dead 20 --flapping 20 \
+         --lossy 5% --loss 20% --late 20 --outage 100@1s+6s",
+        &[],
+    );
     let fleet = line(&report, "fleet");
     for part in [
         "2000 hosts",
@@ -110,39 +97,22 @@ fn every_simulated_fate_is_reported_correctly() {
         .unwrap();
     assert!(died >= 100, "{all}");
     // Each state is seen in the lines before, and the monitor's own log is passed on.
-    assert!(process.stderr().contains("probing 2000 targets"), "{all}");
+    let log = &all[report.len()..];
+    assert!(log.contains("probing 2000 targets"), "{all}");
     assert!(!is_running(monitor(&report).unwrap()));
 }
 
 #[test]
 fn every_fate_is_reported_for_stamp_and_icmp_over_ipv6() {
     require_root!();
-    let net = Net::new();
     for (probe, with, engines) in [
         ("stamp", "engine: af-xdp", "af-xdp, receive tc"),
         ("icmp", "xdp: off", "socket, receive socket"),
     ] {
-        let mut command = simulate(&[
-            "--targets",
-            "300",
-            "--interval",
-            "500ms",
-            "--for",
-            "4s",
-            "--dead",
-            "5",
-            "--late",
-            "5",
-            "--ipv6",
-            "--probe",
-            probe,
-            "--with",
-            with,
-        ]);
-        let mut process = Process::start(&net.monitor, &mut command);
-        let code = process.exit(WITHIN).code();
-        let report = process.stdout();
-        assert_eq!(code, Some(0), "{report}{}", process.stderr());
+        let (report, _) = succeeds(
+            "--targets 300 --interval 500ms --for 4s --dead 5 --late 5 --ipv6",
+            &["--probe", probe, "--with", with],
+        );
         assert_eq!(
             line(&report, "engine"),
             format!("engine     transmit {engines}")
@@ -153,26 +123,10 @@ fn every_fate_is_reported_for_stamp_and_icmp_over_ipv6() {
 #[test]
 fn several_monitors_agree() {
     require_root!();
-    let net = Net::new();
-    let mut command = simulate(&[
-        "--monitors",
-        "4",
-        "--targets",
-        "400",
-        "--interval",
-        "500ms",
-        "--for",
-        "8s",
-        "--dead",
-        "5",
-        "--outage",
-        "50@1s+5s",
-    ]);
-    let mut process = Process::start(&net.monitor, &mut command);
-    let code = process.exit(WITHIN).code();
-    let report = process.stdout();
-    let all = format!("{report}{}", process.stderr());
-    assert_eq!(code, Some(0), "{all}");
+    let (report, all) = succeeds(
+        "--monitors 4 --targets 400 --interval 500ms --for 8s --dead 5 --outage 50@1s+5s",
+        &[],
+    );
     assert_eq!(
         line(&report, "cluster"),
         "cluster    4 monitors; 3 probe each host"
@@ -186,23 +140,10 @@ fn several_monitors_agree() {
 #[test]
 fn killed_monitor_starts_again_without_a_false_verdict() {
     require_root!();
-    let net = Net::new();
-    let mut command = simulate(&[
-        "--targets",
-        "2000",
-        "--interval",
-        "500ms",
-        "--for",
-        "12s",
-        "--dead",
-        "50",
-        "--restart",
-        "3s",
-    ]);
-    let mut process = Process::start(&net.monitor, &mut command);
-    let code = process.exit(WITHIN).code();
-    let all = format!("{}{}", process.stdout(), process.stderr());
-    assert_eq!(code, Some(0), "{all}");
+    let (_, all) = succeeds(
+        "--targets 2000 --interval 500ms --for 12s --dead 50 --restart 3s",
+        &[],
+    );
     assert!(all.contains("0 false, 0 missing"), "{all}");
     assert!(all.contains("targets keep their verdicts"), "{all}");
 }
@@ -290,7 +231,10 @@ fn invalid_options_and_missing_tools_are_reported() {
         config.starts_with("engine: socket\ndefaults: {interval: 1s"),
         "{config}"
     );
+}
 
+#[test]
+fn lack_of_root_is_reported() {
     require_root!();
     let refused = heartprobe_as_nobody().arg("simulate").output().unwrap();
     let error = String::from_utf8_lossy(&refused.stderr).into_owned();

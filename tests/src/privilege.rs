@@ -10,6 +10,8 @@ use crate::daemon::heartprobe;
 
 /// Ends the test early, as skipped, unless it runs as root and all the programs named are installed.
 ///
+/// Call it in the test's own body, where `.config/list-tests.sh` finds it: then nextest does not start the test without root.
+///
 /// ```no_run
 /// # use heartprobe_tests::require_root;
 /// require_root!();
@@ -72,6 +74,10 @@ pub fn check(programs: &[&str]) -> Result<(), String> {
 /// Says that the calling test is skipped; panics in CI, where nothing may be skipped in silence.
 pub fn skip(reason: &str) {
     assert!(env::var("CI").as_deref() != Ok("true"), "{reason}");
+    assert!(
+        rustix::process::geteuid().is_root() || env::var_os("NEXTEST").is_none(),
+        "{reason}; nextest skips a test only if `require_root!` stands in its own body"
+    );
     report(reason);
 }
 
@@ -87,4 +93,35 @@ fn is_installed(program: &str) -> bool {
     env::split_paths(&path)
         .chain(["/usr/sbin", "/sbin"].map(|folder| Path::new(folder).to_owned()))
         .any(|folder| folder.join(program).is_file())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{os::unix::process::CommandExt as _, process::Command};
+
+    use super::*;
+
+    #[test]
+    fn tests_that_need_root_are_skipped_without_it_except_in_ci() {
+        require_root!();
+        let ignored = |user: u32, ci: &str| {
+            let mut list = Command::new(crate::repository(".config/list-tests.sh"));
+            list.arg(env::current_exe().unwrap()).args([
+                "--list",
+                "--format",
+                "terse",
+                "--ignored",
+            ]);
+            let output = list.uid(user).env("CI", ci).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+            String::from_utf8(output.stdout).unwrap()
+        };
+        let skipped = ignored(65534, "");
+        assert!(
+            skipped.contains("::tests_that_need_root_are_skipped"),
+            "{skipped}"
+        );
+        assert!(!skipped.contains("metrics::"), "{skipped}");
+        assert_eq!([ignored(65534, "true"), ignored(0, "")], ["", ""]);
+    }
 }
