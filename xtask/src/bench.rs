@@ -32,8 +32,12 @@ const INNER: [(&str, &str, (&str, &str)); 2] = [
 /// Builds and measures; the bench itself is `tests/bench/`, but for its [`INNER`] parts.
 pub fn run(root: &Path, arguments: &[String]) -> Result<()> {
     let mut arguments = arguments.to_vec();
-    if let Some(commit) = take_value("--against", &mut arguments) {
-        let other = daemon_of(root, &commit)?;
+    if let Some(other) = take_value("--against", &mut arguments) {
+        let other = if Path::new(&other).is_file() {
+            fs::canonicalize(other)?
+        } else {
+            daemon_of(root, &other)?
+        };
         if take("--emulated", &mut arguments) {
             return emulated::compare(root, &build(root)?, &other, &arguments);
         }
@@ -86,9 +90,9 @@ fn daemon_of(root: &Path, commit: &str) -> Result<PathBuf> {
         git.current_dir(root).args(arguments);
         git
     };
-    let commit = format!("{commit}^{{commit}}");
-    let id = process::answer(&mut git(&["rev-parse", "--verify", &commit]));
-    let id = id.with_context(|| format!("no such commit: {commit}"))?;
+    let peeled = format!("{commit}^{{commit}}");
+    let id = process::answer(&mut git(&["rev-parse", "--verify", &peeled]));
+    let id = id.with_context(|| format!("--against: {commit} is neither a file nor a commit"))?;
     let folder = root.join("target/against");
     let daemon = folder.join(&id);
     if daemon.is_file() {
