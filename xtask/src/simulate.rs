@@ -1,9 +1,12 @@
 //! `cargo xtask simulate`: the deterministic simulations of the prober and of clusters, and the state machines against what
 //! follows from whole histories, for as long as you like.
 
-use std::path::Path;
+use std::{
+    path::Path,
+    process::{Command, Stdio},
+};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result, ensure};
 
 use crate::process::{self, cargo};
 
@@ -24,6 +27,23 @@ const TESTS: [&str; 14] = [
     "session::tests::session_follows_from_the_whole_history",
     "tests::verdict_of_any_cluster_follows_the_documented_rules",
     "selection::tests::no_history_exceeds_the_limits",
+];
+
+/// The packages in which the simulations spend their time.
+const OPTIMISED: [&str; 13] = [
+    "heartprobe-actions",
+    "heartprobe-cluster",
+    "heartprobe-fleet",
+    "heartprobe-incidents",
+    "heartprobe-live",
+    "heartprobe-mesh",
+    "heartprobe-mesh-agent",
+    "heartprobe-prober",
+    "heartprobe-rows",
+    "heartprobe-time",
+    "heartprobe-values",
+    "heartprobe-verdicts",
+    "probe-common",
 ];
 
 /// How much is simulated.
@@ -52,26 +72,35 @@ pub struct SimulateOptions {
     weeks: u32,
 }
 
+impl SimulateOptions {
+    /// What `cargo xtask test --full` does: each simulation, with few cases.
+    pub const SHORT: Self = Self {
+        seeds: 50,
+        first_seed: 0,
+        hours: 20_000,
+        histories: 2_000,
+        mesh_runs: 1,
+        mesh_hours: 1,
+        weeks: 2,
+    };
+}
+
 /// Builds the simulation and runs it.
 pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
-    // Optimised, but with checks for overflow, and with the dependencies of every other test.
-    let optimised = [
-        "heartprobe-actions",
-        "heartprobe-cluster",
-        "heartprobe-core",
-        "heartprobe-incidents",
-        "heartprobe-prober",
-        "heartprobe-state",
-        "probe-common",
-    ]
-    .map(|package| format!("profile.dev.package.{package}.opt-level=3"));
-    let mut command = cargo();
+    // A test that was moved or renamed would be left out silently.
+    let listed = tests(root).arg("--list").stderr(Stdio::inherit()).output();
+    let listed = listed.context("run cargo")?;
+    ensure!(listed.status.success(), "the build failed");
+    let listed = String::from_utf8_lossy(&listed.stdout);
+    for test in TESTS {
+        ensure!(
+            listed.lines().any(|line| line == format!("{test}: test")),
+            "there is no test {test}: correct its name in xtask/src/simulate.rs"
+        );
+    }
+    let mut command = tests(root);
     command
-        .current_dir(root)
-        .args(["test", "--quiet", "--workspace", "--locked", "--lib"])
-        .args(optimised.iter().flat_map(|option| ["--config", option]))
-        .args(["--", "--exact", "--include-ignored", "--nocapture"])
-        .args(TESTS)
+        .arg("--nocapture")
         .env("HEARTPROBE_SEEDS", options.seeds.to_string())
         .env("HEARTPROBE_FIRST_SEED", options.first_seed.to_string())
         .env("HEARTPROBE_HOST_HOURS", options.hours.to_string())
@@ -80,4 +109,29 @@ pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
         .env("HEARTPROBE_WEEKS", options.weeks.to_string())
         .env("PROPTEST_CASES", options.histories.to_string());
     process::run(&mut command)
+}
+
+/// Returns `cargo test` for the simulations: optimised, but with checks for overflow, and with the dependencies of every other test.
+fn tests(root: &Path) -> Command {
+    let optimised = OPTIMISED.map(|package| format!("profile.dev.package.{package}.opt-level=3"));
+    let mut command = cargo();
+    command
+        .current_dir(root)
+        .args(["test", "--quiet", "--workspace", "--locked", "--lib"])
+        .args(optimised.iter().flat_map(|option| ["--config", option]))
+        .args(["--", "--exact", "--include-ignored"])
+        .args(TESTS);
+    command
+}
+
+#[cfg(test)]
+mod tests {
+    /// Cargo only warns of a profile for a package that does not exist.
+    #[test]
+    fn optimised_packages_exist() {
+        let lock = include_str!("../../Cargo.lock");
+        for package in super::OPTIMISED {
+            assert!(lock.contains(&format!("name = \"{package}\"")), "{package}");
+        }
+    }
 }
