@@ -142,6 +142,14 @@ pub fn run(root: &Path, cargo: Command, options: &KernelOptions) -> Result<()> {
     Ok(())
 }
 
+/// Downloads the kernels that the tests boot, unless they are there.
+pub fn download(root: &Path) -> Result<()> {
+    for series in SERIES {
+        DebianKernel::get(root, series, Flavour::Cloud)?;
+    }
+    Ok(())
+}
+
 /// Returns why no kernel can be emulated here.
 pub fn missing(root: &Path) -> Option<String> {
     setup::missing(root, &["apt-get", "busybox", EMULATOR, "ip", "strip"])

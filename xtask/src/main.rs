@@ -47,7 +47,7 @@ enum XtaskCommand {
     Bench {
         /// --quick: shorter, and without the million; --targets N[,N...]: numbers of targets;
         /// --only PART: one part (--only alone lists them); --plot FILE.svg: draw the rates;
-        /// --against COMMIT: compare with the daemon of that commit instead (with --quick in five minutes), and with
+        /// --against COMMIT or PROGRAM: compare with that build instead (with --quick in five minutes), and with
         /// --emulated in an emulator that counts instructions;
         /// --reliability: count false alarms under faults instead, beside similar tools (twelve minutes)
         #[arg(
@@ -75,12 +75,12 @@ enum XtaskCommand {
     Soak(soak::SoakOptions),
     /// Looks for bytes that a parser cannot cope with, by cargo-fuzz
     Fuzz(fuzz::FuzzOptions),
-    /// Runs the linters, the unit tests, the end-to-end tests (they need root) and the eBPF programs on the oldest kernel
+    /// Runs the linters, the unit tests, the end-to-end tests (most need root) and the eBPF programs on the oldest kernel
     Test {
         /// Run one part, without setup
         #[arg(long, value_enum)]
         only: Option<test::TestPart>,
-        /// Add the soak, all kernels, the packages, cargo install and the check of dependencies
+        /// Add the soak, short simulations, all kernels, the packages, cargo install and the check of dependencies
         #[arg(long)]
         full: bool,
     },
