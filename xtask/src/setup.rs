@@ -106,8 +106,14 @@ const BPF_LINKER: Tool = Tool {
     version: "0.10.3",
     // Another one may speak another LLVM.
     accepts: "0.10.3",
-    // LLVM is opened when it runs, so that no LLVM need be there when it is built.
-    features: &["--no-default-features", "--features", "rust-llvm-22"],
+    features: &[
+        // LLVM is opened when it runs, so that no LLVM need be there when it is built.
+        "--no-default-features",
+        "--features=rust-llvm-22",
+        // LLVM does all of the work, so optimizing the linker itself only costs minutes.
+        "--config=profile.release.opt-level=0",
+        "--config=profile.release.debug=false",
+    ],
 };
 
 const CARGO_DENY: Tool = Tool {
