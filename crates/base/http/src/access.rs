@@ -1,11 +1,14 @@
-//! Who may ask the web server, and how: TLS, users with passwords, and who may change something.
+//! Access control of the web server: TLS, users with passwords, and permission to make changes.
 
 use std::{
     collections::HashSet,
     future::pending,
     io,
     net::IpAddr,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
 };
 
 use axum::{
@@ -24,11 +27,10 @@ use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use super::{
     alt_names::{self, AltName},
     passwords::Users,
-    server::ConnectionState,
 };
 use crate::problem::Problem;
 
-/// The access that counts now. A server looks at it for each connection and each request.
+/// The current access rules. A server checks them for each connection and each request.
 pub type CurrentAccess = watch::Receiver<Arc<WebAccess>>;
 
 /// What the server requires of its clients, and adds to its answers. By default everybody can read, and only clients on this
@@ -82,31 +84,40 @@ impl TlsAccess {
     }
 }
 
-/// Who sends the requests of a connection, and what let it in.
+/// The facts by which a full server chooses the connection to close.
+#[derive(Debug, Default)]
+pub(super) struct ConnectionState {
+    /// When the last byte was read or written, in nanoseconds of the monotonic clock.
+    pub last_active: AtomicU64,
+    /// Whether the last request was refused, or is queued behind requests that are likely to be refused.
+    pub is_suspect: AtomicBool,
+}
+
+/// The client of a connection, and the access rules that admitted it.
 #[derive(Clone)]
 pub struct Client {
-    /// The address that they come from.
+    /// The client's address.
     pub address: IpAddr,
-    /// The address that they come to.
+    /// The local address that the client connected to.
     pub server: IpAddr,
-    /// The access that counted when the connection began.
+    /// The access rules at the start of the connection.
     pub access: CurrentAccess,
     /// What the server knows of the connection.
     pub(super) state: Arc<ConnectionState>,
 }
 
 impl Client {
-    /// Notes whether it may be somebody who tries passwords. Then its connection makes room for others first.
+    /// Records whether the client may be guessing passwords. A full server closes such connections first.
     fn suspect(&self, is_suspect: bool) {
         self.state.is_suspect.store(is_suspect, Relaxed);
     }
 
-    /// Returns whether another access counts by now. The connection is about to end.
+    /// Returns whether the access rules have changed, in which case the connection is about to end.
     fn is_outdated(&self) -> bool {
         self.access.has_changed().unwrap_or(false)
     }
 
-    /// Waits until another access counts. Without a file that says who has access, none ever does.
+    /// Waits until the access rules change. Without `--web.config.file` they never do.
     pub async fn access_changed(mut self) {
         if self.access.changed().await.is_err() {
             pending::<()>().await;
@@ -139,9 +150,9 @@ pub(super) async fn guard(
     client.suspect(refusal.is_some());
     let mut answer = match refusal {
         Some(refusal) => refusal,
-        // What has begun is not broken off.
+        // A request that makes a change is never interrupted.
         None if is_change => next.run(request).await,
-        // A question can wait for minutes.
+        // A read request can wait for minutes.
         None => tokio::select! {
             answer = next.run(request) => answer,
             () = client.access_changed() => outdated(),
@@ -161,7 +172,7 @@ fn outdated() -> Response {
     Problem(StatusCode::SERVICE_UNAVAILABLE, detail).into_response()
 }
 
-/// Returns whether a browser asks for the page of another site: it adds the password of its user by itself. The rule is that of Go's
+/// Returns whether this is a cross-site request, to which a browser adds its user's password automatically. The rule is that of Go's
 /// `CrossOriginProtection`.
 fn is_of_other_site(headers: &HeaderMap) -> bool {
     let get = |name| Some(headers.get(name)?.to_str().unwrap_or_default());
@@ -174,7 +185,7 @@ fn is_of_other_site(headers: &HeaderMap) -> bool {
     })
 }
 
-/// Returns whether a program on this machine asks for itself. A proxy asks for others, and a browser for the page of any site.
+/// Returns whether the client is a local program, and not a proxy or a browser, which relay the requests of others.
 fn is_local(client: &Client, headers: &HeaderMap) -> bool {
     let asks_for_others = ["forwarded", "x-forwarded-for", "via", "origin"]
         .iter()

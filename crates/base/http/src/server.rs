@@ -1,13 +1,10 @@
-//! The HTTP server of monitor and agent. There is always room for one more connection: it replaces the one that has been silent
-//! for longest, or one of somebody who tries passwords. A connection lasts no longer than the access that let it in.
+//! The HTTP server of monitor and agent. A full server accepts a new connection by closing that of a client that guesses
+//! passwords, or else the one that has been idle longest. Connections end when the access rules change.
 
 use std::{
     io::{self, IoSlice},
     pin::{Pin, pin},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
-    },
+    sync::{Arc, atomic::Ordering::Relaxed},
     task::{Context, Poll},
     time::Duration,
 };
@@ -33,7 +30,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::access::{Client, CurrentAccess, guard};
+use super::access::{Client, ConnectionState, CurrentAccess, guard};
 
 /// The maximum number of connections. It is lower if this process may open few files: at most a quarter of them are connections.
 pub const MOST: usize = 128;
@@ -44,7 +41,7 @@ const NO_REQUEST: Duration = Duration::from_mins(6);
 /// A client that reads nothing for this long is gone.
 const CLIENT_GONE_AFTER: Duration = Duration::from_mins(1);
 
-/// How long a client may take to agree on the encryption.
+/// The time limit of a TLS handshake.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 
 /// How long current answers may continue when the server stops.
@@ -71,7 +68,7 @@ pub async fn serve(
             biased;
             () = &mut stop => break,
             Ok(()) = access.changed() => {
-                // A client that may still connect does so again.
+                // Clients that the new rules admit will reconnect.
                 tokio::spawn(std::mem::take(&mut graceful).shutdown());
                 continue;
             }
@@ -80,7 +77,7 @@ pub async fn serve(
         connections.retain(|connection| !connection.task.is_finished());
         if accepted.is_err() || connections.len() >= most {
             close_one(&mut connections);
-            // A flood of new connections must not close them before they were looked at.
+            // Lets the accepted connections run, so that a flood of new ones cannot close them unread.
             yield_now().await;
         }
         let Ok((stream, client)) = accepted else {
@@ -135,24 +132,18 @@ async fn answer(
     let _ = watcher.watch(connection).await;
 }
 
-/// Closes the connection that is most likely of no use.
+/// Closes the connection that has been idle longest, preferring clients whose credentials were refused.
 fn close_one(connections: &mut Vec<Connection>) {
     let use_of = |i: &usize| {
-        let ConnectionState { moved, is_suspect } = &*connections[*i].state;
-        (!is_suspect.load(Relaxed), moved.load(Relaxed))
+        let ConnectionState {
+            last_active,
+            is_suspect,
+        } = &*connections[*i].state;
+        (!is_suspect.load(Relaxed), last_active.load(Relaxed))
     };
     if let Some(useless) = (0..connections.len()).min_by_key(use_of) {
         connections.swap_remove(useless);
     }
-}
-
-/// What tells how useful a connection is.
-#[derive(Debug, Default)]
-pub(super) struct ConnectionState {
-    /// The time of the last byte, ns of the monotonic clock.
-    moved: AtomicU64,
-    /// Whether its last request was refused, or waits behind others that are likely to be.
-    pub is_suspect: AtomicBool,
 }
 
 /// A connection, closed when this is dropped.
@@ -180,7 +171,7 @@ impl ClientStream {
         let _ = socket.set_tcp_nodelay(true);
         let _ = socket.set_tcp_user_timeout(Some(CLIENT_GONE_AFTER));
         let state = ConnectionState::default();
-        state.moved.store(clock::monotonic().0, Relaxed);
+        state.last_active.store(clock::monotonic().0, Relaxed);
         Self {
             stream,
             state: Arc::new(state),
@@ -195,7 +186,7 @@ impl ClientStream {
         let this = self.get_mut();
         let done = work(Pin::new(&mut this.stream));
         if done.is_ready() {
-            this.state.moved.store(clock::monotonic().0, Relaxed);
+            this.state.last_active.store(clock::monotonic().0, Relaxed);
         }
         done
     }
