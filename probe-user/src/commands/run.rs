@@ -237,7 +237,7 @@ impl RunArgs {
 
 /// Reads `--web.external-url`, and returns it without a trailing slash.
 fn parse_external_url(text: &str) -> Result<String, String> {
-    heartprobe_http::parse_url(text)?;
+    heartprobe_http::parse_url(text).map_err(|error| error.to_string())?;
     if text.contains(['?', '#', '@']) {
         return Err("expected a URL without user, query or fragment, such as https://monitor.example.org/heartprobe".to_owned());
     }

@@ -1,7 +1,4 @@
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use heartprobe_actions::metrics::ActionMetrics;
 use heartprobe_cluster::metrics::{ClusterMetrics, show_leadership};
@@ -17,13 +14,7 @@ use super::*;
 #[test]
 fn documentation_describes_every_key() {
     let document = include_str!("../../../docs/configuration.md");
-    // Rows of tables that begin with one single key, and so not with the ways to write a target.
-    let described: BTreeSet<&str> = document
-        .lines()
-        .filter_map(|line| line.strip_prefix("| `")?.split_once("` | "))
-        .map(|(key, _)| key.rsplit_once('.').map_or(key, |(_, key)| key))
-        .filter(|key| key.bytes().all(|c| c.is_ascii_lowercase() || c == b'_'))
-        .collect();
+    let described = heartprobe_yaml::manual::documented_keys(document);
     let known = testing::known_keys(&all().sections());
     assert_eq!(described, known);
 }

@@ -4,45 +4,27 @@
 use std::path::{self, PathBuf};
 
 use heartprobe_yaml::{
-    self as yaml, Entry, Node,
+    self as yaml, Field,
     file::load_file,
-    problem::{Errors, Path, Place, Problems},
-    secret::{self, warn_of_readers},
-    section::{get, mapping, switch, text},
+    keys,
+    problem::{Errors, Problems},
+    secret::warn_of_readers,
 };
 
 use crate::{ClientOptions, Credentials, HttpClient, Proxy, TlsOptions};
 
-/// The keys that describe a client.
-pub const KEYS: [&str; 9] = [
-    "basic_auth",
-    "authorization",
-    "bearer_token",
-    "bearer_token_file",
-    "tls_config",
-    "proxy_url",
-    "no_proxy",
-    "proxy_from_environment",
-    "follow_redirects",
-];
-const BASIC_KEYS: [&str; 3] = ["username", "password", "password_file"];
-const AUTHORIZATION_KEYS: [&str; 3] = ["type", "credentials", "credentials_file"];
-/// The keys of `tls_config`.
-pub const TLS_KEYS: [&str; 5] = [
-    "ca_file",
-    "cert_file",
-    "key_file",
-    "server_name",
-    "insecure_skip_verify",
-];
+keys!(CredentialKeys: basic_auth, authorization, bearer_token, bearer_token_file);
+keys!(ConnectionKeys: tls_config, proxy_url, no_proxy, proxy_from_environment, follow_redirects);
+keys!(BasicKeys: username, password, password_file);
+keys!(AuthorizationKeys: r#type, credentials, credentials_file);
+keys!(TlsKeys: ca_file, cert_file, key_file, server_name, insecure_skip_verify);
 
-/// Returns `own` keys, followed by the [`KEYS`]. `N` is the number of all.
-pub const fn with_keys<const N: usize>(own: &[&'static str]) -> [&'static str; N] {
-    let mut all = [""; N];
-    let (first, rest) = all.split_at_mut(own.len());
-    first.copy_from_slice(own);
-    rest.copy_from_slice(&KEYS);
-    all
+/// The keys that [`read_credentials`] reads.
+pub const CREDENTIAL_KEYS: &[&str] = CredentialKeys::NAMES;
+
+/// Returns the keys that [`read`] reads.
+pub fn keys() -> Vec<&'static str> {
+    [CredentialKeys::NAMES, ConnectionKeys::NAMES].concat()
 }
 
 /// Reads the client that a file describes.
@@ -50,107 +32,53 @@ pub const fn with_keys<const N: usize>(own: &[&'static str]) -> [&'static str; N
 /// # Errors
 /// All errors of the file, one on each line.
 pub fn load(file: &path::Path) -> Result<HttpClient, Errors> {
-    load_file(file, "create it, or remove --http.config.file", parse)
+    let advice = "create it, or remove --http.config.file";
+    load_file(file, advice, |text, folder, problems| {
+        parse(text, folder, problems)
+    })
 }
 
-fn parse(source: &[u8], folder: &path::Path, problems: &mut Problems) -> Option<HttpClient> {
+fn parse(source: &[u8], folder: &path::Path, problems: &Problems) -> Option<HttpClient> {
     let top = yaml::parse(source, problems)?;
-    let entries = mapping(&top, &Path::Top, &KEYS, problems)?;
-    read(
-        entries,
-        top.place,
-        &Path::Top,
-        folder,
-        ClientOptions::default(),
-        problems,
-    )
+    let top = Field::top(&top, folder, problems);
+    read(top.mapping(&keys())?, ClientOptions::default())
 }
 
-/// Reads a client from the entries with the [`KEYS`], which replace the `defaults`. File names are relative to `folder`.
-pub fn read(
-    entries: &[Entry],
-    place: Place,
-    top: &Path<'_>,
-    folder: &path::Path,
-    defaults: ClientOptions,
-    problems: &mut Problems,
-) -> Option<HttpClient> {
-    let tls = get(entries, "tls_config");
-    let path = top.key("tls_config");
+/// Reads a client from a mapping that accepts the [`keys()`]. Their values replace the `defaults`.
+pub fn read(section: &Field<'_>, defaults: ClientOptions) -> Option<HttpClient> {
+    let keys = ConnectionKeys::of(section);
+    let follows_redirects = keys.follow_redirects.switch();
     let options = ClientOptions {
-        credentials: read_credentials(entries, top, folder, problems),
-        proxy: read_proxy(entries, top, problems),
-        follows_redirects: read_switch(entries, top, "follow_redirects", problems)
-            .unwrap_or(defaults.follows_redirects),
-        tls: match tls {
-            Some(node) => read_tls(
-                node,
-                mapping(node, &path, &TLS_KEYS, problems)?,
-                &path,
-                folder,
-                problems,
-            )?,
-            None => defaults.tls,
-        },
+        credentials: read_credentials(section),
+        proxy: read_proxy(&keys),
+        follows_redirects: follows_redirects.unwrap_or(defaults.follows_redirects),
+        tls: keys
+            .tls_config
+            .given()
+            .map_or(Some(defaults.tls), read_tls_config)?,
     };
-    let client = HttpClient::new(options).inspect_err(|error| match tls {
-        Some(node) => problems.add(node.place, path, format!("{error:#}")),
-        None => problems.add(place, top, format!("{error:#}")),
-    });
-    client.ok()
+    let client = HttpClient::new(options).map_err(|error| format!("{error:#}"));
+    keys.tls_config.given().unwrap_or(section).accept(client)
 }
 
-fn read_switch(
-    entries: &[Entry],
-    path: &Path<'_>,
-    key: &str,
-    problems: &mut Problems,
-) -> Option<bool> {
-    switch(get(entries, key)?, &path.key(key), problems)
-}
-
-fn read_text<'a>(
-    entries: &'a [Entry],
-    path: &Path<'_>,
-    key: &str,
-    problems: &mut Problems,
-) -> Option<&'a str> {
-    text(get(entries, key)?, &path.key(key), problems)
-}
-
-fn read_proxy(entries: &[Entry], top: &Path<'_>, problems: &mut Problems) -> Proxy {
-    let from_environment = read_switch(entries, top, "proxy_from_environment", problems);
-    let no_proxy = read_text(entries, top, "no_proxy", problems).unwrap_or_default();
-    let Some(node) = get(entries, "proxy_url") else {
-        if let Some(node) = get(entries, "no_proxy") {
-            problems.add(
-                node.place,
-                top.key("no_proxy"),
-                "needs proxy_url; for the proxy variables, set NO_PROXY",
-            );
-        }
-        return if from_environment == Some(false) {
-            Proxy::None
-        } else {
-            Proxy::Environment
+fn read_proxy(keys: &ConnectionKeys<'_>) -> Proxy {
+    let from_environment = keys.proxy_from_environment.switch();
+    let no_proxy = keys.no_proxy.text().unwrap_or_default();
+    let Some(field) = keys.proxy_url.given() else {
+        keys.no_proxy
+            .forbid("needs proxy_url; for the proxy variables, set NO_PROXY");
+        return match from_environment {
+            Some(false) => Proxy::None,
+            _ => Proxy::Environment,
         };
     };
-    let path = top.key("proxy_url");
-    let url = text(node, &path, problems);
+    let url = field.text();
     if url.is_some_and(|url| !Proxy::is_valid_url(url)) {
-        // The URL can contain a password.
-        problems.add(
-            node.place,
-            path,
-            "invalid URL: expected http://HOST:PORT or https://HOST:PORT",
-        );
+        // The message does not repeat the URL, which can contain a password.
+        field.report("invalid URL: expected http://HOST:PORT or https://HOST:PORT");
     }
     if from_environment == Some(true) {
-        problems.add(
-            node.place,
-            path,
-            "cannot be used together with proxy_from_environment",
-        );
+        field.report("cannot be used together with proxy_from_environment");
     }
     Proxy::Configured {
         url: url.unwrap_or_default().to_owned(),
@@ -158,108 +86,71 @@ fn read_proxy(entries: &[Entry], top: &Path<'_>, problems: &mut Problems) -> Pro
     }
 }
 
-/// Reads whichever of the first four [`KEYS`] a section has.
-pub fn read_credentials(
-    entries: &[Entry],
-    top: &Path<'_>,
-    folder: &path::Path,
-    problems: &mut Problems,
-) -> Option<Credentials> {
-    let mut given = KEYS[..4]
-        .iter()
-        .filter_map(|&key| Some((key, get(entries, key)?)));
-    let (key, node) = given.next()?;
-    let path = top.key(key);
-    if let Some((other, _)) = given.next() {
-        problems.add(
-            node.place,
-            path,
-            format!("cannot be used together with {other}"),
-        );
-        return None;
+/// Reads the credentials from a mapping that accepts the [`CREDENTIAL_KEYS`]. At most one of these keys may be present.
+pub fn read_credentials(section: &Field<'_>) -> Option<Credentials> {
+    let keys = CredentialKeys::of(section);
+    let all = CREDENTIAL_KEYS.iter().map(|key| section.key(key));
+    let mut given = all.filter(Field::is_given);
+    let field = given.next()?;
+    if let Some(other) = given.next() {
+        return field.refuse(format!("cannot be used together with {}", other.name()));
     }
-    let (scheme, user, (secret, file)) = match key {
-        "basic_auth" => {
-            let entries = mapping(node, &path, &BASIC_KEYS, problems)?;
-            let (user, _) = read_secret(node, entries, &path, ["username", ""], folder, problems)?;
-            let keys = ["password", "password_file"];
-            (
-                "Basic",
-                Some(user),
-                read_secret(node, entries, &path, keys, folder, problems)?,
-            )
-        }
-        "authorization" => {
-            let entries = mapping(node, &path, &AUTHORIZATION_KEYS, problems)?;
-            let scheme = read_text(entries, &path, "type", problems).unwrap_or("Bearer");
-            let keys = ["credentials", "credentials_file"];
-            (
-                scheme,
-                None,
-                read_secret(node, entries, &path, keys, folder, problems)?,
-            )
-        }
-        _ => {
-            let keys = ["bearer_token", "bearer_token_file"];
-            (
-                "Bearer",
-                None,
-                read_secret(node, entries, top, keys, folder, problems)?,
-            )
-        }
+    let (scheme, user, (secret, file)) = if keys.basic_auth.is_given() {
+        let keys = BasicKeys::read(&field)?;
+        let user = keys
+            .username
+            .given()
+            .or_else(|| keys.username.refuse("missing"))?;
+        let user = user.text()?.to_owned();
+        let password = read_secret(&keys.password, &keys.password_file)?;
+        ("Basic", Some(user), password)
+    } else if keys.authorization.is_given() {
+        let keys = AuthorizationKeys::read(&field)?;
+        let scheme = keys.r#type.text().unwrap_or("Bearer");
+        let secret = read_secret(&keys.credentials, &keys.credentials_file)?;
+        (scheme, None, secret)
+    } else {
+        let token = read_secret(&keys.bearer_token, &keys.bearer_token_file)?;
+        ("Bearer", None, token)
     };
-    let scheme = scheme.to_owned();
     let credentials = Credentials {
-        scheme,
+        scheme: scheme.to_owned(),
         user,
         secret,
         file,
     };
-    if let Err(error) = credentials.encode(&credentials.secret) {
-        problems.add(node.place, top, error.to_string());
-    }
+    section
+        .at(field.place)
+        .accept(credentials.encode(&credentials.secret));
     Some(credentials)
 }
 
-/// Returns a value that is written here, or that a file contains, and that file.
-fn read_secret(
-    section: &Node,
-    entries: &[Entry],
-    path: &Path<'_>,
-    [direct, in_file]: [&str; 2],
-    folder: &path::Path,
-    problems: &mut Problems,
-) -> Option<(String, Option<PathBuf>)> {
-    if get(entries, direct).is_some() {
-        return Some((read_text(entries, path, direct, problems)?.to_owned(), None));
+/// Reads a secret that is written either inline or in a file. Also returns the name of that file.
+fn read_secret(inline: &Field<'_>, file: &Field<'_>) -> Option<(String, Option<PathBuf>)> {
+    if inline.is_given() {
+        Some((inline.text()?.to_owned(), None))
+    } else if file.is_given() {
+        Some((file.secret()?, file.secret_file()))
+    } else {
+        inline.refuse("missing")
     }
-    let Some(node) = get(entries, in_file) else {
-        problems.add(section.place, path.key(direct), "missing");
-        return None;
-    };
-    let path = path.key(in_file);
-    let secret = secret::read(node, &path, folder, problems)?;
-    Some((secret, secret::file(node, &path, folder, problems)))
 }
 
-/// Reads the keys of `tls_config` among the entries of a section.
-pub fn read_tls(
-    section: &Node,
-    entries: &[Entry],
-    path: &Path<'_>,
-    folder: &path::Path,
-    problems: &mut Problems,
-) -> Option<TlsOptions> {
-    let [ca, certificate] = ["ca_file", "cert_file"]
-        .map(|key| Some(folder.join(read_text(entries, path, key, problems)?)));
-    let key = match get(entries, "key_file") {
-        Some(node) => Some(secret::file(node, &path.key("key_file"), folder, problems)?),
+/// Reads the value of `tls_config`.
+pub fn read_tls_config(field: &Field<'_>) -> Option<TlsOptions> {
+    read_tls(field.mapping(TlsKeys::NAMES)?)
+}
+
+/// Reads the keys of `tls_config` from a mapping that may have other keys, too.
+pub fn read_tls(section: &Field<'_>) -> Option<TlsOptions> {
+    let keys = TlsKeys::of(section);
+    let (ca, certificate) = (keys.ca_file.file(), keys.cert_file.file());
+    let key = match keys.key_file.given() {
+        Some(field) => Some(field.secret_file()?),
         None => None,
     };
     if certificate.is_some() != key.is_some() {
-        let what = "cert_file and key_file are needed together";
-        problems.add(section.place, path, what);
-        return None;
+        return section.refuse("cert_file and key_file are needed together");
     }
     if let Some(key) = &key {
         warn_of_readers(key);
@@ -267,9 +158,8 @@ pub fn read_tls(
     Some(TlsOptions {
         ca,
         identity: certificate.zip(key),
-        server_name: read_text(entries, path, "server_name", problems).map(str::to_owned),
-        skips_verification: read_switch(entries, path, "insecure_skip_verify", problems)
-            == Some(true),
+        server_name: keys.server_name.text().map(str::to_owned),
+        skips_verification: keys.insecure_skip_verify.switch() == Some(true),
     })
 }
 
@@ -313,8 +203,8 @@ mod tests {
                 "cannot be used together",
             ),
         ] {
-            let mut problems = Problems::new(path::Path::new("client.yml"));
-            parse(source.as_bytes(), path::Path::new(""), &mut problems);
+            let problems = Problems::new(path::Path::new("client.yml"));
+            parse(source.as_bytes(), path::Path::new(""), &problems);
             let errors = problems.into_errors().to_string();
             assert!(errors.contains(said), "{source}: {errors}");
         }

@@ -25,6 +25,7 @@ mod x509;
 use hyper::{
     Uri,
     header::{CONTENT_TYPE, HeaderMap},
+    http::uri::InvalidUri,
 };
 use ring::digest::{SHA256, digest};
 
@@ -46,13 +47,13 @@ pub fn is_json(headers: &HeaderMap) -> bool {
     media_type.is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json"))
 }
 
-/// Returns a URL as everybody may see it. Its query can have a token: four digits in its place tell two URLs apart, and say too
-/// little to guess it. There is never a password: [`parse_url`] refuses user names.
+/// Returns a URL without secrets. The query can contain a token, so it is replaced by four digits of its hash, which tell two URLs
+/// apart without revealing the token. There is never a password: [`parse_url`] refuses user names.
 pub fn redacted(url: &Uri) -> String {
     redact(&url.to_string())
 }
 
-/// Returns the text of a URL likewise, without its fragment.
+/// Like [`redacted`], for the text of a URL. Also removes the fragment.
 pub fn redact(url: &str) -> String {
     let url = url.split('#').next().unwrap_or(url);
     let Some((before, query)) = url.split_once('?') else {
@@ -63,26 +64,37 @@ pub fn redact(url: &str) -> String {
     format!("{before}?redacted-{digits:04x}")
 }
 
+/// Why [`parse_url`] refuses a URL. The messages do not repeat the URL, which can contain a token or a password.
+#[derive(Debug, thiserror::Error)]
+pub enum UrlError {
+    /// The text is not a URL.
+    #[error("invalid URL ({0}): expected http://HOST:PORT/PATH or https://HOST:PORT/PATH")]
+    Syntax(InvalidUri),
+    /// The URL has no host, or another scheme than `http` and `https`.
+    #[error("invalid URL: expected http://HOST:PORT/PATH or https://HOST:PORT/PATH")]
+    NotHttp,
+    /// The URL has a user name.
+    #[error("invalid URL: a user name in it is not supported")]
+    UserName,
+    /// The port is not a number from 1 to 65535.
+    #[error("invalid port in the URL: expected 1 to 65535")]
+    Port,
+}
+
 /// Reads a URL of a server that [`HttpClient`] can send requests to.
-///
-/// # Errors
-/// What is wrong, and what to write instead, without the URL: it can have a token or a password.
-pub fn parse_url(url: &str) -> Result<Uri, String> {
-    let expected = "expected http://HOST:PORT/PATH or https://HOST:PORT/PATH";
-    let uri: Uri = url
-        .parse()
-        .map_err(|error| format!("invalid URL ({error}): {expected}"))?;
+pub fn parse_url(url: &str) -> Result<Uri, UrlError> {
+    let uri: Uri = url.parse().map_err(UrlError::Syntax)?;
     let authority = uri.authority().map_or("", |authority| authority.as_str());
     if !matches!(uri.scheme_str(), Some("http" | "https")) || authority.is_empty() {
-        return Err(format!("invalid URL: {expected}"));
+        return Err(UrlError::NotHttp);
     }
     if authority.contains('@') {
-        return Err("invalid URL: a user name in it is not supported".to_owned());
+        return Err(UrlError::UserName);
     }
     // The parser takes any text for a port. An IPv6 address ends with a bracket.
     let has_port = authority.contains(':') && !authority.ends_with(']');
     if has_port && uri.port_u16().is_none_or(|port| port == 0) {
-        return Err("invalid port in the URL: expected 1 to 65535".to_owned());
+        return Err(UrlError::Port);
     }
     Ok(uri)
 }

@@ -1,4 +1,4 @@
-//! `--web.config.file`: who may ask the web server, in the format of the programs of Prometheus
+//! `--web.config.file`: the access rules of the web server, in Prometheus' format
 //! (<https://prometheus.io/docs/prometheus/latest/configuration/https/>).
 
 mod tls;
@@ -20,25 +20,20 @@ use heartprobe_os::{
     threads,
 };
 use heartprobe_yaml::{
-    self as yaml, Entry, Node, Value,
+    self as yaml, Field, Value,
     file::load_file,
-    problem::{Errors, Path, Problems},
-    section::{get, list, mapping, named_values, switch, text},
+    keys,
+    problem::{Errors, Problems},
 };
 use tokio::sync::watch;
 
 use crate::access::{CurrentAccess, WebAccess};
 
-/// How often it is looked whether a file has changed.
+/// How often the files are checked for changes.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
 
-const TOP_KEYS: [&str; 4] = [
-    "tls_server_config",
-    "http_server_config",
-    "basic_auth_users",
-    "operators",
-];
-const HTTP_KEYS: [&str; 2] = ["http2", "headers"];
+keys!(TopKeys: tls_server_config, http_server_config, basic_auth_users, operators);
+keys!(HttpKeys: http2, headers);
 
 /// The headers that can be set, as in Prometheus.
 const HEADERS: [&str; 5] = [
@@ -49,19 +44,19 @@ const HEADERS: [&str; 5] = [
     "X-XSS-Protection",
 ];
 
-/// A file that is followed, with those that it names.
+/// The configuration file and the certificates that it names, watched for changes.
 struct FollowedConfig {
     file: PathBuf,
     /// Whether the command line lets everybody change something.
     allows_changes: bool,
-    /// All of them, as they were when they were read last.
+    /// The state of each file when it was last read.
     stamps: Vec<(Option<FileStamp>, PathBuf)>,
     /// The error of the last reading.
     error: Option<String>,
 }
 
-/// Returns who may ask a web server, as this file says; without a file everybody may. Changes of the file, and of the certificates that
-/// it names, count within seconds. An error then changes nothing.
+/// Returns the access rules in `file`; without a file, everybody has access. Changes to the file and to its certificates take effect
+/// within seconds. An invalid change is ignored.
 ///
 /// # Errors
 /// All errors of the file, one on each line.
@@ -122,7 +117,7 @@ impl FollowedConfig {
     fn read_changes(&mut self) -> Option<WebAccess> {
         let is_same =
             |(read, file): &(Option<FileStamp>, PathBuf)| read.is_some() && *read == stamp(file);
-        // A pipe would keep this waiting.
+        // Reading a pipe again would block.
         let is_pipe = fs::metadata(&self.file).is_ok_and(|file| !file.is_file());
         if is_pipe || self.stamps.iter().all(is_same) {
             return None;
@@ -148,110 +143,68 @@ fn parse(
     source: &[u8],
     folder: &path::Path,
     files: &mut Vec<PathBuf>,
-    problems: &mut Problems,
+    problems: &Problems,
 ) -> Option<WebAccess> {
     let top = yaml::parse(source, problems)?;
-    if matches!(top.value, Value::Null) {
-        // A file that is being written must not lose its protection.
-        let what = "empty; write {} for a server without TLS and passwords";
-        problems.add(top.place, Path::Top, what);
+    let top = Field::top(&top, folder, problems);
+    if matches!(top.value(), Some(Value::Null)) {
+        // A file is empty while it is being written, and the server must not drop its protection then.
+        top.report("empty; write {} for a server without TLS and passwords");
     }
-    let entries = mapping(&top, &Path::Top, &TOP_KEYS, problems)?;
-    let tls = get(entries, "tls_server_config");
-    let tls = tls.filter(|node| !matches!(node.value, Value::Null));
-    let tls = tls.and_then(|node| {
-        let path = Path::Top.key("tls_server_config");
-        tls::read(node, &path, folder, files, problems)
-    });
-    let headers = get(entries, "http_server_config").map(|node| {
-        let path = Path::Top.key("http_server_config");
-        read_http(node, &path, problems)
-    });
-    let users = get(entries, "basic_auth_users").map(|node| {
-        let path = Path::Top.key("basic_auth_users");
-        read_users(node, &path, problems)
-    });
-    let users = users.unwrap_or_default();
-    let operators = get(entries, "operators").map(|node| {
-        let path = Path::Top.key("operators");
-        read_operators(node, &path, &users, problems)
-    });
+    let keys = TopKeys::read(&top)?;
+    let users = read_users(&keys.basic_auth_users);
     Some(WebAccess {
-        tls,
+        tls: tls::read(&keys.tls_server_config, files),
+        operators: read_operators(&keys.operators, &users),
         users: users.into(),
-        operators: operators.unwrap_or_default(),
         allows_changes: false,
-        headers: headers.unwrap_or_default(),
+        headers: read_headers(&keys.http_server_config).unwrap_or_default(),
     })
 }
 
-fn read_users(node: &Node, path: &Path<'_>, problems: &mut Problems) -> HashMap<String, String> {
-    let example = "{ann: $2y$10$..}";
-    let entries = named_values(node, path, example, problems).unwrap_or_default();
+fn read_users(field: &Field<'_>) -> HashMap<String, String> {
     let mut users = HashMap::new();
-    for Entry { place, key, node } in entries {
-        let path = path.key(key);
-        let Some(hash) = text(node, &path, problems) else {
+    for (key_place, user) in field.named_values("{ann: $2y$10$..}").unwrap_or_default() {
+        let Some(hash) = user.text() else {
             continue;
         };
         if HashParts::from_str(hash).is_err() {
-            let what = "expected a hash by bcrypt; create one with: htpasswd -nBC 10 NAME";
-            problems.add(node.place, path, what);
+            user.report("expected a hash by bcrypt; create one with: htpasswd -nBC 10 NAME");
         }
-        if key.contains(':') {
-            problems.add(*place, path, "a user name cannot contain a colon");
+        if user.name().contains(':') {
+            user.at(key_place)
+                .report("a user name cannot contain a colon");
         }
-        users.insert(key.clone(), hash.to_owned());
+        users.insert(user.name().to_owned(), hash.to_owned());
     }
     users
 }
 
-fn read_operators(
-    node: &Node,
-    path: &Path<'_>,
-    users: &HashMap<String, String>,
-    problems: &mut Problems,
-) -> HashSet<String> {
-    let mut operators = HashSet::new();
-    for (index, node) in list(node, path, problems).iter().enumerate() {
-        let path = path.item(index);
-        let Some(name) = text(node, &path, problems) else {
-            continue;
-        };
-        if !users.contains_key(name) {
-            let what = format!("{name:?} is not in basic_auth_users");
-            problems.add(node.place, path, what);
-        }
-        operators.insert(name.to_owned());
-    }
-    operators
+fn read_operators(field: &Field<'_>, users: &HashMap<String, String>) -> HashSet<String> {
+    let operators = field.list(|item| match item.text()? {
+        name if users.contains_key(name) => Some(name.to_owned()),
+        name => item.refuse(format!("{name:?} is not in basic_auth_users")),
+    });
+    operators.into_iter().collect()
 }
 
-fn read_http(node: &Node, path: &Path<'_>, problems: &mut Problems) -> HeaderMap {
-    let entries = mapping(node, path, &HTTP_KEYS, problems).unwrap_or_default();
-    if let Some(node) = get(entries, "http2") {
-        // It allows HTTP/2. Clients agree on HTTP/1.1 with this server.
-        switch(node, &path.key("http2"), problems);
-    }
+/// Reads `http_server_config`, of which only the headers have an effect.
+fn read_headers(field: &Field<'_>) -> Option<HeaderMap> {
+    let keys = HttpKeys::read(field)?;
+    // `http2: true` only allows HTTP/2, and this server negotiates HTTP/1.1.
+    keys.http2.switch();
     let mut headers = HeaderMap::new();
-    let Some(node) = get(entries, "headers") else {
-        return headers;
-    };
-    let path = path.key("headers");
-    for Entry { key, node, .. } in mapping(node, &path, &HEADERS, problems).unwrap_or_default() {
-        let path = path.key(key);
-        let Some(written) = text(node, &path, problems) else {
-            continue;
-        };
-        // An unknown name has been reported.
-        if let Ok(name) = HeaderName::from_str(key) {
-            match HeaderValue::from_str(written) {
+    for entry in keys.headers.mapping(&HEADERS)?.entries() {
+        let header = keys.headers.key(&entry.key);
+        // `mapping` has reported an unknown name.
+        if let (Some(text), Ok(name)) = (header.text(), HeaderName::from_str(&entry.key)) {
+            match HeaderValue::from_str(text) {
                 Ok(value) => drop(headers.insert(name, value)),
-                Err(_) => problems.add(node.place, path, "invalid value of a header"),
+                Err(_) => header.report("invalid value of a header"),
             }
         }
     }
-    headers
+    Some(headers)
 }
 
 #[cfg(test)]

@@ -333,7 +333,7 @@ fn tokens_in_urls_are_not_shown() {
 
 #[test]
 fn invalid_urls_are_refused() {
-    let says = |url| parse_url(url).unwrap_err();
+    let says = |url| parse_url(url).unwrap_err().to_string();
     assert!(says("localhost:80/x").contains("expected http://HOST:PORT/PATH"));
     assert!(says("http://user:word@a/").contains("user name"));
     assert!(says("http://").contains("invalid URL"));

@@ -11,7 +11,7 @@ use super::{
 use crate::Node;
 
 /// Reads a duration.
-pub fn read(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Duration> {
+pub fn read(node: &Node, path: &Path<'_>, problems: &Problems) -> Option<Duration> {
     let text = text(node, path, problems)?;
     parse(text)
         .map_err(|what| problems.add(node.place, path, what))
@@ -23,7 +23,7 @@ pub fn read_in(
     node: &Node,
     path: &Path<'_>,
     range: &RangeInclusive<Duration>,
-    problems: &mut Problems,
+    problems: &Problems,
 ) -> Option<Duration> {
     let time = read(node, path, problems)?;
     if range.contains(&time) {

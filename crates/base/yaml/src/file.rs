@@ -6,7 +6,7 @@ use heartprobe_os::files;
 
 use super::problem::{Errors, Path, Place, Problems};
 
-/// The largest file, bytes: enough for a line for each target at their limit.
+/// The maximum size of a file. It allows one line for each of the maximum number of targets.
 const MOST_BYTES: u64 = 128 << 20;
 
 /// Reads a file with `parse`, which gets its text and its folder. If there is no such file, the error ends with `advice`.
@@ -34,8 +34,5 @@ pub fn load_file<T>(
             None
         }
     };
-    match parsed {
-        Some(parsed) if problems.len() == 0 => Ok(parsed),
-        _ => Err(problems.into_errors()),
-    }
+    problems.into_result(parsed)
 }

@@ -16,11 +16,7 @@ const MOST_DEPTH: usize = 64;
 type Refusal = (Place, String);
 
 /// Passes on the items of a list. Returns the document if it is something else.
-pub fn parse_items(
-    text: &str,
-    problems: &mut Problems,
-    each: &mut dyn FnMut(&Node),
-) -> Option<Node> {
+pub fn parse_items(text: &str, problems: &Problems, each: &mut dyn FnMut(&Node)) -> Option<Node> {
     let read = check_syntax(text).and_then(|()| {
         let mut cursor = Cursor {
             rest: text,
@@ -173,8 +169,8 @@ mod tests {
 
     /// Returns the items, or what is wrong.
     fn items<T>(text: &str, convert: impl Fn(&Node) -> T) -> Result<Vec<T>, String> {
-        let (mut problems, mut items) = (Problems::new("a".as_ref()), Vec::new());
-        parse_items(text, &mut problems, &mut |item| items.push(convert(item)));
+        let (problems, mut items) = (Problems::new("a".as_ref()), Vec::new());
+        parse_items(text, &problems, &mut |item| items.push(convert(item)));
         match problems.len() {
             0 => Ok(items),
             _ => Err(problems.into_errors().to_string()),

@@ -10,12 +10,7 @@ use anyhow::Context as _;
 use heartprobe_os::{files, random, text, text::MOST_SECRET_BYTES};
 use probe_common::siphash::Key;
 
-use super::{
-    problem::{self, Problems},
-    secret::{self, warn_of_readers},
-    section::{get, mapping},
-};
-use crate::{Entry, Node};
+use crate::{Field, secret::warn_of_readers};
 
 /// Why a key file gives no key.
 #[derive(Debug, thiserror::Error)]
@@ -97,34 +92,18 @@ pub fn format(key: [u8; 16]) -> String {
     format!("{:032x}\n", u128::from_be_bytes(key))
 }
 
-/// The keys of `keys`.
-pub const KEY_KEYS: [&str; 2] = ["current", "previous"];
+crate::keys!(KeyFiles: current, previous);
 
-/// Returns the current and the previous key.
-pub fn read_keys(
-    node: &Node,
-    path: &problem::Path<'_>,
-    folder: &Path,
-    problems: &mut Problems,
-) -> Option<[Key; 2]> {
-    let entries = mapping(node, path, &KEY_KEYS, problems)?;
-    let [current, previous] = KEY_KEYS.map(|key| {
-        let node = get(entries, key)?;
-        let path = path.key(key);
-        read(&secret::file(node, &path, folder, problems)?)
-            .map_err(|error| problems.add(node.place, path, error))
-            .ok()
-    });
-    if get(entries, "current").is_none()
-        && let Some(Entry { place, .. }) = entries.first()
-    {
-        problems.add(
-            *place,
-            path.key("current"),
-            "missing; messages are signed with the current key",
-        );
+/// Reads a `keys` mapping. Returns the current and the previous key, or the current key twice.
+pub fn read_keys(field: &Field<'_>) -> Option<[Key; 2]> {
+    let files = KeyFiles::read(field)?;
+    if let Some(first) = field.entries().first() {
+        let advice = "messages are signed with the current key";
+        files.current.at(first.place).required(advice);
     }
-    let current = current?;
+    let read_file = |file: &Field<'_>| file.accept(read(&file.secret_file()?));
+    let previous = read_file(&files.previous);
+    let current = read_file(&files.current)?;
     Some([current, previous.unwrap_or(current)])
 }
 

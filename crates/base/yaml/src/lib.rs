@@ -3,14 +3,18 @@
 //!
 //! A file becomes a tree of places and texts. The reader of each key decides what its text means: YAML's own guesses would make `off` a
 //! boolean and the label `1.10` the number 1.1.
+//!
+//! Declare the keys of a mapping with [`keys!`], and read their values with the methods of [`Field`].
 
 #![forbid(unsafe_code)]
 
 pub mod duration;
+mod field;
 pub mod file;
 pub mod interfaces;
 mod json;
 pub mod keys;
+pub mod manual;
 pub mod problem;
 pub mod secret;
 pub mod section;
@@ -25,6 +29,7 @@ use serde::{
 };
 use serde_saphyr::Spanned;
 
+pub use crate::field::{Field, key_name};
 use crate::problem::{Path, Place, Problems};
 
 /// A value and where it stands.
@@ -73,26 +78,20 @@ pub enum Format {
     Json,
 }
 
-/// The most values that are in memory together, those of a configuration or of one item of a list: enough for as many targets
-/// as there may be.
+/// The maximum number of values in a configuration, or in one item of a list. It suffices for the maximum number of targets.
 const MOST_VALUES: usize = 4 << 20;
 
-/// The most values of a whole list, with its keys: enough for 28 labels on each of those targets.
+/// The maximum number of keys and values in a list of targets. It allows 28 labels on each target.
 const MOST_LIST_VALUES: usize = 64 << 20;
 
 /// Reads a YAML document. A syntax error is the one problem then, since what follows it means nothing.
-pub fn parse(text: &[u8], problems: &mut Problems) -> Option<Node> {
+pub fn parse(text: &[u8], problems: &Problems) -> Option<Node> {
     parse_tree(&decode(text, problems)?, problems)
 }
 
 /// Reads a document that is a list, and passes on one item after the other: a tree of a million items would take gigabytes. If
 /// it adds a problem, the items are not the whole list.
-pub fn parse_list(
-    text: &[u8],
-    format: Format,
-    problems: &mut Problems,
-    each: &mut dyn FnMut(&Node),
-) {
+pub fn parse_list(text: &[u8], format: Format, problems: &Problems, each: &mut dyn FnMut(&Node)) {
     let Some(text) = decode(text, problems) else {
         return;
     };
@@ -114,7 +113,7 @@ pub fn parse_list(
     }
 }
 
-fn decode(bytes: &[u8], problems: &mut Problems) -> Option<String> {
+fn decode(bytes: &[u8], problems: &Problems) -> Option<String> {
     let text = text::decode(bytes).map_err(|error| {
         let place = Place {
             line: error.line as u32,
@@ -129,7 +128,7 @@ fn decode(bytes: &[u8], problems: &mut Problems) -> Option<String> {
     text.ok()
 }
 
-fn parse_tree(text: &str, problems: &mut Problems) -> Option<Node> {
+fn parse_tree(text: &str, problems: &Problems) -> Option<Node> {
     let tree = serde_saphyr::from_str_with_options::<Node>(text, options(text, MOST_VALUES));
     let mut tree = tree.map_err(|error| report(&error, problems)).ok()?;
     tree.fill(text);
@@ -137,7 +136,7 @@ fn parse_tree(text: &str, problems: &mut Problems) -> Option<Node> {
 }
 
 /// Passes on the items of a list. Returns the document if it is something else.
-fn parse_items(text: &str, problems: &mut Problems, each: &mut dyn FnMut(&Node)) -> Option<Node> {
+fn parse_items(text: &str, problems: &Problems, each: &mut dyn FnMut(&Node)) -> Option<Node> {
     let mut items = Items {
         text,
         each,
@@ -179,7 +178,7 @@ fn options(text: &str, most_values: usize) -> serde_saphyr::Options {
     }
 }
 
-fn report(error: &serde_saphyr::Error, problems: &mut Problems) {
+fn report(error: &serde_saphyr::Error, problems: &Problems) {
     let place = error.location().map(place).unwrap_or_default();
     let message = syntax::explain(error);
     let suffix = format!(" at line {}, column {}", place.line, place.column);
@@ -195,7 +194,7 @@ fn place(location: serde_saphyr::Location) -> Place {
 }
 
 impl Node {
-    /// Puts the text of the source where YAML had taken it for something else.
+    /// Replaces each value that YAML read as a number or a boolean by its source text.
     fn fill(&mut self, text: &str) {
         match &mut self.value {
             Value::Unquoted => {
@@ -217,7 +216,7 @@ impl Node {
         }
     }
 
-    /// Returns what stands here instead of what was wanted.
+    /// Describes the type of the value, for messages of the form "expected .., found ..".
     pub fn kind(&self) -> &'static str {
         match self.value {
             Value::Null => "nothing",

@@ -1,6 +1,10 @@
 //! What is wrong with a configuration: a line for each problem, naming the place, the key and a way out.
 
-use std::{collections::BTreeSet, fmt};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    fmt,
+};
 
 use heartprobe_values::printable;
 
@@ -13,7 +17,7 @@ pub struct Place {
     pub column: u32,
 }
 
-/// The way from the top of the file to a value, as a message shows it: `groups[1].interval`.
+/// The path from the top of the file to a value, as a message shows it: `groups[1].interval`.
 #[derive(Clone, Copy, Debug)]
 pub enum Path<'a> {
     /// The whole file.
@@ -55,20 +59,20 @@ pub struct Errors(pub Vec<String>);
 /// What is wrong with a name that could break a line of the log, or look like another one.
 pub const INVISIBLE: &str = "invisible characters such as line breaks are not allowed";
 
-/// Of more problems than these only the first in the file are reported.
+/// The maximum number of problems that are reported. The earliest in the file are kept.
 const MAX_PROBLEMS: usize = 100;
 
 /// A longer message loses its middle: it quotes a value, which can be as large as the file.
 const MAX_BYTES: usize = 2000;
 
-/// Problems as they are found.
+/// Collects the problems of one file. Adding takes `&self`, so that every [`Field`](crate::Field) of the file can refer to it.
 #[derive(Debug)]
 pub struct Problems {
     file: String,
     /// In the order of the file, each once.
-    found: BTreeSet<(Place, String)>,
-    count: usize,
-    has_more: bool,
+    found: RefCell<BTreeSet<(Place, String)>>,
+    count: Cell<usize>,
+    has_more: Cell<bool>,
 }
 
 impl Problems {
@@ -76,14 +80,19 @@ impl Problems {
     pub fn new(file: &std::path::Path) -> Self {
         Self {
             file: file.display().to_string(),
-            found: BTreeSet::new(),
-            count: 0,
-            has_more: false,
+            found: RefCell::default(),
+            count: Cell::new(0),
+            has_more: Cell::new(false),
         }
     }
 
     /// Notes a problem with the value at `path`.
-    pub fn add(&mut self, place: Place, path: impl fmt::Display, what: impl fmt::Display) {
+    pub fn add(&self, place: Place, path: impl fmt::Display, what: impl fmt::Display) {
+        self.insert(place, &path, &what);
+    }
+
+    /// Not generic, so that it is compiled once.
+    fn insert(&self, place: Place, path: &dyn fmt::Display, what: &dyn fmt::Display) {
         let path = path.to_string();
         let colon = if path.is_empty() { "" } else { ": " };
         let mut what = printable(&format!("{path}{colon}{what}")).into_owned();
@@ -92,22 +101,23 @@ impl Problems {
             let end = what.floor_char_boundary(what.len() - MAX_BYTES / 2);
             what = format!("{}..{}", &what[..start], &what[end..]);
         }
-        self.count += 1;
-        self.found.insert((place, what));
-        if self.found.len() > MAX_PROBLEMS {
-            self.found.pop_last();
-            self.has_more = true;
+        self.count.set(self.count.get() + 1);
+        let mut found = self.found.borrow_mut();
+        found.insert((place, what));
+        if found.len() > MAX_PROBLEMS {
+            found.pop_last();
+            self.has_more.set(true);
         }
     }
 
-    /// Returns those that are reported, in the order of the file.
-    pub fn iter(&self) -> impl Iterator<Item = (Place, &str)> {
-        self.found.iter().map(|(place, what)| (*place, &**what))
+    /// Returns the problems that will be reported, in the order of the file.
+    pub fn iter(&self) -> impl Iterator<Item = (Place, String)> + use<> {
+        self.found.borrow().clone().into_iter()
     }
 
-    /// Returns how many were found so far.
+    /// Returns how many problems were found so far.
     pub fn len(&self) -> usize {
-        self.count
+        self.count.get()
     }
 
     /// Returns the file that they are in.
@@ -120,17 +130,26 @@ impl Problems {
         format!("{}:{}:{}", self.file, place.line, place.column)
     }
 
-    /// In the order of the file.
+    /// Returns what was read if there are no problems, and otherwise the problems.
+    pub fn into_result<T>(self, read: Option<T>) -> Result<T, Errors> {
+        match read {
+            Some(read) if self.len() == 0 => Ok(read),
+            _ => Err(self.into_errors()),
+        }
+    }
+
+    /// Returns the problems in the order of the file.
     pub fn into_errors(self) -> Errors {
         let file = self.file;
         let more = format!("{file}: there are more problems; these are the first {MAX_PROBLEMS}");
         let lines = self
             .found
+            .into_inner()
             .into_iter()
             .map(|(Place { line, column }, what)| match line {
                 0 => format!("{file}: {what}"),
                 _ => format!("{file}:{line}:{column}: {what}"),
             });
-        Errors(lines.chain(self.has_more.then_some(more)).collect())
+        Errors(lines.chain(self.has_more.get().then_some(more)).collect())
     }
 }

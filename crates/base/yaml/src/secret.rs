@@ -19,7 +19,7 @@ pub fn file(
     node: &Node,
     path: &Path<'_>,
     folder: &path::Path,
-    problems: &mut Problems,
+    problems: &Problems,
 ) -> Option<PathBuf> {
     let file = folder.join(text(node, path, problems)?);
     match fs::metadata(&file) {
@@ -38,7 +38,7 @@ pub fn read(
     node: &Node,
     path: &Path<'_>,
     folder: &path::Path,
-    problems: &mut Problems,
+    problems: &Problems,
 ) -> Option<String> {
     let file = file(node, path, folder, problems)?;
     warn_of_readers(&file);

@@ -1,29 +1,29 @@
-//! Reading mappings and single values out of the tree: whatever is of the wrong shape or has no meaning is a problem.
+//! Reads mappings, lists and single values from nodes, and reports invalid ones. [`Field`](crate::Field) wraps these functions.
 
 use std::str::FromStr;
 
 use heartprobe_values::did_you_mean;
 
-use super::problem::{Path, Place, Problems};
+use super::problem::{Path, Problems};
 use crate::{Entry, Node, Value};
 
-/// Returns the entries of a mapping whose keys are known; nothing counts as an empty one. `None` if it is something else.
+/// Returns the entries of a mapping, and reports the keys that are not `known`. Null is an empty mapping; any other value gives `None`.
 pub fn mapping<'a>(
     node: &'a Node,
     path: &Path<'_>,
     known: &[&str],
-    problems: &mut Problems,
+    problems: &Problems,
 ) -> Option<&'a [Entry]> {
-    mapping_with_hint(node, path, known, |_| None, problems)
+    mapping_with_hint(node, path, known, &|_| None, problems)
 }
 
-/// The same, where `hint` may know where an unknown key belongs.
+/// Like [`mapping`]. `hint` can return advice for an unknown key.
 pub fn mapping_with_hint<'a>(
     node: &'a Node,
     path: &Path<'_>,
     known: &[&str],
-    hint: impl Fn(&str) -> Option<String>,
-    problems: &mut Problems,
+    hint: &dyn Fn(&str) -> Option<String>,
+    problems: &Problems,
 ) -> Option<&'a [Entry]> {
     let entries = match &node.value {
         Value::Map(entries) => entries.as_slice(),
@@ -61,7 +61,7 @@ pub fn named_values<'a>(
     node: &'a Node,
     path: &Path<'_>,
     example: &str,
-    problems: &mut Problems,
+    problems: &Problems,
 ) -> Option<&'a [Entry]> {
     if let Value::Map(entries) = &node.value {
         return Some(entries);
@@ -80,8 +80,8 @@ pub fn get<'a>(entries: &'a [Entry], key: &str) -> Option<&'a Node> {
         .map(|entry| &entry.node)
 }
 
-/// Returns the items of a list; nothing counts as an empty one.
-pub fn list<'a>(node: &'a Node, path: &Path<'_>, problems: &mut Problems) -> &'a [Node] {
+/// Returns the items of a list. Null is an empty list.
+pub fn list<'a>(node: &'a Node, path: &Path<'_>, problems: &Problems) -> &'a [Node] {
     match &node.value {
         Value::List(items) => items,
         Value::Null => &[],
@@ -93,30 +93,8 @@ pub fn list<'a>(node: &'a Node, path: &Path<'_>, problems: &mut Problems) -> &'a
     }
 }
 
-/// Returns the items of a list that must have some. The section with the `key` stands at `place`.
-pub fn filled_list<'a>(
-    entries: &'a [Entry],
-    key: &str,
-    example: &str,
-    place: Place,
-    path: &Path<'_>,
-    problems: &mut Problems,
-) -> &'a [Node] {
-    let (node, path) = (get(entries, key), path.key(key));
-    match node.map(|node| (node, &node.value)) {
-        Some((_, Value::List(items))) if !items.is_empty() => items,
-        None | Some((_, Value::Null | Value::List(_))) => {
-            let place = node.map_or(place, |node| node.place);
-            let what = format!("missing; write a list such as [{example}]");
-            problems.add(place, path, what);
-            &[]
-        }
-        Some((node, _)) => list(node, &path, problems),
-    }
-}
-
 /// Returns a single value.
-pub fn text<'a>(node: &'a Node, path: &Path<'_>, problems: &mut Problems) -> Option<&'a str> {
+pub fn text<'a>(node: &'a Node, path: &Path<'_>, problems: &Problems) -> Option<&'a str> {
     if let Value::Text(text) = &node.value {
         return Some(text);
     }
@@ -128,21 +106,23 @@ pub fn text<'a>(node: &'a Node, path: &Path<'_>, problems: &mut Problems) -> Opt
     None
 }
 
-/// Returns one of some words, in capitals or not.
+/// Returns the meaning of one of `words`, in any case.
 pub fn word<T: Copy>(
     node: &Node,
     path: &Path<'_>,
     words: &[(&str, T)],
-    problems: &mut Problems,
+    problems: &Problems,
 ) -> Option<T> {
-    let text = text(node, path, problems)?;
-    if let Some((_, meaning)) = words
-        .iter()
-        .find(|(word, _)| word.eq_ignore_ascii_case(text))
-    {
-        return Some(*meaning);
-    }
     let all: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
+    Some(words[word_index(node, path, &all, problems)?].1)
+}
+
+/// The part of [`word`] that is not generic, and is compiled once.
+fn word_index(node: &Node, path: &Path<'_>, all: &[&str], problems: &Problems) -> Option<usize> {
+    let text = text(node, path, problems)?;
+    if let Some(index) = all.iter().position(|word| word.eq_ignore_ascii_case(text)) {
+        return Some(index);
+    }
     let advice = match did_you_mean(text, all.iter().copied()) {
         Some(close) => format!("did you mean {close}?"),
         None => format!("expected one of {}", all.join(", ")),
@@ -156,7 +136,7 @@ pub fn word<T: Copy>(
 }
 
 /// Returns a whole number.
-pub fn number<T: FromStr>(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<T> {
+pub fn number<T: FromStr>(node: &Node, path: &Path<'_>, problems: &Problems) -> Option<T> {
     let text = text(node, path, problems)?;
     let digits = !text.is_empty() && text.bytes().all(|c| c.is_ascii_digit());
     let number = digits.then(|| text.parse().ok()).flatten();
@@ -171,8 +151,8 @@ pub fn number<T: FromStr>(node: &Node, path: &Path<'_>, problems: &mut Problems)
     number
 }
 
-/// Returns a share in whole percent, from `least` to 100.
-pub fn percent(node: &Node, path: &Path<'_>, least: u8, problems: &mut Problems) -> Option<u8> {
+/// Returns a whole percentage, from `least` to 100.
+pub fn percent(node: &Node, path: &Path<'_>, least: u8, problems: &Problems) -> Option<u8> {
     let written = text(node, path, problems)?;
     let share = written
         .strip_suffix('%')
@@ -188,7 +168,7 @@ pub fn percent(node: &Node, path: &Path<'_>, least: u8, problems: &mut Problems)
 }
 
 /// Returns a UDP port.
-pub fn port(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<u16> {
+pub fn port(node: &Node, path: &Path<'_>, problems: &Problems) -> Option<u16> {
     let written: u32 = number(node, path, problems)?;
     let port = u16::try_from(written).ok().filter(|&port| port > 0);
     if port.is_none() {
@@ -198,8 +178,8 @@ pub fn port(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<u16
     port
 }
 
-/// `true` or `false`, or as people also write them, `on` or `off`. Programs that write YAML turn the latter into the former.
-pub fn switch(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<bool> {
+/// Reads `true`, `false`, `on` or `off`. Both spellings are needed, because tools that rewrite YAML turn `on` into `true`.
+pub fn switch(node: &Node, path: &Path<'_>, problems: &Problems) -> Option<bool> {
     let words = [
         ("true", true),
         ("false", false),

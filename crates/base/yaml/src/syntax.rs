@@ -99,8 +99,8 @@ mod tests {
     use crate::{parse, problem::Problems};
 
     fn says(text: &str) -> String {
-        let mut problems = Problems::new("hp.yml".as_ref());
-        parse(text.as_bytes(), &mut problems);
+        let problems = Problems::new("hp.yml".as_ref());
+        parse(text.as_bytes(), &problems);
         problems.into_errors().to_string()
     }
 

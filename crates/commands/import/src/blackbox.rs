@@ -6,14 +6,13 @@ use std::{
 };
 
 use heartprobe_fleet::Probe;
-use heartprobe_yaml::{
-    Entry, Node, Value, duration,
-    problem::{self, Problems},
-    section::{get, named_values, text},
-};
+use heartprobe_http::client_config::CREDENTIAL_KEYS;
+use heartprobe_values::duration;
+use heartprobe_yaml::{Entry, Field, Node, Value, problem::Problems};
 
 use super::{
-    document, lists,
+    copy::copied,
+    document,
     output::{ImportedGroup, on_one_line, quoted},
 };
 
@@ -25,15 +24,6 @@ const PROBERS: [(&str, Probe); 3] = [
     ("icmp", Probe::Icmp),
     ("tcp", Probe::Tcp),
     ("http", Probe::Http),
-];
-
-/// The keys that a group's `http` has, too, besides `headers`.
-const CLIENT_KEYS: [&str; 5] = [
-    "tls_config",
-    "basic_auth",
-    "authorization",
-    "bearer_token",
-    "bearer_token_file",
 ];
 
 /// A module of blackbox_exporter.
@@ -55,61 +45,49 @@ pub struct ProbeModule {
 }
 
 /// Reads the modules. A file of Prometheus has none.
-pub fn read(source: &str, file: &Path, problems: &mut Problems) -> Option<Vec<ProbeModule>> {
+pub fn read(source: &str, file: &Path, problems: &Problems) -> Option<Vec<ProbeModule>> {
     let top = document::parse(source, problems)?;
-    let example = "{modules: ..}";
-    let entries = named_values(&top, &problem::Path::Top, example, problems)?;
-    let Some(modules) = get(entries, "modules") else {
-        return Some(Vec::new());
-    };
     let file = path::absolute(file).unwrap_or_else(|_| file.to_owned());
-    let folder = file.parent().unwrap_or(&file);
-    let path = problem::Path::Top.key("modules");
-    let mut read = Vec::new();
-    for Entry { key, node, .. } in named_values(modules, &path, "{icmp: ..}", problems)? {
-        let path = path.key(key);
-        let entries = named_values(node, &path, "{prober: icmp}", problems)?;
-        let prober = get(entries, "prober");
-        let prober = prober.and_then(|node| text(node, &path.key("prober"), problems));
-        let Some((prober, probe)) = PROBERS.into_iter().find(|(name, _)| Some(*name) == prober)
-        else {
-            read.push(ProbeModule {
-                name: key.clone(),
-                obstacle: Some(format!(
-                    "the prober {:?}, not icmp, tcp or http",
-                    prober.unwrap_or_default()
-                )),
-                ..ProbeModule::default()
-            });
-            continue;
-        };
-        let timeout = get(entries, "timeout");
-        let timeout = timeout.and_then(|node| duration::read(node, &path.key("timeout"), problems));
-        let options = get(entries, prober).map_or(Some(&[][..]), |node| {
-            named_values(
-                node,
-                &path.key(prober),
-                "{preferred_ip_protocol: ip4}",
-                problems,
-            )
-        })?;
-        let mut module = ProbeModule {
-            name: key.clone(),
-            probe,
-            // 0 means none there.
-            timeout: timeout.filter(|timeout| !timeout.is_zero()),
-            ..ProbeModule::default()
-        };
-        if probe != Probe::Icmp {
-            module.settings.push(("probe", prober.to_owned()));
-        }
-        module.read_options(options, folder);
-        read.push(module);
+    let top = Field::top(&top, file.parent().unwrap_or(&file), problems);
+    top.named_values("{modules: ..}")?;
+    let modules = top.key("modules");
+    if !modules.is_given() {
+        return Some(Vec::new());
     }
-    Some(read)
+    let modules = modules.named_values("{icmp: ..}")?;
+    modules
+        .iter()
+        .map(|(_, module)| read_module(module))
+        .collect()
 }
 
-/// Returns the modules in sets, each of which one group can stand for. Those that ping come first.
+fn read_module(field: &Field<'_>) -> Option<ProbeModule> {
+    field.named_values("{prober: icmp}")?;
+    let mut module = ProbeModule {
+        name: field.name().to_owned(),
+        ..ProbeModule::default()
+    };
+    let prober = field.key("prober").text().unwrap_or_default();
+    let Some((_, probe)) = PROBERS.into_iter().find(|(name, _)| *name == prober) else {
+        module.obstacle = Some(format!("the prober {prober:?}, not icmp, tcp or http"));
+        return Some(module);
+    };
+    module.probe = probe;
+    // For blackbox_exporter, 0 means no timeout.
+    let timeout = field.key("timeout").parse(duration::parse);
+    module.timeout = timeout.filter(|timeout| !timeout.is_zero());
+    if probe != Probe::Icmp {
+        module.settings.push(("probe", prober.to_owned()));
+    }
+    let options = field.key(prober);
+    if options.is_given() {
+        options.named_values("{preferred_ip_protocol: ip4}")?;
+    }
+    module.read_options(&options);
+    Some(module)
+}
+
+/// Groups the modules that have equal settings, so that each set can become one group. ICMP modules come first.
 pub fn sets(modules: &[ProbeModule]) -> Vec<Vec<&ProbeModule>> {
     let mut usable: Vec<_> = modules
         .iter()
@@ -121,7 +99,7 @@ pub fn sets(modules: &[ProbeModule]) -> Vec<Vec<&ProbeModule>> {
 }
 
 impl ProbeModule {
-    /// Returns the keys of a group that probes as it does, if Prometheus passes this parameter `hostname`.
+    /// Returns the settings of a group that probes like this module. `host` is the `hostname` parameter that Prometheus passes.
     pub fn settings_for(&self, host: Option<&str>) -> Vec<(&'static str, String)> {
         let own = self.headers.iter();
         let own = own.filter(|(name, _)| host.is_none() || !name.eq_ignore_ascii_case("host"));
@@ -139,14 +117,14 @@ impl ProbeModule {
     }
 
     /// Reads the section of its prober.
-    fn read_options(&mut self, options: &[Entry], folder: &Path) {
-        let value = |key| get(options, key).map(on_one_line);
-        // It reads YAML 1.1, which has more words for false.
+    fn read_options(&mut self, options: &Field<'_>) {
+        let value = |key| options.key(key).node().map(on_one_line);
+        // blackbox_exporter reads YAML 1.1, which has more words for false.
         let is_false =
             |value: String| ["false", "no", "n", "off"].contains(&&*value.to_lowercase());
         let has_fallback = !value("ip_protocol_fallback").is_some_and(is_false);
         let family = match (value("preferred_ip_protocol").as_deref(), has_fallback) {
-            // It prefers IPv6 by default, but few who leave the key out mean that.
+            // blackbox_exporter prefers IPv6 by default, but few who leave the key out mean that.
             (Some("ip4") | None, true) => None,
             (Some("ip4"), false) => Some("ipv4"),
             (_, true) => Some("prefer-ipv6"),
@@ -155,7 +133,7 @@ impl ProbeModule {
         self.settings
             .extend(family.map(|family| ("address_family", family.to_owned())));
         let mut left_out = ImportedGroup::default();
-        for Entry { key, node, .. } in options {
+        for Entry { key, node, .. } in options.entries() {
             let written = on_one_line(node);
             match key.as_str() {
                 "preferred_ip_protocol" | "ip_protocol_fallback" => {}
@@ -173,14 +151,16 @@ impl ProbeModule {
                     let header = |entry: &Entry| (entry.key.clone(), on_one_line(&entry.node));
                     self.headers = headers.iter().map(header).collect();
                 }
-                key if self.probe == Probe::Http && CLIENT_KEYS.contains(&key) => {
+                key if self.probe == Probe::Http
+                    && (key == "tls_config" || CREDENTIAL_KEYS.contains(&key)) =>
+                {
                     if key == "tls_config" {
-                        // It applies only to targets that begin with https://.
+                        // `tls_config` applies only to targets that begin with https://.
                         self.http.push("scheme: http".to_owned());
                     }
                     self.http.push(format!(
                         "{key}: {}",
-                        lists::copied(key, node, folder, &mut left_out)
+                        copied(key, node, options.folder, &mut left_out)
                     ));
                 }
                 _ => left_out.note(format!("not imported: {key}: {written}")),
@@ -190,7 +170,7 @@ impl ProbeModule {
     }
 }
 
-/// Returns whether a list of statuses has one that is no success here.
+/// Returns whether a list of statuses has one that heartprobe counts as a failure.
 fn has_bad_status(statuses: &Node) -> bool {
     let Value::List(statuses) = &statuses.value else {
         return false;
@@ -209,7 +189,7 @@ mod tests {
         let modules = read(
             &format!("modules: {{a: {text}}}"),
             file,
-            &mut Problems::new(file),
+            &Problems::new(file),
         );
         modules.unwrap().remove(0)
     }

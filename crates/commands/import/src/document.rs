@@ -3,7 +3,7 @@
 use heartprobe_yaml::{self as yaml, Node, Value, problem::Problems};
 
 /// Reads a document. A key without a value is left out, as templates often write one and those programs accept it.
-pub fn parse(text: &str, problems: &mut Problems) -> Option<Node> {
+pub fn parse(text: &str, problems: &Problems) -> Option<Node> {
     let mut top = yaml::parse(text.as_bytes(), problems)?;
     drop_empty_keys(&mut top);
     Some(top)

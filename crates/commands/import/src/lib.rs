@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod blackbox;
+mod copy;
 mod document;
 mod encoding;
 mod fping;
@@ -114,9 +115,8 @@ impl ImportArgs {
                 self.read(|text, file, problems| Some(smokeping::read(text, file, problems)))?
             }
             ImportSource::Prometheus => {
-                let read = |text: &_, file: &_, problems: &mut _| {
-                    prometheus::read(text, file, None, problems)
-                };
+                let read =
+                    |text: &_, file: &_, problems: &_| prometheus::read(text, file, None, problems);
                 let mut groups = self.read(read)?;
                 // Most hosts have several exporters.
                 let mut known = HashSet::new();
@@ -189,7 +189,7 @@ impl ImportArgs {
     /// Reads each file with `parse`, which gets its text and its path.
     fn read<T>(
         &self,
-        parse: impl Fn(&str, &Path, &mut Problems) -> Option<Vec<T>>,
+        parse: impl Fn(&str, &Path, &Problems) -> Option<Vec<T>>,
     ) -> Result<Vec<T>, Errors> {
         let mut read = Vec::new();
         for file in &self.files {

@@ -1,67 +1,17 @@
 //! Lists of targets that Prometheus and heartprobe can share.
 
-use std::{collections::BTreeSet, path::Path};
+use std::collections::BTreeSet;
 
 use heartprobe_fleet::{Probe, relabel::Labels};
 use heartprobe_yaml::{Entry, Node, Value};
 
 use super::{
     blackbox::{ProbeModule, USUAL_MODULE},
-    output::{ImportedGroup, on_one_line, quoted},
+    output::{on_one_line, quoted},
 };
 
 /// The kinds of lists that groups can have, too.
 pub const LISTS: [&str; 3] = ["file_sd_configs", "http_sd_configs", "dns_sd_configs"];
-
-/// The keys that they have in both.
-const KEYS: [&str; 21] = [
-    "files",
-    "refresh_interval",
-    "url",
-    "basic_auth",
-    "username",
-    "password",
-    "password_file",
-    "authorization",
-    "names",
-    "type",
-    "port",
-    "credentials",
-    "credentials_file",
-    "tls_config",
-    "ca_file",
-    "cert_file",
-    "key_file",
-    "server_name",
-    "insecure_skip_verify",
-    "bearer_token",
-    "bearer_token_file",
-];
-
-/// Returns the value of a key in YAML, without keys that do not exist here, and with absolute paths.
-pub fn copied(key: &str, node: &Node, folder: &Path, group: &mut ImportedGroup) -> String {
-    match &node.value {
-        Value::Text(file) if key == "files" || key.ends_with("_file") => {
-            quoted(&folder.join(file).to_string_lossy())
-        }
-        Value::List(items) => {
-            let items = items.iter().map(|item| copied(key, item, folder, group));
-            format!("[{}]", items.collect::<Vec<_>>().join(", "))
-        }
-        Value::Map(entries) => {
-            let mut written = Vec::new();
-            for Entry { key, node, .. } in entries {
-                if KEYS.contains(&key.as_str()) {
-                    written.push(format!("{key}: {}", copied(key, node, folder, group)));
-                } else {
-                    group.note(format!("not imported: {key}: {}", on_one_line(node)));
-                }
-            }
-            format!("{{{}}}", written.join(", "))
-        }
-        _ => on_one_line(node),
-    }
-}
 
 /// The label with the host that Prometheus scrapes, and that heartprobe pings.
 pub const ADDRESS: &str = "__address__";
@@ -95,7 +45,7 @@ impl ListFilter<'_> {
             rule
         };
         let mut modules: Vec<_> = self.modules.iter().map(|module| &*module.name).collect();
-        // That one is also for targets that name none.
+        // The default module also applies to targets that name no module.
         if modules.contains(&USUAL_MODULE) {
             modules.push("");
         }
@@ -250,32 +200,17 @@ pub fn rules(written: &[Node], added: &Labels, filter: Option<&ListFilter<'_>>) 
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use heartprobe_config::relabel::read_rules;
     use heartprobe_fleet::relabel::try_relabel;
     use heartprobe_yaml::{
-        self as yaml,
+        self as yaml, Field,
         problem::{self, Problems},
         section::list,
     };
 
     use super::*;
-
-    #[test]
-    fn lists_are_copied_with_absolute_paths() {
-        let mut problems = Problems::new(Path::new("prometheus.yml"));
-        let list = "{url: 'http://a/', follow_redirects: true, basic_auth: {username: ann, password_file: pw}}";
-        let list = yaml::parse(list.as_bytes(), &mut problems).unwrap();
-        let mut group = ImportedGroup::new("a");
-        assert_eq!(
-            copied(
-                "http_sd_configs",
-                &list,
-                Path::new("/etc/prometheus"),
-                &mut group
-            ),
-            "{url: 'http://a/', basic_auth: {username: ann, password_file: /etc/prometheus/pw}}"
-        );
-    }
 
     #[test]
     fn listed_hosts_are_pinged_however_the_exporter_is_chosen() {
@@ -291,16 +226,16 @@ mod tests {
             (format!("[{from_label}, {exporter}]"), "192.0.2.2"),
             (format!("[{from_label}]"), "192.0.2.2"),
         ] {
-            let (mut problems, top) = (Problems::new(Path::new("a.yml")), problem::Path::Top);
-            let node = yaml::parse(written.as_bytes(), &mut problems).unwrap();
+            let (problems, top) = (Problems::new(Path::new("a.yml")), problem::Path::Top);
+            let node = yaml::parse(written.as_bytes(), &problems).unwrap();
             let added = Labels::from([("__param_module".to_owned(), "icmp".to_owned())]);
             let imported = rules(
-                list(&node, &top, &mut problems),
+                list(&node, &top, &problems),
                 &added,
                 Some(&ListFilter::default()),
             );
             let imported = format!("[{}]", imported.join(", "));
-            let node = yaml::parse(imported.as_bytes(), &mut problems).unwrap();
+            let node = yaml::parse(imported.as_bytes(), &problems).unwrap();
             let labels = [
                 (ADDRESS, "192.0.2.1"),
                 ("host", "192.0.2.2"),
@@ -309,7 +244,7 @@ mod tests {
             let mut labels = labels
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .into();
-            let rules = read_rules(&node, &top, &mut problems);
+            let rules = read_rules(&Field::top(&node, Path::new(""), &problems));
             assert!(try_relabel(&rules, &mut labels).unwrap());
             assert_eq!(labels[ADDRESS], pinged, "{written}: {imported}");
         }

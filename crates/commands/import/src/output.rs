@@ -12,11 +12,7 @@ use heartprobe_fleet::{
     relabel::{Labels, is_label_name},
 };
 use heartprobe_values::{address, address::AddressKind, duration::show, url};
-use heartprobe_yaml::{
-    Entry, Node, Value,
-    problem::{Path, Problems},
-    section::{named_values, text},
-};
+use heartprobe_yaml::{Entry, Field, Node, Value};
 
 /// The longest timeout that a configuration can have. Other programs accept late answers, so it is that of all hosts.
 pub const TIMEOUT: Duration = Duration::from_secs(4);
@@ -333,14 +329,14 @@ pub fn read_tos(value: &str) -> Option<u8> {
 }
 
 /// Returns the texts of a mapping, such as labels.
-pub fn texts(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Labels> {
-    let entries = named_values(node, path, "{dc: ams}", problems)?.iter();
-    let entries = entries.filter(|entry| !matches!(entry.node.value, Value::Null));
-    let texts = entries.map(|Entry { key, node, .. }| {
-        let value = text(node, &path.key(key), problems)?;
-        Some((key.clone(), value.to_owned()))
-    });
-    texts.collect()
+pub fn texts(field: &Field<'_>) -> Option<Labels> {
+    let mut labels = Labels::new();
+    for (_, label) in field.named_values("{dc: ams}")? {
+        if label.non_null().is_given() {
+            labels.insert(label.name().to_owned(), label.text()?.to_owned());
+        }
+    }
+    Some(labels)
 }
 
 /// Returns a text in YAML, with quotes where they are needed.

@@ -5,11 +5,7 @@ mod probed;
 
 use std::path::{self, Path};
 
-use heartprobe_yaml::{
-    Value,
-    problem::{self, Problems},
-    section::{get, list, named_values},
-};
+use heartprobe_yaml::{Field, problem::Problems};
 
 use self::job::ScrapeJob;
 use super::{
@@ -19,33 +15,27 @@ use super::{
     output::{ImportedGroup, on_one_line},
 };
 
-/// Reads a file. Each job becomes a group of what it scrapes. With `modules` it becomes one for each way in which they probe its targets.
+/// Reads a file. Each job becomes a group of the hosts that it scrapes. With `modules`, it becomes one group for each set of probe settings.
 pub fn read(
     source: &str,
     file: &Path,
     modules: Option<&[ProbeModule]>,
-    problems: &mut Problems,
+    problems: &Problems,
 ) -> Option<Vec<ImportedGroup>> {
     let top = document::parse(source, problems)?;
-    let top_path = problem::Path::Top;
-    let entries = named_values(&top, &top_path, "{scrape_configs: ..}", problems)?;
+    let file = path::absolute(file).unwrap_or_else(|_| file.to_owned());
+    let folder = file.parent().unwrap_or(&file);
+    let top = Field::top(&top, folder, problems);
+    top.named_values("{scrape_configs: ..}")?;
     let mut groups = Vec::new();
-    if let Some(files) = get(entries, "scrape_config_files") {
+    if let Some(files) = top.key("scrape_config_files").node() {
         let mut group = ImportedGroup::new("scrape_config_files");
         let files = on_one_line(files);
         group.note(format!("not imported: {files}: name these files, too"));
         groups.push(group);
     }
-    let file = path::absolute(file).unwrap_or_else(|_| file.to_owned());
-    let folder = file.parent().unwrap_or(&file);
-    let path = top_path.key("scrape_configs");
-    let jobs = get(entries, "scrape_configs").map_or(&[][..], |node| list(node, &path, problems));
-    let global = get(entries, "global").map_or(&[][..], |node| match &node.value {
-        Value::Map(entries) => entries,
-        _ => &[],
-    });
-    for (index, job) in jobs.iter().enumerate() {
-        let job = ScrapeJob::read(job, &path.item(index), global, folder, problems)?;
+    for job in top.key("scrape_configs").items() {
+        let job = ScrapeJob::read(&job, &top.key("global"))?;
         match modules {
             Some(modules) => groups.extend(probed::groups(&job, modules)),
             None => groups.push(scraped(&job)),
@@ -108,7 +98,7 @@ mod tests {
       - {source_labels: [__address__], target_label: __param_target}
       - {source_labels: [via], target_label: __param_module}";
         let file = Path::new("prometheus.yml");
-        let groups = read(text, file, Some(&modules), &mut Problems::new(file));
+        let groups = read(text, file, Some(&modules), &Problems::new(file));
         let group = &groups.unwrap()[0];
         assert!(!group.is_empty());
         let times = ["timeout", "late_after"].map(|key| (key, "2s500ms".to_owned()));
@@ -133,7 +123,7 @@ mod tests {
       - {{source_labels: [__scheme__, __metrics_path__], regex: http;/metrics, action: keep}}"
             );
             let file = Path::new("prometheus.yml");
-            read(&text, file, None, &mut Problems::new(file)).unwrap()
+            read(&text, file, None, &Problems::new(file)).unwrap()
         };
         assert!(!import("http")[0].is_empty());
         assert!(import("https")[0].is_empty());
@@ -147,8 +137,8 @@ mod tests {
             [double; 34].join(", ")
         );
         let file = Path::new("prometheus.yml");
-        let mut problems = Problems::new(file);
-        assert!(read(&text, file, None, &mut problems).is_none());
+        let problems = Problems::new(file);
+        assert!(read(&text, file, None, &problems).is_none());
         let error = problems.into_errors().to_string();
         assert!(error.starts_with("prometheus.yml:1:"), "{error}");
         assert!(error.contains("labels of this target larger"), "{error}");
@@ -169,8 +159,8 @@ scrape_configs:
       - targets: ['192.0.2.2:9100']
         labels: {rack: , dc: ams}";
         let file = Path::new("prometheus.yml");
-        let mut problems = Problems::new(file);
-        let groups = read(text, file, None, &mut problems).unwrap();
+        let problems = Problems::new(file);
+        let groups = read(text, file, None, &problems).unwrap();
         assert_eq!(problems.len(), 0);
         assert_eq!(
             groups[0].to_string(),
@@ -184,7 +174,7 @@ scrape_configs:
   - {job_name: a, static_configs: [{targets: ['exporter:9115'], labels: {__param_target: 192.0.2.1}}]}
   - {job_name: b, params: {target: [192.0.2.1]}, static_configs: [{targets: ['exporter:9115']}]}";
         let file = Path::new("prometheus.yml");
-        for group in read(text, file, None, &mut Problems::new(file)).unwrap() {
+        for group in read(text, file, None, &Problems::new(file)).unwrap() {
             assert!(
                 group.is_empty()
                     && group

@@ -54,7 +54,7 @@ struct SmokepingSection {
 }
 
 /// Reads a file. Hosts that are in the same section become a group.
-pub fn read(text: &str, file: &Path, problems: &mut Problems) -> Vec<ImportedGroup> {
+pub fn read(text: &str, file: &Path, problems: &Problems) -> Vec<ImportedGroup> {
     let mut read = SmokepingFile {
         sections: vec![SmokepingSection::default()],
         ..SmokepingFile::default()
@@ -241,9 +241,9 @@ mod tests {
     #[test]
     fn definitions_cannot_grow_without_end() {
         let file = Path::new("Targets");
-        let mut problems = Problems::new(file);
+        let problems = Problems::new(file);
         let text = "@define a aa\n".repeat(34) + "+ a\nhost = a\n";
-        read(&text, file, &mut problems);
+        read(&text, file, &problems);
         assert_eq!(problems.len(), 1);
     }
 
@@ -260,8 +260,8 @@ mod tests {
             ),
             (&looping, "more than 8 files include each other"),
         ] {
-            let mut problems = Problems::new(&file);
-            read(text, &file, &mut problems);
+            let problems = Problems::new(&file);
+            read(text, &file, &problems);
             let errors = problems.into_errors().to_string();
             assert!(errors.contains(said), "{errors}");
         }
@@ -290,7 +290,7 @@ host = c.example.org
 + D
 host d.example.org";
         let file = Path::new("config");
-        let groups = read(text, file, &mut Problems::new(file));
+        let groups = read(text, file, &Problems::new(file));
         let written: String = groups.iter().map(ToString::to_string).collect();
         let expected = "  - name: smokeping
     # not imported: C: host = c.example.org: probe = FPingOfWeb does not ping
@@ -312,8 +312,8 @@ host d.example.org";
             text in r"(\+{0,3}|\*\*\* ?|Targets|host ?=|probe=|@define |@include |[a-z/ #]|\\|\n){0,40}"
         ) {
             let file = Path::new("/nonexistent/Targets");
-            let mut problems = Problems::new(file);
-            read(&text, file, &mut problems);
+            let problems = Problems::new(file);
+            read(&text, file, &problems);
         }
     }
 }

@@ -3,19 +3,17 @@
 use std::{ops::RangeInclusive, path::Path, time::Duration};
 
 use heartprobe_fleet::relabel::Labels;
-use heartprobe_values::duration::show;
-use heartprobe_yaml::{
-    Entry, Node, duration,
-    problem::{self, Problems},
-    section::{get, list, mapping, text},
-};
+use heartprobe_values::duration::{self, show};
+use heartprobe_yaml::{Entry, Field, keys, problem::Problems};
 
 use super::{
     document,
     output::{ImportedGroup, LONGEST_INTERVAL, TIMEOUT, on_one_line, read_tos, texts},
 };
 
-/// The keys of an item of `targets`.
+keys!(TopKeys: targets);
+
+/// The keys of an item of `targets`. They are converted in the order of the file.
 const KEYS: [&str; 9] = [
     "hosts", "host", "interval", "network", "protocol", "size", "source", "tos", "labels",
 ];
@@ -25,27 +23,21 @@ const KEYS: [&str; 9] = [
 const INTERVALS: RangeInclusive<Duration> = Duration::from_secs(1)..=LONGEST_INTERVAL;
 
 /// Reads the file. Each item of `targets` becomes a group.
-pub fn read(source: &str, _: &Path, problems: &mut Problems) -> Option<Vec<ImportedGroup>> {
+pub fn read(source: &str, _: &Path, problems: &Problems) -> Option<Vec<ImportedGroup>> {
     let top = document::parse(source, problems)?;
-    let entries = mapping(&top, &problem::Path::Top, &["targets"], problems)?;
-    let path = problem::Path::Top.key("targets");
-    let items = get(entries, "targets").map_or(&[][..], |node| list(node, &path, problems));
-    let groups = items.iter().enumerate();
-    groups
-        .map(|(index, node)| read_group(node, index, &path.item(index), problems))
+    let top = Field::top(&top, Path::new(""), problems);
+    let targets = TopKeys::read(&top)?.targets;
+    let items = targets.items().enumerate();
+    items
+        .map(|(index, item)| read_group(&item, index))
         .collect()
 }
 
-fn read_group(
-    node: &Node,
-    index: usize,
-    path: &problem::Path<'_>,
-    problems: &mut Problems,
-) -> Option<ImportedGroup> {
-    let entries = mapping(node, path, &KEYS, problems)?;
+fn read_group(item: &Field<'_>, index: usize) -> Option<ImportedGroup> {
+    let entries = item.mapping(&KEYS)?.entries();
     let mut group = ImportedGroup::new(&format!("smokeping-{}", index + 1));
-    let written = match get(entries, "interval") {
-        Some(node) => duration::read(node, &path.key("interval"), problems)?,
+    let written = match item.key("interval").given() {
+        Some(interval) => interval.parse(duration::parse)?,
         None => Duration::from_secs(1),
     };
     let interval = written.clamp(*INTERVALS.start(), *INTERVALS.end());
@@ -64,16 +56,16 @@ fn read_group(
     group.note(format!("not imported: answers after {}", show(timeout)));
     group.accept_answers_within(timeout);
     for Entry { key, node, .. } in entries {
-        let path = path.key(key);
+        let field = item.key(key);
         match key.as_str() {
-            "host" => group.add(text(node, &path, problems)?, None, &Labels::new()),
+            "host" => group.add(field.text()?, None, &Labels::new()),
             "hosts" => {
-                for host in list(node, &path, problems) {
-                    group.add(text(host, &path, problems)?, None, &Labels::new());
+                for host in field.unnumbered_items() {
+                    group.add(host.text()?, None, &Labels::new());
                 }
             }
             "labels" => {
-                let labels = texts(node, &path, problems)?;
+                let labels = texts(&field)?;
                 let labels = group.labels(&labels);
                 group
                     .settings
@@ -81,15 +73,12 @@ fn read_group(
             }
             // Both of its protocols send echo requests.
             "interval" | "protocol" => {}
-            "tos" if let Some(tos) = read_tos(text(node, &path, problems)?) => {
+            "tos" if let Some(tos) = read_tos(field.text()?) => {
                 group.dscp = tos >> 2;
             }
-            _ if is_usual(key, text(node, &path, problems)?) => {}
+            _ if is_usual(key, field.text()?) => {}
             "source" => group.settings.push(("source_address", on_one_line(node))),
-            "network"
-                if let Some(version @ ("4" | "6")) =
-                    text(node, &path, problems)?.strip_prefix("ip") =>
-            {
+            "network" if let Some(version @ ("4" | "6")) = field.text()?.strip_prefix("ip") => {
                 group
                     .settings
                     .push(("address_family", format!("ipv{version}")));
@@ -124,7 +113,7 @@ mod tests {
             ("90m", "    interval: 1h\n    targets:"),
         ] {
             let text = format!("targets: [{{host: 192.0.2.1, interval: {written}}}]");
-            let groups = read(&text, file, &mut Problems::new(file));
+            let groups = read(&text, file, &Problems::new(file));
             let config = ImportedConfig::new(groups.unwrap(), true);
             let config = config.to_string();
             assert!(config.contains(settings), "{config}");
@@ -138,7 +127,7 @@ mod tests {
             let text = format!(
                 "targets: [{{host: 192.0.2.1, tos: {first}}}, {{host: 192.0.2.2, tos: {second}}}]"
             );
-            let groups = read(&text, file, &mut Problems::new(file));
+            let groups = read(&text, file, &Problems::new(file));
             ImportedConfig::new(groups.unwrap(), true).to_string()
         };
         let same = import("184", "0xb8");

@@ -1,48 +1,29 @@
 //! The list of actions: rules that say when to act, on whom, and how.
 
-pub(super) mod kinds;
-mod texts;
+mod kinds;
+mod rule_keys;
 mod trigger;
 mod webhook;
 
-use std::{collections::HashMap, fmt, ops::RangeInclusive, path, sync::Arc, time::Duration};
+use std::{collections::HashMap, fmt, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use heartprobe_config::{
     labels::read_labels,
     section::{Section, SectionSettings},
     selectors::{read_groups, read_texts},
 };
-use heartprobe_fleet::{Fleet, Group, LabelSet};
+use heartprobe_fleet::{Fleet, Group};
 use heartprobe_verdicts::verdict::State;
-use heartprobe_yaml::{
-    Entry, Node, Value, duration,
-    problem::{Path, Place, Problems},
-    section::{get, list, mapping, number, percent, switch, text, word},
-};
+use heartprobe_yaml::{Field, keys, problem::Place};
 
+use self::rule_keys::RuleKeys;
 use crate::{ActionLimits, ActionRule, ActionRules, ReportedState, Scope, check::ActionReport};
 
-/// The keys of a rule besides those that say what it does.
-pub(super) const KEYS: [&str; 13] = [
-    "name",
-    "groups",
-    "labels",
-    "targets",
-    "services",
-    "states",
-    "for",
-    "at_most",
-    "per_minute",
-    "dry_run",
-    "repeat",
-    "trigger",
-    "severities",
-];
-pub(super) use kinds::kind_keys;
+keys!(TopKeys: actions);
 
-/// How long a state can have to last.
+/// The range of `for`.
 const WAITS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(7 * 24);
-/// Between two repetitions.
+/// The range of `repeat`.
 const REPEATS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(7 * 24);
 
 /// The rules of a configuration.
@@ -69,142 +50,85 @@ impl SectionSettings for ActionSettings {
 }
 
 pub(super) const SECTION: Section = Section {
-    keys: &["actions"],
-    nested_keys: || [&KEYS[..], &kind_keys(), &kinds::ALL_KEYS.concat()].concat(),
+    keys: TopKeys::NAMES,
     replaces_groups: None,
     read: |file, problems| {
-        let rules =
-            get(file.entries, "actions").map(|node| read(node, file.folder, file.groups, problems));
+        let (top, mut names) = (file.field(problems), HashMap::new());
+        let actions = TopKeys::of(&top).actions;
+        let rules = actions.list(|item| read_rule(item, file.groups, &mut names).map(Arc::new));
         Arc::new(ActionSettings {
-            rules: rules.unwrap_or_default(),
+            rules: rules.into(),
         })
     },
 };
 
-/// Reads `actions` at the top of the file. Files that it names are relative to `folder`.
-fn read(
-    node: &Node,
-    folder: &path::Path,
-    groups: &[Group],
-    problems: &mut Problems,
-) -> ActionRules {
-    let path = Path::Top.key("actions");
-    let mut names = HashMap::new();
-    let items = list(node, &path, problems).iter().enumerate();
-    let rules = items.filter_map(|(index, item)| {
-        let path = path.item(index);
-        let known = [&KEYS[..], &kind_keys()[..]].concat();
-        let entries = mapping(item, &path, &known, problems)?;
-        let name = read_name(item, entries, &path, &mut names, problems);
-        let rule = read_rule(item, entries, &path, folder, groups, problems);
-        let (name, rule) = (name?, rule?);
-        Some(Arc::new(ActionRule { name, ..rule }))
-    });
-    rules.collect()
-}
-
-/// Reads a rule but for its name.
+/// `names` holds the rules that were read before.
 fn read_rule(
-    node: &Node,
-    entries: &[Entry],
-    path: &Path<'_>,
-    folder: &path::Path,
+    field: &Field<'_>,
     groups: &[Group],
-    problems: &mut Problems,
+    names: &mut HashMap<Arc<str>, Place>,
 ) -> Option<ActionRule> {
-    let scope = read_scope(entries, path, groups, problems);
-    let states = get(entries, "states").map_or_else(
-        || vec![State::Dead.into(), State::Zombie.into()],
-        |node| read_states(node, &path.key("states"), problems),
-    );
-    let mut time = |key: &str, range: &RangeInclusive<Duration>| {
-        duration::read_in(get(entries, key)?, &path.key(key), range, problems)
+    let keys = RuleKeys::read_with(field, &kinds::keys())?;
+    let name = read_name(&keys.name, names);
+    let scope = Scope {
+        groups: read_groups(&keys.groups, groups),
+        targets: read_texts(&keys.targets),
+        services: read_texts(&keys.services),
+        labels: read_labels(&keys.labels, &[]),
     };
-    let (wait, repeat) = (time("for", &WAITS), time("repeat", &REPEATS));
+    let states = read_states(&keys.states);
+    let wait = keys.r#for.duration(&WAITS).unwrap_or_default();
+    let repeat = keys.repeat.duration(&REPEATS);
     let mut limits = ActionLimits::default();
-    if let Some(node) = get(entries, "at_most") {
-        let read = percent(node, &path.key("at_most"), 1, problems);
-        limits.at_most = read.unwrap_or(limits.at_most);
+    limits.at_most = keys.at_most.percent(1).unwrap_or(limits.at_most);
+    limits.per_minute = keys.per_minute.number().unwrap_or(limits.per_minute);
+    if limits.per_minute == 0 {
+        let what = "0 would never act; write dry_run: on to only log what would be done";
+        keys.per_minute.report(what);
     }
-    if let Some(node) = get(entries, "per_minute") {
-        let path = path.key("per_minute");
-        let read = number(node, &path, problems);
-        limits.per_minute = read.unwrap_or(limits.per_minute);
-        if limits.per_minute == 0 {
-            let what = "0 would never act; write dry_run: on to only log what would be done";
-            problems.add(node.place, path, what);
-        }
-    }
-    let dry_run =
-        get(entries, "dry_run").and_then(|node| switch(node, &path.key("dry_run"), problems));
-    let action = kinds::read(node, entries, path, folder, &scope, problems)?;
+    let dry_run = keys.dry_run.switch().unwrap_or(false);
+    let action = kinds::read(field, &scope)?;
     Some(ActionRule {
-        name: "".into(),
-        trigger: trigger::read(entries, path, &action, problems),
+        trigger: trigger::read(field, &keys, &action),
+        name: name?,
         scope,
         states,
-        wait: wait.unwrap_or_default(),
+        wait,
         limits,
-        dry_run: dry_run.unwrap_or(false),
+        dry_run,
         repeat: repeat.or(action.default_repeat()),
         action,
     })
 }
 
-fn read_name(
-    node: &Node,
-    entries: &[Entry],
-    path: &Path<'_>,
-    names: &mut HashMap<Arc<str>, Place>,
-    problems: &mut Problems,
-) -> Option<Arc<str>> {
-    let path = path.key("name");
-    let Some(node) = get(entries, "name") else {
-        problems.add(node.place, path, "missing; an action needs a name");
-        return None;
-    };
-    let name: Arc<str> = text(node, &path, problems)?.into();
-    // It is also the name of a file, and a word on command lines.
+fn read_name(field: &Field<'_>, names: &mut HashMap<Arc<str>, Place>) -> Option<Arc<str>> {
+    let name: Arc<str> = field.required("an action needs a name")?.text()?.into();
+    // The name also becomes a file name and a word on command lines.
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     if name.is_empty() || name.len() > 100 || !name.chars().all(is_plain) {
-        let what = format!("invalid name {name:?}: expected up to 100 letters, digits, - and _");
-        problems.add(node.place, path, what);
+        field.refuse(format!(
+            "invalid name {name:?}: expected up to 100 letters, digits, - and _"
+        ))
     } else if let Some(&first) = names.get(&name) {
-        let what = format!(
-            "duplicate action {name}: already defined at {}",
-            problems.name(first)
-        );
-        problems.add(node.place, path, what);
+        let first = field.problems.name(first);
+        field.refuse(format!(
+            "duplicate action {name}: already defined at {first}"
+        ))
     } else {
-        names.insert(name.clone(), node.place);
-        return Some(name);
-    }
-    None
-}
-
-fn read_scope(
-    entries: &[Entry],
-    path: &Path<'_>,
-    groups: &[Group],
-    problems: &mut Problems,
-) -> Scope {
-    Scope {
-        groups: read_groups(entries, path, groups, problems),
-        targets: read_texts(entries, "targets", path, problems),
-        services: read_texts(entries, "services", path, problems),
-        labels: get(entries, "labels").map_or_else(LabelSet::default, |node| {
-            read_labels(node, &path.key("labels"), &[], problems)
-        }),
+        names.insert(name.clone(), field.place);
+        Some(name)
     }
 }
 
 /// Reads the states and conditions that a rule acts on.
-fn read_states(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Vec<ReportedState> {
-    let items = list(node, path, problems);
-    if items.is_empty() && matches!(node.value, Value::Null | Value::List(_)) {
-        problems.add(node.place, path, "expected at least one state");
+fn read_states(field: &Field<'_>) -> Vec<ReportedState> {
+    if !field.is_given() {
+        return vec![State::Dead.into(), State::Zombie.into()];
     }
-    // Nobody is acted on because the monitor cannot tell how it is.
+    if field.is_empty_list() {
+        field.report("expected at least one state");
+    }
+    // `unknown` is left out: an action needs a verdict.
     let words = [
         State::Overloaded.into(),
         State::Critical.into(),
@@ -214,9 +138,7 @@ fn read_states(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Vec<Rep
         ReportedState::Maintenance,
     ]
     .map(|state: ReportedState| (state.name(), state));
-    let items = items.iter().enumerate();
-    let states = items.filter_map(|(index, item)| word(item, &path.item(index), &words, problems));
-    states.collect()
+    field.list(|item| item.word(&words))
 }
 
 #[cfg(test)]

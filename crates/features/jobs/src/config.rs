@@ -1,53 +1,39 @@
 //! The keys `jobs` and `url_secret_file`.
 
-use std::{collections::HashSet, fmt, ops::RangeInclusive, path, sync::Arc, time::Duration};
+use std::{collections::HashSet, fmt, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use heartprobe_config::{
-    calendar::{read_cron, read_line, require},
+    calendar::{read_cron, read_line, read_time_zone, require},
     incidents::severity_words,
     labels::read_labels,
     section::{Section, SectionSettings},
 };
-use heartprobe_fleet::{Fleet, LabelSet};
+use heartprobe_fleet::Fleet;
 use heartprobe_incidents::Severity;
 use heartprobe_os::clock;
 use heartprobe_values::{
     duration::rounded,
     table::{Alignment, write_table},
 };
-use heartprobe_yaml::{
-    Entry, Node, duration,
-    problem::{Path, Problems},
-    secret,
-    section::{get, list, mapping, word},
-};
+use heartprobe_yaml::{Field, keys};
 
 use crate::{JobSchedule, Rhythm, board::Job, tokens::BeatTokens};
 
-/// The keys of a job.
-const KEYS: [&str; 10] = [
-    "name",
-    "host",
-    "cron",
-    "every",
-    "time_zone",
-    "grace",
-    "max_duration",
-    "severity",
-    "labels",
-    "token_file",
-];
+keys!(TopKeys: jobs, url_secret_file);
+keys!(
+    JobKeys: name, host, cron, every, time_zone, grace, max_duration, severity, labels, token_file
+);
 
-/// Each job is judged once a second, and has eight series.
+/// The maximum number of jobs. Each is judged once a second, and has eight series.
 const MOST: usize = 10_000;
 
-/// Of periods, grace times and durations.
+/// The range of `every`, `grace` and `max_duration`.
 const TIMES: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(366 * 24);
 
 /// The grace time of a job that sets none, as in healthchecks.
 const GRACE: Duration = Duration::from_hours(1);
 
-/// The fewest characters of a secret or a token: as many as 128 bits take in Base64.
+/// The minimum length of a secret or a token: 128 bits in Base64.
 const SHORTEST_SECRET: usize = 22;
 
 /// The jobs of a configuration.
@@ -105,111 +91,73 @@ impl SectionSettings for JobSettings {
 }
 
 pub(super) const SECTION: Section = Section {
-    keys: &["jobs", "url_secret_file"],
-    nested_keys: || KEYS.to_vec(),
+    keys: TopKeys::NAMES,
     replaces_groups: Some("jobs"),
-    read: |file, problems| Arc::new(read(file.entries, file.folder, problems)),
+    read: |file, problems| Arc::new(read(&TopKeys::of(&file.field(problems)))),
 };
 
-fn read(top: &[Entry], folder: &path::Path, problems: &mut Problems) -> JobSettings {
-    let secret = read_secret(top, "url_secret_file", &Path::Top, folder, problems);
-    let (mut jobs, mut tokens, mut ids) = (
-        Vec::new(),
-        BeatTokens::new(secret.as_deref()),
-        HashSet::new(),
-    );
-    let path = Path::Top.key("jobs");
-    for (index, node) in get(top, "jobs")
-        .map_or(&[][..], |node| list(node, &path, problems))
-        .iter()
-        .enumerate()
-    {
-        let path = path.item(index);
+fn read(top: &TopKeys<'_>) -> JobSettings {
+    let mut tokens = BeatTokens::new(read_secret(&top.url_secret_file).as_deref());
+    let (mut jobs, mut ids) = (Vec::new(), HashSet::new());
+    for (index, item) in top.jobs.items().enumerate() {
         if index == MOST {
-            problems.add(node.place, path, format!("at most {MOST} jobs are allowed"));
+            item.report(format!("at most {MOST} jobs are allowed"));
             break;
         }
-        let Some(entries) = mapping(node, &path, &KEYS, problems) else {
+        let Some(keys) = JobKeys::read(&item) else {
             continue;
         };
-        let token = read_secret(entries, "token_file", &path, folder, problems);
-        let Some(job) = read_job(node, entries, &path, problems) else {
+        let token = read_secret(&keys.token_file);
+        let Some(job) = read_job(&item, &keys) else {
             continue;
         };
         if !ids.insert(job.id()) {
-            problems.add(
-                node.place,
-                path,
-                format!("duplicate job {job}; choose another name or host"),
-            );
+            item.report(format!("duplicate job {job}; choose another name or host"));
         }
         if let Some(Err(what)) = token.map(|token| tokens.add(token, job.identity())) {
-            problems.add(node.place, path.key("token_file"), what);
+            keys.token_file.at(item.place).report(what);
         }
         jobs.push(job.into());
     }
     JobSettings { jobs, tokens }
 }
 
-fn read_secret(
-    entries: &[Entry],
-    key: &str,
-    path: &Path<'_>,
-    folder: &path::Path,
-    problems: &mut Problems,
-) -> Option<String> {
-    let (node, path) = (get(entries, key)?, path.key(key));
-    let secret = secret::read(node, &path, folder, problems)?
-        .trim()
-        .to_owned();
+fn read_secret(field: &Field<'_>) -> Option<String> {
+    let secret = field.secret()?.trim().to_owned();
     if secret.len() < SHORTEST_SECRET {
-        let what = format!(
+        field.report(format!(
             "the secret has fewer than {SHORTEST_SECRET} characters; create one with: heartprobe keygen --out FILE"
-        );
-        problems.add(node.place, path, what);
+        ));
     }
     Some(secret)
 }
 
-fn read_job(
-    node: &Node,
-    entries: &[Entry],
-    path: &Path<'_>,
-    problems: &mut Problems,
-) -> Option<Job> {
-    require(node, entries, &[("name", "backup")], path, problems);
-    let [name, host] = ["name", "host"].map(|key| {
-        read_line(entries, key, path, problems, |name| {
-            if name.contains('/') {
-                Err(format!("the {key} of a job cannot contain /"))
-            } else {
-                Ok(name.to_owned())
-            }
-        })
-    });
-    let (zone, cron) = read_cron(entries, path, problems);
-    let [every, grace, max_duration] = ["every", "grace", "max_duration"]
-        .map(|key| duration::read_in(get(entries, key)?, &path.key(key), &TIMES, problems));
-    if get(entries, "cron").is_some() == get(entries, "every").is_some() {
-        problems.add(
-            node.place,
-            path,
-            "a job needs exactly one schedule, such as cron: \"30 2 * * *\" or every: 1h",
-        );
+/// Reads `name` or `host`.
+fn read_name(field: &Field<'_>) -> Option<String> {
+    let name = read_line(field)?;
+    if name.contains('/') {
+        return field.refuse(format!("the {} of a job cannot contain /", field.name()));
     }
-    let severity = get(entries, "severity")
-        .and_then(|node| word(node, &path.key("severity"), &severity_words(), problems));
-    let labels = get(entries, "labels").map_or_else(LabelSet::default, |node| {
-        read_labels(node, &path.key("labels"), &[], problems)
-    });
+    Some(name)
+}
+
+fn read_job(field: &Field<'_>, keys: &JobKeys<'_>) -> Option<Job> {
+    require(&keys.name, "backup");
+    let (name, host) = (read_name(&keys.name), read_name(&keys.host));
+    let zone = read_time_zone(&keys.time_zone);
+    let cron = read_cron(&keys.cron, zone.clone());
+    let every = keys.every.duration(&TIMES);
+    if keys.cron.is_given() == keys.every.is_given() {
+        field.report("a job needs exactly one schedule, such as cron: \"30 2 * * *\" or every: 1h");
+    }
+    let grace = keys.grace.duration(&TIMES).unwrap_or(GRACE);
+    let max_duration = keys.max_duration.duration(&TIMES).unwrap_or(grace);
+    let severity = keys.severity.word(&severity_words());
+    let labels = read_labels(&keys.labels, &[]);
     if labels.iter().any(|(name, _)| &**name == "job_name") {
-        problems.add(
-            node.place,
-            path.key("labels"),
-            "job_name is the label for the job's name; choose another",
-        );
+        let what = "job_name is the label for the job's name; choose another";
+        keys.labels.at(field.place).report(what);
     }
-    let grace = grace.unwrap_or(GRACE);
     let rhythm = cron.map(Rhythm::Cron).or(every.map(Rhythm::Every))?;
     Some(Job {
         name: name?,
@@ -218,7 +166,7 @@ fn read_job(
             rhythm,
             zone,
             grace,
-            max_duration: max_duration.unwrap_or(grace),
+            max_duration,
         },
         severity: severity.unwrap_or(Severity::Critical),
         labels,

@@ -4,16 +4,13 @@ use std::{fmt, sync::Arc};
 
 use heartprobe_config::section::{Section, SectionSettings};
 use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
-use heartprobe_yaml::{
-    Node, Value, duration,
-    problem::{Path, Problems},
-    section::{get, mapping, number, port, switch, text},
-};
+use heartprobe_mesh_agent::{INTERVALS, MOST_PINGS};
+use heartprobe_yaml::{Field, keys};
 
 use crate::MeshSettings;
 
-/// The keys of `mesh`.
-const KEYS: [&str; 5] = ["peers", "interval", "hosts", "loss_threshold", "port"];
+keys!(TopKeys: mesh);
+keys!(MeshKeys: peers, interval, hosts, loss_threshold, port);
 
 /// The mesh of a configuration; `None`: it is off.
 #[derive(Debug, Default)]
@@ -44,103 +41,67 @@ impl SectionSettings for MeshSection {
 }
 
 pub(super) const SECTION: Section = Section {
-    keys: &["mesh"],
-    nested_keys: || KEYS.to_vec(),
+    keys: TopKeys::NAMES,
     replaces_groups: None,
     read: |file, problems| {
-        let has_keys = get(file.entries, "keys").is_some();
-        let settings = get(file.entries, "mesh").and_then(|node| read(node, has_keys, problems));
-        Arc::new(MeshSection(settings))
+        let file = file.field(problems);
+        let has_keys = file.key("keys").is_given();
+        Arc::new(MeshSection(read(&TopKeys::of(&file).mesh, has_keys)))
     },
 };
 
-/// Reads the section; `None`: it is switched off.
-fn read(node: &Node, has_keys: bool, problems: &mut Problems) -> Option<MeshSettings> {
-    let (path, usual) = (Path::Top.key("mesh"), MeshSettings::default());
-    let entries = match node.value {
-        Value::Text(_) => switch(node, &path, problems)?.then_some(&[][..])?,
-        _ => mapping(node, &path, &KEYS, problems)?,
+/// Reads the section. Returns `None` if the mesh is off.
+fn read(field: &Field<'_>, has_keys: bool) -> Option<MeshSettings> {
+    let keys = if field.is_text() {
+        field.switch()?.then(|| MeshKeys::of(field))?
+    } else {
+        MeshKeys::read(field)?
     };
     if !has_keys {
-        let what = "needs keys, because agents accept peers only from a monitor that has the fleet's key; create one with: heartprobe keygen --out key";
-        problems.add(node.place, path, what);
+        field.report("needs keys, because agents accept peers only from a monitor that has the fleet's key; create one with: heartprobe keygen --out key");
     }
-    let peers = get(entries, "peers").and_then(|node| {
-        let (path, range) = (path.key("peers"), MeshSettings::PEERS);
-        let peers = number(node, &path, problems)?;
-        if !range.contains(&peers) {
-            problems.add(
-                node.place,
-                path,
-                format!(
-                    "{peers} is out of range: expected {} to {}",
-                    range.start(),
-                    range.end()
-                ),
-            );
-        }
-        range.contains(&peers).then_some(peers)
-    });
-    let interval = get(entries, "interval").and_then(|node| {
-        duration::read_in(
-            node,
-            &path.key("interval"),
-            &heartprobe_mesh_agent::INTERVALS,
-            problems,
-        )
-    });
-    let selector = get(entries, "hosts").and_then(|node| {
-        let path = path.key("hosts");
-        if matches!(node.value, Value::Map(_)) {
-            problems.add(
-                node.place,
-                path,
-                "expected a selector in quotes, such as \"env=prod, rack!=r7\"",
-            );
-            return None;
-        }
-        let selector = LabelMatchers::try_from(text(node, &path, problems)?.to_owned());
-        selector
-            .map_err(|what| problems.add(node.place, path, what))
-            .ok()
-    });
-    let threshold = get(entries, "loss_threshold")
-        .and_then(|node| read_fraction(node, &path.key("loss_threshold"), problems));
+    let default = MeshSettings::default();
     let settings = MeshSettings {
-        peers: peers.unwrap_or(usual.peers),
-        interval: interval.unwrap_or(usual.interval),
-        selector,
-        loss_threshold: threshold.unwrap_or(usual.loss_threshold),
-        port: get(entries, "port")
-            .and_then(|node| port(node, &path.key("port"), problems))
-            .unwrap_or(usual.port),
+        peers: keys
+            .peers
+            .number_in(MeshSettings::PEERS)
+            .unwrap_or(default.peers),
+        interval: keys
+            .interval
+            .duration(&INTERVALS)
+            .unwrap_or(default.interval),
+        selector: read_selector(&keys.hosts),
+        loss_threshold: read_fraction(&keys.loss_threshold).unwrap_or(default.loss_threshold),
+        port: keys.port.port().unwrap_or(default.port),
     };
     let rate = f64::from(settings.peers) / settings.interval.as_secs_f64();
-    if rate > heartprobe_mesh_agent::MOST_PINGS.into() {
-        let what = format!(
-            "{rate:.0} pings a second, but an agent sends at most {}; lower peers or raise interval",
-            heartprobe_mesh_agent::MOST_PINGS
-        );
-        problems.add(node.place, path, what);
+    if rate > MOST_PINGS.into() {
+        field.report(format!(
+            "{rate:.0} pings a second, but an agent sends at most {MOST_PINGS}; lower peers or raise interval"
+        ));
     }
     Some(settings)
 }
 
-/// Reads a percentage, which may have decimals.
-fn read_fraction(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<f32> {
-    let written = text(node, path, problems)?;
-    let percent = written
-        .strip_suffix('%')
-        .and_then(|number| number.trim_end().parse::<f32>().ok());
-    let percent = percent.filter(|percent| (0.1..=50.0).contains(percent));
-    if percent.is_none() {
-        problems.add(
-            node.place,
-            path,
-            format!("invalid percentage {written:?}: expected 0.1% to 50%, with the percent sign"),
-        );
+fn read_selector(field: &Field<'_>) -> Option<LabelMatchers> {
+    if field.is_mapping() {
+        return field.refuse("expected a selector in quotes, such as \"env=prod, rack!=r7\"");
     }
-    percent.map(|percent| percent / 100.0)
+    field.parse(|text| LabelMatchers::try_from(text.to_owned()))
+}
+
+/// Reads a percentage, which may have decimals.
+fn read_fraction(field: &Field<'_>) -> Option<f32> {
+    let text = field.text()?;
+    match text
+        .strip_suffix('%')
+        .map(|number| number.trim_end().parse())
+    {
+        Some(Ok(percent @ 0.1..=50.0_f32)) => Some(percent / 100.0),
+        _ => field.refuse(format!(
+            "invalid percentage {text:?}: expected 0.1% to 50%, with the percent sign"
+        )),
+    }
 }
 
 #[cfg(test)]

@@ -1,20 +1,20 @@
-//! How large a fleet one monitor takes: checked before networks and services are expanded, so that no file uses up the memory.
+//! The limits on the size of a fleet. They are checked before networks and services are expanded, so that no file uses up the memory.
 
 use heartprobe_os::memory;
 
-/// More targets than these one monitor does not take.
+/// The maximum number of targets per monitor.
 pub(super) const MOST_TARGETS: usize = 1 << 20;
-/// Nor more services, each counted on each of its targets.
+/// The maximum number of services per monitor, summed over all targets.
 const MOST_SERVICES: usize = 1 << 20;
 
-/// What a target and a service take while a configuration is read and put to work, bytes; measured, and rounded up.
+/// The peak memory per target and per service while a configuration is loaded, in bytes; measured, and rounded up.
 const TARGET: u64 = 256;
 const SERVICE: u64 = 640;
 
-/// What has been spelt out so far.
+/// Counts the targets and services that were expanded so far.
 #[derive(Debug)]
 pub(super) struct Budget {
-    /// The most targets that there may be.
+    /// The maximum number of targets.
     most: usize,
     targets: usize,
     services: usize,
@@ -23,7 +23,7 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// Of the memory that is available now.
+    /// Returns a budget for the memory that is available now.
     pub(super) fn new() -> Self {
         Self {
             most: MOST_TARGETS,
@@ -33,8 +33,8 @@ impl Budget {
         }
     }
 
-    /// Sets the limit for a fleet of which so many monitors with these weights observe each target. Even when just a majority of
-    /// them is left, none has more targets than one monitor takes.
+    /// Sets the limit for a sharded fleet, so that no monitor exceeds its own limit even when only a majority of the monitors is
+    /// left.
     pub(super) fn share(&mut self, mut weights: Vec<usize>, observers: usize) {
         weights.sort_unstable();
         let Some(&largest) = weights.last() else {
@@ -46,7 +46,7 @@ impl Budget {
         self.most = most.max(MOST_TARGETS);
     }
 
-    /// Counts what is there already.
+    /// Counts the targets and services that the fleet already has.
     pub(super) fn start_with(&mut self, targets: usize, services: usize) {
         (self.targets, self.services) = (targets, services);
     }

@@ -1,25 +1,17 @@
 //! Targets that DNS lists, as Prometheus' `dns_sd_configs` has them
 //! (<https://prometheus.io/docs/prometheus/latest/configuration/configuration/#dns_sd_config>).
 
-use std::{fmt, path, time::Duration};
+use std::{fmt, time::Duration};
 
 use heartprobe_net::resolve::{RecordType, System};
-use heartprobe_values::{
-    address,
-    address::{AddressKind, ParsedAddress},
-};
-use heartprobe_yaml::{
-    Entry,
-    problem::{Path, Place, Problems},
-    section::{filled_list, get, port, text, word},
-};
+use heartprobe_values::{address, address::AddressKind};
+use heartprobe_yaml::{Field, keys};
 use hyper::body::Bytes;
 use serde_json::json;
 
-use super::source::TargetLists;
+use super::listing::REFRESHES;
 
-/// The keys of an entry of `dns_sd_configs`.
-pub(super) const KEYS: [&str; 4] = ["names", "type", "port", "refresh_interval"];
+keys!(DnsKeys: names, r#type, port, refresh_interval);
 
 const TYPES: [(&str, RecordType); 5] = [
     ("SRV", RecordType::SRV),
@@ -29,8 +21,8 @@ const TYPES: [(&str, RecordType); 5] = [
     ("NS", RecordType::NS),
 ];
 
-/// How often DNS is asked.
-pub(super) const REFRESH: Duration = Duration::from_secs(30);
+/// How often DNS is queried by default.
+const REFRESH: Duration = Duration::from_secs(30);
 
 /// A name whose records are targets.
 #[derive(Clone, Debug)]
@@ -77,53 +69,35 @@ impl DnsList {
     }
 }
 
-/// Reads an entry of `dns_sd_configs`.
-pub(super) fn read_lists(
-    entries: &[Entry],
-    place: Place,
-    path: &Path<'_>,
-    _: &path::Path,
-    problems: &mut Problems,
-) -> Vec<TargetLists> {
-    let kind = match get(entries, "type") {
-        Some(node) => word(node, &path.key("type"), &TYPES, problems),
+/// Reads an entry of `dns_sd_configs`. Returns a list for each name, and their refresh interval.
+pub(super) fn read(entry: &Field<'_>) -> Option<(Vec<DnsList>, Duration)> {
+    let keys = DnsKeys::read(entry)?;
+    let kind = match keys.r#type.given() {
+        Some(kind) => kind.word(&TYPES),
         None => Some(RecordType::SRV),
     };
-    let port = get(entries, "port").and_then(|node| port(node, &path.key("port"), problems));
-    let example = "_heartprobe._udp.example.org";
-    let names = filled_list(entries, "names", example, place, path, problems);
-    let path = path.key("names");
-    let mut lists = Vec::new();
-    for (index, node) in names.iter().enumerate() {
-        let path = path.item(index);
-        let Some(name) = text(node, &path, problems) else {
-            continue;
-        };
-        let what = match address::parse(name) {
-            Ok(ParsedAddress {
-                kind: AddressKind::Name(_),
-                port: None,
-            }) => None,
-            Ok(ParsedAddress {
-                kind: AddressKind::Name(_),
-                ..
-            }) => Some(format!(
-                "{name:?} has a port; write it as port: .., or ask for SRV records, which have one"
-            )),
-            Ok(_) => Some(format!("{name} is not a DNS name; write it under targets")),
-            Err(what) => Some(what.to_string()),
-        };
-        if let Some(what) = what {
-            problems.add(node.place, path, what);
-            continue;
-        }
-        lists.extend(kind.map(|kind| {
-            TargetLists::Dns(DnsList {
-                name: name.into(),
-                kind,
-                port,
-            })
-        }));
+    let port = keys.port.port();
+    let names = keys.names.required_list("_heartprobe._udp.example.org");
+    let lists = names.list(|item| {
+        let name = read_name(item)?.into();
+        Some(DnsList {
+            name,
+            kind: kind?,
+            port,
+        })
+    });
+    let refresh = keys.refresh_interval.duration(&REFRESHES);
+    Some((lists, refresh.unwrap_or(REFRESH)))
+}
+
+fn read_name<'a>(item: &Field<'a>) -> Option<&'a str> {
+    let name = item.text()?;
+    let address = item.accept(address::parse(name))?;
+    match (address.kind, address.port) {
+        (AddressKind::Name(_), None) => Some(name),
+        (AddressKind::Name(_), Some(_)) => item.refuse(format!(
+            "{name:?} has a port; write it as port: .., or ask for SRV records, which have one"
+        )),
+        _ => item.refuse(format!("{name} is not a DNS name; write it under targets")),
     }
-    lists
 }

@@ -14,13 +14,13 @@ use heartprobe_yaml::{
 
 use super::ConfiguredTarget;
 
-/// One problem for each two places of a group that give the same host and port, or the same name to two hosts.
+/// Reports targets of one group that have the same host and port, and hosts that have the same name.
 pub(super) fn find_targets(
     targets: &[ConfiguredTarget],
     classes: &[Class],
     items: &[Node],
     path: &Path<'_>,
-    problems: &mut Problems,
+    problems: &Problems,
 ) {
     let mut order: Vec<u32> = (0..targets.len() as u32).collect();
     let key = |&number: &u32| {
@@ -85,15 +85,11 @@ pub(super) fn find_targets(
     }
 }
 
-/// One problem for each two places that give the same service of the same host: a beat tells no more than these two.
-pub(super) fn find_services(
-    targets: &[ConfiguredTarget],
-    classes: &[Class],
-    problems: &mut Problems,
-) {
+/// Reports services that have the same name and host, since a beat identifies its service by these two alone.
+pub(super) fn find_services(targets: &[ConfiguredTarget], classes: &[Class], problems: &Problems) {
     let mut known: HashMap<_, Place> = HashMap::new();
     for target in targets {
-        // Of a problem with its settings it may have no class.
+        // A target with invalid settings may have no class.
         let Some(class) = classes.get(target.class.get()) else {
             continue;
         };

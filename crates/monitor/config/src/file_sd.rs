@@ -1,50 +1,30 @@
 //! Targets in files, as Prometheus' `file_sd_configs` has them.
 
-use std::{path, time::Duration};
+use std::{path::PathBuf, time::Duration};
 
 use glob::Pattern;
-use heartprobe_yaml::{
-    Entry,
-    problem::{Path, Place, Problems},
-    section::{filled_list, text},
-};
+use heartprobe_yaml::{Field, keys};
 
-use super::source::TargetLists;
+use super::listing::REFRESHES;
 
-/// The keys of an entry of `file_sd_configs`.
-pub(super) const KEYS: [&str; 2] = ["files", "refresh_interval"];
+keys!(FileKeys: files, refresh_interval);
 
-/// How often files are read again whether they changed or not.
-pub(super) const REFRESH: Duration = Duration::from_mins(5);
+/// How often files are read again by default, even if they did not change.
+const REFRESH: Duration = Duration::from_mins(5);
 
-/// What the name of such a file ends with.
+/// The extensions that a file of targets can have.
 const ENDINGS: [&str; 6] = ["json", "yml", "yaml", "JSON", "YML", "YAML"];
 
-/// Reads an entry of `file_sd_configs`; files are relative to `folder`.
-pub(super) fn read_lists(
-    entries: &[Entry],
-    place: Place,
-    path: &Path<'_>,
-    folder: &path::Path,
-    problems: &mut Problems,
-) -> Vec<TargetLists> {
-    let files = filled_list(entries, "files", "targets/*.yml", place, path, problems);
-    let path = path.key("files");
-    let mut lists = Vec::new();
-    for (index, item) in files.iter().enumerate() {
-        let path = path.item(index);
-        let Some(text) = text(item, &path, problems) else {
-            continue;
-        };
-        match check_pattern(text) {
-            Ok(()) => lists.push(TargetLists::Files(folder.join(text))),
-            Err(what) => problems.add(item.place, path, what),
-        }
-    }
-    lists
+/// Reads an entry of `file_sd_configs`. Returns its patterns and their refresh interval.
+pub(super) fn read(entry: &Field<'_>) -> Option<(Vec<PathBuf>, Duration)> {
+    let keys = FileKeys::read(entry)?;
+    let files = keys.files.required_list("targets/*.yml");
+    let patterns = files.list(|item| item.parse(check_pattern).and_then(|()| item.file()));
+    let refresh = keys.refresh_interval.duration(&REFRESHES);
+    Some((patterns, refresh.unwrap_or(REFRESH)))
 }
 
-/// Refuses what Prometheus does: its rule is `^[^*]*(\*[^/]*)?\.(json|yml|yaml|JSON|YML|YAML)$`.
+/// Refuses the patterns that Prometheus refuses. Its rule is `^[^*]*(\*[^/]*)?\.(json|yml|yaml|JSON|YML|YAML)$`.
 fn check_pattern(text: &str) -> Result<(), String> {
     let (folder, name) = text.rsplit_once('/').unwrap_or(("", text));
     if folder.contains('*') {

@@ -1,17 +1,13 @@
 //! Targets that a web server lists, as Prometheus' `http_sd_configs` has them
 //! (<https://prometheus.io/docs/prometheus/latest/http_sd/>).
 
-use std::{fmt, path, time::Duration};
+use std::{fmt, time::Duration};
 
 use anyhow::{Context as _, ensure};
 use heartprobe_http::{
     ClientOptions, HttpClient, client_config as http_client, is_json, parse_url, redacted,
 };
-use heartprobe_yaml::{
-    Entry,
-    problem::{Path, Place, Problems},
-    section::{get, text},
-};
+use heartprobe_yaml::{Field, keys};
 use hyper::{
     Request, StatusCode, Uri,
     body::Bytes,
@@ -19,13 +15,12 @@ use hyper::{
 };
 use tokio::time::timeout;
 
-use super::source::{MOST_BYTES, TargetLists};
+use super::listing::{MOST_BYTES, REFRESHES};
 
-/// The keys of an entry of `http_sd_configs`.
-pub(super) const KEYS: [&str; 11] = http_client::with_keys(&["url", "refresh_interval"]);
+keys!(HttpKeys: url, refresh_interval);
 
-/// How often the server is asked.
-pub(super) const REFRESH: Duration = Duration::from_mins(1);
+/// How often the server is polled by default.
+const REFRESH: Duration = Duration::from_mins(1);
 
 /// How long an answer may take.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -77,31 +72,19 @@ impl WebList {
     }
 }
 
-/// Reads an entry of `http_sd_configs`; files are relative to `folder`.
-pub(super) fn read_lists(
-    entries: &[Entry],
-    place: Place,
-    path: &Path<'_>,
-    folder: &path::Path,
-    problems: &mut Problems,
-) -> Vec<TargetLists> {
+/// Reads an entry of `http_sd_configs`. Returns its one list and the refresh interval.
+pub(super) fn read(entry: &Field<'_>) -> Option<(Vec<WebList>, Duration)> {
+    let keys = HttpKeys::read_with(entry, &http_client::keys())?;
     let defaults = ClientOptions {
         follows_redirects: true,
         ..ClientOptions::default()
     };
-    let client = http_client::read(entries, place, path, folder, defaults, problems);
-    let path = path.key("url");
-    let Some(node) = get(entries, "url") else {
-        let what = "missing; write the URL of a list of targets";
-        problems.add(place, path, what);
-        return Vec::new();
+    let client = http_client::read(entry, defaults);
+    let refresh = keys.refresh_interval.duration(&REFRESHES);
+    let url = keys.url.required("write the URL of a list of targets")?;
+    let list = WebList {
+        url: url.parse(parse_url)?,
+        client: client?,
     };
-    match (text(node, &path, problems).map(parse_url), client) {
-        (Some(Ok(url)), Some(client)) => vec![TargetLists::Web(WebList { url, client })],
-        (Some(Err(error)), _) => {
-            problems.add(node.place, path, error);
-            Vec::new()
-        }
-        _ => Vec::new(),
-    }
+    Some((vec![list], refresh.unwrap_or(REFRESH)))
 }

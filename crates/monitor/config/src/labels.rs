@@ -4,11 +4,7 @@ use std::{borrow::Cow, sync::Arc};
 
 use heartprobe_fleet::{LabelSet, relabel::is_label_name};
 use heartprobe_values::is_invisible;
-use heartprobe_yaml::{
-    Entry, Node, Value,
-    problem::{INVISIBLE, Path, Problems},
-    section::{named_values, text},
-};
+use heartprobe_yaml::{Field, problem::INVISIBLE};
 
 /// Labels that every target has anyway or that Prometheus gives a meaning.
 const RESERVED: [&str; 5] = ["group", "target", "service", "state", "le"];
@@ -17,23 +13,18 @@ const RESERVED: [&str; 5] = ["group", "target", "service", "state", "le"];
 pub(super) const INVALID_NAME: &str =
     "invalid label name: expected letters, digits and _, not starting with a digit";
 
-/// Reads labels and their values. `taken` are those that every target of the group has already.
-pub fn read_labels(
-    node: &Node,
-    path: &Path<'_>,
-    taken: &[(Arc<str>, Arc<str>)],
-    problems: &mut Problems,
-) -> LabelSet {
+/// The labels that an error message gives as an example.
+pub(super) const EXAMPLE: &str = "{dc: ams}";
+
+/// Reads labels and their values. `taken` are the labels of the group, which its targets cannot set again.
+pub fn read_labels(field: &Field<'_>, taken: &[(Arc<str>, Arc<str>)]) -> LabelSet {
+    let field = field.non_null();
     let mut labels = Vec::new();
-    for Entry { place, key, node } in entries(node, path, problems) {
-        let path = path.key(key);
-        if let Err(what) = check_name(key, taken) {
-            problems.add(*place, path, what);
-        } else if let Some(value) = text(node, &path, problems) {
-            match one_line(value) {
-                Some(value) => labels.push((key.as_str().into(), value.into())),
-                None => problems.add(node.place, path, INVISIBLE),
-            }
+    for (key_place, label) in field.named_values(EXAMPLE).unwrap_or_default() {
+        if let Err(what) = check_name(label.name(), taken) {
+            label.at(key_place).report(what);
+        } else if let Some(value) = label.parse(|value| one_line(value).ok_or(INVISIBLE)) {
+            labels.push((label.name().into(), value.into()));
         }
     }
     labels.into()
@@ -65,14 +56,6 @@ pub fn unreserved(name: &str, is_taken: impl Fn(&str) -> bool) -> Cow<'_, str> {
 /// Returns whether there is a label with this name.
 pub(super) fn has_label(labels: &[(Arc<str>, Arc<str>)], name: &str) -> bool {
     labels.iter().any(|(known, _)| **known == *name)
-}
-
-/// Returns the labels as they are written.
-pub(super) fn entries<'a>(node: &'a Node, path: &Path<'_>, problems: &mut Problems) -> &'a [Entry] {
-    match node.value {
-        Value::Null => &[],
-        _ => named_values(node, path, "{dc: ams}", problems).unwrap_or_default(),
-    }
 }
 
 /// Returns why a target cannot have a label with this name.

@@ -26,10 +26,12 @@ pub mod selectors;
 mod services;
 mod settings;
 mod source;
+mod table;
 mod target;
 mod targets;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+mod top_keys;
 mod transmit;
 
 use std::{mem, net::IpAddr, path, sync::Arc};
@@ -39,12 +41,13 @@ use heartprobe_incidents::IncidentSettings;
 use heartprobe_live::maintenance::MaintenanceWindows;
 pub use heartprobe_yaml::problem::{Errors, Place};
 use heartprobe_yaml::{
-    Entry, Node,
+    Field,
     file::load_file,
     interfaces::read_interfaces,
+    keys,
     keys::read_keys,
     problem::{Path, Problems},
-    section::{get, mapping, mapping_with_hint, switch, word},
+    section::mapping_with_hint,
 };
 use probe_common::siphash::Key;
 
@@ -60,7 +63,8 @@ pub use self::{
 use self::{
     groups::Groups,
     section::{FeatureSettings, Section, TopLevel},
-    settings::ProbeSettings,
+    settings::{PROBE_KEYS, ProbeSettings},
+    top_keys::TopKeys,
 };
 
 /// Where the configuration is unless the command line names another file.
@@ -69,13 +73,13 @@ pub const DEFAULT_FILE: &str = "/etc/heartprobe/heartprobe.yml";
 /// What a configuration file says.
 #[derive(Debug)]
 pub struct Config {
-    /// How pings leave.
+    /// How pings are sent.
     pub transmit: TransmitConfig,
     /// How pongs are received in the kernel; `None`: by the sockets alone.
     pub xdp: Option<HookChoice>,
     /// The only interfaces that get XDP; `None`: those that targets are routed through.
     pub interfaces: Option<Vec<String>>,
-    /// Whether it is found out where the path to a dead host ends.
+    /// Whether the monitor traces the path to a dead host.
     pub trace: bool,
     /// The current and the previous key of the fleet; twice the current one where there is no previous one.
     pub keys: [Key; 2],
@@ -91,7 +95,7 @@ pub struct Config {
     pub classes: Vec<Class>,
     /// The labels that targets have of their own.
     pub labels: Vec<LabelSet>,
-    /// Which targets have series of their own; `None`: as suits their number.
+    /// Which targets have series of their own; `None`: chosen by the number of targets.
     pub detail: Option<Detail>,
     /// In the order of the file, networks as single hosts.
     pub targets: Vec<ConfiguredTarget>,
@@ -105,29 +109,8 @@ pub struct Config {
     pub features: FeatureSettings,
 }
 
-/// The keys at the top of the file, without those of features.
-const TOP_KEYS: [&str; 18] = [
-    "groups",
-    "keys",
-    "engine",
-    "probers",
-    "pumps",
-    "source_ports",
-    "source_port",
-    "dscp",
-    "xdp",
-    "interfaces",
-    "trace",
-    "services",
-    "cluster",
-    "metrics",
-    "defaults",
-    "topology",
-    "incidents",
-    "maintenance",
-];
-/// The keys of `metrics`.
-const METRICS_KEYS: [&str; 1] = ["detail"];
+keys!(MetricsKeys: detail);
+
 /// Reads a configuration file and the key files that it names.
 ///
 /// # Errors
@@ -150,95 +133,69 @@ pub fn parse(
     sections: &[Section],
     problems: &mut Problems,
 ) -> Option<Config> {
-    let top = heartprobe_yaml::parse(text, problems)?;
+    let node = heartprobe_yaml::parse(text, problems)?;
     let hint = |key: &str| {
-        let is_setting = settings::PROBE_KEYS.contains(&key);
+        let is_setting = PROBE_KEYS.contains(&key);
         is_setting.then(|| format!("{key} belongs under defaults or under a group"))
     };
-    let mut known = TOP_KEYS.to_vec();
+    let mut known = TopKeys::NAMES.to_vec();
     known.extend(sections.iter().flat_map(|section| section.keys));
-    let entries = mapping_with_hint(&top, &Path::Top, &known, hint, problems)?;
-    let xdp = get(entries, "xdp")
-        .and_then(|node| word(node, &Path::Top.key("xdp"), &XDP_WORDS, problems))
-        .unwrap_or(Some(HookChoice::Auto));
-    let transmit = TransmitConfig::read(entries, xdp, problems);
-    let interfaces = get(entries, "interfaces")
-        .map(|node| read_interfaces(node, &Path::Top.key("interfaces"), problems));
-    let trace = get(entries, "trace")
-        .and_then(|node| switch(node, &Path::Top.key("trace"), problems))
-        .unwrap_or(true);
-    let detail = get(entries, "metrics").and_then(|node| read_detail(node, problems));
-    let beats =
-        get(entries, "services").map_or_else(Beats::default, |node| Beats::read(node, problems));
-    let keys = get(entries, "keys")
-        .and_then(|node| read_keys(node, &Path::Top.key("keys"), folder, problems));
-    let cluster =
-        get(entries, "cluster").and_then(|node| ClusterConfig::read(node, keys, folder, problems));
+    let entries = mapping_with_hint(&node, &Path::Top, &known, &hint, problems)?;
+    let file = Field::top(&node, folder, problems);
+    let top = TopKeys::of(&file);
+    let xdp = top.xdp.word(&XDP_WORDS).unwrap_or(Some(HookChoice::Auto));
+    let keys = read_keys(&top.keys);
+    let cluster = ClusterConfig::read(&top.cluster, keys);
     let mut groups = Groups::new();
     if let Some(cluster) = &cluster {
-        cluster.share(&mut groups.budget);
+        cluster.share(&mut groups.table.budget);
     }
-    read_groups(&mut groups, &top, entries, folder, sections, problems);
-    let incidents = incidents::read(entries, &groups.list, problems).into();
-    let file = TopLevel {
+    read_groups(&mut groups, &file, &top, sections);
+    let Groups {
+        list: groups,
+        sources,
+        table,
+    } = groups;
+    duplicates::find_services(&table.targets, &table.classes, problems);
+    let has_lists = !sources.is_empty();
+    parents::check(&table.targets, &table.classes, &groups, has_lists, problems);
+    let for_features = TopLevel {
+        node: &node,
         entries,
         folder,
-        groups: &groups.list,
+        groups: &groups,
     };
-    let features = FeatureSettings::read(sections, &file, problems);
-    let maintenance = get(entries, "maintenance")
-        .map_or_else(Arc::default, |node| maintenance::read(node, problems));
-    duplicates::find_services(&groups.targets, &groups.classes, problems);
-    let files = !groups.sources.is_empty();
-    parents::check(
-        &groups.targets,
-        &groups.classes,
-        &groups.list,
-        files,
-        problems,
-    );
     Some(Config {
-        transmit,
+        transmit: TransmitConfig::read(&top, xdp),
         xdp,
-        interfaces,
-        trace,
+        interfaces: top.interfaces.given().map(read_interfaces),
+        trace: top.trace.switch().unwrap_or(true),
         keys: keys.unwrap_or_default(),
         keyed: keys.is_some(),
-        beats,
+        beats: Beats::read(&top.services).unwrap_or_default(),
         cluster,
-        groups: groups.list,
-        classes: groups.classes,
-        labels: groups.labels.into_sets(),
-        detail,
-        targets: groups.targets,
-        sources: groups.sources,
-        incidents,
-        maintenance,
-        features,
+        detail: MetricsKeys::read(&top.metrics).and_then(|keys| keys.detail.word(&Detail::WORDS)),
+        incidents: incidents::read(&top, &groups).into(),
+        maintenance: maintenance::read(&top.maintenance),
+        features: FeatureSettings::read(sections, &for_features, problems),
+        groups,
+        classes: table.classes,
+        labels: table.labels.into_sets(),
+        targets: table.targets,
+        sources,
     })
 }
 
 /// Reads `groups` with the settings of `defaults`.
-fn read_groups(
-    groups: &mut Groups,
-    top: &Node,
-    entries: &[Entry],
-    folder: &path::Path,
-    sections: &[Section],
-    problems: &mut Problems,
-) {
-    let defaults = get(entries, "defaults").map_or_else(ProbeSettings::default, |node| {
-        let path = Path::Top.key("defaults");
-        let entries = mapping(node, &path, settings::PROBE_KEYS, problems).unwrap_or_default();
-        ProbeSettings::read(entries, &path, 0, problems)
-    });
-    if let Some(node) = get(entries, "groups") {
-        let path = Path::Top.key("groups");
-        groups.read(node, &path, folder, &defaults, problems);
+fn read_groups(groups: &mut Groups, file: &Field<'_>, top: &TopKeys<'_>, sections: &[Section]) {
+    top.defaults.mapping(PROBE_KEYS);
+    let defaults = ProbeSettings::read(&top.defaults, 0);
+    if top.groups.is_given() {
+        groups.read(&top.groups, &defaults);
     } else if let Some(key) = sections
         .iter()
         .filter_map(|section| section.replaces_groups)
-        .find(|key| get(entries, key).is_some())
+        .find(|key| file.key(key).is_given())
     {
         // A fleet without any group counts as not loaded yet.
         groups.list.push(Group {
@@ -247,9 +204,10 @@ fn read_groups(
             gone: false,
         });
     } else {
-        let place = top.place.max(Place { line: 1, column: 1 });
+        // An empty file has no place of its own.
+        let start = file.place.max(Place { line: 1, column: 1 });
         let what = "missing; a configuration needs at least one group of targets";
-        problems.add(place, "groups", what);
+        top.groups.at(start).report(what);
     }
 }
 
@@ -261,14 +219,6 @@ const XDP_WORDS: [(&str, Option<HookChoice>); 6] = [
     ("off", None),
     ("false", None),
 ];
-
-/// Returns which targets have series of their own.
-fn read_detail(node: &Node, problems: &mut Problems) -> Option<Detail> {
-    let path = Path::Top.key("metrics");
-    let entries = mapping(node, &path, &METRICS_KEYS, problems)?;
-    let detail = get(entries, "detail")?;
-    word(detail, &path.key("detail"), &Detail::WORDS, problems)
-}
 
 impl Config {
     /// Returns the DNS names among these targets, in lower case, with the place that names them. A name that is there for several

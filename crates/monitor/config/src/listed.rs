@@ -1,4 +1,4 @@
-//! From what files list to targets: each gets the settings of its group.
+//! Turns the entries of discovered lists into targets, each with the settings of its group.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -11,7 +11,7 @@ use heartprobe_values::egress::HostAddresses;
 use heartprobe_yaml::problem::{Errors, Problems};
 
 use super::{
-    Config, ConfiguredTarget, TargetLists, TargetSource, groups::Groups, listing::Listing,
+    Config, ConfiguredTarget, TargetLists, TargetSource, listing::Listing, table::TargetTable,
 };
 
 /// A list with its targets.
@@ -43,17 +43,15 @@ pub fn add_listed(
     if listed.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let mut groups = Groups::new();
+    let mut table = TargetTable::new();
     if let Some(by) = share.and_then(|share| share.by.last()) {
-        groups.budget.share(by.weights(), by.observers.into());
+        table.budget.share(by.weights(), by.observers.into());
     }
-    groups.classes = std::mem::take(&mut fleet.classes);
-    groups.labels = LabelSets::from(std::mem::take(&mut fleet.labels));
+    table.classes = std::mem::take(&mut fleet.classes);
+    table.labels = LabelSets::from(std::mem::take(&mut fleet.labels));
     let services = fleet.targets.iter().flatten();
-    let services = services.map(|target| groups.classes[target.class.get()].services.len());
-    groups
-        .budget
-        .start_with(fleet.targets.len(), services.sum());
+    let services = services.map(|target| table.classes[target.class.get()].services.len());
+    table.budget.start_with(fleet.targets.len(), services.sum());
     let names = fleet.groups.iter().map(|group| group.name.clone());
     let numbers: HashMap<_, _> = names.zip(0..).collect();
     let mut starts = Vec::new();
@@ -62,14 +60,14 @@ pub fn add_listed(
         let Some(&group) = numbers.get(source.group()) else {
             continue;
         };
-        let mut problems = Problems::new(&listing.file);
-        let mut targets = groups.targets_of(group, &source.rules);
-        targets.add_listing(listing, &mut problems);
+        let problems = Problems::new(&listing.file);
+        let mut targets = table.targets_of(group, &source.rules);
+        targets.add_listing(listing, &problems);
         if problems.len() > 0 {
             return Err(problems.into_errors());
         }
-        let targets = groups.targets.drain(..).map(|wanted| {
-            let family = groups.classes[wanted.class.get()].family;
+        let targets = table.targets.drain(..).map(|wanted| {
+            let family = table.classes[wanted.class.get()].family;
             Target {
                 origin: Origin::Listed,
                 ..wanted.into_target(|name| resolve(name)?.of(family))
@@ -77,8 +75,8 @@ pub fn add_listed(
         });
         fleet.targets.extend(targets.map(Some));
     }
-    fleet.classes = groups.classes;
-    fleet.labels = groups.labels.into_sets();
+    fleet.classes = table.classes;
+    fleet.labels = table.labels.into_sets();
     let problems = drop_repeated(fleet, &starts);
     // It does not change back when the fleet shrinks a little: that would end and begin series of all targets.
     let suits = Detail::of(fleet.len());
@@ -131,13 +129,13 @@ impl Config {
 
     /// Returns the lists that can be read, and why the others cannot.
     pub fn read_available_lists(&mut self, may_ask_dns: bool) -> (Vec<ReadList>, Vec<String>) {
-        let mut groups = Groups::new();
+        let mut table = TargetTable::new();
         if let Some(cluster) = &self.cluster {
-            cluster.share(&mut groups.budget);
+            cluster.share(&mut table.budget);
         }
-        groups.classes = std::mem::take(&mut self.classes);
-        groups.labels = LabelSets::from(std::mem::take(&mut self.labels));
-        groups.budget.start_with(self.targets.len(), 0);
+        table.classes = std::mem::take(&mut self.classes);
+        table.labels = LabelSets::from(std::mem::take(&mut self.labels));
+        table.budget.start_with(self.targets.len(), 0);
         let mut listed = Vec::new();
         let mut errors = Vec::new();
         let is_read = |source: &&Arc<TargetSource>| {
@@ -153,18 +151,18 @@ impl Config {
                 .iter()
                 .position(|group| *group.name == *source.group());
             for file in files {
-                let mut problems = Problems::new(&file);
+                let problems = Problems::new(&file);
                 match source.read(&file, &source.text(&file)) {
                     Ok(listing) => {
                         listing.skipped.log();
                         let group = group.unwrap_or_default() as u32;
-                        let mut targets = groups.targets_of(group, &source.rules);
-                        targets.add_listing(&listing, &mut problems);
+                        let mut targets = table.targets_of(group, &source.rules);
+                        targets.add_listing(&listing, &problems);
                         errors.extend(problems.into_errors().0);
                         listed.push(ReadList {
                             group: source.rules.name.clone(),
                             file,
-                            targets: std::mem::take(&mut groups.targets),
+                            targets: std::mem::take(&mut table.targets),
                             skipped: listing.skipped.count,
                         });
                     }
@@ -172,8 +170,8 @@ impl Config {
                 }
             }
         }
-        self.classes = groups.classes;
-        self.labels = groups.labels.into_sets();
+        self.classes = table.classes;
+        self.labels = table.labels.into_sets();
         (listed, errors)
     }
 

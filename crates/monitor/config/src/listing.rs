@@ -1,9 +1,16 @@
 //! The targets that a file lists, before it is known how they are probed.
 
-use std::path::PathBuf;
+use std::{ops::RangeInclusive, path::PathBuf, time::Duration};
 
 use heartprobe_fleet::LabelSet;
 use heartprobe_yaml::problem::Place;
+
+/// The maximum size of a list. It allows 512 bytes for each of the maximum number of targets.
+pub(super) const MOST_BYTES: u64 = 512 << 20;
+
+/// The range of `refresh_interval`.
+pub(super) const REFRESHES: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_hours(24);
 
 /// What one file lists.
 #[derive(Debug, PartialEq, Eq)]

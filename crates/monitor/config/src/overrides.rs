@@ -11,17 +11,19 @@ use heartprobe_values::{
     address::{AddressKind, ParsedAddress},
 };
 use heartprobe_yaml::{
-    Node, Value,
-    problem::{Path, Place, Problems},
-    section::{get, list, mapping, text},
+    Field, keys,
+    problem::{Place, Problems},
 };
 use ipnet::IpNet;
 use prefix_trie::joint::JointPrefixMap;
 
-use super::{TargetHost, labels::read_labels, settings::ProbeSettings};
+use super::{
+    TargetHost,
+    labels::read_labels,
+    settings::{PROBE_KEYS, ProbeSettings},
+};
 
-/// The key of an override besides the settings.
-pub(super) const KEY: &str = "match";
+keys!(OverrideKeys: r#match);
 
 /// The overrides of one group. Each is known by its number here.
 #[derive(Debug, Default)]
@@ -42,8 +44,8 @@ type Label = (Arc<str>, Arc<str>);
 #[derive(Debug)]
 struct Override {
     settings: ProbeSettings,
-    /// For the message when it matches nothing: its place in the list, and where and what its `match` is.
-    index: usize,
+    /// The path, the place and the value of its `match`, for the error if it matches no target.
+    path: String,
     place: Place,
     text: String,
 }
@@ -54,52 +56,35 @@ impl Overrides {
     }
 
     /// Reads a list of overrides.
-    pub(super) fn read(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Self {
-        let known = [&[KEY][..], crate::settings::PROBE_KEYS].concat();
+    pub(super) fn read(field: &Field<'_>) -> Self {
         let mut overrides = Self::default();
-        for (index, node) in list(node, path, problems).iter().enumerate() {
-            let path = path.item(index);
-            let Some(entries) = mapping(node, &path, &known, problems) else {
+        for (index, item) in field.items().enumerate() {
+            let Some(keys) = OverrideKeys::read_with(&item, PROBE_KEYS) else {
                 continue;
             };
-            let settings = ProbeSettings::read(entries, &path, 2 + index, problems);
-            let path = path.key(KEY);
-            let Some(node) = get(entries, KEY) else {
-                let what = "missing; write the address, name or network that it is for";
-                problems.add(node.place, path, what);
-                continue;
-            };
-            let Some(text) = overrides.read_match(node, &path, problems) else {
-                continue;
-            };
-            overrides.list.push(Override {
-                settings,
-                index,
-                place: node.place,
-                text,
-            });
+            let settings = ProbeSettings::read(&item, 2 + index);
+            if let Some(text) = overrides.read_match(&keys.r#match) {
+                overrides.list.push(Override {
+                    settings,
+                    path: keys.r#match.path.to_string(),
+                    place: keys.r#match.place,
+                    text,
+                });
+            }
         }
         overrides
     }
 
-    /// Reads and notes what the next override matches, and returns it as text.
-    fn read_match(
-        &mut self,
-        node: &Node,
-        path: &Path<'_>,
-        problems: &mut Problems,
-    ) -> Option<String> {
-        let Value::Map(entries) = &node.value else {
-            let text = text(node, path, problems)?;
-            self.note(text)
-                .map_err(|what| problems.add(node.place, path, what))
-                .ok()?;
-            return Some(text.to_owned());
-        };
-        if entries.is_empty() {
-            problems.add(node.place, path, "empty; write labels such as {rack: r7}");
+    /// Adds the `match` of the next override to the indexes, and returns it as text.
+    fn read_match(&mut self, field: &Field<'_>) -> Option<String> {
+        field.required("write the address, name or network that it is for")?;
+        if !field.is_mapping() {
+            return field.parse(|text| self.index_host(text).map(|()| text.to_owned()));
         }
-        let labels = read_labels(node, path, &[], problems);
+        if field.entries().is_empty() {
+            field.report("empty; write labels such as {rack: r7}");
+        }
+        let labels = read_labels(field, &[]);
         self.labels
             .entry(labels.first()?.clone())
             .or_default()
@@ -116,8 +101,8 @@ impl Overrides {
         !self.labels.is_empty()
     }
 
-    /// Notes the address, name or network that the next override matches.
-    fn note(&mut self, text: &str) -> Result<(), String> {
+    /// Indexes the next override by the address, name or network that it matches.
+    fn index_host(&mut self, text: &str) -> Result<(), String> {
         let kind = match address::parse(text) {
             Ok(ParsedAddress {
                 port: Some(port), ..
@@ -142,8 +127,8 @@ impl Overrides {
         Ok(())
     }
 
-    /// Finds the settings of single overrides that do not go together with those of the group.
-    pub(super) fn check(&self, group: &ProbeSettings, problems: &mut Problems) {
+    /// Reports each override that contradicts the settings of its group.
+    pub(super) fn check(&self, group: &ProbeSettings, problems: &Problems) {
         for one in &self.list {
             one.settings.clone().over(group).effective(problems);
         }
@@ -186,19 +171,14 @@ impl Overrides {
         })
     }
 
-    /// Finds those that are not among the used ones.
-    pub(super) fn find_unused(
-        &self,
-        used: &HashSet<usize>,
-        path: &Path<'_>,
-        problems: &mut Problems,
-    ) {
+    /// Reports the overrides whose numbers are not in `used`.
+    pub(super) fn find_unused(&self, used: &HashSet<usize>, problems: &Problems) {
         let unused = (0..)
             .zip(&self.list)
             .filter(|(number, _)| !used.contains(number));
         for (_, one) in unused {
             let what = format!("{} matches no target of the group", one.text);
-            problems.add(one.place, path.item(one.index).key(KEY), what);
+            problems.add(one.place, &one.path, what);
         }
     }
 }

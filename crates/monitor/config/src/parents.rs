@@ -6,11 +6,7 @@ use std::{
 };
 
 use heartprobe_fleet::{Class, Group, TargetId, is_own_parent, relabel::is_label_name};
-use heartprobe_yaml::{
-    Node, Value,
-    problem::{Path, Problems},
-    section::{list, text},
-};
+use heartprobe_yaml::{Field, problem::Problems};
 
 use super::ConfiguredTarget;
 
@@ -85,23 +81,17 @@ impl Parent {
 }
 
 /// Reads a list of parents.
-pub(super) fn read(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Arc<[Parent]> {
-    let items = list(node, path, problems).iter().enumerate();
-    let parents = items.filter_map(|(index, item)| {
-        let path = path.item(index);
-        if matches!(item.value, Value::Map(_)) {
-            problems.add(
-                item.place,
-                path,
+pub(super) fn read(field: &Field<'_>) -> Arc<[Parent]> {
+    let parents = field.list(|item| {
+        if item.is_mapping() {
+            item.refuse(
                 "expected a single value; put a template in quotes: \"{{ labels.switch }}\"",
-            );
-            return None;
+            )
+        } else {
+            item.parse(Parent::parse)
         }
-        Parent::parse(text(item, &path, problems)?)
-            .map_err(|what| problems.add(item.place, path, what))
-            .ok()
     });
-    parents.collect()
+    parents.into()
 }
 
 /// Finds parents that are not configured, and targets that are their own parent, directly or through others. With `files` of
@@ -111,7 +101,7 @@ pub(super) fn check(
     classes: &[Class],
     groups: &[Group],
     files: bool,
-    problems: &mut Problems,
+    problems: &Problems,
 ) {
     let wanted: HashSet<_> = classes
         .iter()
@@ -120,7 +110,7 @@ pub(super) fn check(
     if wanted.is_empty() {
         return;
     }
-    // Of a problem with its settings a target may have no class.
+    // A target with invalid settings may have no class.
     let class_of = |target: &ConfiguredTarget| classes.get(target.class.get());
     let mut found = HashMap::new();
     for target in targets {

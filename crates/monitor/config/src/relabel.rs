@@ -1,29 +1,16 @@
-//! `relabel_configs`: changes what lists say of their targets, by the rules of Prometheus.
+//! `relabel_configs`: rewrites the labels of discovered targets, as Prometheus does.
 
 use heartprobe_fleet::relabel::{
     RelabelAction, RelabelRule, from_go, is_label_name, is_label_template,
 };
-use heartprobe_yaml::{
-    Node, Value,
-    problem::{Path, Problems},
-    section::{get, list, mapping, number, text, word},
-};
+use heartprobe_yaml::{Field, Value, keys};
 use regex::Regex;
 
 use super::labels::INVALID_NAME;
 
-/// The keys of a rule.
-pub(super) const KEYS: [&str; 7] = [
-    "source_labels",
-    "separator",
-    "regex",
-    "modulus",
-    "target_label",
-    "replacement",
-    "action",
-];
+keys!(RuleKeys: source_labels, separator, regex, modulus, target_label, replacement, action);
 
-/// What those of them are that are not written.
+/// The keys with a default other than the empty text.
 const DEFAULTS: [(&str, &str); 3] = [("separator", ";"), ("regex", "(.*)"), ("replacement", "$1")];
 
 const ACTIONS: [(&str, RelabelAction); 11] = [
@@ -41,62 +28,35 @@ const ACTIONS: [(&str, RelabelAction); 11] = [
 ];
 
 /// Reads the rules of a group.
-pub fn read_rules(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Vec<RelabelRule> {
-    let rules = list(node, path, problems).iter().enumerate();
-    rules
-        .filter_map(|(index, node)| read_rule(node, &path.item(index), problems))
-        .collect()
+pub fn read_rules(field: &Field<'_>) -> Vec<RelabelRule> {
+    field.list(read_rule)
 }
 
-fn read_rule(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<RelabelRule> {
-    let entries = mapping(node, path, &KEYS, problems)?;
-    let place = |key| get(entries, key).map_or(node.place, |node| node.place);
-    let source_labels = match get(entries, "source_labels") {
-        Some(node) => read_names(node, &path.key("source_labels"), problems),
-        None => Vec::new(),
-    };
-    let mut read = |key| match get(entries, key) {
-        // In Prometheus, null is the empty text and not the default.
-        Some(node) if matches!(node.value, Value::Null) => Some(String::new()),
-        Some(node) => text(node, &path.key(key), problems).map(str::to_owned),
-        None => Some(default(key).to_owned()),
-    };
-    let separator = read("separator")?;
-    let target_label = read("target_label")?;
-    let replacement = read("replacement")?;
-    let pattern = read("regex")?;
-    // It matches from start to end, and a dot also matches a line break.
-    let regex = Regex::new(&format!("^(?s:{})$", from_go(&pattern))).map_err(|error| {
-        let error = error.to_string();
-        let reason = error.lines().last().unwrap_or_default();
-        let reason = reason.trim_start_matches("error: ");
-        let what = format!("invalid regular expression {pattern:?}: {reason}");
-        problems.add(place("regex"), path.key("regex"), what);
+fn read_rule(field: &Field<'_>) -> Option<RelabelRule> {
+    let keys = RuleKeys::read(field)?;
+    let source_labels = keys.source_labels.list(|item| match item.text()? {
+        name if is_label_name(name) => Some(name.to_owned()),
+        _ => item.refuse(INVALID_NAME),
     });
-    let mut action = match get(entries, "action") {
-        Some(node) => word(node, &path.key("action"), &ACTIONS, problems)?,
+    let separator = read_text(&keys.separator)?;
+    let target_label = read_text(&keys.target_label)?;
+    let replacement = read_text(&keys.replacement)?;
+    let regex = keys.regex.accept(compile(&read_text(&keys.regex)?));
+    let mut action = match keys.action.given() {
+        Some(action) => action.word(&ACTIONS)?,
         None => RelabelAction::Replace,
     };
     if let RelabelAction::HashMod(modulus) = &mut action {
-        let path = path.key("modulus");
-        if let Some(node) = get(entries, "modulus") {
-            *modulus = number(node, &path, problems)?;
-        }
+        *modulus = keys.modulus.given().map_or(Some(0), Field::number)?;
         if *modulus == 0 {
-            let what = "required for hashmod: a number above 0";
-            problems.add(place("modulus"), path, what);
+            keys.modulus
+                .report("required for hashmod: a number above 0");
         }
     }
-    for key in unused_keys(action) {
-        // Prometheus itself shows rules with all defaults.
-        if let Some(node) = get(entries, key)
-            && !is_default(key, node)
-        {
-            problems.add(
-                node.place,
-                path.key(key),
-                "not used by this action; remove it",
-            );
+    // Prometheus prints rules with all defaults, so an unused key may have its default value.
+    for key in unused_keys(action, &keys) {
+        if !has_default(key) {
+            key.forbid("not used by this action; remove it");
         }
     }
     let is_label = match action {
@@ -111,23 +71,42 @@ fn read_rule(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Re
     if !is_label {
         let what = if !target_label.is_empty() {
             INVALID_NAME
-        } else if get(entries, "action").is_some() {
+        } else if keys.action.is_given() {
             "missing; this action needs the name of a label"
         } else {
             "missing; a rule without an action changes the label with this name"
         };
-        problems.add(place("target_label"), path.key("target_label"), what);
+        keys.target_label.report(what);
     }
     if action == RelabelAction::LabelMap && !is_label_template(&replacement) {
-        problems.add(place("replacement"), path.key("replacement"), INVALID_NAME);
+        keys.replacement.report(INVALID_NAME);
     }
     Some(RelabelRule {
         source_labels,
         separator,
-        regex: regex.ok()?,
+        regex: regex?,
         target_label,
         replacement,
         action,
+    })
+}
+
+fn read_text(field: &Field<'_>) -> Option<String> {
+    match field.value() {
+        None => Some(default(field.name()).to_owned()),
+        // In Prometheus, null is the empty text and not the default.
+        Some(Value::Null) => Some(String::new()),
+        Some(_) => field.text().map(str::to_owned),
+    }
+}
+
+/// Compiles a pattern as Prometheus does: anchored at both ends, and with a dot that matches line breaks.
+fn compile(pattern: &str) -> Result<Regex, String> {
+    Regex::new(&format!("^(?s:{})$", from_go(pattern))).map_err(|error| {
+        let error = error.to_string();
+        let reason = error.lines().last().unwrap_or_default();
+        let reason = reason.trim_start_matches("error: ");
+        format!("invalid regular expression {pattern:?}: {reason}")
     })
 }
 
@@ -136,41 +115,34 @@ fn default(key: &str) -> &'static str {
     known.map_or("", |(_, value)| value)
 }
 
-fn is_default(key: &str, node: &Node) -> bool {
-    match &node.value {
-        Value::Null => default(key).is_empty(),
-        Value::Text(text) => text == default(key) || (key, &**text) == ("modulus", "0"),
+fn has_default(field: &Field<'_>) -> bool {
+    let key = field.name();
+    match field.value() {
+        Some(Value::Null) => default(key).is_empty(),
+        Some(Value::Text(text)) => text == default(key) || (key, &**text) == ("modulus", "0"),
         _ => false,
     }
 }
 
 /// Returns the keys that an action does not use, and that Prometheus refuses with it.
-const fn unused_keys(action: RelabelAction) -> &'static [&'static str] {
+fn unused_keys<'a>(action: RelabelAction, keys: &'a RuleKeys<'a>) -> Vec<&'a Field<'a>> {
     match action {
-        RelabelAction::LabelDrop | RelabelAction::LabelKeep => &[
-            "source_labels",
-            "separator",
-            "target_label",
-            "replacement",
-            "modulus",
+        RelabelAction::LabelDrop | RelabelAction::LabelKeep => vec![
+            &keys.source_labels,
+            &keys.separator,
+            &keys.target_label,
+            &keys.replacement,
+            &keys.modulus,
         ],
         RelabelAction::KeepEqual | RelabelAction::DropEqual => {
-            &["separator", "regex", "replacement", "modulus"]
+            vec![
+                &keys.separator,
+                &keys.regex,
+                &keys.replacement,
+                &keys.modulus,
+            ]
         }
-        RelabelAction::Lowercase | RelabelAction::Uppercase => &["replacement"],
-        _ => &[],
+        RelabelAction::Lowercase | RelabelAction::Uppercase => vec![&keys.replacement],
+        _ => Vec::new(),
     }
-}
-
-fn read_names(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Vec<String> {
-    let mut names = Vec::new();
-    for (index, item) in list(node, path, problems).iter().enumerate() {
-        let path = path.item(index);
-        let name = text(item, &path, problems);
-        if name.is_some_and(|name| !is_label_name(name)) {
-            problems.add(item.place, path, INVALID_NAME);
-        }
-        names.extend(name.map(str::to_owned));
-    }
-    names
 }

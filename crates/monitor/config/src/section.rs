@@ -3,15 +3,13 @@
 use std::{any::Any, fmt, path, sync::Arc};
 
 use heartprobe_fleet::{Fleet, Group};
-use heartprobe_yaml::{Entry, problem::Problems};
+use heartprobe_yaml::{Entry, Field, Node, problem::Problems};
 
 /// How a feature reads its part of the configuration.
 #[derive(Clone, Copy, Debug)]
 pub struct Section {
     /// Its keys at the top of the file.
     pub keys: &'static [&'static str],
-    /// Returns all keys below those, which a test compares with the manual.
-    pub nested_keys: fn() -> Vec<&'static str>,
     /// A key with which the file needs no `groups`.
     pub replaces_groups: Option<&'static str>,
     /// Reads its keys, also if the file has none of them.
@@ -21,6 +19,7 @@ pub struct Section {
 /// What a section can refer to.
 #[derive(Debug)]
 pub struct TopLevel<'a> {
+    pub(crate) node: &'a Node,
     /// The keys at the top of the file, with their values.
     pub entries: &'a [Entry],
     /// The folder to which file names are relative.
@@ -29,7 +28,14 @@ pub struct TopLevel<'a> {
     pub groups: &'a [Group],
 }
 
-/// What a section says.
+impl<'a> TopLevel<'a> {
+    /// Returns the whole file, in which a section looks up its keys.
+    pub fn field(&self, problems: &'a Problems) -> Field<'a> {
+        Field::top(self.node, self.folder, problems)
+    }
+}
+
+/// The settings that a section contains.
 pub trait SectionSettings: Any + fmt::Debug + Send + Sync {
     /// Returns whether it relies on signed beats, which need their port and a key.
     fn expects_beats(&self) -> bool {

@@ -6,35 +6,32 @@ use heartprobe_fleet::ExpectedService;
 use heartprobe_values::{duration::show, is_invisible};
 use heartprobe_verdicts::session::SessionPolicy;
 use heartprobe_yaml::{
-    Node, Value, duration,
+    Field, keys,
     problem::{INVISIBLE, Path, Place, Problems},
-    section::{get, list, mapping, number, port, switch, text},
 };
 use probe_common::wire::BEAT_PORT;
 
-/// Of session timeouts.
+/// The range of `session_timeout`.
 pub(super) const TIMEOUTS: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_hours(7 * 24);
-/// Between two beats.
+/// The range of `beat_interval`.
 pub(super) const INTERVALS: RangeInclusive<Duration> =
     Duration::from_millis(10)..=Duration::from_hours(7 * 24);
 
-/// The keys of `services` at the top of the file.
-pub(super) const TOP_KEYS: [&str; 3] = ["port", "auto", "auto_most"];
-/// The keys of one service in a list.
-pub(super) const KEYS: [&str; 3] = ["name", "session_timeout", "beat_interval"];
+keys!(BeatKeys: port, auto, auto_most);
+keys!(ServiceKeys: name, session_timeout, beat_interval);
 
-/// How many services are adopted at the most unless the configuration says otherwise.
-const AUTO_MOST: u32 = 1000;
-/// More than these it may not say: each has a row, and room is made for all at the start.
-const MOST_AUTO_MOST: u32 = 1_000_000;
+/// The default of `auto_most`.
+const DEFAULT_ADOPTED: u32 = 1000;
+/// The range of `auto_most`. Each adopted service needs a row, and all rows are allocated at the start.
+const ADOPTED: RangeInclusive<u32> = 1..=1_000_000;
 
 /// How beats are received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Beats {
     /// The UDP port that they come to.
     pub port: u16,
-    /// How many services that nobody configured are adopted at the most; 0: none.
+    /// The maximum number of unknown services that the monitor adopts.
     pub adopt: u32,
 }
 
@@ -49,107 +46,73 @@ impl Default for Beats {
 
 impl Beats {
     /// Reads `services` at the top of the file.
-    pub(super) fn read(node: &Node, problems: &mut Problems) -> Self {
-        let path = Path::Top.key("services");
-        let mut beats = Self::default();
-        let Some(entries) = mapping(node, &path, &TOP_KEYS, problems) else {
-            return beats;
-        };
-        if let Some(node) = get(entries, "port") {
-            beats.port = port(node, &path.key("port"), problems).unwrap_or(beats.port);
-        }
-        let auto = get(entries, "auto")
-            .and_then(|node| switch(node, &path.key("auto"), problems))
-            .unwrap_or(false);
-        let mut most = AUTO_MOST;
-        if let Some(node) = get(entries, "auto_most") {
-            let path = path.key("auto_most");
-            most = number(node, &path, problems).unwrap_or(most);
-            if !(1..=MOST_AUTO_MOST).contains(&most) {
-                let what = format!("{most} is out of range: expected 1 to {MOST_AUTO_MOST}");
-                problems.add(node.place, path, what);
-            }
-        }
-        beats.adopt = if auto { most } else { 0 };
-        beats
+    pub(super) fn read(field: &Field<'_>) -> Option<Self> {
+        let keys = BeatKeys::read(field)?;
+        let limit = keys.auto_most.number_in(ADOPTED).unwrap_or(DEFAULT_ADOPTED);
+        let adopts = keys.auto.switch().unwrap_or(false);
+        Some(Self {
+            port: keys.port.port().unwrap_or(BEAT_PORT),
+            adopt: if adopts { limit } else { 0 },
+        })
     }
 }
 
-/// A service in a list, with what it sets itself.
+/// An item of a `services` list, with the times that it sets itself.
 #[derive(Clone, Debug)]
-pub(super) struct Named {
+pub(super) struct ConfiguredService {
     name: Arc<str>,
     place: Place,
     timeout: Option<Duration>,
     interval: Option<Duration>,
 }
 
-/// Reads a list of services: each a name, or a mapping with more.
-pub(super) fn read_list(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Arc<[Named]> {
-    let mut services: Vec<Named> = Vec::new();
-    let mut known: HashMap<Arc<str>, Place> = HashMap::new();
-    for (index, item) in list(node, path, problems).iter().enumerate() {
-        let path = path.item(index);
-        let Some(named) = read_one(item, &path, problems) else {
-            continue;
-        };
-        if named.name.trim().is_empty() {
-            problems.add(item.place, path, "empty; a service needs a name");
-        } else if named.name.contains(is_invisible) {
-            problems.add(item.place, path, INVISIBLE);
-        } else if let Some(&place) = known.get(&named.name) {
-            let what = format!(
-                "duplicate service {:?}: already defined at {}",
-                named.name,
-                problems.name(place)
-            );
-            problems.add(item.place, path, what);
+/// Reads a list of services. Each item is a name or a mapping.
+pub(super) fn read_list(field: &Field<'_>) -> Arc<[ConfiguredService]> {
+    let mut known = HashMap::new();
+    let services = field.list(|item| {
+        let service = read_service(item)?;
+        let name = &service.name;
+        if name.trim().is_empty() {
+            item.refuse("empty; a service needs a name")
+        } else if name.contains(is_invisible) {
+            item.refuse(INVISIBLE)
+        } else if let Some(&first) = known.get(name) {
+            let first = item.problems.name(first);
+            item.refuse(format!(
+                "duplicate service {name:?}: already defined at {first}"
+            ))
         } else {
-            known.insert(named.name.clone(), named.place);
-            services.push(named);
+            known.insert(name.clone(), item.place);
+            Some(service)
         }
-    }
+    });
     services.into()
 }
 
-fn read_one(item: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Named> {
-    let place = item.place;
-    if !matches!(item.value, Value::Map(_)) {
-        let name = text(item, path, problems)?.into();
-        return Some(Named {
-            name,
-            place,
-            timeout: None,
-            interval: None,
-        });
-    }
-    let entries = mapping(item, path, &KEYS, problems)?;
-    let mut time = |key: &str, range: &RangeInclusive<Duration>| {
-        duration::read_in(get(entries, key)?, &path.key(key), range, problems)
+fn read_service(item: &Field<'_>) -> Option<ConfiguredService> {
+    let keys = ServiceKeys::of(item);
+    let name = if item.is_mapping() {
+        item.mapping(ServiceKeys::NAMES);
+        keys.name.required("a service needs a name")
+    } else {
+        Some(item)
     };
-    let timeout = time("session_timeout", &TIMEOUTS);
-    let interval = time("beat_interval", &INTERVALS);
-    let Some(name) = get(entries, "name") else {
-        problems.add(place, path.key("name"), "missing; a service needs a name");
-        return None;
-    };
-    let name = text(name, &path.key("name"), problems)?.into();
-    Some(Named {
-        name,
-        place,
-        timeout,
-        interval,
+    Some(ConfiguredService {
+        place: item.place,
+        timeout: keys.session_timeout.duration(&TIMEOUTS),
+        interval: keys.beat_interval.duration(&INTERVALS),
+        name: name?.text()?.into(),
     })
 }
 
-impl Named {
-    /// Returns the service where the sections around it set these times, and this many overdue beats make it critical.
+impl ConfiguredService {
+    /// Returns the service with its policy. `timeout` and `interval` are inherited from the enclosing sections.
     pub(super) fn expected(
         &self,
         timeout: Option<Duration>,
         interval: Option<Duration>,
         critical_after: u8,
-        problems: &mut Problems,
+        problems: &Problems,
     ) -> ExpectedService {
         let timeout = self.timeout.or(timeout);
         // A timeout alone implies a matching beat interval.

@@ -2,7 +2,7 @@
 
 mod values;
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{net::IpAddr, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Class, ExpectedService, Probe};
 use heartprobe_probes::{settings as probe_config, settings::HttpSettings};
@@ -18,27 +18,72 @@ use heartprobe_verdicts::{
     verdict::{Overload, Policy},
 };
 use heartprobe_yaml::{
-    Entry,
-    problem::{Path, Place, Problems},
-    section::{get, port, switch},
+    Field,
+    interfaces::read_interface,
+    problem::{Place, Problems},
 };
 use probe_common::{icmp, stamp::STAMP_PORT, wire::REFLECTOR_PORT};
 
-use self::values::{INTERVALS, LATES, TIMEOUTS, count, or_off, percentage, time, words};
+use self::values::or_off;
 use super::{
-    parents::Parent,
-    services::{self, Named},
+    parents::{self, Parent},
+    services::{self, ConfiguredService},
 };
 
-/// A value with the place that it was set at.
-#[derive(Clone, Debug)]
-struct Set<T> {
-    value: T,
-    place: Place,
-    /// The key's path.
-    path: String,
-    /// How specific its section is: 0 for the defaults, 1 for the group, more for its overrides.
+const INTERVALS: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_hours(1);
+/// The receiver counts nanoseconds in 32 bits: just over 4 s.
+const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(4);
+const LATE_TIMES: RangeInclusive<Duration> = Duration::from_micros(1)..=Duration::from_secs(4);
+const INCIDENT_DELAYS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(24);
+const MTUS: RangeInclusive<u32> = *mtu::SIZES.start() as u32..=*mtu::SIZES.end() as u32;
+
+/// Where a value was set. Of two origins, the more specific one is greater.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Origin {
+    /// How specific the section is: 0 for the defaults, 1 for the group, more for its overrides.
     rank: usize,
+    place: Place,
+    path: String,
+}
+
+impl Origin {
+    fn of(field: &Field<'_>, rank: usize) -> Arc<Self> {
+        let (place, path) = (field.place, field.path.to_string());
+        Arc::new(Self { rank, place, path })
+    }
+}
+
+/// The value of a key with its origin, if some section sets the key.
+#[derive(Clone, Debug)]
+struct Setting<T> {
+    value: Option<T>,
+    origin: Option<Arc<Origin>>,
+}
+
+impl<T> Setting<T> {
+    const UNSET: Self = Self {
+        value: None,
+        origin: None,
+    };
+
+    fn read(&mut self, field: &Field<'_>, rank: usize, read: fn(&Field<'_>) -> Option<T>) {
+        if field.is_given() {
+            self.value = read(field);
+        }
+        if self.value.is_some() {
+            self.origin = Some(Origin::of(field, rank));
+        }
+    }
+
+    fn origin(&self) -> Option<&Origin> {
+        self.origin.as_deref()
+    }
+}
+
+impl<T: Copy> Setting<T> {
+    fn or(&self, default: T) -> T {
+        self.value.unwrap_or(default)
+    }
 }
 
 /// Declares each setting once: its key, its type, and the function that reads its value.
@@ -48,33 +93,30 @@ macro_rules! settings {
         pub(super) const PROBE_KEYS: &[&str] = &[$(stringify!($key)),*];
 
         /// The keys that one section sets.
-        #[derive(Clone, Debug, Default)]
+        #[derive(Clone, Debug)]
         pub(super) struct ProbeSettings {
-            $($key: Option<Set<$type>>,)*
-            /// Whether a value is already a problem, so that it makes no sense to compare them.
+            $($key: Setting<$type>,)*
+            /// Whether some value is invalid. Comparing the remaining values would then report false contradictions.
             broken: bool,
         }
 
         impl ProbeSettings {
             /// Reads the keys of a section; `rank` is how specific it is.
-            pub(super) fn read(entries: &[Entry], path: &Path<'_>, rank: usize, problems: &mut Problems) -> Self {
-                let before = problems.len();
-                Self {
-                    $($key: get(entries, stringify!($key)).and_then(|node| {
-                        let path = path.key(stringify!($key));
-                        let value = $read(node, &path, problems)?;
-                        Some(Set { value, place: node.place, path: path.to_string(), rank })
-                    }),)*
-                    broken: problems.len() > before,
-                }
+            pub(super) fn read(section: &Field<'_>, rank: usize) -> Self {
+                let before = section.problems.len();
+                let mut settings = Self { $($key: Setting::UNSET,)* broken: false };
+                $(settings.$key.read(&section.key(stringify!($key)), rank, $read);)*
+                settings.broken = section.problems.len() > before;
+                settings
             }
 
-            /// Returns these settings, and for keys that they do not have, those of `below`.
-            pub(super) fn over(self, below: &Self) -> Self {
-                Self {
-                    $($key: self.$key.or_else(|| below.$key.clone()),)*
-                    broken: self.broken || below.broken,
-                }
+            /// Returns these settings, with the values of `below` for the keys that they do not set.
+            pub(super) fn over(mut self, below: &Self) -> Self {
+                $(if self.$key.value.is_none() {
+                    self.$key.clone_from(&below.$key);
+                })*
+                self.broken |= below.broken;
+                self
             }
         }
     };
@@ -82,104 +124,101 @@ macro_rules! settings {
 
 settings! {
     probe: Probe = values::probe,
-    interval: Duration = time(INTERVALS),
-    timeout: Duration = time(TIMEOUTS),
-    late_after: Duration = time(LATES),
+    interval: Duration = |field| field.duration(&INTERVALS),
+    timeout: Duration = |field| field.duration(&TIMEOUTS),
+    late_after: Duration = |field| field.duration(&LATE_TIMES),
     critical_after: u32 = values::critical_after,
-    dead_after: u32 = count(2..=1000),
-    up_after: u32 = count(1..=100),
-    port: u16 = port,
+    dead_after: u32 = |field| field.number_in(2..=1000),
+    up_after: u32 = |field| field.number_in(1..=100),
+    port: u16 = |field| field.port(),
     http: HttpSettings = probe_config::read,
-    address_family: AddressFamily = words(AddressFamily::WORDS),
-    source_address: Option<IpAddr> = or_off(values::source_address),
-    source_interface: Option<Arc<str>> = or_off(values::interface),
-    dscp: u32 = count(0..=63),
+    address_family: AddressFamily = |field| field.word(AddressFamily::WORDS),
+    source_address: Option<IpAddr> = |field| or_off(field, values::source_address),
+    source_interface: Option<Arc<str>> = |field| or_off(field, |name| read_interface(name).map(Arc::from)),
+    dscp: u32 = |field| field.number_in(0..=63),
     overload_cpu: u16 = values::hundredths_of_percent,
     overload_memory: u16 = values::hundredths_of_percent,
-    pings: bool = switch,
-    services: Arc<[Named]> = values::services,
-    session_timeout: Duration = time(services::TIMEOUTS),
-    beat_interval: Duration = time(services::INTERVALS),
-    confirm_interval: Option<Duration> = or_off(time(INTERVALS)),
-    witnesses: Option<u32> = or_off(count(1..=10)),
-    rtt_histogram: bool = words(&[("group", false), ("target", true)]),
-    parents: Arc<[Parent]> = values::parents,
+    pings: bool = |field| field.switch(),
+    services: Arc<[ConfiguredService]> = |field| Some(services::read_list(field)),
+    session_timeout: Duration = |field| field.duration(&services::TIMEOUTS),
+    beat_interval: Duration = |field| field.duration(&services::INTERVALS),
+    confirm_interval: Option<Duration> = |field| or_off(field, |time| time.duration(&INTERVALS)),
+    witnesses: Option<u32> = |field| or_off(field, |count| count.number_in(1..=10)),
+    rtt_histogram: bool = |field| field.word(&[("group", false), ("target", true)]),
+    parents: Arc<[Parent]> = |field| Some(parents::read(field)),
     mass_failure: MassFailureMode = values::mass_failure,
-    mass_failure_threshold: u8 = percentage(10),
-    flapping: bool = switch,
-    retries: bool = switch,
-    loss_threshold: u8 = percentage(1),
-    loss_recovery: u8 = percentage(0),
-    mtu: Option<u32> = or_off(count((*mtu::SIZES.start()).into()..=(*mtu::SIZES.end()).into())),
-    mtu_every: u32 = count(1..=10_000),
-    incident_after: Duration = time(Duration::ZERO..=Duration::from_hours(24)),
-    history: Option<bool> = words(&[("auto", None), ("on", Some(true)), ("true", Some(true)), ("off", Some(false)), ("false", Some(false))]),
+    mass_failure_threshold: u8 = |field| field.percent(10),
+    flapping: bool = |field| field.switch(),
+    retries: bool = |field| field.switch(),
+    loss_threshold: u8 = |field| field.percent(1),
+    loss_recovery: u8 = |field| field.percent(0),
+    mtu: Option<u32> = |field| or_off(field, |size| size.number_in(MTUS)),
+    mtu_every: u32 = |field| field.number_in(1..=10_000),
+    incident_after: Duration = |field| field.duration(&INCIDENT_DELAYS),
+    history: Option<bool> = |field| field.word(&values::HISTORY),
 }
 
 impl ProbeSettings {
     /// Returns the class of a target, without its group, and the port for targets without their own, if there is one. Values that do not fit
     /// together are a problem of the more specific section.
-    pub(super) fn effective(&self, problems: &mut Problems) -> (Class, Option<u16>) {
-        let usual = Class::default();
-        let timeout = value(self.timeout.as_ref(), usual.timeout);
+    pub(super) fn effective(&self, problems: &Problems) -> (Class, Option<u16>) {
+        let default = Class::default();
+        let timeout = self.timeout.or(default.timeout);
         // Half the timeout where the default would be longer than it.
-        let late_after = if timeout < usual.late_after {
+        let late_after = if timeout < default.late_after {
             timeout / 2
         } else {
-            usual.late_after
+            default.late_after
         };
-        let policy = self.policy(usual.policy);
-        let probe = value(self.probe.as_ref(), usual.probe);
-        // Another host could only ask the target's reflector.
-        let witnesses = value(self.witnesses.as_ref(), Some(usual.witnesses.into()));
+        let policy = self.policy(default.policy);
+        let probe = self.probe.or(default.probe);
+        // Witnesses ping the target's reflector, which only this probe has.
+        let witnesses = self.witnesses.or(Some(default.witnesses.into()));
         let witnesses = witnesses
             .filter(|_| probe == Probe::Heartprobe)
             .unwrap_or(0) as u8;
         let egress = Egress {
-            source: value(self.source_address.as_ref(), None),
-            interface: self
-                .source_interface
-                .as_ref()
-                .and_then(|set| set.value.clone()),
-            dscp: self.dscp.as_ref().map(|set| set.value as u8),
+            source: self.source_address.or(None),
+            interface: self.source_interface.value.clone().flatten(),
+            dscp: self.dscp.value.map(|dscp| dscp as u8),
         };
         let class = Class {
             probe,
             family: self.family(egress.source, problems),
             egress,
-            interval: value(self.interval.as_ref(), usual.interval),
+            interval: self.interval.or(default.interval),
             timeout,
-            late_after: value(self.late_after.as_ref(), late_after),
+            late_after: self.late_after.or(late_after),
             policy,
-            confirm_interval: value(self.confirm_interval.as_ref(), usual.confirm_interval),
+            confirm_interval: self.confirm_interval.or(default.confirm_interval),
             witnesses,
-            pinged: value(self.pings.as_ref(), usual.pinged),
+            pinged: self.pings.or(default.pinged),
             services: self.expected_services(policy.critical_after, problems),
-            own_histogram: value(self.rtt_histogram.as_ref(), usual.own_histogram),
+            own_histogram: self.rtt_histogram.or(default.own_histogram),
             parents: self
                 .parents()
                 .iter()
                 .filter_map(|parent| parent.resolve(|_| None))
                 .collect(),
-            mass_failure: value(self.mass_failure.as_ref(), usual.mass_failure),
-            mass_failure_threshold: value(
-                self.mass_failure_threshold.as_ref(),
-                usual.mass_failure_threshold,
-            ),
-            flapping: value(self.flapping.as_ref(), usual.flapping),
-            retries: value(self.retries.as_ref(), usual.retries),
-            loss: self.loss_policy(usual.loss, problems),
-            mtu: value(self.mtu.as_ref(), None)
+            mass_failure: self.mass_failure.or(default.mass_failure),
+            mass_failure_threshold: self
+                .mass_failure_threshold
+                .or(default.mass_failure_threshold),
+            flapping: self.flapping.or(default.flapping),
+            retries: self.retries.or(default.retries),
+            loss: self.loss_policy(default.loss, problems),
+            mtu: self
+                .mtu
+                .or(None)
                 .filter(|_| has_mtu(probe))
                 .map(|size| size as u16),
-            mtu_every: value(self.mtu_every.as_ref(), usual.mtu_every),
-            history: value(self.history.as_ref(), usual.history),
-            incident_after: value(self.incident_after.as_ref(), usual.incident_after),
-            ..usual
+            mtu_every: self.mtu_every.or(default.mtu_every),
+            history: self.history.or(default.history),
+            incident_after: self.incident_after.or(default.incident_after),
+            ..default
         };
         if !self.broken {
-            self.check_probe(&class, problems);
-            self.check_http(probe, problems);
+            self.check_probe(probe, problems);
             self.check_pings(&class, problems);
             self.check_confirmation(&class, problems);
         }
@@ -188,20 +227,17 @@ impl ProbeSettings {
 
     /// Returns whether pings or beats carry the fleet's signature.
     pub(super) fn is_signed(&self) -> bool {
-        value(self.probe.as_ref(), Probe::default()) == Probe::Heartprobe || self.services.is_some()
+        self.probe.or(Probe::default()) == Probe::Heartprobe || self.services.value.is_some()
     }
 
-    /// Returns what `probe: http` asks.
+    /// Returns the settings of `probe: http`.
     pub(super) fn http(&self) -> HttpSettings {
-        self.http
-            .as_ref()
-            .map(|set| set.value.clone())
-            .unwrap_or_default()
+        self.http.value.clone().unwrap_or_default()
     }
 
     /// Returns the address family. A source address decides it.
-    fn family(&self, source: Option<IpAddr>, problems: &mut Problems) -> AddressFamily {
-        let family = value(self.address_family.as_ref(), AddressFamily::default());
+    fn family(&self, source: Option<IpAddr>, problems: &Problems) -> AddressFamily {
+        let family = self.address_family.or(AddressFamily::default());
         let Some(source) = source else {
             return family;
         };
@@ -209,8 +245,8 @@ impl ProbeSettings {
             let what =
                 format!("source_address {source} is not of the address_family; change one of them");
             blame(
-                self.source_address.as_ref(),
-                self.address_family.as_ref(),
+                self.source_address.origin(),
+                self.address_family.origin(),
                 &what,
                 problems,
             );
@@ -220,35 +256,32 @@ impl ProbeSettings {
 
     /// Returns the parents, with their templates.
     pub(super) fn parents(&self) -> &[Parent] {
-        self.parents.as_ref().map_or(&[], |set| &set.value)
+        self.parents.value.as_deref().unwrap_or_default()
     }
 
-    fn policy(&self, usual: Policy) -> Policy {
-        let Overload { cpu, memory } = usual.overload;
+    fn policy(&self, default: Policy) -> Policy {
+        let Overload { cpu, memory } = default.overload;
         Policy {
-            critical_after: value(self.critical_after.as_ref(), usual.critical_after.into()) as u8,
-            dead_after: value(self.dead_after.as_ref(), usual.dead_after),
-            up_after: value(self.up_after.as_ref(), usual.up_after.into()) as u8,
+            critical_after: self.critical_after.or(default.critical_after.into()) as u8,
+            dead_after: self.dead_after.or(default.dead_after),
+            up_after: self.up_after.or(default.up_after.into()) as u8,
             overload: Overload {
-                cpu: value(self.overload_cpu.as_ref(), cpu),
-                memory: value(self.overload_memory.as_ref(), memory),
+                cpu: self.overload_cpu.or(cpu),
+                memory: self.overload_memory.or(memory),
             },
         }
     }
 
-    fn loss_policy(&self, usual: LossPolicy, problems: &mut Problems) -> LossPolicy {
-        let threshold = value(self.loss_threshold.as_ref(), usual.threshold);
-        let recovery = value(
-            self.loss_recovery.as_ref(),
-            LossPolicy::above(threshold).recovery,
-        );
+    fn loss_policy(&self, default: LossPolicy, problems: &Problems) -> LossPolicy {
+        let threshold = self.loss_threshold.or(default.threshold);
+        let recovery = self.loss_recovery.or(LossPolicy::above(threshold).recovery);
         if recovery > threshold && !self.broken {
             let what = format!(
                 "loss_recovery {recovery}% is above loss_threshold {threshold}%; make loss_recovery {threshold}% or less"
             );
             blame(
-                self.loss_recovery.as_ref(),
-                self.loss_threshold.as_ref(),
+                self.loss_recovery.origin(),
+                self.loss_threshold.origin(),
                 &what,
                 problems,
             );
@@ -259,77 +292,58 @@ impl ProbeSettings {
         }
     }
 
+    /// Returns the rank of the section that sets `probe`.
+    fn probe_rank(&self) -> usize {
+        self.probe.origin().map_or(0, |origin| origin.rank)
+    }
+
     /// Returns the port for targets without their own.
     fn port_for(&self, probe: Probe) -> Option<u16> {
-        // That of more general sections is for reflectors of heartprobe.
-        let rank = self.probe.as_ref().map_or(0, |set| set.rank);
-        let own = self.port.as_ref().filter(|set| set.rank >= rank);
+        // A port from a broader section than the one that sets `probe` is meant for heartprobe's reflectors.
+        let is_own = self
+            .port
+            .origin()
+            .is_some_and(|port| port.rank >= self.probe_rank());
+        let own = self.port.value.filter(|_| is_own);
         match probe {
-            Probe::Heartprobe => Some(value(self.port.as_ref(), REFLECTOR_PORT)),
+            Probe::Heartprobe => Some(self.port.or(REFLECTOR_PORT)),
             Probe::Icmp => Some(icmp::PORT),
-            Probe::Stamp => Some(value(own, STAMP_PORT)),
-            Probe::Tcp | Probe::Http => own.map(|set| set.value),
+            Probe::Stamp => Some(own.unwrap_or(STAMP_PORT)),
+            Probe::Tcp | Probe::Http => own,
         }
     }
 
-    /// Refuses `http` where it has no effect. In a more general section it can be for other targets.
-    fn check_http(&self, probe: Probe, problems: &mut Problems) {
-        let rank = self.probe.as_ref().map_or(0, |set| set.rank);
-        if let Some(set) = &self.http
-            && probe != Probe::Http
-            && set.rank >= rank.max(1)
-        {
-            problems.add(
-                set.place,
-                &set.path,
-                "has no effect without probe: http; add that, or remove it",
-            );
-        }
-    }
-
-    /// Refuses keys that need a reflector where hosts are probed without one. In `defaults` they can be for other groups.
-    fn check_probe(&self, class: &Class, problems: &mut Problems) {
-        let Some(probe) = self.probe.as_ref() else {
-            return;
+    /// Refuses the keys that have no effect with this probe. Keys in `defaults`, or in a broader section than the one that sets
+    /// `probe`, are accepted, because they can apply to other targets.
+    fn check_probe(&self, probe: Probe, problems: &Problems) {
+        let refuse = |origin: Option<&Origin>, what: &str| {
+            let origin = origin.filter(|origin| origin.rank >= self.probe_rank().max(1));
+            blame(origin, None, what, problems);
         };
-        if class.probe == Probe::Heartprobe {
-            return;
+        if probe != Probe::Http {
+            let what = "has no effect without probe: http; add that, or remove it";
+            refuse(self.http.origin(), what);
         }
-        if let Some(set) = &self.mtu
-            && set.value.is_some()
-            && !has_mtu(class.probe)
-            && set.rank >= probe.rank.max(1)
-        {
-            problems.add(
-                set.place,
-                &set.path,
+        if self.mtu.or(None).is_some() && !has_mtu(probe) {
+            refuse(
+                self.mtu.origin(),
                 "needs probe: heartprobe or icmp; remove it",
             );
         }
-        let mut refuse = |place, path: &str, rank: usize| {
-            if rank >= probe.rank.max(1) {
-                let what = "has no effect with this probe, which uses no reflector of heartprobe; remove it";
-                problems.add(place, path, what);
-            }
-        };
-        if let Some(set) = &self.port
-            && class.probe == Probe::Icmp
-        {
-            refuse(set.place, &set.path, set.rank);
+        let what =
+            "has no effect with this probe, which uses no reflector of heartprobe; remove it";
+        if probe == Probe::Icmp {
+            refuse(self.port.origin(), what);
         }
-        if let Some(set) = &self.witnesses {
-            refuse(set.place, &set.path, set.rank);
-        }
-        for set in [&self.overload_cpu, &self.overload_memory]
-            .into_iter()
-            .flatten()
-        {
-            refuse(set.place, &set.path, set.rank);
+        if probe != Probe::Heartprobe {
+            refuse(self.witnesses.origin(), what);
+            refuse(self.overload_cpu.origin(), what);
+            refuse(self.overload_memory.origin(), what);
         }
     }
 
     /// Checks that times and numbers of pings fit together.
-    fn check_pings(&self, class: &Class, problems: &mut Problems) {
+    fn check_pings(&self, class: &Class, problems: &Problems) {
         let [interval, timeout, late_after] =
             [class.interval, class.timeout, class.late_after].map(show);
         if class.timeout > class.interval {
@@ -337,8 +351,8 @@ impl ProbeSettings {
                 "interval {interval} is shorter than timeout {timeout}; make the timeout {interval} or less, or the interval longer"
             );
             blame(
-                self.interval.as_ref(),
-                self.timeout.as_ref(),
+                self.interval.origin(),
+                self.timeout.origin(),
                 &what,
                 problems,
             );
@@ -348,8 +362,8 @@ impl ProbeSettings {
                 "late_after {late_after} is longer than timeout {timeout}: nothing would ever be late; make late_after {timeout} or less"
             );
             blame(
-                self.late_after.as_ref(),
-                self.timeout.as_ref(),
+                self.late_after.origin(),
+                self.timeout.origin(),
                 &what,
                 problems,
             );
@@ -364,8 +378,8 @@ impl ProbeSettings {
                 "dead_after {dead_after} is less than critical_after {critical_after}; make dead_after {critical_after} or more"
             );
             blame(
-                self.dead_after.as_ref(),
-                self.critical_after.as_ref(),
+                self.dead_after.origin(),
+                self.critical_after.origin(),
                 &what,
                 problems,
             );
@@ -373,7 +387,7 @@ impl ProbeSettings {
     }
 
     /// Checks that confirming pings fit with the others.
-    fn check_confirmation(&self, class: &Class, problems: &mut Problems) {
+    fn check_confirmation(&self, class: &Class, problems: &Problems) {
         let Some(confirm) = class.confirm_interval else {
             return;
         };
@@ -386,8 +400,8 @@ impl ProbeSettings {
                 show(interval)
             );
             blame(
-                self.confirm_interval.as_ref(),
-                self.interval.as_ref(),
+                self.confirm_interval.origin(),
+                self.interval.origin(),
                 &what,
                 problems,
             );
@@ -401,27 +415,21 @@ impl ProbeSettings {
                 show(timeout / MOST_IN_FLIGHT)
             );
             blame(
-                self.confirm_interval.as_ref(),
-                self.timeout.as_ref(),
+                self.confirm_interval.origin(),
+                self.timeout.origin(),
                 &what,
                 problems,
             );
         }
     }
-}
 
-impl ProbeSettings {
     /// Returns the services of a target with their times.
-    fn expected_services(
-        &self,
-        critical_after: u8,
-        problems: &mut Problems,
-    ) -> Arc<[ExpectedService]> {
-        let services = self.services.iter().flat_map(|set| set.value.iter());
-        let timeout = self.session_timeout.as_ref().map(|set| set.value);
-        let interval = self.beat_interval.as_ref().map(|set| set.value);
+    fn expected_services(&self, critical_after: u8, problems: &Problems) -> Arc<[ExpectedService]> {
+        let services = self.services.value.as_deref().unwrap_or_default();
+        let (timeout, interval) = (self.session_timeout.value, self.beat_interval.value);
         services
-            .map(|named| named.expected(timeout, interval, critical_after, problems))
+            .iter()
+            .map(|service| service.expected(timeout, interval, critical_after, problems))
             .collect()
     }
 }
@@ -431,15 +439,9 @@ const fn has_mtu(probe: Probe) -> bool {
     matches!(probe, Probe::Heartprobe | Probe::Icmp)
 }
 
-fn value<T: Copy>(set: Option<&Set<T>>, default: T) -> T {
-    set.map_or(default, |set| set.value)
-}
-
-/// Reports a problem at the more specific of two values.
-fn blame<T, U>(one: Option<&Set<T>>, other: Option<&Set<U>>, what: &str, problems: &mut Problems) {
-    let one = one.map(|set| (set.rank, set.place, &set.path));
-    let other = other.map(|set| (set.rank, set.place, &set.path));
-    if let Some((_, place, path)) = one.max(other) {
-        problems.add(place, path, what);
+/// Reports a contradiction at the more specific of two values.
+fn blame(one: Option<&Origin>, other: Option<&Origin>, what: &str, problems: &Problems) {
+    if let Some(origin) = one.max(other) {
+        problems.add(origin.place, &origin.path, what);
     }
 }

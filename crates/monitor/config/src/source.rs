@@ -4,7 +4,6 @@ mod reader;
 
 use std::{
     fmt, fs, io,
-    ops::RangeInclusive,
     path::{self, PathBuf},
     sync::Arc,
     time::Duration,
@@ -13,20 +12,19 @@ use std::{
 use heartprobe_http::redacted;
 use heartprobe_os::files;
 use heartprobe_yaml::{
-    self as yaml, Entry, Format, Node, duration,
+    self as yaml, Format,
     problem::{Errors, Path, Place, Problems},
-    section::{get, list, mapping},
 };
 use hyper::body::Bytes;
 
 use self::reader::ListReader;
-use super::{dns_sd::DnsList, groups::Groups, http_sd::WebList, listing::Listing, targets::Rules};
-
-/// The largest list, bytes: 512 for each target at their limit.
-pub(super) const MOST_BYTES: u64 = 512 << 20;
-
-/// How often lists can be read again.
-const REFRESHES: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(24);
+use super::{
+    dns_sd::DnsList,
+    http_sd::WebList,
+    listing::{Listing, MOST_BYTES},
+    table::TargetTable,
+    targets::Rules,
+};
 
 /// Lists whose targets belong to a group.
 #[derive(Debug)]
@@ -50,7 +48,7 @@ pub enum TargetLists {
     Dns(DnsList),
 }
 
-/// As everybody may see them.
+/// Shows the location without secrets.
 impl fmt::Display for TargetLists {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -72,7 +70,7 @@ impl TargetSource {
         self.id() == other.id()
     }
 
-    /// Returns what no source with other lists or for another group has. It can contain a secret.
+    /// Returns a text that identifies the group and the location. It can contain a secret.
     pub fn id(&self) -> String {
         let group = self.group();
         match &self.lists {
@@ -136,10 +134,7 @@ impl TargetSource {
                 None
             }
         };
-        match listing {
-            Some(listing) if problems.len() == 0 => Ok(listing),
-            _ => Err(problems.into_errors()),
-        }
+        problems.into_result(listing)
     }
 
     /// Reads the text of a file, as Prometheus does: only a file whose name ends with `.yml` or `.yaml` can have YAML.
@@ -160,53 +155,9 @@ impl TargetSource {
             TargetLists::Web(list) => ("__meta_url", list.url.to_string()),
             TargetLists::Dns(list) => ("__meta_dns_name", list.name.to_string()),
         };
-        let mut groups = Groups::new();
-        let mut reader = ListReader::new(file, origin, groups.targets_of(0, &self.rules));
+        let mut table = TargetTable::new();
+        let mut reader = ListReader::new(file, origin, table.targets_of(0, &self.rules));
         yaml::parse_list(text, format, problems, &mut |item| reader.read_item(item));
         reader.finish(problems)
-    }
-}
-
-/// A key of a group that names lists of targets.
-pub(super) struct SourceKind {
-    /// The key.
-    pub key: &'static str,
-    /// The keys of its entries.
-    pub entry_keys: &'static [&'static str],
-    /// How often the lists are read again if nothing is written.
-    pub refresh_interval: Duration,
-    /// Reads an entry at this place; files are relative to the folder.
-    pub read: fn(&[Entry], Place, &Path<'_>, &path::Path, &mut Problems) -> Vec<TargetLists>,
-}
-
-impl SourceKind {
-    /// Reads all entries of the key.
-    pub fn read_all(
-        &self,
-        node: &Node,
-        path: &Path<'_>,
-        folder: &path::Path,
-        rules: &Arc<Rules>,
-        problems: &mut Problems,
-    ) -> Vec<Arc<TargetSource>> {
-        let mut sources = Vec::new();
-        for (index, item) in list(node, path, problems).iter().enumerate() {
-            let path = path.item(index);
-            let Some(entries) = mapping(item, &path, self.entry_keys, problems) else {
-                continue;
-            };
-            let interval = get(entries, "refresh_interval").and_then(|node| {
-                duration::read_in(node, &path.key("refresh_interval"), &REFRESHES, problems)
-            });
-            let lists = (self.read)(entries, item.place, &path, folder, problems);
-            sources.extend(lists.into_iter().map(|lists| {
-                Arc::new(TargetSource {
-                    lists,
-                    refresh_interval: interval.unwrap_or(self.refresh_interval),
-                    rules: rules.clone(),
-                })
-            }));
-        }
-        sources
     }
 }

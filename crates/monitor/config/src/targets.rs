@@ -15,9 +15,8 @@ use heartprobe_values::{
     address, address::AddressKind, egress::AddressFamily, is_invisible, url, url::ProbeUrl,
 };
 use heartprobe_yaml::{
-    Node, Value,
+    Field, keys,
     problem::{INVISIBLE, Path, Place, Problems},
-    section::{self, get, list, mapping, text},
 };
 use probe_common::{index::ClassIndex, wire::REFLECTOR_PORT};
 
@@ -32,38 +31,31 @@ use super::{
     settings::ProbeSettings,
 };
 
-/// The keys of a target that is written as a mapping.
-pub(super) const KEYS: [&str; 4] = ["name", "address", "port", "labels"];
+keys!(TargetKeys: name, address, port, labels);
 
 /// How the targets of one group are probed, and what they are called.
 #[derive(Debug)]
 pub(super) struct Rules {
-    /// The configuration that contains it.
+    /// The configuration file that contains the group.
     pub(super) file: PathBuf,
-    /// Its name.
     pub(super) name: Arc<str>,
-    /// Its labels.
     pub(super) labels: LabelSet,
     pub(super) settings: ProbeSettings,
     pub(super) overrides: Overrides,
-    /// What is changed in lists of targets.
+    /// The rules for discovered targets.
     pub(super) relabel: Vec<RelabelRule>,
 }
 
-/// What reads the targets of one group.
+/// Adds the targets of one group to the tables that all groups share.
 pub(super) struct Targets<'a> {
     /// The number of the group.
     pub(super) group: u32,
     pub(super) rules: &'a Rules,
-    /// Of all groups.
     pub(super) classes: &'a mut Vec<Class>,
-    /// Of all groups.
     pub(super) labels: &'a mut LabelSets,
-    /// Of all groups.
     pub(super) all: &'a mut Vec<ConfiguredTarget>,
-    /// Of all groups.
     pub(super) budget: &'a mut Budget,
-    /// What the overrides with these numbers make.
+    /// The effective settings for each combination of overrides that some target has.
     pub(super) known: HashMap<Vec<usize>, Effective>,
 }
 
@@ -91,35 +83,40 @@ struct Item<'a> {
 }
 
 impl Targets<'_> {
-    /// Reads a list of targets. Answers whether it could take them all.
-    pub(super) fn read(&mut self, node: &Node, path: &Path<'_>, problems: &mut Problems) -> bool {
-        let items = list(node, path, problems);
+    /// Reads a list of targets. Returns whether all of them are valid.
+    pub(super) fn read(&mut self, field: &Field<'_>) -> bool {
+        let (items, problems) = (field.items(), field.problems);
         let first = self.all.len();
         let before = problems.len();
         let mut full = false;
         let no_labels = LabelSet::default();
-        for (index, item) in items.iter().enumerate() {
-            let path = path.item(index);
-            let Some(item) = self.read_item(item, &path, &no_labels, problems) else {
+        for entry in items {
+            let Some(item) = self.read_item(&entry, &no_labels) else {
                 continue;
             };
             match self.add(&item, problems) {
-                Err(ItemError::Wrong(what)) => problems.add(item.place, path, what),
-                // Said once: what follows would be too many as well.
+                Err(ItemError::Wrong(what)) => entry.report(what),
+                // Reported once, since all later items exceed the limit, too.
                 Err(ItemError::TooMany(what)) if !full => {
-                    problems.add(item.place, path, what);
+                    entry.report(what);
                     full = true;
                 }
                 Ok(()) | Err(ItemError::TooMany(_)) => {}
             }
         }
         let complete = problems.len() == before;
-        duplicates::find_targets(&self.all[first..], self.classes, items, path, problems);
+        duplicates::find_targets(
+            &self.all[first..],
+            self.classes,
+            field.nodes(),
+            &field.path,
+            problems,
+        );
         complete
     }
 
     /// Adds what a file lists.
-    pub(super) fn add_listing(&mut self, listing: &Listing, problems: &mut Problems) {
+    pub(super) fn add_listing(&mut self, listing: &Listing, problems: &Problems) {
         for set in &listing.sets {
             for target in &set.targets {
                 match self.add_listed(target, set.labels.clone()) {
@@ -148,59 +145,43 @@ impl Targets<'_> {
             is_listed: true,
         };
         // Overrides that contradict each other are reported at each target that has both.
-        let mut of_settings = Problems::new(&self.rules.file);
-        self.add(&item, &mut of_settings)?;
-        if of_settings.len() == 0 {
+        let contradictions = Problems::new(&self.rules.file);
+        self.add(&item, &contradictions)?;
+        if contradictions.len() == 0 {
             return Ok(());
         }
         self.known.clear();
-        Err(ItemError::Wrong(of_settings.into_errors().0.join("; ")))
+        Err(ItemError::Wrong(contradictions.into_errors().0.join("; ")))
     }
 
-    /// Reads one item of the list: a text, or a mapping with more.
-    fn read_item<'a>(
-        &self,
-        node: &'a Node,
-        path: &Path<'_>,
-        no_labels: &LabelSet,
-        problems: &mut Problems,
-    ) -> Option<Item<'a>> {
-        let place = node.place;
-        if !matches!(node.value, Value::Map(_)) {
+    /// Reads one item of the list: an address, or a mapping.
+    fn read_item<'a>(&self, field: &'a Field<'a>, no_labels: &LabelSet) -> Option<Item<'a>> {
+        if !field.is_mapping() {
             return Some(Item {
-                text: text(node, path, problems)?,
-                place,
+                text: field.text()?,
+                place: field.place,
                 name: None,
                 port: None,
                 labels: no_labels.clone(),
                 is_listed: false,
             });
         }
-        let entries = mapping(node, path, &KEYS, problems)?;
-        let name =
-            get(entries, "name").and_then(|node| read_name(node, &path.key("name"), problems));
-        let port =
-            get(entries, "port").and_then(|node| section::port(node, &path.key("port"), problems));
-        let labels = get(entries, "labels").map_or_else(LabelSet::default, |node| {
-            read_labels(node, &path.key("labels"), &self.rules.labels, problems)
-        });
-        let Some(address) = get(entries, "address") else {
-            let what = "missing; write an address, a name or a network";
-            problems.add(place, path.key("address"), what);
-            return None;
-        };
+        let keys = TargetKeys::read(field)?;
+        let address = keys
+            .address
+            .required("write an address, a name or a network");
         Some(Item {
-            text: text(address, &path.key("address"), problems)?,
-            place,
-            name,
-            port,
-            labels,
+            place: field.place,
+            name: read_name(&keys.name),
+            port: keys.port.port(),
+            labels: read_labels(&keys.labels, &self.rules.labels),
             is_listed: false,
+            text: address?.text()?,
         })
     }
 
     /// Adds the targets of one item of the list.
-    fn add(&mut self, item: &Item<'_>, problems: &mut Problems) -> Result<(), ItemError> {
+    fn add(&mut self, item: &Item<'_>, problems: &Problems) -> Result<(), ItemError> {
         let &Item { text, place, .. } = item;
         let url = url::parse(text)
             .transpose()
@@ -311,7 +292,7 @@ impl Targets<'_> {
         chosen: &[usize],
         item: &Item<'_>,
         url: Option<&ProbeUrl<'_>>,
-        problems: &mut Problems,
+        problems: &Problems,
     ) -> Result<(ClassIndex, Option<u16>), ItemError> {
         let rules = self.rules;
         let effective = match self.known.get_mut(chosen) {
@@ -332,7 +313,10 @@ impl Targets<'_> {
             }),
         };
         let http = match effective.class.probe {
-            Probe::Http => Some(effective.http.query(url).map_err(ItemError::Wrong)?),
+            Probe::Http => {
+                let query = effective.http.query(url);
+                Some(query.map_err(|error| ItemError::Wrong(error.to_string()))?)
+            }
             _ if url.is_some() => {
                 let what = address::parse(item.text)
                     .err()
@@ -353,7 +337,7 @@ impl Targets<'_> {
                 .find(|label| *label.0 == *name)
                 .map(|label| &*label.1)
         };
-        // A switch has the label of its own rack.
+        // A switch carries the label of its own rack, and must not become its own parent.
         let is_itself = |id: &TargetId| {
             *id.target == *item.name.unwrap_or(item.text)
                 && (id.group.is_empty() || id.group == rules.name)
@@ -380,7 +364,7 @@ impl Targets<'_> {
 
 /// Returns the number of a class, which is added if it is new.
 fn number_of(classes: &mut Vec<Class>, class: Class) -> Result<ClassIndex, ItemError> {
-    // Those of a group stand together at the end.
+    // The classes of the current group are at the end.
     let mut of_group = classes
         .iter()
         .enumerate()
@@ -403,9 +387,9 @@ fn number_of(classes: &mut Vec<Class>, class: Class) -> Result<ClassIndex, ItemE
 
 /// Why an item of the list adds no target.
 pub(super) enum ItemError {
-    /// It is not a target.
+    /// The item is invalid.
     Wrong(String),
-    /// There is no room.
+    /// The item exceeds a limit of the monitor.
     TooMany(String),
 }
 
@@ -420,12 +404,12 @@ fn of_other_family(text: &str, family: AddressFamily) -> ItemError {
     ))
 }
 
-fn read_name<'a>(node: &'a Node, path: &Path<'_>, problems: &mut Problems) -> Option<&'a str> {
-    let name = text(node, path, problems)?;
+fn read_name<'a>(field: &Field<'a>) -> Option<&'a str> {
+    let name = field.text()?;
     if name.trim().is_empty() {
-        problems.add(node.place, path, "empty; write a name, or remove the key");
+        field.report("empty; write a name, or remove the key");
     } else if name.contains(is_invisible) {
-        problems.add(node.place, path, INVISIBLE);
+        field.report(INVISIBLE);
     }
     Some(name)
 }

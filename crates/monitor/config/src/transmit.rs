@@ -1,13 +1,11 @@
-//! How pings leave: the keys at the top of the file that are about that.
+//! The keys at the top of the file that say how pings are sent.
 
 use std::ops::RangeInclusive;
 
-use heartprobe_yaml::{
-    Entry, Node,
-    problem::{Path, Problems},
-    section::{get, list, number, text, word},
-};
+use heartprobe_yaml::Field;
 use probe_common::ports::{MOST_PATHS, MOST_PROBERS, PORTS};
+
+use super::top_keys::TopKeys;
 
 /// What sends the pings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -15,9 +13,9 @@ pub enum EngineChoice {
     /// Sockets at a low rate, else raw frames where an interface supports them.
     #[default]
     Auto,
-    /// The kernel's live frames, or nothing.
+    /// XDP live frames; the monitor does not start without them.
     Kernel,
-    /// AF_XDP, or nothing.
+    /// AF_XDP; the monitor does not start without it.
     AfXdp,
     /// Sockets.
     Socket,
@@ -53,18 +51,18 @@ pub enum HookChoice {
     Tc,
 }
 
-/// How pings leave.
+/// How pings are sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransmitConfig {
     /// What sends them.
     pub engine: EngineChoice,
-    /// Over how many ports a target's pings go in turn.
+    /// The number of source ports that the pings of a target rotate through.
     pub paths: u8,
     /// The first of the monitor's ports; `None`: any.
     pub first_port: Option<u16>,
-    /// How many probers share the fleet; `None`: as many as it takes.
+    /// How many probers share the fleet; `None`: as many as its rate needs.
     pub probers: Option<u8>,
-    /// The CPUs that probers are bound to, one each; none: they are free.
+    /// The CPUs that probers are bound to, one each; if empty, probers are not bound.
     pub pumps: Vec<u32>,
     /// The DSCP of pings (RFC 2474), 0 to 63.
     pub dscp: u8,
@@ -89,43 +87,18 @@ impl Default for TransmitConfig {
 }
 
 impl TransmitConfig {
-    /// The names of the keys.
-    pub(super) const KEYS: [&str; 6] = [
-        "engine",
-        "probers",
-        "pumps",
-        "source_ports",
-        "source_port",
-        "dscp",
-    ];
-
-    /// Reads them from the top of the file; `hook` is the value of `xdp` there.
-    pub(super) fn read(
-        entries: &[Entry],
-        hook: Option<HookChoice>,
-        problems: &mut Problems,
-    ) -> Self {
-        let usual = Self::default();
-        let [engine, probers, pumps, source_ports, source_port, dscp] =
-            Self::KEYS.map(|key| get(entries, key));
-        let pumps = pumps
-            .map(|node| read_pumps(node, problems))
-            .unwrap_or_default();
+    /// `hook` is the value of `xdp`.
+    pub(super) fn read(top: &TopKeys<'_>, hook: Option<HookChoice>) -> Self {
+        let default = Self::default();
+        let pumps = read_pumps(&top.pumps);
+        let one_per_cpu = (!pumps.is_empty()).then_some(pumps.len() as u8);
         Self {
-            probers: probers
-                .and_then(|node| read_probers(node, &pumps, problems))
-                .or((!pumps.is_empty()).then_some(pumps.len() as u8)),
+            probers: read_probers(&top.probers, &pumps).or(one_per_cpu),
             pumps,
-            engine: engine
-                .and_then(|node| read_engine(node, hook, problems))
-                .unwrap_or_default(),
-            paths: source_ports
-                .and_then(|node| read_paths(node, problems))
-                .unwrap_or(usual.paths),
-            first_port: source_port.and_then(|node| read_first_port(node, problems)),
-            dscp: dscp
-                .and_then(|node| read_dscp(node, problems))
-                .unwrap_or_default(),
+            engine: read_engine(&top.engine, hook).unwrap_or(default.engine),
+            paths: read_paths(&top.source_ports).unwrap_or(default.paths),
+            first_port: read_first_port(&top.source_port),
+            dscp: read_dscp(&top.dscp).unwrap_or(default.dscp),
         }
     }
 
@@ -135,58 +108,47 @@ impl TransmitConfig {
     }
 }
 
-fn read_engine(
-    node: &Node,
-    hook: Option<HookChoice>,
-    problems: &mut Problems,
-) -> Option<EngineChoice> {
+fn read_engine(field: &Field<'_>, hook: Option<HookChoice>) -> Option<EngineChoice> {
     use EngineChoice::{AfXdp, Auto, Kernel, Socket};
     let words = [Auto, Kernel, AfXdp, Socket].map(|engine| (engine.name(), engine));
-    let path = Path::Top.key("engine");
-    let engine = word(node, &path, &words, problems)?;
-    let what = match (engine, hook) {
-        (Kernel, None) => "the kernel engine needs XDP; remove xdp: off",
-        (Kernel, Some(HookChoice::Tc)) => "the kernel engine needs XDP; remove xdp: tc",
-        (AfXdp, None) => "af-xdp needs eBPF to receive the pongs; remove xdp: off",
-        _ => return Some(engine),
-    };
-    problems.add(node.place, path, what);
-    Some(engine)
+    match (field.word(&words)?, hook) {
+        (Kernel, None) => field.refuse("the kernel engine needs XDP; remove xdp: off"),
+        (Kernel, Some(HookChoice::Tc)) => {
+            field.refuse("the kernel engine needs XDP; remove xdp: tc")
+        }
+        (AfXdp, None) => field.refuse("af-xdp needs eBPF to receive the pongs; remove xdp: off"),
+        (engine, _) => Some(engine),
+    }
 }
 
-fn read_paths(node: &Node, problems: &mut Problems) -> Option<u8> {
-    let path = Path::Top.key("source_ports");
-    let paths: u16 = number(node, &path, problems)?;
+fn read_paths(field: &Field<'_>) -> Option<u8> {
+    let paths: u16 = field.number()?;
     if paths.is_power_of_two() && paths <= MOST_PATHS {
         return Some(paths as u8);
     }
-    let what = format!("invalid number of ports {paths}: expected 1, 2, 4, 8 or {MOST_PATHS}");
-    problems.add(node.place, path, what);
-    None
+    field.refuse(format!(
+        "invalid number of ports {paths}: expected 1, 2, 4, 8 or {MOST_PATHS}"
+    ))
 }
 
-fn read_first_port(node: &Node, problems: &mut Problems) -> Option<u16> {
-    let path = Path::Top.key("source_port");
-    let port: u32 = number(node, &path, problems)?;
+fn read_first_port(field: &Field<'_>) -> Option<u16> {
+    let port: u32 = field.number()?;
     if let Ok(port) = u16::try_from(port)
         && FIRST_PORTS.contains(&port)
     {
         return Some(port);
     }
-    let (least, most) = (FIRST_PORTS.start(), FIRST_PORTS.end());
-    let what = format!(
-        "{port} is out of range: expected {least} to {most}, since it is the first of {PORTS} ports"
-    );
-    problems.add(node.place, path, what);
-    None
+    let (min, max) = FIRST_PORTS.into_inner();
+    field.refuse(format!(
+        "{port} is out of range: expected {min} to {max}, since it is the first of {PORTS} ports"
+    ))
 }
 
-fn read_probers(node: &Node, pumps: &[u32], problems: &mut Problems) -> Option<u8> {
-    let path = Path::Top.key("probers");
-    if text(node, &path, problems)? == "auto" {
+fn read_probers(field: &Field<'_>, pumps: &[u32]) -> Option<u8> {
+    if field.text()? == "auto" {
         return None;
     }
-    let probers: u32 = number(node, &path, problems)?;
+    let probers: u32 = field.number()?;
     let what = if !(1..=u32::from(MOST_PROBERS)).contains(&probers) {
         format!("invalid number {probers}: expected auto, or 1 to {MOST_PROBERS}")
     } else if !pumps.is_empty() && pumps.len() != probers as usize {
@@ -195,49 +157,36 @@ fn read_probers(node: &Node, pumps: &[u32], problems: &mut Problems) -> Option<u
     } else {
         return Some(probers as u8);
     };
-    problems.add(node.place, path, what);
-    None
+    field.refuse(what)
 }
 
-fn read_pumps(node: &Node, problems: &mut Problems) -> Vec<u32> {
-    let path = Path::Top.key("pumps");
+fn read_pumps(field: &Field<'_>) -> Vec<u32> {
     let mut cpus = Vec::new();
-    for (index, item) in list(node, &path, problems).iter().enumerate() {
-        let path = path.item(index);
-        let Some(cpu) = number(item, &path, problems) else {
-            continue;
-        };
-        if cpu >= CPUS {
-            let what = format!("invalid CPU {cpu}: lscpu --extended lists them");
-            problems.add(item.place, path, what);
-        } else if cpus.contains(&cpu) {
-            let what = format!("duplicate CPU {cpu}");
-            problems.add(item.place, path, what);
-        } else {
-            cpus.push(cpu);
+    for item in field.items() {
+        match item.number::<u32>() {
+            Some(cpu @ CPUS..) => {
+                item.report(format!("invalid CPU {cpu}: lscpu --extended lists them"))
+            }
+            Some(cpu) if cpus.contains(&cpu) => item.report(format!("duplicate CPU {cpu}")),
+            cpu => cpus.extend(cpu),
         }
     }
-    let most = usize::from(MOST_PROBERS);
-    if cpus.len() > most {
+    let max = usize::from(MOST_PROBERS);
+    if cpus.len() > max {
         tracing::warn!(
-            "{}: {path}: only the first {most} of {} CPUs are used, since there are at most {most} probers; remove the others",
-            problems.name(node.place),
+            "{}: {}: only the first {max} of {} CPUs are used, since there are at most {max} probers; remove the others",
+            field.problems.name(field.place),
+            field.path,
             cpus.len()
         );
-        cpus.truncate(most);
+        cpus.truncate(max);
     }
     cpus
 }
 
-fn read_dscp(node: &Node, problems: &mut Problems) -> Option<u8> {
-    let path = Path::Top.key("dscp");
-    let dscp: u32 = number(node, &path, problems)?;
-    if let Ok(dscp) = u8::try_from(dscp)
-        && dscp < 64
-    {
-        return Some(dscp);
+fn read_dscp(field: &Field<'_>) -> Option<u8> {
+    match field.number::<u32>()? {
+        dscp @ 0..64 => Some(dscp as u8),
+        dscp => field.refuse(format!("invalid DSCP {dscp}: expected 0 to 63")),
     }
-    let what = format!("invalid DSCP {dscp}: expected 0 to 63");
-    problems.add(node.place, path, what);
-    None
 }

@@ -1,31 +1,16 @@
-//! The key `http`: what `probe: http` asks.
+//! The key `http`: the request that `probe: http` sends.
 
 use std::{fmt, path, sync::Arc};
 
 use heartprobe_fleet::{HttpQuery, TlsHandle};
 use heartprobe_http::client_config;
 use heartprobe_values::{url, url::ProbeUrl};
-use heartprobe_yaml::{
-    Entry, Node,
-    file::load_file,
-    problem::{Errors, Path, Problems},
-    section::{get, mapping, named_values, text, word},
-};
+use heartprobe_yaml::{Field, file::load_file, keys, problem::Errors};
 use hyper::header::{HeaderName, HeaderValue};
 
-use crate::tls as probe_tls;
+use crate::tls::{self as probe_tls, SystemTlsError};
 
-/// The keys of `http`.
-pub const KEYS: [&str; 8] = [
-    "path",
-    "scheme",
-    "headers",
-    "tls_config",
-    "basic_auth",
-    "authorization",
-    "bearer_token",
-    "bearer_token_file",
-];
+keys!(HttpKeys: path, scheme, headers, tls_config);
 
 /// The value of `http`.
 #[derive(Clone, Default)]
@@ -45,7 +30,7 @@ impl fmt::Debug for HttpSettings {
 
 impl HttpSettings {
     /// Returns the request for a target. If that is a URL, it has its own scheme, and may have its own path.
-    pub fn query(&self, url: Option<&ProbeUrl<'_>>) -> Result<HttpQuery, String> {
+    pub fn query(&self, url: Option<&ProbeUrl<'_>>) -> Result<HttpQuery, SystemTlsError> {
         let is_https = url.map_or(self.is_https, |url| url.is_https);
         let tls = is_https.then(|| self.tls.clone().map_or_else(probe_tls::system, Ok));
         let own = url.and_then(|url| url.path.as_deref()).map(Arc::from);
@@ -64,101 +49,59 @@ impl HttpSettings {
 /// # Errors
 /// All errors of the file, one on each line.
 pub fn load(file: &path::Path) -> Result<HttpSettings, Errors> {
-    load_file(
-        file,
-        "create it, or remove --http.config.file",
-        |source, _, problems| {
-            read(
-                &heartprobe_yaml::parse(source, problems)?,
-                &Path::Top,
-                problems,
-            )
-        },
-    )
+    let advice = "create it, or remove --http.config.file";
+    load_file(file, advice, |source, folder, problems| {
+        let top = heartprobe_yaml::parse(source, problems)?;
+        read(&Field::top(&top, folder, problems))
+    })
 }
 
-/// Reads the value of `http`. File names are relative to the file that it is in.
-pub fn read(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<HttpSettings> {
-    let entries = mapping(node, path, &KEYS, problems)?;
-    let file = path::PathBuf::from(problems.file());
-    let folder = file.parent().unwrap_or(path::Path::new(""));
-    let mut headers = get(entries, "headers").map_or_else(Vec::new, |node| {
-        read_headers(node, &path.key("headers"), problems)
-    });
-    if let Some(credentials) = client_config::read_credentials(entries, path, folder, problems) {
+/// Reads the value of `http`.
+pub fn read(field: &Field<'_>) -> Option<HttpSettings> {
+    let keys = HttpKeys::read_with(field, client_config::CREDENTIAL_KEYS)?;
+    let mut headers = read_headers(&keys.headers);
+    if let Some(credentials) = client_config::read_credentials(field) {
         if headers
             .iter()
             .any(|(name, _)| name.eq_ignore_ascii_case("authorization"))
         {
-            problems.add(
-                node.place,
-                path,
-                "Authorization is set twice; remove it from headers",
-            );
+            field.report("Authorization is set twice; remove it from headers");
         }
         // `read_credentials` has reported what cannot be encoded.
         let value = credentials.encode(&credentials.secret).ok()?;
-        headers.push((
-            "Authorization".to_owned(),
-            String::from_utf8_lossy(value.as_bytes()).into_owned(),
-        ));
+        let value = String::from_utf8_lossy(value.as_bytes()).into_owned();
+        headers.push(("Authorization".to_owned(), value));
     }
-    let tls = get(entries, "tls_config");
-    let schemes = [("http", false), ("https", true)];
-    let scheme =
-        get(entries, "scheme").and_then(|node| word(node, &path.key("scheme"), &schemes, problems));
+    let is_https = keys.scheme.word(&[("http", false), ("https", true)]);
     Some(HttpSettings {
-        path: get(entries, "path").and_then(|node| read_path(node, &path.key("path"), problems)),
-        is_https: scheme.unwrap_or(tls.is_some()),
+        path: keys
+            .path
+            .parse(|path| url::check_path(path).map(|()| path.into())),
+        is_https: is_https.unwrap_or(keys.tls_config.is_given()),
         headers: headers.into(),
-        tls: tls.and_then(|node| read_tls(node, &path.key("tls_config"), folder, problems)),
+        tls: read_tls(&keys.tls_config),
     })
 }
 
-fn read_path(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Option<Arc<str>> {
-    let written = text(node, path, problems)?;
-    let checked = url::check_path(written).map_err(|what| problems.add(node.place, path, what));
-    checked.ok().map(|()| written.into())
+fn read_tls(field: &Field<'_>) -> Option<TlsHandle> {
+    let options = client_config::read_tls_config(field)?;
+    field.accept(probe_tls::load(&options).map_err(|error| format!("{error:#}")))
 }
 
-fn read_tls(
-    node: &Node,
-    path: &Path<'_>,
-    folder: &path::Path,
-    problems: &mut Problems,
-) -> Option<TlsHandle> {
-    let entries = mapping(node, path, &client_config::TLS_KEYS, problems)?;
-    let options = client_config::read_tls(node, entries, path, folder, problems)?;
-    let loaded = probe_tls::load(&options);
-    loaded
-        .map_err(|error| problems.add(node.place, path, format!("{error:#}")))
-        .ok()
-}
-
-fn read_headers(node: &Node, path: &Path<'_>, problems: &mut Problems) -> Vec<(String, String)> {
-    let entries = named_values(node, path, "{Host: www.example.org}", problems).unwrap_or_default();
+fn read_headers(field: &Field<'_>) -> Vec<(String, String)> {
     let mut headers = Vec::new();
-    for Entry { place, key, node } in entries {
+    let written = field.named_values("{Host: www.example.org}");
+    for (key_place, header) in written.unwrap_or_default() {
         // In `{X-Token:sesame}` the value belongs to the key, and messages must not repeat it.
-        if key.parse::<HeaderName>().is_err() {
-            problems.add(
-                *place,
-                path,
-                "invalid header name; write NAME: VALUE, with a space after the colon",
-            );
-            continue;
-        }
-        let path = path.key(key);
-        match text(node, &path, problems) {
-            Some(value) if value.parse::<HeaderValue>().is_ok() => {
-                headers.push((key.clone(), value.to_owned()));
+        if header.name().parse::<HeaderName>().is_err() {
+            let what = "invalid header name; write NAME: VALUE, with a space after the colon";
+            field.at(key_place).report(what);
+        } else if let Some(value) = header.text() {
+            if value.parse::<HeaderValue>().is_ok() {
+                headers.push((header.name().to_owned(), value.to_owned()));
+            } else {
+                header.report("the value contains control characters; write it on one line");
             }
-            Some(_) => problems.add(
-                node.place,
-                path,
-                "the value contains control characters; write it on one line",
-            ),
-            None => {}
         }
     }
     headers

@@ -17,9 +17,14 @@ use tokio_rustls::rustls::{
 };
 pub use tokio_rustls::rustls::{ClientConnection, Error as TlsError};
 
-/// For probes without `tls_config`.
-static SYSTEM: LazyLock<Result<TlsHandle, String>> =
-    LazyLock::new(|| load(&TlsOptions::default()).map_err(|error| format!("{error:#}")));
+/// The settings of probes without `tls_config`.
+static SYSTEM: LazyLock<Result<TlsHandle, SystemTlsError>> =
+    LazyLock::new(|| load(&TlsOptions::default()).map_err(|error| SystemTlsError(Arc::new(error))));
+
+/// TLS cannot be set up with the certificate authorities of the system.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0:#}")]
+pub struct SystemTlsError(Arc<anyhow::Error>);
 
 /// What a [`TlsHandle`] holds.
 struct ProbeTls {
@@ -49,7 +54,7 @@ pub fn load(options: &TlsOptions) -> anyhow::Result<TlsHandle> {
 ///
 /// # Errors
 /// If TLS cannot be set up.
-pub fn system() -> Result<TlsHandle, String> {
+pub fn system() -> Result<TlsHandle, SystemTlsError> {
     SYSTEM.clone()
 }
 

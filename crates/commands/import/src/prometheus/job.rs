@@ -6,13 +6,12 @@ use heartprobe_config::relabel;
 use heartprobe_fleet::relabel::{Labels, RelabelRule, try_relabel};
 use heartprobe_os::files;
 use heartprobe_yaml::{
-    self as yaml, Entry, Format, Node, Value,
-    problem::{self, Problems},
-    section::{get, list, named_values, text},
+    self as yaml, Entry, Field, Format, Node, Value, problem::Problems, section::get,
 };
 
 use crate::{
-    lists::{self, ADDRESS, HOSTNAME, LISTS, MODULE},
+    copy::copied,
+    lists::{ADDRESS, HOSTNAME, LISTS, MODULE},
     output::{ImportedGroup, texts},
 };
 
@@ -56,56 +55,44 @@ pub struct JobTarget {
 }
 
 impl<'a> ScrapeJob<'a> {
-    /// Reads a job, and its files of targets, which are relative to `folder`.
-    pub fn read(
-        node: &'a Node,
-        path: &problem::Path<'_>,
-        global: &[Entry],
-        folder: &'a Path,
-        problems: &mut Problems,
-    ) -> Option<Self> {
-        let entries = named_values(node, path, "{job_name: web}", problems)?;
-        let name = get(entries, "job_name");
-        let name = name.and_then(|node| text(node, &path.key("job_name"), problems));
-        let name = name.unwrap_or("job");
+    /// Reads a job and its files of targets. `global` has the defaults of all jobs.
+    pub fn read(field: &'a Field<'a>, global: &Field<'_>) -> Option<Self> {
+        field.named_values("{job_name: web}")?;
+        let name = field.key("job_name").text().unwrap_or("job");
         let mut added = Labels::from([("job".to_owned(), name.to_owned())]);
-        for (label, key, usual) in JOB_LABELS {
-            let value = match get(entries, key).or_else(|| get(global, key)) {
-                Some(node) => text(node, &path.key(key), problems)?,
-                None => usual,
-            };
+        for (label, key, default) in JOB_LABELS {
+            let mut value = field.key(key);
+            if !value.is_given() {
+                value = global.key(key);
+                value.path = field.path.key(key);
+            }
+            let value = value.given().map_or(Some(default), Field::text)?;
             added.insert(label.to_owned(), value.to_owned());
         }
-        if let Some(node) = get(entries, "params") {
-            let path = path.key("params");
-            for Entry { key, node, .. } in named_values(node, &path, "{module: [icmp]}", problems)?
-            {
-                if let Some(value) = list(node, &path.key(key), problems).first() {
-                    let value = text(value, &path.key(key), problems)?;
-                    added.insert(format!("__param_{key}"), value.to_owned());
+        if let Some(params) = field.key("params").given() {
+            for (_, param) in params.named_values("{module: [icmp]}")? {
+                if let Some(first) = param.unnumbered_items().next() {
+                    added.insert(
+                        format!("__param_{}", param.name()),
+                        first.text()?.to_owned(),
+                    );
                 }
             }
         }
-        let rules_path = path.key("relabel_configs");
-        let rules = get(entries, "relabel_configs");
-        let written_rules = rules.map_or(&[][..], |node| list(node, &rules_path, problems));
-        let rules = rules.map(|node| relabel::read_rules(node, &rules_path, problems));
+        let rules = field.key("relabel_configs");
         let mut job = Self {
             name,
             added,
-            written_rules,
+            written_rules: rules.nodes(),
             targets: Vec::new(),
             dropped: Vec::new(),
             unread: Vec::new(),
-            rules: rules.unwrap_or_default(),
-            entries,
-            folder,
+            rules: relabel::read_rules(&rules),
+            entries: field.entries(),
+            folder: field.folder,
         };
-        let path = path.key("static_configs");
-        let sets =
-            get(entries, "static_configs").map_or(&[][..], |node| list(node, &path, problems));
-        for (index, set) in sets.iter().enumerate() {
-            job.read_set(set, &path.item(index), None, problems)?;
+        for set in field.key("static_configs").items() {
+            job.read_set(&set, None)?;
         }
         job.read_lists();
         Some(job)
@@ -131,7 +118,7 @@ impl<'a> ScrapeJob<'a> {
         for Entry { key, node, .. } in self.discovery() {
             if let Some(kind) = LISTS.into_iter().find(|kind| kind == key) {
                 let sources = items(node).iter();
-                let sources = sources.map(|source| lists::copied(key, source, self.folder, group));
+                let sources = sources.map(|source| copied(key, source, self.folder, group));
                 let sources = sources.collect();
                 group.lists.push((kind, sources));
             } else {
@@ -203,35 +190,23 @@ impl<'a> ScrapeJob<'a> {
         } else {
             Format::Yaml
         };
-        let [mut of_syntax, mut of_sets] = [file; 2].map(Problems::new);
-        yaml::parse_list(&text.ok()?, format, &mut of_syntax, &mut |set| {
-            self.read_set(set, &problem::Path::Top, Some(file), &mut of_sets);
+        let problems = Problems::new(file);
+        yaml::parse_list(&text.ok()?, format, &problems, &mut |set| {
+            self.read_set(&Field::top(set, self.folder, &problems), Some(file));
         });
-        (of_syntax.len() + of_sets.len() == 0).then_some(())
+        (problems.len() == 0).then_some(())
     }
 
     /// Adds some targets that share their labels, from `static_configs` or from a file.
-    fn read_set(
-        &mut self,
-        set: &Node,
-        path: &problem::Path<'_>,
-        file: Option<&Path>,
-        problems: &mut Problems,
-    ) -> Option<()> {
-        let entries = named_values(set, path, "{targets: [..]}", problems)?;
-        let filled = |key| get(entries, key).filter(|node| !matches!(node.value, Value::Null));
-        let mut labels = match filled("labels") {
-            Some(node) => texts(node, &path.key("labels"), problems)?,
+    fn read_set(&mut self, set: &Field<'_>, file: Option<&Path>) -> Option<()> {
+        set.named_values("{targets: [..]}")?;
+        let mut labels = match set.key("labels").non_null().given() {
+            Some(labels) => texts(labels)?,
             None => Labels::new(),
         };
         labels.extend(file.map(|file| ("__meta_filepath".into(), file.display().to_string())));
-        let path = path.key("targets");
-        for target in filled("targets").map_or(&[][..], |node| list(node, &path, problems)) {
-            let address = text(target, &path, problems)?;
-            let added = self.add(address, labels.clone(), file.is_some());
-            added
-                .map_err(|error| problems.add(target.place, path, error))
-                .ok()?;
+        for target in set.key("targets").unnumbered_items() {
+            target.parse(|address| self.add(address, labels.clone(), file.is_some()))?;
         }
         Some(())
     }

@@ -2,69 +2,53 @@
 
 use heartprobe_config::{incidents::severity_words, selectors::read_words};
 use heartprobe_incidents::Severity;
-use heartprobe_yaml::{
-    Entry,
-    problem::{Path, Problems},
-    section::{get, word},
-};
+use heartprobe_yaml::Field;
 
+use super::rule_keys::RuleKeys;
 use crate::{Action, Trigger};
 
-/// Keys that only make sense for single hosts.
-const OF_VERDICTS: [&str; 5] = ["targets", "services", "states", "at_most", "per_minute"];
-
 /// Reads `trigger` and `severities`, and refuses keys that do not fit the trigger.
-pub(super) fn read(
-    entries: &[Entry],
-    path: &Path<'_>,
-    action: &Action,
-    problems: &mut Problems,
-) -> Trigger {
+pub(super) fn read(rule: &Field<'_>, keys: &RuleKeys<'_>, action: &Action) -> Trigger {
     let words = [("verdicts", false), ("incidents", true)];
-    let is_incidents = get(entries, "trigger").map_or(Some(false), |node| {
-        word(node, &path.key("trigger"), &words, problems)
-    });
-    let mut refuse = |key: &str, what: &str| {
-        if let Some(node) = get(entries, key) {
-            problems.add(node.place, path.key(key), what);
-        }
-    };
-    match is_incidents {
-        Some(true) => {}
+    match keys
+        .trigger
+        .given()
+        .map_or(Some(false), |trigger| trigger.word(&words))
+    {
+        Some(true) => return Trigger::Incidents(read_severities(keys, action)),
         Some(false) => {
-            refuse(
-                "severities",
-                "only incidents have a severity; add trigger: incidents",
-            );
+            keys.severities
+                .forbid("only incidents have a severity; add trigger: incidents");
             if matches!(action, Action::Webhook(webhook) if webhook.format.is_some()) {
-                refuse(
-                    "webhook",
-                    "format describes incidents; add trigger: incidents to the rule",
-                );
+                let what = "format describes incidents; add trigger: incidents to the rule";
+                rule.key("webhook").report(what);
             }
-            return Trigger::Verdicts;
         }
-        None => return Trigger::Verdicts,
+        None => {}
     }
-    for key in OF_VERDICTS {
-        refuse(
-            key,
-            "has no effect with trigger: incidents; remove it, and select by groups, labels or severities",
-        );
+    Trigger::Verdicts
+}
+
+/// Reads the severities of a rule for incidents, and refuses the keys that apply only to single hosts.
+fn read_severities(keys: &RuleKeys<'_>, action: &Action) -> Vec<Severity> {
+    for key in [
+        keys.targets,
+        keys.services,
+        keys.states,
+        keys.at_most,
+        keys.per_minute,
+    ] {
+        key.forbid("has no effect with trigger: incidents; remove it, and select by groups, labels or severities");
     }
     if !matches!(action, Action::Webhook(_) | Action::Command(_)) {
-        refuse(
-            "trigger",
-            &format!(
-                "{} acts on single hosts; incidents need webhook or command",
-                action.name()
-            ),
-        );
+        let kind = action.name();
+        keys.trigger.report(format!(
+            "{kind} acts on single hosts; incidents need webhook or command"
+        ));
     }
-    let severities = read_words(entries, "severities", path, &severity_words(), problems);
-    Trigger::Incidents(if severities.is_empty() {
-        vec![Severity::Critical, Severity::Warning]
-    } else {
-        severities
-    })
+    let severities = read_words(&keys.severities, &severity_words());
+    if severities.is_empty() {
+        return vec![Severity::Critical, Severity::Warning];
+    }
+    severities
 }

@@ -1,137 +1,76 @@
 //! Webhooks.
 
-use std::{ops::RangeInclusive, path, time::Duration};
+use std::{ops::RangeInclusive, time::Duration};
 
 use heartprobe_http::{self as http, client_config as http_client};
-use heartprobe_yaml::{
-    Entry, Node, Value, duration,
-    problem::{Path, Problems},
-    secret,
-    section::{get, mapping, named_values, text, word},
-};
+use heartprobe_yaml::{Field, Value, keys};
 use hyper::{
     Uri,
     header::{HeaderName, HeaderValue},
 };
 
-use super::texts::{required, template};
-use crate::{MessageFormat, RoutingKey, Webhook, WebhookSecret};
+use crate::{Action, MessageFormat, RoutingKey, Template, Webhook, WebhookSecret};
 
-/// The keys of `webhook`.
-pub(crate) const KEYS: [&str; 18] = http_client::with_keys(&[
-    "url",
-    "secret",
-    "previous_secret",
-    "headers",
-    "body",
-    "timeout",
-    "format",
-    "routing_key",
-    "routing_key_file",
-]);
+keys!(
+    WebhookKeys: url, secret, previous_secret, headers, body, timeout, format, routing_key,
+    routing_key_file
+);
 
 /// How long an answer may take.
 const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_mins(1);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Reads a webhook, whose files are relative to `folder`.
-pub(super) fn read(
-    node: &Node,
-    path: &Path<'_>,
-    folder: &path::Path,
-    problems: &mut Problems,
-) -> Option<Webhook> {
-    let entries = mapping(node, path, &KEYS, problems)?;
-    let mut secrets = Vec::new();
-    for key in ["secret", "previous_secret"] {
-        let Some(node) = get(entries, key) else {
-            continue;
-        };
-        let path = path.key(key);
-        let Some(secret) = secret::read(node, &path, folder, problems) else {
-            continue;
-        };
-        match WebhookSecret::parse(&secret) {
-            Ok(secret) => secrets.push(secret),
-            Err(error) => problems.add(node.place, path, error),
-        }
+/// Reads a webhook.
+pub(super) fn read(field: &Field<'_>) -> Option<Action> {
+    let keys = WebhookKeys::read_with(field, &http_client::keys())?;
+    let secrets = [keys.secret, keys.previous_secret]
+        .iter()
+        .filter_map(|file| file.accept(WebhookSecret::parse(&file.secret()?)))
+        .collect();
+    let headers = read_headers(&keys.headers);
+    let body = keys.body.parse(Template::parse);
+    let timeout = keys.timeout.duration(&TIMEOUTS).unwrap_or(TIMEOUT);
+    let format = read_format(&keys);
+    let client = http_client::read(field, http::ClientOptions::default());
+    let urls = read_urls(&keys.url, format.as_ref())?;
+    if keys.body.is_given() && body.is_none() {
+        return None;
     }
-    let headers =
-        get(entries, "headers").map(|node| read_headers(node, &path.key("headers"), problems));
-    let body = get(entries, "body").map(|node| template(node, &path.key("body"), problems));
-    let timeout = get(entries, "timeout")
-        .and_then(|node| duration::read_in(node, &path.key("timeout"), &TIMEOUTS, problems));
-    let format = read_format(entries, path, folder, problems);
-    let client = http_client::read(
-        entries,
-        node.place,
-        path,
-        folder,
-        http::ClientOptions::default(),
-        problems,
-    );
-    let urls = read_urls(node, entries, path, format.as_ref(), problems);
-    Some(Webhook {
-        urls: urls?,
+    Some(Action::Webhook(Webhook {
+        urls,
         client: client?,
         secrets,
-        headers: headers.unwrap_or_default(),
-        body: match body {
-            Some(body) => Some(body?),
-            None => None,
-        },
+        headers,
+        body,
         format,
-        timeout: timeout.unwrap_or(TIMEOUT),
-    })
+        timeout,
+    }))
 }
 
 /// Reads `url`, which can be a list for Alertmanager.
-fn read_urls(
-    section: &Node,
-    entries: &[Entry],
-    path: &Path<'_>,
-    format: Option<&MessageFormat>,
-    problems: &mut Problems,
-) -> Option<Vec<Uri>> {
-    let (node, key) = (get(entries, "url"), path.key("url"));
-    let Some((place, Value::List(items))) = node.map(|node| (node.place, &node.value)) else {
-        let meaning = "the URL that gets the messages";
-        let url = required(section, entries, path, "url", meaning, problems)?;
-        let place = node?.place;
-        let url = http::parse_url(url).map_err(|error| problems.add(place, key, error));
-        return Some(vec![url.ok()?]);
-    };
-    if format != Some(&MessageFormat::Alertmanager) {
-        let what = "only format: alertmanager takes a list; write one rule for each URL";
-        problems.add(place, key, what);
-        return None;
+fn read_urls(field: &Field<'_>, format: Option<&MessageFormat>) -> Option<Vec<Uri>> {
+    field.required("write the URL that gets the messages")?;
+    if !matches!(field.value(), Some(Value::List(_))) {
+        return Some(vec![field.parse(http::parse_url)?]);
     }
-    if items.is_empty() {
-        problems.add(place, key, "empty; write the URL of each Alertmanager");
-        return None;
+    if format != Some(&MessageFormat::Alertmanager) {
+        return field.refuse("only format: alertmanager takes a list; write one rule for each URL");
+    }
+    if field.is_empty_list() {
+        return field.refuse("empty; write the URL of each Alertmanager");
     }
     let mut urls = Vec::new();
-    for (index, item) in items.iter().enumerate() {
-        let path = key.item(index);
-        match text(item, &path, problems).map(http::parse_url) {
-            Some(Ok(url)) if urls.contains(&url) => {
-                problems.add(item.place, path, "this URL is listed twice; remove it");
-            }
-            Some(Ok(url)) => urls.push(url),
-            Some(Err(error)) => problems.add(item.place, path, error),
-            None => {}
+    for item in field.items() {
+        match item.parse(http::parse_url) {
+            Some(url) if urls.contains(&url) => item.report("this URL is listed twice; remove it"),
+            url => urls.extend(url),
         }
     }
     Some(urls)
 }
 
-/// Reads `format`, with the key that PagerDuty needs.
-fn read_format(
-    entries: &[Entry],
-    path: &Path<'_>,
-    folder: &path::Path,
-    problems: &mut Problems,
-) -> Option<MessageFormat> {
+/// Reads `format`, with the routing key that PagerDuty needs.
+fn read_format(keys: &WebhookKeys<'_>) -> Option<MessageFormat> {
     let formats = [
         ("slack", Some(&MessageFormat::Slack)),
         ("teams", Some(&MessageFormat::Teams)),
@@ -140,76 +79,43 @@ fn read_format(
         ("pagerduty", None),
         ("alertmanager", Some(&MessageFormat::Alertmanager)),
     ];
-    let node = get(entries, "format");
-    let format = match node {
-        Some(node) => Some(word(node, &path.key("format"), &formats, problems)?),
-        None => None,
-    };
-    if let Some(body) = get(entries, "body").filter(|_| format.is_some()) {
-        problems.add(
-            body.place,
-            path.key("body"),
-            "format sets the body already; remove one of them",
-        );
+    let format = keys.format.word(&formats);
+    if format.is_some() {
+        keys.body
+            .forbid("format sets the body already; remove one of them");
+    } else if keys.format.is_given() {
+        return None;
     }
-    let mut keys = ["routing_key", "routing_key_file"]
-        .into_iter()
-        .filter_map(|key| Some((key, get(entries, key)?)));
-    let routing_key = if format == Some(None) {
-        keys.next()
+    let unused = "only format: pagerduty takes a routing key, and only one; remove it";
+    if format != Some(None) {
+        keys.routing_key.forbid(unused);
+        keys.routing_key_file.forbid(unused);
+        return format?.cloned();
+    }
+    let routing_key = if let Some(inline) = keys.routing_key.given() {
+        keys.routing_key_file.forbid(unused);
+        let text = inline.text()?;
+        if text.trim().is_empty() {
+            inline.report("empty; write the integration key of a PagerDuty service");
+        }
+        text.to_owned()
     } else {
-        None
-    };
-    for (key, node) in keys {
-        problems.add(
-            node.place,
-            path.key(key),
-            "only format: pagerduty takes a routing key, and only one; remove it",
-        );
-    }
-    if let Some(format) = format? {
-        return Some(format.clone());
-    }
-    let routing_key = match routing_key {
-        Some((key @ "routing_key", node)) => {
-            let routing_key = text(node, &path.key(key), problems)?;
-            if routing_key.trim().is_empty() {
-                problems.add(
-                    node.place,
-                    path.key(key),
-                    "empty; write the integration key of a PagerDuty service",
-                );
-            }
-            routing_key.to_owned()
-        }
-        Some((key, node)) => secret::read(node, &path.key(key), folder, problems)?,
-        None => {
-            problems.add(
-                node?.place,
-                path.key("routing_key_file"),
-                "missing; write the file with the integration key of a PagerDuty service",
-            );
-            return None;
-        }
+        let advice = "write the file with the integration key of a PagerDuty service";
+        keys.routing_key_file
+            .at(keys.format.place)
+            .required(advice)?
+            .secret()?
     };
     Some(MessageFormat::PagerDuty(RoutingKey(routing_key)))
 }
 
-fn read_headers(
-    node: &Node,
-    path: &Path<'_>,
-    problems: &mut Problems,
-) -> Vec<(HeaderName, HeaderValue)> {
-    let entries = named_values(node, path, "{X-Team: web}", problems).unwrap_or_default();
+fn read_headers(field: &Field<'_>) -> Vec<(HeaderName, HeaderValue)> {
     let mut headers = Vec::new();
-    for Entry { place, key, node } in entries {
-        let path = path.key(key);
-        let Some(value) = text(node, &path, problems) else {
-            continue;
-        };
-        match (key.parse(), value.parse()) {
-            (Ok(name), Ok(value)) => headers.push((name, value)),
-            _ => problems.add(*place, path, "invalid header"),
+    for (key_place, header) in field.named_values("{X-Team: web}").unwrap_or_default() {
+        match (header.name().parse(), header.text().map(str::parse)) {
+            (Ok(name), Some(Ok(value))) => headers.push((name, value)),
+            (_, Some(_)) => header.at(key_place).report("invalid header"),
+            (_, None) => {}
         }
     }
     headers

@@ -14,7 +14,7 @@ impl HttpCheck {
     /// Parses a URL.
     pub fn parse(url: &str) -> Result<Self, String> {
         Ok(Self {
-            uri: parse_url(url)?,
+            uri: parse_url(url).map_err(|error| error.to_string())?,
         })
     }
 

@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use heartprobe_yaml::manual::{accepted_keys, documented_keys};
 
 use super::*;
 use crate::agent::restart::RestartLimits;
@@ -7,10 +7,10 @@ use crate::agent::restart::RestartLimits;
 fn read(text: &str) -> Result<AgentConfig, String> {
     let mut problems = Problems::new(path::Path::new("agent.yml"));
     let folder = path::Path::new("/nonexistent");
-    match parse(text.as_bytes(), folder, &mut problems) {
-        Some(agent) if problems.len() == 0 => Ok(agent),
-        _ => Err(problems.into_errors().to_string()),
-    }
+    let agent = parse(text.as_bytes(), folder, &mut problems);
+    problems
+        .into_result(agent)
+        .map_err(|errors| errors.to_string())
 }
 
 /// Returns the errors of an invalid configuration.
@@ -237,31 +237,10 @@ fn service_errors_are_reported() {
 /// The page describes all keys, and no others.
 #[test]
 fn documentation_describes_every_key() {
-    let document = include_str!("../../../../../docs/agent.md");
-    let described: BTreeSet<&str> = document
-        .lines()
-        .filter_map(|line| line.strip_prefix("| `")?.split_once("` | "))
-        .map(|(key, _)| key.rsplit_once('.').map_or(key, |(_, key)| key))
-        .filter(|key| key.bytes().all(|c| c.is_ascii_lowercase() || c == b'_'))
-        .collect();
-    let known: BTreeSet<&str> = [
-        &TOP_KEYS[..],
-        &heartprobe_yaml::keys::KEY_KEYS,
-        &REFLECT_KEYS,
-        &SERVICE_KEYS,
-        &restart::RESTART_KEYS,
-        &check::KINDS,
-        &check::FILE_KEYS,
-    ]
-    .concat()
-    .into_iter()
-    .collect();
-    // The tables of metrics also begin with names.
-    let described: BTreeSet<&str> = described
-        .into_iter()
-        .filter(|key| !key.starts_with("heartprobe_"))
-        .collect();
-    assert_eq!(described, known);
+    let mut documented = documented_keys(include_str!("../../../../../docs/agent.md"));
+    // The table of metrics also begins with names.
+    documented.retain(|key| !key.starts_with("heartprobe_"));
+    assert_eq!(documented, accepted_keys(&says));
 }
 
 #[test]

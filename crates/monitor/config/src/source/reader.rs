@@ -14,7 +14,7 @@ use heartprobe_fleet::{
 use heartprobe_yaml::{
     Node, Value,
     problem::{INVISIBLE, Path, Place, Problems},
-    section::{get, list, mapping, text},
+    section::{get, list, mapping, named_values, text},
 };
 
 use crate::{
@@ -23,9 +23,6 @@ use crate::{
     listing::{ListedSet, ListedTarget, Listing, Skipped},
     targets::{ItemError, Targets},
 };
-
-/// The keys of an item.
-const ITEM_KEYS: [&str; 2] = ["targets", "labels"];
 
 /// The label with the address of a target, as the list writes it.
 const ADDRESS: &str = "__address__";
@@ -80,7 +77,7 @@ impl<'a> ListReader<'a> {
     pub fn read_item(&mut self, node: &Node) {
         let path = Path::Top.item(self.items);
         self.items += 1;
-        let (targets, labels) = split_item(node, &path, &mut self.skipped);
+        let (targets, labels) = split_item(node, &path, &self.skipped);
         let (targets_path, labels_path) = (path.key("targets"), path.key("labels"));
         let has_rules = !self.trial.rules.relabel.is_empty();
         let shared = (!has_rules).then(|| self.label_set(&labels, &labels_path));
@@ -89,7 +86,7 @@ impl<'a> ListReader<'a> {
                 return;
             }
             let path = targets_path.item(index);
-            let Some(text) = text(node, &path, &mut self.skipped) else {
+            let Some(text) = text(node, &path, &self.skipped) else {
                 continue;
             };
             let target = ListedTarget {
@@ -263,10 +260,10 @@ impl<'a> ListReader<'a> {
 fn split_item<'a>(
     node: &'a Node,
     path: &Path<'_>,
-    problems: &mut Problems,
+    problems: &Problems,
 ) -> (&'a [Node], Vec<Label<'a>>) {
     let known_problems = problems.len();
-    let entries = mapping(node, path, &ITEM_KEYS, problems).unwrap_or_default();
+    let entries = mapping(node, path, &["targets", "labels"], problems).unwrap_or_default();
     let has_value = |node: &Node| !matches!(node.value, Value::Null);
     let Some(targets) = get(entries, "targets").filter(|node| has_value(node)) else {
         if problems.len() == known_problems {
@@ -277,9 +274,12 @@ fn split_item<'a>(
     };
     let targets = list(targets, &path.key("targets"), problems);
     let path = path.key("labels");
-    let labels =
-        get(entries, "labels").map_or(&[][..], |node| labels::entries(node, &path, problems));
-    let labels = labels.iter().filter(|entry| has_value(&entry.node));
+    let labels = get(entries, "labels").filter(|node| has_value(node));
+    let labels = labels.and_then(|node| named_values(node, &path, labels::EXAMPLE, problems));
+    let labels = labels
+        .unwrap_or_default()
+        .iter()
+        .filter(|entry| has_value(&entry.node));
     let labels = labels.filter_map(|entry| {
         Some(Label {
             name: &entry.key,

@@ -11,9 +11,9 @@ use crate::{Config, parse};
 fn read(text: &str) -> Result<Config, String> {
     let mut problems = Problems::new("t.yml".as_ref());
     let config = parse(text.as_bytes(), ".".as_ref(), &[], &mut problems);
-    config
-        .filter(|_| problems.len() == 0)
-        .ok_or_else(|| problems.into_errors().to_string())
+    problems
+        .into_result(config)
+        .map_err(|errors| errors.to_string())
 }
 
 /// Returns each target with its parents and its interval.

@@ -1,0 +1,45 @@
+//! The targets of all groups, with the classes and label sets that they refer to.
+
+use std::collections::HashMap;
+
+use heartprobe_fleet::{Class, LabelSets};
+
+use super::{
+    budget::Budget,
+    target::ConfiguredTarget,
+    targets::{Rules, Targets},
+};
+
+/// The targets that were read so far.
+#[derive(Debug)]
+pub(super) struct TargetTable {
+    pub(super) classes: Vec<Class>,
+    /// The labels that targets have of their own.
+    pub(super) labels: LabelSets,
+    pub(super) targets: Vec<ConfiguredTarget>,
+    pub(super) budget: Budget,
+}
+
+impl TargetTable {
+    pub(super) fn new() -> Self {
+        Self {
+            classes: Vec::new(),
+            labels: LabelSets::default(),
+            targets: Vec::new(),
+            budget: Budget::new(),
+        }
+    }
+
+    /// Returns a writer that adds targets to a group.
+    pub(super) fn targets_of<'a>(&'a mut self, group: u32, rules: &'a Rules) -> Targets<'a> {
+        Targets {
+            group,
+            rules,
+            classes: &mut self.classes,
+            labels: &mut self.labels,
+            all: &mut self.targets,
+            budget: &mut self.budget,
+            known: HashMap::new(),
+        }
+    }
+}
