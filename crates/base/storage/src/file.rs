@@ -1,93 +1,154 @@
-//! A file that outlives the monitor. gzip (RFC 1952) packs it and adds a checksum.
+//! Files that hold state for the next run. A [`SavedFile`] is compressed with gzip (RFC 1952), which also adds a checksum.
 
 use std::{
     fs::{self, File, Permissions},
     io::{self, Read as _, Write},
     os::unix::fs::PermissionsExt as _,
     path::Path,
-    time::Duration,
 };
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
-use heartprobe_os::{files, threads};
-use tokio::time::timeout;
+use heartprobe_os::files;
+use serde::{Serialize, de::DeserializeOwned};
 
-/// How long the start waits for a file, and the end for the disk.
-pub const DISK_TIMEOUT: Duration = Duration::from_secs(2);
+use crate::disk;
 
-/// One of the files.
+/// Why a saved file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    /// The disk failed or hangs, or the checksum is wrong.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// Another version of heartprobe wrote the file.
+    #[error("format {found}, expected {expected}")]
+    Format {
+        /// The format number in the file.
+        found: u32,
+        /// The format number of this version.
+        expected: u32,
+    },
+    /// The JSON is malformed or has the wrong fields.
+    #[error("invalid content: {0}")]
+    Json(serde_json::Error),
+    /// A binary file lacks its first record, which has the format number.
+    #[error("it has no beginning")]
+    NoHeader,
+    /// A record of a binary file is malformed.
+    #[error("invalid content")]
+    Record,
+}
+
+/// Describes a compressed file in the storage folder.
 #[derive(Debug)]
 pub struct SavedFile {
-    /// Its name in the monitor's folder.
+    /// The file name.
     pub name: &'static str,
-    /// What it has, for the log.
+    /// What the file holds, for the log.
     pub content: &'static str,
-    /// What follows if it cannot be used, for the log.
+    /// What it means for the operator if the file is unusable, for the log.
     pub loss: &'static str,
-    /// The largest size of its content, bytes: more than a million targets need.
+    /// The format number. Increase it when older files can no longer be read.
+    pub format: u32,
+    /// The maximum size of the uncompressed content, in bytes.
     pub most_bytes: u64,
 }
 
 impl SavedFile {
-    /// Reads the file in `folder`, if there is one. If it cannot be used, that is logged, and it is set aside.
+    /// Reads the file in `folder`. Returns `None` if it is missing or unusable, or if the disk hangs. An unusable file is logged
+    /// and set aside.
     pub async fn read<T: Send + 'static>(
         &'static self,
         folder: &Path,
-        parse: fn(Vec<u8>) -> anyhow::Result<T>,
+        parse: fn(Vec<u8>) -> Result<T, ReadError>,
     ) -> Option<T> {
         let path = folder.join(self.name);
         let own = path.clone();
-        let read = threads::run(move || {
-            files::remove_unfinished(&own);
-            match self.load(&own, parse) {
-                Err(error) if is_missing(&error) => Ok(None),
-                Err(error) => {
-                    let _ = files::set_aside(&own);
-                    Err(error)
-                }
-                Ok(content) => Ok(Some(content)),
+        let read = disk::with_timeout(move || {
+            let parsed = self
+                .load(&own)
+                .and_then(|content| content.map(parse).transpose());
+            if parsed.is_err() {
+                let _ = files::set_aside(&own);
             }
+            Ok(parsed)
         });
-        let read = timeout(DISK_TIMEOUT, read).await;
-        let error = match read.map_err(io::Error::from).flatten() {
-            Ok(Ok(content)) => return content,
-            Ok(Err(error)) => error,
-            Err(error) => error.into(),
-        };
-        let Self { content, loss, .. } = self;
-        let path = path.display();
-        tracing::warn!("cannot use the {content} of the last run in {path}: {error:#}; {loss}");
-        None
+        let read = read.await.map_err(ReadError::Io).flatten();
+        read.inspect_err(|error| self.warn(&path, error)).ok()?
     }
 
-    fn load<T>(&self, path: &Path, parse: fn(Vec<u8>) -> anyhow::Result<T>) -> anyhow::Result<T> {
-        parse(unpack(File::open(path)?, self.most_bytes)?)
+    /// Returns the uncompressed content, or `None` if there is no file.
+    fn load(&self, path: &Path) -> Result<Option<Vec<u8>>, ReadError> {
+        files::remove_unfinished(path);
+        match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            file => Ok(Some(unpack(file?, self.most_bytes)?)),
+        }
     }
 
-    /// Replaces the file in `folder` by what `write` writes.
+    fn warn(&self, path: &Path, error: &ReadError) {
+        let (Self { content, loss, .. }, path) = (self, path.display());
+        tracing::warn!(%path, "cannot use the {content} of the last run in {path}: {error}; {loss}");
+    }
+
+    /// Checks the format number that was `found` in the file.
+    pub const fn check_format(&self, found: u32) -> Result<(), ReadError> {
+        if found == self.format {
+            Ok(())
+        } else {
+            Err(ReadError::Format {
+                found,
+                expected: self.format,
+            })
+        }
+    }
+
+    /// Parses JSON content, and checks its format number, which `format` extracts.
+    pub fn parse_json<T: DeserializeOwned>(
+        &self,
+        content: &[u8],
+        format: fn(&T) -> u32,
+    ) -> Result<T, ReadError> {
+        let parsed = serde_json::from_slice(content).map_err(ReadError::Json)?;
+        self.check_format(format(&parsed))?;
+        Ok(parsed)
+    }
+
+    /// Atomically replaces the file in `folder` with the output of `write`.
     pub fn replace(
         &self,
         folder: &Path,
-        write: impl FnOnce(&mut GzEncoder<&mut File>) -> io::Result<()>,
+        write: &dyn Fn(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
-        fs::create_dir_all(folder)?;
-        replace(&folder.join(self.name), |file| {
+        replace_with(&folder.join(self.name), &|file| {
             let mut packed = GzEncoder::new(file, Compression::fast());
             write(&mut packed)?;
             packed.finish()?.flush()
         })
     }
+
+    /// Atomically replaces the file in `folder` with `content` as JSON.
+    pub fn replace_json(&self, folder: &Path, content: &impl Serialize) -> io::Result<()> {
+        let json = serde_json::to_vec(content)?;
+        self.replace(folder, &|file| file.write_all(&json))
+    }
 }
 
-/// Replaces a file by one that only its owner can read.
-pub fn replace(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
+/// Atomically replaces an uncompressed file, and creates its folder if necessary. Only the owner can read the new file.
+pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
+    replace_with(path, &|file| file.write_all(content))
+}
+
+fn replace_with(path: &Path, write: &dyn Fn(&mut File) -> io::Result<()>) -> io::Result<()> {
+    if let Some(folder) = path.parent() {
+        fs::create_dir_all(folder)?;
+    }
     files::replace_with(path, |file| {
         file.set_permissions(Permissions::from_mode(0o600))?;
         write(file)
     })
 }
 
-/// Returns the content of a packed file, of which there are at most so many bytes.
+/// Decompresses gzip data, and returns at most `most_bytes` of it.
 pub fn unpack(packed: impl io::Read, most_bytes: u64) -> io::Result<Vec<u8>> {
     let mut content = Vec::new();
     let unpacked = GzDecoder::new(packed);
@@ -95,7 +156,34 @@ pub fn unpack(packed: impl io::Read, most_bytes: u64) -> io::Result<Vec<u8>> {
     Ok(content)
 }
 
-fn is_missing(error: &anyhow::Error) -> bool {
-    let error = error.downcast_ref::<io::Error>();
-    error.is_some_and(|error| error.kind() == io::ErrorKind::NotFound)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: SavedFile = SavedFile {
+        name: "numbers.gz",
+        content: "numbers",
+        loss: "they are lost",
+        format: 2,
+        most_bytes: 100,
+    };
+
+    #[tokio::test]
+    async fn file_is_private_and_is_set_aside_if_its_format_differs() {
+        let storage = tempfile::tempdir().unwrap();
+        let folder = storage.path().join("new");
+        let read = || {
+            FILE.read(&folder, |json| {
+                FILE.parse_json(&json, |pair: &[u32; 2]| pair[0])
+            })
+        };
+        assert_eq!(read().await, None);
+        FILE.replace_json(&folder, &[2, 7]).unwrap();
+        assert_eq!(read().await, Some([2, 7]));
+        let path = folder.join(FILE.name);
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        FILE.replace_json(&folder, &[3, 7]).unwrap();
+        assert_eq!(read().await, None);
+        assert!(!path.exists() && folder.join("numbers.unusable").exists());
+    }
 }

@@ -1,9 +1,18 @@
-//! The files of the storage folder, which outlive a monitor: how they are locked, read, replaced, and set aside when they are
-//! damaged.
+//! The files of the storage folder, which outlive a monitor. Every part of the monitor saves its state with these modules:
+//!
+//! | module | purpose |
+//! | --- | --- |
+//! | [`disk`] | accesses the disk on another thread, with or without a time limit |
+//! | [`mod@file`] | replaces a file atomically, checks its format number, and sets it aside if it is unusable |
+//! | [`failure_log`] | logs once that writes fail, and once that they work again |
+//! | [`damage`] | reports damage to a file whose other records remain usable |
+//! | [`lock`] | keeps a second monitor out of the folder |
 
 #![forbid(unsafe_code)]
 
 pub mod damage;
+pub mod disk;
+pub mod failure_log;
 pub mod file;
 pub mod lock;
 

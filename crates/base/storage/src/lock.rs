@@ -5,33 +5,35 @@ use std::{
     io::{self, Read as _, Write as _},
     mem,
     os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown},
-    path::Path,
+    path::{Path, PathBuf},
     process,
 };
 
-use heartprobe_os::threads;
-use tokio::time::timeout;
-
-use super::file::DISK_TIMEOUT;
+use crate::disk;
 
 /// The file that is locked. Only those who can write to the folder can open it. It names the process, for the message.
 const FILE: &str = "lock";
 
+/// Another monitor uses the storage folder.
+#[derive(Debug, thiserror::Error)]
+#[error("another monitor{process} keeps its state in {}: stop it, or choose another folder with --storage.path", folder.display())]
+pub struct FolderInUse {
+    /// The content of the lock file.
+    process: String,
+    folder: PathBuf,
+}
+
 /// Locks the monitor's folder until this process ends, however it ends. Where nothing can be written, nothing is locked.
-///
-/// # Errors
-/// If another monitor has locked it.
-pub async fn lock_folder(folder: &Path) -> anyhow::Result<()> {
+pub async fn lock_folder(folder: &Path) -> Result<(), FolderInUse> {
     let own = folder.to_owned();
-    let locked = threads::run(move || lock(&own));
-    // A disk that hangs does not keep the monitor from its start.
-    if let Ok(Ok(Ok(Some(process)))) = timeout(DISK_TIMEOUT, locked).await {
-        anyhow::bail!(
-            "another monitor{process} keeps its state in {}: stop it, or choose another folder with --storage.path",
-            folder.display()
-        );
+    match disk::with_timeout(move || lock(&own)).await {
+        Ok(Some(process)) => Err(FolderInUse {
+            process,
+            folder: folder.to_owned(),
+        }),
+        // A disk that fails or hangs must not keep the monitor from starting.
+        Ok(None) | Err(_) => Ok(()),
     }
-    Ok(())
 }
 
 /// Returns the process that has locked the folder, for the message, if it is another one.

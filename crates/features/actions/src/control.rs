@@ -4,19 +4,16 @@ use std::{
     io,
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
 };
 
 use axum::{Router, extract::State, middleware::map_response, routing::put};
 use heartprobe_http::problem::as_problem;
 use heartprobe_live::maintenance::Maintenance;
 use heartprobe_os::threads;
+use heartprobe_storage::disk::DISK_TIMEOUT;
 use tokio::{sync::Mutex, time::timeout};
 
 use super::storage::save_hold;
-
-/// How long an answer waits for the disk.
-const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the path that `PUT` holds all actions with, and `DELETE` ends that. A browser lets no page of another site use these.
 pub fn router(folder: PathBuf, maintenance: Arc<Maintenance>) -> Router {

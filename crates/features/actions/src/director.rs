@@ -47,7 +47,7 @@ use crate::{
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often rules are looked at while no verdict changes, and how often orders are written to disk, ns.
-const RULE_INTERVAL: u64 = 500_000_000;
+const RULE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// After a longer pause of this thread the whole monitor may have been paused, and knows only how targets were before.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -98,19 +98,21 @@ pub struct Director {
     servers: HashMap<Box<str>, Arc<ServerStates>>,
     /// The orders of rules that every monitor decides on for itself, because others ask it.
     own_orders: Arc<SharedOrders>,
+    /// The orders that the monitors of a cluster exchange.
+    shared_orders: Arc<SharedOrders>,
     /// How many runners there have been.
-    numbers: u64,
+    last_runner_number: u64,
     events: Receiver<Arc<Event>>,
     origins: Origins,
     observation: Observation,
     /// When this thread ran last, also if the machine slept since.
-    ran: BootTime,
+    last_run: BootTime,
     /// When this monitor has caught up with its cluster after the last gap.
     caught_up: Moment,
     /// Whether an operator held all actions when that was looked at last.
     is_held: bool,
     /// The newest event when verdicts were looked at last, and when that was.
-    looked: (u64, Moment),
+    last_poll: (u64, Moment),
     /// When orders were written to disk last.
     saved: Moment,
 }
@@ -129,6 +131,7 @@ impl Director {
             metrics: Arc::new(ActionMetrics::new(&options.metrics)),
             storage: ActionStorage::open(&options.folder, options.live.maintenance.clone())?,
             events: options.live.whole_events().subscribe(),
+            shared_orders: options.live.extensions.board(),
             options,
             runtime,
             notices,
@@ -136,13 +139,13 @@ impl Director {
             paces: HashMap::new(),
             servers: HashMap::new(),
             own_orders: Arc::default(),
-            numbers: 0,
+            last_runner_number: 0,
             origins: HashMap::new(),
             observation: Observation::default(),
-            ran: clock::boot_time(),
+            last_run: clock::boot_time(),
             caught_up: Moment(0),
             is_held: false,
-            looked: (0, Moment(0)),
+            last_poll: (0, Moment(0)),
             saved: Moment(0),
         })
     }
@@ -163,10 +166,9 @@ impl Director {
                 Err(mpsc::RecvTimeoutError::Timeout) => {}
                 Ok(DirectorMessage::End) | Err(mpsc::RecvTimeoutError::Disconnected) => break,
             }
-            self.look(clock::monotonic());
+            self.poll(clock::monotonic());
         }
         self.save();
-        self.storage.close();
     }
 
     /// Follows these rules from now on. What a rule does that is gone, or does something else now, is ended.
@@ -211,13 +213,13 @@ impl Director {
             let mut webhooks = self.runners.iter().filter_map(webhook);
             webhooks.any(|webhook| webhook.receiver() == *receiver)
         });
-        self.looked = (0, Moment(0));
+        self.last_poll = (0, Moment(0));
     }
 
     /// Starts a rule, with what it did before a restart of the monitor.
     fn add(&mut self, rule: &Arc<ActionRule>) {
         let known = if rule.action.takes_orders() {
-            &self.options.live.extensions.board::<SharedOrders>()
+            &self.shared_orders
         } else {
             &self.own_orders
         };
@@ -241,8 +243,8 @@ impl Director {
             .filter(|runner| runner.rule.name == rule.name)
             .for_each(|runner| runner.orders.hurry());
         self.metrics.add(&rule.name);
-        self.numbers += 1;
-        let mut runner = RuleRunner::new(self.numbers, rule.clone(), known.clone());
+        self.last_runner_number += 1;
+        let mut runner = RuleRunner::new(self.last_runner_number, rule.clone(), known.clone());
         let context = ServerContext {
             rule: rule.clone(),
             live: self.options.live.clone(),
@@ -255,18 +257,18 @@ impl Director {
     }
 
     /// Looks at verdicts and starts what is due at `now`.
-    fn look(&mut self, now: Moment) {
+    fn poll(&mut self, now: Moment) {
         self.follow_events();
         let live = self.options.live.clone();
-        let before = std::mem::replace(&mut self.ran, clock::boot_time());
+        let before = std::mem::replace(&mut self.last_run, clock::boot_time());
         let is_unfit = !self.options.metrics.fitness.is_fit();
         let is_ready = live.observed.probers.is_ready();
-        let is_interrupted = is_unfit || !is_ready || self.ran.since(before) > PAUSE;
+        let is_interrupted = is_unfit || !is_ready || self.last_run.since(before) > PAUSE;
         if is_interrupted {
             self.observation.interrupt(now);
         }
-        if live.extensions.board::<SharedOrders>().are_shared()
-            && (is_interrupted || !live.extensions.board::<SharedOrders>().are_current(now))
+        if self.shared_orders.are_shared()
+            && (is_interrupted || !self.shared_orders.are_current(now))
         {
             self.caught_up = now + CATCH_UP.as_nanos() as u64;
         }
@@ -275,7 +277,7 @@ impl Director {
             return;
         }
         let is_held = self.storage.is_held();
-        self.tell_of_hold(is_held);
+        self.log_hold(is_held);
         self.metrics.suspend(|reason| match reason {
             SuspendReason::Held => is_held,
             SuspendReason::Unfit => is_unfit,
@@ -283,14 +285,16 @@ impl Director {
         let permission = Permission::new(is_held, !is_unfit, self.term());
         if permission == Permission::Nothing {
             self.runners.iter_mut().for_each(RuleRunner::pause);
-            self.looked = (0, Moment(0));
+            self.last_poll = (0, Moment(0));
             self.start_orders(None, now);
             return;
         }
         let sequence = live.whole_events().sequence();
         let overview = live.overview();
-        if sequence != self.looked.0 || now - self.looked.1 >= RULE_INTERVAL {
-            self.looked = (sequence, now);
+        if sequence != self.last_poll.0
+            || Duration::from_nanos(now - self.last_poll.1) >= RULE_INTERVAL
+        {
+            self.last_poll = (sequence, now);
             self.observation.follow(&overview.fleet, now);
             for runner in &mut self.runners {
                 if runner.is_retired {
@@ -324,14 +328,14 @@ impl Director {
             self.storage.write(runner.file(), Vec::new());
             false
         });
-        if now - self.saved >= RULE_INTERVAL {
+        if Duration::from_nanos(now - self.saved) >= RULE_INTERVAL {
             self.saved = now;
             self.save();
         }
     }
 
     /// Logs when an operator holds all actions, and when they go on.
-    fn tell_of_hold(&mut self, is_held: bool) {
+    fn log_hold(&mut self, is_held: bool) {
         match (std::mem::replace(&mut self.is_held, is_held), is_held) {
             (false, true) => {
                 tracing::warn!("all actions are held; continue with: heartprobe actions resume");
@@ -365,14 +369,7 @@ impl Director {
     /// Returns the term of this monitor, if it leads and knows what others have done.
     fn term(&self) -> Option<Term> {
         let term = self.options.leadership.borrow().term(clock::boot_time());
-        let is_current = || {
-            self.options
-                .live
-                .extensions
-                .board::<SharedOrders>()
-                .are_current(clock::monotonic())
-        };
-        term.filter(|_| is_current())
+        term.filter(|_| self.shared_orders.are_current(clock::monotonic()))
     }
 
     /// Has changed orders written to disk.

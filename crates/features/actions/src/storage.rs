@@ -5,12 +5,16 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
-    thread,
     time::{Duration, UNIX_EPOCH},
 };
 
+use heartprobe_feature::worker::Worker;
 use heartprobe_live::maintenance::{Hold, Maintenance};
-use heartprobe_os::files::{replace, replace_with};
+use heartprobe_os::files::replace_with;
+use heartprobe_storage::{
+    failure_log::{FailureLog, Messages},
+    file::replace,
+};
 
 use super::ActionRule;
 use crate::shared_orders::TargetOrders;
@@ -28,6 +32,12 @@ const MOST_NAMED: usize = 10;
 /// How long the end of the monitor waits for the last orders to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
+const MESSAGES: Messages = Messages {
+    failure: "cannot write to",
+    advice: "trying again",
+    recovery: "the orders of actions are saved again",
+};
+
 /// The folder of all rules. A thread of its own writes to it: a disk that hangs delays no action.
 #[derive(Debug)]
 pub struct ActionStorage {
@@ -35,9 +45,8 @@ pub struct ActionStorage {
     /// Whether actions are held, also by operators of other monitors.
     maintenance: Arc<Maintenance>,
     shared: Arc<StorageState>,
-    /// Wakes the thread, and ends it when it is dropped.
-    wake: mpsc::Sender<()>,
-    ended: mpsc::Receiver<()>,
+    /// Each message wakes the thread. It writes the remaining changes when it is dropped.
+    writer: Worker<()>,
 }
 
 #[derive(Debug, Default)]
@@ -61,29 +70,17 @@ impl ActionStorage {
         }
         let shared = Arc::new(StorageState::default());
         maintenance.set_hold(decided(&folder));
-        let (wake, woken) = mpsc::channel();
-        let (end, ended) = mpsc::channel();
+
         let (own, state, decisions) = (folder.clone(), shared.clone(), maintenance.clone());
-        let thread = thread::Builder::new().name("action-storage".into());
-        thread.spawn(move || {
+        let writer = Worker::start("action-storage", CLOSE_TIMEOUT, move |woken| {
             state.follow(&own, &decisions, &woken);
-            // Nobody may wait for it any more.
-            let _ = end.send(());
         })?;
         Ok(Self {
             folder,
             maintenance,
             shared,
-            wake,
-            ended,
+            writer,
         })
-    }
-
-    /// Writes what is left, and waits for that a moment.
-    pub fn close(self) {
-        drop(self.wake);
-        // A disk that hangs does not keep the monitor from its end.
-        let _ = self.ended.recv_timeout(CLOSE_TIMEOUT);
     }
 
     /// Returns whether an operator holds all actions.
@@ -101,8 +98,7 @@ impl ActionStorage {
     /// Has orders written at once to the file with this name, without waiting for that. Without orders it is removed.
     pub fn write(&self, name: Arc<str>, orders: Vec<u8>) {
         self.shared.changed().insert(name, orders);
-        // It fails only after the thread has ended.
-        let _ = self.wake.send(());
+        self.writer.send(());
     }
 }
 
@@ -228,7 +224,7 @@ impl StorageState {
             let file = file(folder, &name);
             let written = match &*orders {
                 [] => remove(&file),
-                orders => replace(&file, orders, 0o600),
+                orders => replace(&file, orders),
             };
             if let Err(error) = written {
                 self.changed().entry(name).or_insert(orders);
@@ -240,20 +236,11 @@ impl StorageState {
 
     /// Writes what has changed, and follows whether actions are held, until the storage is closed.
     fn follow(&self, folder: &Path, maintenance: &Maintenance, woken: &mpsc::Receiver<()>) {
-        let (mut is_logged, mut saved) = (false, Hold::default());
+        let (failures, mut saved) = (FailureLog::new(&MESSAGES), Hold::default());
         loop {
             let is_closed =
                 woken.recv_timeout(CHECK_INTERVAL) == Err(mpsc::RecvTimeoutError::Disconnected);
-            let written = self.write_changed(folder);
-            if let Err(error) = &written
-                && !is_logged
-            {
-                tracing::warn!(
-                    "cannot write to {}: {error}; trying again",
-                    folder.display()
-                );
-            }
-            is_logged = written.is_err();
+            failures.record(folder, &self.write_changed(folder));
             let own = decided(folder);
             maintenance.set_hold(own);
             let hold = maintenance.hold();
@@ -272,6 +259,7 @@ impl StorageState {
 mod tests {
     use std::{
         collections::VecDeque,
+        thread,
         time::{Instant, SystemTime},
     };
 

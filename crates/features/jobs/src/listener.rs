@@ -50,6 +50,7 @@ const UNKNOWN: (StatusCode, &str) = (
 /// The server for heartbeats by HTTP.
 pub struct BeatListener {
     live: Arc<Live>,
+    jobs: Arc<JobBoard>,
     config: watch::Receiver<FeatureConfig>,
     members: Option<watch::Receiver<Members>>,
     limit: Mutex<RateLimit>,
@@ -62,6 +63,7 @@ impl BeatListener {
         members: Option<watch::Receiver<Members>>,
     ) -> Self {
         Self {
+            jobs: live.extensions.board(),
             live,
             config,
             members,
@@ -139,7 +141,7 @@ impl BeatListener {
                 "no random number; try again",
             );
         };
-        let jobs = self.live.extensions.board::<JobBoard>();
+        let jobs = &self.jobs;
         if let Some(version) = jobs.receive_request(subject, run, random, outcome) {
             return match timeout(SAVE_TIMEOUT, jobs.saves.save(version)).await {
                 Ok(true) => OK,

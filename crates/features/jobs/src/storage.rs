@@ -12,10 +12,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::Context as _;
 use flate2::{Compression, write::GzEncoder};
-use heartprobe_os::threads;
-use heartprobe_storage::{file, file::SavedFile};
+
+use heartprobe_storage::{
+    disk,
+    failure_log::{FailureLog, Messages},
+    file::{self, ReadError, SavedFile},
+};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -28,6 +31,7 @@ const ALL: SavedFile = SavedFile {
     name: "jobs.json.gz",
     content: "jobs",
     loss: "all jobs are pending until their next run is due",
+    format: 1,
     most_bytes: 256 << 20,
 };
 
@@ -38,8 +42,12 @@ const RECENT: SavedFile = SavedFile {
     ..ALL
 };
 
-/// Increases when older files cannot be understood any more.
-const FORMAT: u32 = 1;
+const MESSAGES: Messages = Messages {
+    failure: "cannot save the runs of jobs in",
+    advice: "their senders get an error, and a restart would forget their results. Free some space, or choose another folder \
+             with --storage.path",
+    recovery: "the runs of jobs are saved again",
+};
 
 /// The least size of [`RECENT`], bytes.
 const RESERVE: usize = 128 << 10;
@@ -71,14 +79,8 @@ fn boot_id() -> String {
         .to_owned()
 }
 
-fn parse(content: &[u8]) -> anyhow::Result<Content<JobRecord>> {
-    let content: Content<_> = serde_json::from_slice(content).context("invalid content")?;
-    anyhow::ensure!(
-        content.format == FORMAT,
-        "format {}, expected {FORMAT}",
-        content.format
-    );
-    Ok(content)
+fn parse(content: &[u8]) -> Result<Content<JobRecord>, ReadError> {
+    ALL.parse_json(content, |content: &Content<JobRecord>| content.format)
 }
 
 pub(super) async fn read(folder: &Path) -> Option<SavedJobs> {
@@ -145,7 +147,7 @@ impl JobFiles {
         let changed: Vec<_> = changed.collect();
         let encode = |records: &[(&String, &Arc<JobRecord>)]| {
             serde_json::to_vec(&Content {
-                format: FORMAT,
+                format: ALL.format,
                 boot_id: Some(self.boot_id.clone()),
                 is_final,
                 coverage: jobs.coverage.clone(),
@@ -158,7 +160,7 @@ impl JobFiles {
         let mut result = Ok(());
         if is_final || !exists || jobs.records.len() <= FEW || changed.len() > FEW {
             let all = encode(&jobs.records.iter().collect::<Vec<_>>())?;
-            result = ALL.replace(&self.folder, |file| file.write_all(&all));
+            result = ALL.replace(&self.folder, &|file| file.write_all(&all));
             if result.is_ok() {
                 self.complete = jobs.records;
                 if !self.is_recent_empty {
@@ -184,7 +186,7 @@ impl JobFiles {
         let mut packed = packed.finish()?;
         packed.resize(packed.len().max(RESERVE), 0);
         let path = self.folder.join(RECENT.name);
-        file::replace(&path, |file| file.write_all(&packed)).or_else(|error| {
+        file::replace(&path, &packed).or_else(|error| {
             let file = File::options().write(true).open(&path).ok();
             let fits = |file: &File| {
                 file.metadata()
@@ -200,7 +202,7 @@ impl JobFiles {
 /// Saves every change at once, until it is dropped. Reports that arrive during a save share the next one.
 pub(super) async fn keep(board: Arc<JobBoard>, folder: PathBuf) {
     let files = Arc::new(Mutex::new(JobFiles::new(&folder)));
-    let (mut tried, mut is_logged) = (Instant::now(), false);
+    let (mut tried, failures) = (Instant::now(), FailureLog::new(&MESSAGES));
     loop {
         let pause = if board.is_empty() {
             IDLE_INTERVAL
@@ -216,33 +218,20 @@ pub(super) async fn keep(board: Arc<JobBoard>, folder: PathBuf) {
         }
         tried = Instant::now();
         let (own, files) = (board.clone(), files.clone());
-        let written = threads::run(move || {
-            threads::lower_priority();
-            files
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .save(&own, false)
-        });
-        let written = written.await.flatten();
+        let write = move || {
+            let mut files = files.lock().unwrap_or_else(PoisonError::into_inner);
+            files.save(&own, false)
+        };
+        let written = disk::in_background(Box::new(write)).await;
         board.saves.finish(version, written.is_ok());
-        match &written {
-            Err(error) if !is_logged => tracing::warn!(
-                "cannot save the runs of jobs in {}: {error}; their senders get an error, and a restart would forget their results. \
-                 Free some space, or choose another folder with --storage.path",
-                folder.display()
-            ),
-            Ok(()) if is_logged => tracing::info!("the runs of jobs are saved again"),
-            _ => {}
-        }
-        is_logged = written.is_err();
+        failures.record(&folder, &written);
     }
 }
 
 /// Saves everything when the monitor stops.
 pub(super) async fn save_last(board: Arc<JobBoard>, folder: PathBuf) {
-    let saved = threads::run(move || JobFiles::new(&folder).save(&board, true));
-    // A failure was logged before.
-    let _ = timeout(file::DISK_TIMEOUT, saved).await;
+    // An earlier save has logged the failure.
+    let _ = disk::with_timeout(move || JobFiles::new(&folder).save(&board, true)).await;
 }
 
 #[cfg(test)]

@@ -7,12 +7,12 @@ use std::{
 
 use anyhow::Context as _;
 use clap::{ArgMatches, Args, Command, FromArgMatches as _};
-use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle};
+use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle, worker::Worker};
 use heartprobe_live::{exposition::text::Text, extension::Extension};
 use heartprobe_values::size;
 use heartprobe_web::Routes;
 
-use crate::{FOLDER, api, board::LatencyBoard, recorder::LatencyRecorder, series};
+use crate::{FOLDER, api, board::LatencyBoard, recorder, series};
 
 #[derive(Debug, Args)]
 struct LatencyFlags {
@@ -27,7 +27,7 @@ pub struct Latency {
     /// Where it records, and how many bytes it may use there.
     storage: Option<(PathBuf, u64)>,
     /// Writes the last minute when it is dropped.
-    recorder: Option<LatencyRecorder>,
+    recorder: Option<Worker>,
 }
 
 impl Feature for Latency {
@@ -54,7 +54,7 @@ impl Feature for Latency {
     ) -> anyhow::Result<Routes> {
         let live = &monitor.live;
         live.extensions.add(live.extensions.board::<LatencyBoard>());
-        let start = |(folder, size)| LatencyRecorder::start(live.clone(), folder, size);
+        let start = |(folder, size)| recorder::start(live.clone(), folder, size);
         self.recorder = self
             .storage
             .take()

@@ -8,12 +8,13 @@ use std::{
     io,
     path::PathBuf,
     sync::{Arc, mpsc},
-    thread,
     time::Duration,
 };
 
+use heartprobe_feature::worker::Worker;
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::{clock, threads};
+use heartprobe_storage::failure_log::{FailureLog, Messages};
 
 use self::sampler::Sampler;
 use crate::{
@@ -21,62 +22,38 @@ use crate::{
     board::{LatencyBoard, note_damage},
 };
 
-/// The time between two samples, s. A large fleet has enough hosts for fewer of them.
-const PERIOD: u64 = 5;
-const LARGE_PERIOD: u64 = 20;
+/// The time between two samples. A large fleet has enough hosts for fewer of them.
+const PERIOD: Duration = Duration::from_secs(5);
+const LARGE_PERIOD: Duration = Duration::from_secs(20);
 const LARGE_FLEET: usize = 50_000;
 
 /// A minute with fewer seconds of samples is a gap: right after a start, only hosts that lost nothing have a verdict.
-const LEAST_SAMPLED: u64 = 15;
+const LEAST_SAMPLED: Duration = Duration::from_secs(15);
 
 /// How long the end of the monitor waits for the last minute to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The thread, which writes its last minute and ends when this is dropped.
-#[derive(Debug)]
-pub struct LatencyRecorder {
-    stop: Option<mpsc::Sender<Infallible>>,
-    ended: mpsc::Receiver<Infallible>,
-}
+const MESSAGES: Messages = Messages {
+    failure: "cannot record delay and loss in",
+    advice: "the graphs have a gap until that is fixed",
+    recovery: "recording delay and loss again",
+};
 
-impl LatencyRecorder {
-    /// Records into a folder whose files may have so many bytes.
-    ///
-    /// # Errors
-    /// If no thread can be started.
-    pub fn start(live: Arc<Live>, folder: PathBuf, most_bytes: u64) -> io::Result<Self> {
-        let _ = live
-            .extensions
-            .board::<LatencyBoard>()
-            .folder
-            .set(folder.clone());
-        let ((stop, stopped), (running, ended)) = (mpsc::channel(), mpsc::channel());
-        let recording = Recording {
-            live,
-            sampler: Sampler::new((most_bytes / SERIES_SIZE) as usize),
-            store: Store::new(folder.clone(), most_bytes),
-            folder,
-            is_failing: false,
-        };
-        thread::Builder::new()
-            .name("latency".into())
-            .spawn(move || {
-                let _running = running;
-                threads::lower_priority();
-                recording.run(&stopped);
-            })?;
-        Ok(Self {
-            stop: Some(stop),
-            ended,
-        })
-    }
-}
-
-impl Drop for LatencyRecorder {
-    fn drop(&mut self) {
-        self.stop = None;
-        let _ = self.ended.recv_timeout(CLOSE_TIMEOUT);
-    }
+/// Starts recording into at most `most_bytes` of `folder`. The thread writes its last minute when the worker is dropped.
+pub fn start(live: Arc<Live>, folder: PathBuf, most_bytes: u64) -> io::Result<Worker> {
+    let board = live.extensions.board::<LatencyBoard>();
+    let _ = board.folder.set(folder.clone());
+    let recording = Recording {
+        live,
+        sampler: Sampler::new(board, (most_bytes / SERIES_SIZE) as usize),
+        store: Store::new(folder.clone(), most_bytes),
+        folder,
+        failures: FailureLog::new(&MESSAGES),
+    };
+    Worker::start("latency", CLOSE_TIMEOUT, move |stopped| {
+        threads::lower_priority();
+        recording.run(&stopped);
+    })
 }
 
 struct Recording {
@@ -84,7 +61,7 @@ struct Recording {
     sampler: Sampler,
     store: Store,
     folder: PathBuf,
-    is_failing: bool,
+    failures: FailureLog,
 }
 
 impl Recording {
@@ -93,7 +70,7 @@ impl Recording {
         let mut minute = (0, 0);
         loop {
             let is_large = self.live.fleet.load().targets.len() > LARGE_FLEET;
-            let period = if is_large { LARGE_PERIOD } else { PERIOD };
+            let period = if is_large { LARGE_PERIOD } else { PERIOD }.as_secs();
             let nanos = period * 1_000_000_000;
             let wait = Duration::from_nanos(nanos - clock::realtime() % nanos);
             if stopped.recv_timeout(wait) != Err(mpsc::RecvTimeoutError::Timeout) {
@@ -118,20 +95,12 @@ impl Recording {
         }
         let series = self
             .sampler
-            .take(&self.live, (sampled as f64 / TIERS[0].step as f64).min(1.0));
-        if sampled < LEAST_SAMPLED {
+            .take((sampled as f64 / TIERS[0].step as f64).min(1.0));
+        if sampled < LEAST_SAMPLED.as_secs() {
             return;
         }
         let written = self.store.append(time, &series);
         note_damage(self.store.take_damaged());
-        let folder = self.folder.display();
-        match (&written, self.is_failing) {
-            (Err(error), false) => tracing::warn!(
-                "cannot record delay and loss in {folder}: {error}; the graphs have a gap until that is fixed"
-            ),
-            (Ok(()), true) => tracing::info!("recording delay and loss in {folder} again"),
-            _ => {}
-        }
-        self.is_failing = written.is_err();
+        self.failures.record(&self.folder, &written);
     }
 }

@@ -3,9 +3,11 @@
 use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use heartprobe_live::maintenance::{Maintenance, MaintenanceWindow, MaintenanceWindows};
-use heartprobe_os::{
-    files::{replace, set_aside},
-    text, threads,
+use heartprobe_os::{files::set_aside, text, threads};
+use heartprobe_storage::{
+    disk::DISK_TIMEOUT,
+    failure_log::{FailureLog, Messages},
+    file::replace,
 };
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -14,8 +16,11 @@ use tokio::{sync::oneshot, time::timeout};
 /// The file in the folder for what has to outlive a restart.
 const FILE: &str = "maintenance.json";
 
-/// How long the start waits for it.
-const DISK_TIMEOUT: Duration = Duration::from_secs(2);
+const MESSAGES: Messages = Messages {
+    failure: "cannot write",
+    advice: "trying again, until then a restart forgets who is in maintenance",
+    recovery: "maintenance is saved again",
+};
 
 /// How long to wait before writing again what could not be written.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -39,21 +44,21 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
     let mut windows = maintenance.follow();
     maintenance.set_saved(maintenance.windows(), None);
     let own = file.clone();
-    let (saved, is_free) = threads::run(move || read(&own)).await.unwrap_or_default();
+    let (saved, may_overwrite) = threads::run(move || read(&own)).await.unwrap_or_default();
     for window in saved {
         maintenance.add(window);
     }
-    let mut is_occupied = !is_free;
+    let mut needs_setting_aside = !may_overwrite;
     // Nothing changes any more once all others have dropped it.
     let weak = Arc::downgrade(&maintenance);
     drop((maintenance, is_read));
-    let mut is_written = true;
+    let failures = FailureLog::new(&MESSAGES);
     loop {
         let changed = windows.changed();
-        let changed = if is_written {
-            changed.await
-        } else {
+        let changed = if failures.is_failing() {
             timeout(RETRY_INTERVAL, changed).await.unwrap_or(Ok(()))
+        } else {
+            changed.await
         };
         if changed.is_err() {
             return;
@@ -61,20 +66,13 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
         let (own, now) = (file.clone(), windows.borrow_and_update().clone());
         let current = now.clone();
         let written = threads::run(move || {
-            if is_occupied && own.exists() {
+            if needs_setting_aside && own.exists() {
                 set_aside(&own)?;
             }
             write(&own, &now)
         });
         let written = written.await.flatten();
-        if let Err(error) = &written
-            && is_written
-        {
-            tracing::warn!(
-                "cannot write {}: {error}; trying again, until then a restart forgets who is in maintenance",
-                file.display()
-            );
-        }
+        failures.record(&file, &written);
         if let Some(maintenance) = weak.upgrade() {
             let error = written.as_ref().err();
             maintenance.set_saved(
@@ -82,8 +80,7 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
                 error.map(|error| format!("cannot write {}: {error}", file.display())),
             );
         }
-        is_written = written.is_ok();
-        is_occupied &= !is_written;
+        needs_setting_aside &= written.is_err();
     }
 }
 
@@ -143,11 +140,8 @@ fn whole_items(text: &str) -> Vec<Value> {
 }
 
 fn write(file: &Path, windows: &MaintenanceWindows) -> io::Result<()> {
-    if let Some(folder) = file.parent() {
-        fs::create_dir_all(folder)?;
-    }
     let windows: Vec<_> = windows.iter().map(|window| &**window).collect();
-    replace(file, &serde_json::to_vec(&windows)?, 0o600)
+    replace(file, &serde_json::to_vec(&windows)?)
 }
 
 #[cfg(test)]
@@ -157,6 +151,19 @@ mod tests {
     use rustix::fs::{CWD, Mode, mkfifoat};
 
     use super::*;
+
+    fn window(id: &str) -> MaintenanceWindow {
+        MaintenanceWindow {
+            id: id.to_owned(),
+            labels: [("rack".to_owned(), "r1".to_owned())].into(),
+            reason: "a new disk".to_owned(),
+            since: SystemTime::now(),
+            until: SystemTime::now() + Duration::from_hours(1),
+            ended: false,
+            plan: None,
+            list: None,
+        }
+    }
 
     #[tokio::test]
     async fn hanging_disk_delays_the_start_only_briefly() {
@@ -168,19 +175,8 @@ mod tests {
         keep(maintenance.clone(), folder.path()).await;
         assert!(maintenance.windows().is_empty());
 
-        let since = SystemTime::now();
-        let window = MaintenanceWindow {
-            id: "a".to_owned(),
-            labels: [("rack".to_owned(), "r1".to_owned())].into(),
-            reason: "a new disk".to_owned(),
-            since,
-            until: since + Duration::from_hours(1),
-            ended: false,
-            plan: None,
-            list: None,
-        };
         let mut windows = maintenance.follow();
-        fs::write(&file, serde_json::to_vec(&[window]).unwrap()).unwrap();
+        fs::write(&file, serde_json::to_vec(&[window("a")]).unwrap()).unwrap();
         windows.changed().await.unwrap();
         assert_eq!(maintenance.current().len(), 1);
         while !fs::metadata(&file).unwrap().is_file() {
@@ -194,16 +190,7 @@ mod tests {
         let storage = folder.path().join("storage");
         let maintenance = Arc::<Maintenance>::default();
         keep(maintenance.clone(), &storage).await;
-        let window = |id: &str| MaintenanceWindow {
-            id: id.to_owned(),
-            labels: [("rack".to_owned(), "r1".to_owned())].into(),
-            reason: "a new disk".to_owned(),
-            since: SystemTime::now(),
-            until: SystemTime::now() + Duration::from_hours(1),
-            ended: false,
-            plan: None,
-            list: None,
-        };
+
         fs::write(&storage, "not a folder").unwrap();
         maintenance.add(window("a"));
         let error = maintenance.save_error().await.unwrap();
@@ -239,8 +226,8 @@ mod tests {
         ];
         for (_, text, count) in &cases {
             fs::write(&file, text).unwrap();
-            let (windows, is_free) = read(&file);
-            assert_eq!((windows.len(), is_free), (*count, true), "{text}");
+            let (windows, may_overwrite) = read(&file);
+            assert_eq!((windows.len(), may_overwrite), (*count, true), "{text}");
         }
         fs::write(&file, &cases[0].1).unwrap();
         let maintenance = Arc::<Maintenance>::default();

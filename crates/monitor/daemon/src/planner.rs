@@ -1,33 +1,33 @@
 //! Plans the next fleet on a thread of its own: with a million targets that takes longer than anything in the daemon's loop may.
 
-mod job;
+mod inputs;
 
 use std::{
     io,
     sync::{Arc, mpsc},
-    thread,
     time::Duration,
 };
 
+use heartprobe_feature::worker::Worker;
 use heartprobe_fleet::Fleet;
 use heartprobe_os::{memory, threads};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-pub use self::job::{DesiredFleet, Job, Plan, PlanResult};
+pub use self::inputs::{DesiredFleet, Plan, PlanInputs, PlanResult};
 use super::loading;
 
 /// After this time the probers have taken over a new fleet, and nothing else of the change is left.
-const SETTLES: Duration = Duration::from_secs(10);
+const TRIM_DELAY: Duration = Duration::from_secs(10);
 
 enum PlanTask {
-    Plan(Box<(Job, DesiredFleet)>),
+    Plan(Box<(PlanInputs, DesiredFleet)>),
     /// To free a million targets takes long, too.
     Free(Arc<Fleet>),
 }
 
 /// The thread that plans. It ends when this is dropped.
 pub struct Planner {
-    tasks: mpsc::Sender<PlanTask>,
+    tasks: Worker<PlanTask>,
     plans: UnboundedReceiver<PlanResult>,
 }
 
@@ -37,23 +37,20 @@ impl Planner {
     /// # Errors
     /// When the system gives none.
     pub fn start() -> io::Result<Self> {
-        let (tasks, inbox) = mpsc::channel();
         let (ready, plans) = unbounded_channel();
-        thread::Builder::new()
-            .name("planner".into())
-            .spawn(move || run(&inbox, &ready))?;
+        let tasks = Worker::start("planner", Duration::ZERO, move |inbox| run(&inbox, &ready))?;
         Ok(Self { tasks, plans })
     }
 
     /// Begins to plan; one plan at a time.
-    pub fn begin(&self, job: Job, desired: DesiredFleet) {
+    pub fn begin(&self, inputs: PlanInputs, desired: DesiredFleet) {
         // The receiver of the plan notices that the thread has ended.
-        let _ = self.tasks.send(PlanTask::Plan(Box::new((job, desired))));
+        self.tasks.send(PlanTask::Plan(Box::new((inputs, desired))));
     }
 
     /// Frees a fleet that is probed no more.
     pub fn free(&self, fleet: Arc<Fleet>) {
-        let _ = self.tasks.send(PlanTask::Free(fleet));
+        self.tasks.send(PlanTask::Free(fleet));
     }
 
     /// Waits for the plan.
@@ -70,7 +67,11 @@ fn run(tasks: &mpsc::Receiver<PlanTask>, ready: &UnboundedSender<PlanResult>) {
     threads::lower_priority();
     let mut has_worked = false;
     loop {
-        let task = match tasks.recv_timeout(if has_worked { SETTLES } else { Duration::MAX }) {
+        let task = match tasks.recv_timeout(if has_worked {
+            TRIM_DELAY
+        } else {
+            Duration::MAX
+        }) {
             Ok(task) => task,
             Err(mpsc::RecvTimeoutError::Disconnected) => return,
             Err(mpsc::RecvTimeoutError::Timeout) => {
@@ -83,10 +84,10 @@ fn run(tasks: &mpsc::Receiver<PlanTask>, ready: &UnboundedSender<PlanResult>) {
         has_worked = true;
         match task {
             PlanTask::Plan(plan) => {
-                let (job, desired) = *plan;
-                let plan = job.plan(desired);
+                let (inputs, desired) = *plan;
+                let plan = inputs.plan(desired);
                 if let Ok(plan) = &plan {
-                    loading::grow(job.pages.as_deref(), &plan.stages);
+                    loading::grow(inputs.pages.as_deref(), &plan.stages);
                 }
                 if ready.send(plan).is_err() {
                     return;

@@ -3,6 +3,8 @@
 
 #![forbid(unsafe_code)]
 
+pub mod worker;
+
 use std::{path::Path, sync::Arc};
 
 use clap::{ArgMatches, Command};

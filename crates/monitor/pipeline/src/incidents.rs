@@ -12,14 +12,14 @@ use std::{
     io,
     path::Path,
     sync::{Arc, mpsc},
-    thread,
     time::{Duration, Instant},
 };
 
+use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::{Changes, FleetView as _, Role, Severity, Step, Tracker, text::Locale};
 use heartprobe_live::{incidents::archive, snapshot::Live};
 use heartprobe_metrics::{MonitorMetrics, Unfit};
-use heartprobe_os::{clock, threads, threads::OwnedThread};
+use heartprobe_os::{clock, threads};
 
 use self::{gray::GrayFailures, storage::IncidentStorage, view::LiveView};
 use crate::cluster::ClusterView;
@@ -31,63 +31,46 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// During a large outage that does not change, the pause is so many times as long as a step.
 const IDLE_PAUSE: u32 = 19;
 
-/// The thread, which ends when this is dropped.
-pub struct IncidentThread {
-    _stop: mpsc::Sender<Infallible>,
-    thread: OwnedThread,
-}
-
-impl IncidentThread {
-    /// Publishes the incidents of the last run, and starts the thread.
-    pub async fn start(
-        live: Arc<Live>,
-        metrics: Arc<MonitorMetrics>,
-        cluster: Option<Arc<ClusterView>>,
-        storage: Option<&Path>,
-        locale: Locale,
-    ) -> io::Result<Self> {
-        let folder = storage.map(|storage| {
-            live.incidents
-                .folder
-                .get_or_init(|| storage.join(archive::FOLDER))
-                .clone()
-        });
-        let (saved, ended) = match &folder {
-            Some(folder) => storage::read(folder).await,
-            None => Default::default(),
-        };
-        let has_state = saved.is_some();
-        let (saved, paths) = saved.map(|saved| (saved.incidents, saved.paths)).unzip();
-        let ids = ended.iter().map(|incident| incident.headline.id.clone());
-        let tracker = Tracker::new(locale, saved, ids.collect());
-        live.incidents.publish(tracker.open(), ended);
-        let storage = folder
-            .map(|folder| IncidentStorage::start(folder, has_state.then(|| tracker.open())))
-            .transpose()?;
-        let gray = GrayFailures::new(paths.unwrap_or_default(), &live, clock::unix_millis());
-        let driver = IncidentDriver {
-            live,
-            metrics,
-            cluster,
-            tracker,
-            storage,
-            gray,
-            started: Instant::now(),
-            has_judged: false,
-        };
-        let (stop, stopped) = mpsc::channel();
-        let thread = thread::Builder::new()
-            .name("incidents".into())
-            .spawn(move || driver.run(&stopped))?;
-        Ok(Self {
-            _stop: stop,
-            thread: thread.into(),
-        })
-    }
-
-    pub fn has_ended(&self) -> bool {
-        self.thread.has_ended()
-    }
+/// Publishes the incidents of the last run, and starts the thread.
+pub async fn start(
+    live: Arc<Live>,
+    metrics: Arc<MonitorMetrics>,
+    cluster: Option<Arc<ClusterView>>,
+    storage: Option<&Path>,
+    locale: Locale,
+) -> io::Result<Worker> {
+    let folder = storage.map(|storage| {
+        live.incidents
+            .folder
+            .get_or_init(|| storage.join(archive::FOLDER))
+            .clone()
+    });
+    let (saved, ended) = match &folder {
+        Some(folder) => storage::read(folder).await,
+        None => Default::default(),
+    };
+    let has_state = saved.is_some();
+    let (saved, paths) = saved.map(|saved| (saved.incidents, saved.paths)).unzip();
+    let ids = ended.iter().map(|incident| incident.headline.id.clone());
+    let tracker = Tracker::new(locale, saved, ids.collect());
+    live.incidents.publish(tracker.open(), ended);
+    let storage = folder
+        .map(|folder| IncidentStorage::start(folder, has_state.then(|| tracker.open())))
+        .transpose()?;
+    let gray = GrayFailures::new(paths.unwrap_or_default(), &live, clock::unix_millis());
+    let driver = IncidentDriver {
+        live,
+        metrics,
+        cluster,
+        tracker,
+        storage,
+        gray,
+        started: Instant::now(),
+        has_judged: false,
+    };
+    Worker::start("incidents", Duration::MAX, move |stopped| {
+        driver.run(&stopped)
+    })
 }
 
 struct IncidentDriver {

@@ -2,15 +2,14 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    convert::Infallible,
     io,
     sync::{Arc, mpsc},
-    thread,
     time::Duration,
 };
 
+use heartprobe_feature::worker::Worker;
 use heartprobe_live::snapshot::Live;
-use heartprobe_os::{clock, threads, threads::OwnedThread};
+use heartprobe_os::{clock, threads};
 use heartprobe_time::Moment;
 
 /// How often the hosts are checked.
@@ -19,32 +18,15 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Added to the detection time, for the monitors of a cluster to agree on a death.
 const SLACK: Duration = Duration::from_secs(5);
 
-/// The thread that checks the hosts. It ends when this is dropped.
-pub struct KnownDeadThread {
-    _stop: mpsc::Sender<Infallible>,
-    thread: OwnedThread,
-}
-
-impl KnownDeadThread {
-    pub fn start(live: Arc<Live>) -> io::Result<Self> {
-        let (stop, stopped) = mpsc::channel();
-        let run = move || {
-            threads::lower_priority();
-            let mut known_dead = KnownDead::default();
-            while stopped.recv_timeout(INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
-                known_dead.release(&live, clock::monotonic());
-            }
-        };
-        let thread = thread::Builder::new().name("known-dead".into());
-        Ok(Self {
-            _stop: stop,
-            thread: thread.spawn(run)?.into(),
-        })
-    }
-
-    pub fn has_ended(&self) -> bool {
-        self.thread.has_ended()
-    }
+/// Starts the thread that checks the hosts.
+pub fn start(live: Arc<Live>) -> io::Result<Worker> {
+    Worker::start("known-dead", Duration::MAX, move |stopped| {
+        threads::lower_priority();
+        let mut known_dead = KnownDead::default();
+        while stopped.recv_timeout(INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+            known_dead.release(&live, clock::monotonic());
+        }
+    })
 }
 
 #[derive(Default)]

@@ -28,7 +28,7 @@ use std::{
 use anyhow::Context;
 use heartprobe_cluster::{Membership, leader::Candidacy, topic::Topic};
 use heartprobe_engine::{BeatSockets, ConnectionEngine, Engines, SocketEngine};
-use heartprobe_feature::MonitorHandle;
+use heartprobe_feature::{MonitorHandle, worker::Worker};
 use heartprobe_fleet::{Fleet, FleetChange, Stage};
 use heartprobe_incidents::text::Locale;
 use heartprobe_live::{
@@ -52,11 +52,7 @@ use self::{
     cluster::ClusterView,
     cluster_verdicts::ClusterVerdicts,
     driver::{Driver, Handle, ProberCommand},
-    incidents::IncidentThread,
-    known_dead::KnownDeadThread,
-    mtu::MtuChecker,
     publisher::{Publisher, PublisherMessage},
-    tracer::Tracer,
 };
 pub use self::{
     cluster_verdicts::OwnShare,
@@ -82,10 +78,10 @@ pub struct Monitor {
     reports: mpsc::Sender<PublisherMessage>,
     publisher: JoinHandle<()>,
     cluster: Option<(Arc<ClusterView>, Candidacy)>,
-    tracer: Option<Tracer>,
-    mtu: MtuChecker,
-    known_dead: KnownDeadThread,
-    incidents: Option<IncidentThread>,
+    tracer: Option<Worker<Settings>>,
+    mtu: Worker<Settings>,
+    known_dead: Worker,
+    incidents: Option<Worker>,
 }
 
 impl Monitor {
@@ -129,9 +125,9 @@ impl Monitor {
 
         let (reports, inbox) = mpsc::channel();
         let publisher = Publisher::new(live.clone(), metrics.clone()).start(inbox)?;
-        let mtu = MtuChecker::start(live.clone(), settings)
-            .context("starting the thread that checks MTUs")?;
-        let known_dead = KnownDeadThread::start(live.clone())
+        let mtu =
+            mtu::start(live.clone(), settings).context("starting the thread that checks MTUs")?;
+        let known_dead = known_dead::start(live.clone())
             .context("starting the thread that checks known dead hosts")?;
         let mut monitor = Self {
             live,
@@ -233,7 +229,7 @@ impl Monitor {
         locale: Locale,
     ) -> anyhow::Result<()> {
         let cluster = self.cluster.as_ref().map(|(view, _)| view.clone());
-        let started = IncidentThread::start(
+        let started = incidents::start(
             self.live.clone(),
             self.metrics.clone(),
             cluster,
@@ -364,9 +360,9 @@ impl Monitor {
             keys,
             ..self.settings
         };
-        self.mtu.set(settings);
+        self.mtu.send(settings);
         if let Some(tracer) = &self.tracer {
-            tracer.set(settings);
+            tracer.send(settings);
         }
     }
 
@@ -375,7 +371,7 @@ impl Monitor {
         if is_on == self.tracer.is_some() {
             return;
         }
-        let start = || Tracer::start(self.live.clone(), self.settings, self.reports.clone());
+        let start = || tracer::start(self.live.clone(), self.settings, self.reports.clone());
         self.tracer = match is_on.then(start).transpose() {
             Ok(tracer) => tracer,
             Err(error) => {
@@ -432,10 +428,7 @@ impl Monitor {
         self.probers.iter().any(Handle::has_ended)
             || self.publisher.is_finished()
             || self.known_dead.has_ended()
-            || self
-                .incidents
-                .as_ref()
-                .is_some_and(IncidentThread::has_ended)
+            || self.incidents.as_ref().is_some_and(Worker::has_ended)
     }
 
     /// Ends the probers, and the publisher when it has told all, and waits for them.

@@ -8,11 +8,11 @@ use std::{
     io,
     net::SocketAddr,
     sync::{Arc, mpsc},
-    thread,
     time::Duration,
 };
 
 use heartprobe_engine::LargePings;
+use heartprobe_feature::worker::Worker;
 use heartprobe_fleet::Fleet;
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::{clock, log_limit::LogLimit, threads};
@@ -26,26 +26,12 @@ const PINGS_A_TICK: usize = 40;
 const TICK: Duration = Duration::from_millis(20);
 const IDLE: Duration = Duration::from_secs(1);
 
-/// The running thread, which ends when this is dropped.
-#[derive(Debug)]
-pub struct MtuChecker(mpsc::Sender<Settings>);
-
-impl MtuChecker {
-    /// Starts the thread. Its pings are signed as these settings have it.
-    pub fn start(live: Arc<Live>, settings: Settings) -> io::Result<Self> {
-        let (handle, news) = mpsc::channel();
-        thread::Builder::new().name("mtu".into()).spawn(move || {
-            threads::lower_priority();
-            Checks::new(live, settings).run(&news);
-        })?;
-        Ok(Self(handle))
-    }
-
-    /// Signs pings as these settings have it from now on.
-    pub fn set(&self, settings: Settings) {
-        // It ends only when this is dropped.
-        let _ = self.0.send(settings);
-    }
+/// Starts the thread. It signs its pings with the keys in `settings`, until it receives new settings.
+pub fn start(live: Arc<Live>, settings: Settings) -> io::Result<Worker<Settings>> {
+    Worker::start("mtu", Duration::ZERO, move |inbox| {
+        threads::lower_priority();
+        Checks::new(live, settings).run(&inbox);
+    })
 }
 
 /// A search whose ping is in flight.
@@ -82,10 +68,10 @@ impl Checks {
         }
     }
 
-    fn run(mut self, news: &mpsc::Receiver<Settings>) {
+    fn run(mut self, inbox: &mpsc::Receiver<Settings>) {
         loop {
             let is_idle = self.trials.is_empty() && self.waiting.is_empty();
-            match news.recv_timeout(if is_idle { IDLE } else { TICK }) {
+            match inbox.recv_timeout(if is_idle { IDLE } else { TICK }) {
                 Ok(settings) => self.settings = settings,
                 Err(mpsc::RecvTimeoutError::Disconnected) => return,
                 Err(mpsc::RecvTimeoutError::Timeout) => {

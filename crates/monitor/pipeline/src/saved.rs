@@ -18,17 +18,15 @@ use heartprobe_fleet::{Fleet, FleetChange, Stage};
 use heartprobe_history as history;
 use heartprobe_history::HistoryEnd;
 use heartprobe_live::snapshot::Live;
-use heartprobe_os::{clock, threads};
-use heartprobe_storage::file::DISK_TIMEOUT;
+use heartprobe_os::clock;
+use heartprobe_storage::disk;
 use heartprobe_time::Moment;
 use probe_common::index::TargetIndex;
-use tokio::time::timeout;
 
 pub use self::{counters::SavedCounters, saver::StateSaver, verdicts::SavedVerdicts};
 use super::{Monitor, PublisherMessage};
 
 /// What the last run has left.
-#[derive(Debug)]
 pub struct SavedState {
     verdicts: Option<SavedVerdicts>,
     counters: Option<SavedCounters>,
@@ -40,21 +38,17 @@ impl SavedState {
     /// Reads it from `folder`.
     pub async fn read(folder: &Path) -> Self {
         let history = folder.join(history::FOLDER);
-        let history = threads::run(move || HistoryEnd::read(&history));
+
         let (verdicts, counters, history) = tokio::join!(
             SavedVerdicts::read(folder),
             SavedCounters::read(folder),
-            timeout(DISK_TIMEOUT, history)
+            disk::with_timeout(move || HistoryEnd::read(&history))
         );
-        // A history that cannot be read now cannot be continued either, and that is logged.
-        let history = match history {
-            Ok(Ok(Ok(history))) => history,
-            _ => HistoryEnd::default(),
-        };
         Self {
             verdicts,
             counters,
-            history,
+            // An unreadable history cannot be continued either, and its writer logs that.
+            history: history.unwrap_or_default(),
         }
     }
 
@@ -81,7 +75,7 @@ impl SavedState {
     }
 
     fn restore_first_targets(&self, live: &Live, fleet: &Fleet) {
-        if let Some(is_known) = self.restore_targets(live, fleet, |_| true) {
+        if let Some(is_known) = self.restore_targets(live, fleet, &|_| true) {
             let new = fleet.iter().filter(|(index, _)| !is_known[index.get()]);
             // It is set only here.
             let _ = live
@@ -104,7 +98,8 @@ impl SavedState {
             }
         }
         if is_late.contains(&true) {
-            let is_known = self.restore_targets(&monitor.live, fleet, |index| is_late[index.get()]);
+            let is_known =
+                self.restore_targets(&monitor.live, fleet, &|index| is_late[index.get()]);
             let continued = PublisherMessage::Continued(is_known.unwrap_or(is_late));
             // Fails only if the publisher has stopped, which `Monitor::has_ended` reports.
             let _ = monitor.reports.send(continued);
@@ -117,10 +112,10 @@ impl SavedState {
         &self,
         live: &Live,
         fleet: &Fleet,
-        is_wanted: impl Fn(TargetIndex) -> bool,
+        is_wanted: &dyn Fn(TargetIndex) -> bool,
     ) -> Option<Vec<bool>> {
         if let Some(verdicts) = &self.verdicts {
-            verdicts.restore(live, fleet, &is_wanted);
+            verdicts.restore(live, fleet, is_wanted);
         }
         let counters = self.counters.as_ref()?;
         Some(counters.restore_targets(live, fleet, self.verdicts.is_some(), is_wanted))

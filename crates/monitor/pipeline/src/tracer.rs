@@ -10,6 +10,7 @@ use std::{
 };
 
 use heartprobe_engine::TraceSocket;
+use heartprobe_feature::worker::Worker;
 use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_live::{
     events::{Event, Subject},
@@ -37,50 +38,31 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How often a path to a host that answers is looked up, ns. The first routers are on most paths, and limit how many errors they
 /// send.
-const LOOKUP_INTERVAL: u64 = 2_000_000_000;
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
 
 /// So many targets are looked at then, to find one whose path is due.
 const SEARCHED: usize = 10_000;
 
-/// The running thread, which ends when this is dropped.
-#[derive(Debug)]
-pub struct Tracer(mpsc::Sender<Settings>);
-
-impl Tracer {
-    /// Starts the thread. Its pings are signed as these settings have it.
-    ///
-    /// # Errors
-    /// If the system gives none.
-    pub fn start(
-        live: Arc<Live>,
-        settings: Settings,
-        reports: mpsc::Sender<PublisherMessage>,
-    ) -> io::Result<Self> {
-        let (handle, news) = mpsc::channel();
-        let tracing = Tracing {
-            events: live.events.subscribe(),
-            live,
-            settings,
-            reports,
-            dead: VecDeque::new(),
-            known: KnownPaths::default(),
-            next_lookup: Moment(0),
-            searched: 0,
-        };
-        thread::Builder::new()
-            .name("tracer".into())
-            .spawn(move || {
-                threads::lower_priority();
-                tracing.run(&news);
-            })?;
-        Ok(Self(handle))
-    }
-
-    /// Signs pings as these settings have it from now on.
-    pub fn set(&self, settings: Settings) {
-        // It ends only when this is dropped.
-        let _ = self.0.send(settings);
-    }
+/// Starts the thread. It signs its pings with the keys in `settings`, until it receives new settings.
+pub fn start(
+    live: Arc<Live>,
+    settings: Settings,
+    reports: mpsc::Sender<PublisherMessage>,
+) -> io::Result<Worker<Settings>> {
+    let tracing = Tracing {
+        events: live.events.subscribe(),
+        live,
+        settings,
+        reports,
+        dead: VecDeque::new(),
+        known: KnownPaths::default(),
+        next_lookup: Moment(0),
+        searched: 0,
+    };
+    Worker::start("tracer", Duration::ZERO, move |inbox| {
+        threads::lower_priority();
+        tracing.run(&inbox);
+    })
 }
 
 struct Tracing {
@@ -98,9 +80,9 @@ struct Tracing {
 }
 
 impl Tracing {
-    fn run(mut self, news: &mpsc::Receiver<Settings>) {
+    fn run(mut self, inbox: &mpsc::Receiver<Settings>) {
         loop {
-            match news.try_recv() {
+            match inbox.try_recv() {
                 Ok(settings) => self.settings = settings,
                 Err(mpsc::TryRecvError::Disconnected) => return,
                 Err(mpsc::TryRecvError::Empty) => {}
@@ -157,7 +139,7 @@ impl Tracing {
         if now < self.next_lookup {
             return None;
         }
-        self.next_lookup = now + LOOKUP_INTERVAL;
+        self.next_lookup = now + LOOKUP_INTERVAL.as_nanos() as u64;
         let count = fleet.targets.len();
         for _ in 0..count.min(SEARCHED) {
             self.searched = (self.searched + 1) % count;

@@ -109,7 +109,7 @@ async fn file_of_0_2_0_from_the_future_is_read_and_outranks_the_small_file() {
         serde_json::json!({"id": 5, "sent": time, "started": null, "ended": [time, {"exit": 3}]});
     let record = serde_json::json!({"rhythm": "every 1h", "since": time - 1, "last_success": null, "runs": [run], "dropped": time});
     let old = serde_json::json!({"format": 1, "coverage": {"time": {"start": 1, "end": time}, "gaps": []}, "records": {"job-0": record}});
-    ALL.replace(folder.path(), |file| write!(file, "{old}"))
+    ALL.replace(folder.path(), &|file| write!(file, "{old}"))
         .unwrap();
     let (board, _) = start(folder.path(), 1).await;
     let status = board.readings(clock::unix_millis()).remove(0).status;

@@ -40,6 +40,7 @@ struct Collected {
 /// The samples of the current minute.
 #[derive(Debug, Default)]
 pub(super) struct Sampler {
+    board: Arc<LatencyBoard>,
     /// Larger fleets have series only for chosen hosts.
     most_hosts: usize,
     fleet: Arc<Fleet>,
@@ -68,8 +69,9 @@ fn host_state(verdict: Verdict) -> HostState {
 }
 
 impl Sampler {
-    pub fn new(most_hosts: usize) -> Self {
+    pub fn new(board: Arc<LatencyBoard>, most_hosts: usize) -> Self {
         Self {
+            board,
             most_hosts,
             ..Self::default()
         }
@@ -80,7 +82,7 @@ impl Sampler {
         let (snapshot, settings) = (live.snapshot(), live.incidents.settings.load_full());
         if !Arc::ptr_eq(&self.fleet, &snapshot.fleet) || self.topology != settings.topology {
             (self.fleet, self.topology) = (snapshot.fleet.clone(), settings.topology.clone());
-            self.assign_series(live);
+            self.assign_series();
         }
         let rows = live.observed.table.rows();
         for (host, _) in snapshot.fleet.iter() {
@@ -106,10 +108,9 @@ impl Sampler {
     }
 
     /// Finds the series of each host in a new fleet. Those that stay keep their samples.
-    fn assign_series(&mut self, live: &Live) {
+    fn assign_series(&mut self) {
         let fleet = &*self.fleet;
-        live.extensions
-            .board::<LatencyBoard>()
+        self.board
             .has_room
             .store(fleet.len() <= self.most_hosts, Relaxed);
         let mut before: HashMap<_, _> = self
@@ -131,7 +132,7 @@ impl Sampler {
         self.cursors.resize(fleet.targets.len(), Cursor::default());
         for (host, target) in fleet.iter() {
             let (cursor, class) = (&mut self.cursors[host.get()], fleet.class_of(target));
-            cursor.own = if live.extensions.board::<LatencyBoard>().records_hosts(class) {
+            cursor.own = if self.board.records_hosts(class) {
                 number(&Series::host(&fleet.id_of(target)))
             } else {
                 NONE
@@ -166,7 +167,7 @@ impl Sampler {
     }
 
     /// Ends the minute, of which the fraction `sampled` has samples. Publishes groups and zones, and returns all series.
-    pub fn take(&mut self, live: &Live, sampled: f64) -> Vec<(u64, Summary)> {
+    pub fn take(&mut self, sampled: f64) -> Vec<(u64, Summary)> {
         let summaries: Vec<_> = self
             .series
             .iter_mut()
@@ -176,10 +177,7 @@ impl Sampler {
             .exposed
             .iter()
             .filter_map(|(series, number)| Some((series.clone(), summaries[*number as usize]?.1)));
-        live.extensions
-            .board::<LatencyBoard>()
-            .last_minute
-            .store(Arc::new(exposed.collect()));
+        self.board.last_minute.store(Arc::new(exposed.collect()));
         summaries.into_iter().flatten().collect()
     }
 }

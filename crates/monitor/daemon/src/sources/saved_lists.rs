@@ -11,14 +11,23 @@ use std::{
 };
 
 use heartprobe_config::{Listing, TargetSource};
-use heartprobe_os::files::replace;
+use heartprobe_storage::{
+    failure_log::{FailureLog, Messages},
+    file::replace,
+};
 use ring::digest::{SHA256, digest};
+
+const MESSAGES: Messages = Messages {
+    failure: "cannot save lists of targets in",
+    advice: "one that is invalid after a restart has no targets. Choose another folder with --storage.path",
+    recovery: "lists of targets are saved again",
+};
 
 /// The folder of these lists. The name of each begins with that of its source.
 #[derive(Clone, Debug)]
 pub struct SavedLists {
     folder: Arc<Path>,
-    is_logged: Arc<AtomicBool>,
+    failures: Arc<FailureLog>,
     is_damage_logged: Arc<AtomicBool>,
 }
 
@@ -27,7 +36,7 @@ impl SavedLists {
     pub fn new(folder: &Path) -> Self {
         Self {
             folder: folder.into(),
-            is_logged: Arc::default(),
+            failures: Arc::new(FailureLog::new(&MESSAGES)),
             is_damage_logged: Arc::default(),
         }
     }
@@ -49,16 +58,7 @@ impl SavedLists {
     /// Keeps the text of a valid list. The first error is logged.
     pub fn save(&self, source: &TargetSource, list: &Path, text: &[u8]) {
         let file = self.folder.join(list_name(source, list));
-        let saved = fs::create_dir_all(&self.folder).and_then(|()| replace(&file, text, 0o600));
-        if let Err(error) = saved
-            && !self.is_logged.swap(true, Relaxed)
-        {
-            tracing::warn!(
-                "cannot save lists of targets in {}: {error}; one that is invalid after a restart has no targets. Choose another \
-                 folder with --storage.path",
-                self.folder.display()
-            );
-        }
+        self.failures.record(&self.folder, &replace(&file, text));
     }
 
     /// Removes the lists of a source except these: a file that is gone and comes back must not have the targets of then.

@@ -1,20 +1,22 @@
 //! Keeps incidents over a restart. A thread of its own writes them, so that a disk that hangs delays none for long.
 
 use std::{
-    io::{self, Write as _},
+    io,
     path::{Path, PathBuf},
     sync::{Arc, mpsc},
-    thread,
     time::{Duration, Instant},
 };
 
-use anyhow::Context as _;
+use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::{Changes, Incident, SavedIncidents, Tracker};
 use heartprobe_live::incidents::{RECENT, archive};
 use heartprobe_os::threads;
-use heartprobe_storage::file::{DISK_TIMEOUT, SavedFile};
+use heartprobe_storage::{
+    disk,
+    failure_log::{FailureLog, Messages},
+    file::SavedFile,
+};
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
 
 use super::saved_paths::SavedPaths;
 
@@ -22,14 +24,18 @@ const FILE: SavedFile = SavedFile {
     name: "open.json.gz",
     content: "incidents",
     loss: "outages that last get new incidents",
+    format: 1,
     most_bytes: 256 << 20,
 };
 
-/// Increases when older files cannot be understood any more.
-const FORMAT: u32 = 1;
+const MESSAGES: Messages = Messages {
+    failure: "cannot save incidents in",
+    advice: "after a restart, outages that last get new ones",
+    recovery: "incidents are saved again",
+};
 
 /// How long a new or ended incident waits for the disk. If it were scraped and then lost in a crash, its alert would not resolve.
-const PATIENCE: Duration = Duration::from_millis(300);
+const WRITE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How often other changes are saved.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -46,38 +52,28 @@ pub struct OpenIncidents {
 
 /// Returns the open incidents of the last run, and the last ones that ended, the oldest first.
 pub async fn read(folder: &Path) -> (Option<OpenIncidents>, Vec<Arc<Incident>>) {
-    let open = FILE.read(folder, |content| {
-        let saved: OpenIncidents = serde_json::from_slice(&content).context("invalid content")?;
-        anyhow::ensure!(
-            saved.format == FORMAT,
-            "format {}, expected {FORMAT}",
-            saved.format
-        );
-        Ok(saved)
+    let open = FILE.read(folder, |json| {
+        FILE.parse_json(&json, |saved: &OpenIncidents| saved.format)
     });
     let own = folder.to_owned();
-    let ended = timeout(
-        DISK_TIMEOUT,
-        threads::run(move || archive::find(&own, RECENT, |_| true)),
-    );
+    let ended = disk::with_timeout(move || archive::find(&own, RECENT, |_| true));
     let (open, ended) = tokio::join!(open, ended);
-    // An archive that cannot be read cannot be continued either, and that is logged.
-    let Ok(Ok(Ok(mut ended))) = ended else {
-        return (open, Vec::new());
-    };
+    // An unreadable archive cannot be appended to either, and the writer logs that.
+    let mut ended = ended.unwrap_or_default();
     ended.reverse();
     (open, ended)
 }
 
-struct Job {
+/// What one write saves.
+struct Batch {
     open: OpenIncidents,
     ended: Vec<Arc<Incident>>,
 }
 
 /// Saves the incidents of a tracker. At most one write is in progress.
 pub struct IncidentStorage {
-    jobs: mpsc::Sender<Job>,
-    /// The ended incidents of each job that failed.
+    writer: Worker<Batch>,
+    /// The ended incidents of each batch that could not be written.
     results: mpsc::Receiver<Result<(), Vec<Arc<Incident>>>>,
     is_writing: bool,
     /// The open incidents of the last write; `None`: it failed, or had paths.
@@ -89,24 +85,19 @@ pub struct IncidentStorage {
 impl IncidentStorage {
     /// Starts the writing thread. `saved` is what the folder has already, if it has a file.
     pub fn start(folder: PathBuf, saved: Option<Vec<Arc<Incident>>>) -> io::Result<Self> {
-        let ((jobs, inbox), (done, results)) = (mpsc::channel::<Job>(), mpsc::channel());
-        thread::Builder::new().name("incident-store".into()).spawn(move || {
+        let (done, results) = mpsc::channel();
+        let writer = Worker::start("incident-store", Duration::ZERO, move |inbox| {
             threads::lower_priority();
-            let mut is_logged = false;
-            for Job { open, mut ended } in inbox {
+            let failures = FailureLog::new(&MESSAGES);
+            for Batch { open, mut ended } in inbox {
                 let written = write(&folder, &open, &mut ended);
-                if let Err(error) = &written
-                    && !is_logged
-                {
-                    tracing::warn!("cannot save incidents in {}: {error}; after a restart, outages that last get new ones", folder.display());
-                }
-                is_logged = written.is_err();
+                failures.record(&folder, &written);
                 // The tracker may have ended.
                 let _ = done.send(written.map_err(|_| ended));
             }
         })?;
         Ok(Self {
-            jobs,
+            writer,
             results,
             is_writing: false,
             saved,
@@ -123,7 +114,7 @@ impl IncidentStorage {
         if !changes.opened.is_empty() || !changes.ended.is_empty() {
             self.wait(Duration::ZERO);
             if self.begin(tracker, paths) {
-                self.wait(PATIENCE);
+                self.wait(WRITE_TIMEOUT);
             }
         } else if self.last.elapsed() >= INTERVAL {
             self.wait(Duration::ZERO);
@@ -133,11 +124,11 @@ impl IncidentStorage {
 
     /// Saves the last state when the monitor ends.
     pub fn save_last(&mut self, tracker: &Tracker, paths: &dyn Fn() -> SavedPaths) {
-        self.wait(PATIENCE);
+        self.wait(WRITE_TIMEOUT);
         // Hosts that are still booting are saved too, and change no incident.
         self.saved = None;
         if self.begin(tracker, paths) {
-            self.wait(PATIENCE);
+            self.wait(WRITE_TIMEOUT);
         }
     }
 
@@ -152,23 +143,20 @@ impl IncidentStorage {
         }
         // Paths change with each ping, and the file must not keep the last of them.
         (self.saved, self.last) = (paths.is_empty().then_some(open), Instant::now());
-        self.is_writing = self
-            .jobs
-            .send(Job {
-                open: OpenIncidents {
-                    format: FORMAT,
-                    incidents: tracker.save(),
-                    paths,
-                },
-                ended: std::mem::take(&mut self.unsaved),
-            })
-            .is_ok();
+        self.is_writing = self.writer.send(Batch {
+            open: OpenIncidents {
+                format: FILE.format,
+                incidents: tracker.save(),
+                paths,
+            },
+            ended: std::mem::take(&mut self.unsaved),
+        });
         self.is_writing
     }
 
-    fn wait(&mut self, patience: Duration) {
+    fn wait(&mut self, timeout: Duration) {
         if self.is_writing
-            && let Ok(result) = self.results.recv_timeout(patience)
+            && let Ok(result) = self.results.recv_timeout(timeout)
         {
             self.is_writing = false;
             if let Err(ended) = result {
@@ -185,6 +173,5 @@ fn write(folder: &Path, open: &OpenIncidents, ended: &mut Vec<Arc<Incident>>) ->
         archive::append(folder, ended)?;
         ended.clear();
     }
-    let content = serde_json::to_vec(open)?;
-    FILE.replace(folder, |file| file.write_all(&content))
+    FILE.replace_json(folder, open)
 }

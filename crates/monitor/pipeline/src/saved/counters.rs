@@ -28,7 +28,7 @@ use heartprobe_rows::{
     sessions::{SavedSession, ServiceCounts},
     targets::TargetCounts,
 };
-use heartprobe_storage::file::SavedFile;
+use heartprobe_storage::file::{ReadError, SavedFile};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     cause::Cause,
@@ -47,24 +47,21 @@ const FILE: SavedFile = SavedFile {
     name: "counters.gz",
     content: "counters",
     loss: "they start at 0",
+    format: 3,
     most_bytes: 1 << 30,
 };
-
-/// Increases when older files cannot be understood any more.
-const FORMAT: u32 = 3;
 
 /// Records are packed in portions of this size, bytes.
 const PORTION: usize = 1 << 16;
 
 /// The counters of an earlier run, as they were written.
-#[derive(Debug)]
 pub struct SavedCounters(Vec<u8>);
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 enum Record<'a> {
     /// The first one.
     Start {
-        /// See [`FORMAT`]. It must stay where it is.
+        /// See [`SavedFile::format`]. It must stay where it is.
         format: u32,
         /// When they were saved, ns since the Unix epoch.
         time: u64,
@@ -90,12 +87,12 @@ enum Record<'a> {
 }
 
 /// Packs records into a file.
-struct RecordWriter<'a, W> {
-    file: &'a mut W,
+struct RecordWriter<'a> {
+    file: &'a mut dyn Write,
     portion: Vec<u8>,
 }
 
-impl<W: Write> RecordWriter<'_, W> {
+impl RecordWriter<'_> {
     fn write(&mut self, record: &Record<'_>) -> io::Result<()> {
         let written = postcard::to_extend(record, std::mem::take(&mut self.portion));
         self.portion = written.map_err(|error| io::Error::other(error.to_string()))?;
@@ -119,18 +116,14 @@ impl SavedCounters {
     }
 
     /// Reads the content of an unpacked file.
-    pub fn parse(content: Vec<u8>) -> anyhow::Result<Self> {
+    pub fn parse(content: Vec<u8>) -> Result<Self, ReadError> {
         let saved = Self(content);
-        match saved.records().next() {
-            Some(Ok(Record::Start { format: FORMAT, .. })) => {}
-            Some(Ok(Record::Start { format, .. })) => {
-                anyhow::bail!("format {format}, expected {FORMAT}")
-            }
-            _ => anyhow::bail!("it has no beginning"),
-        }
+        let Some(Ok(Record::Start { format, .. })) = saved.records().next() else {
+            return Err(ReadError::NoHeader);
+        };
+        FILE.check_format(format)?;
         let is_valid = saved.records().all(|record| record.is_ok());
-        anyhow::ensure!(is_valid, "invalid content");
-        Ok(saved)
+        is_valid.then_some(saved).ok_or(ReadError::Record)
     }
 
     fn records(&self) -> impl Iterator<Item = postcard::Result<Record<'_>>> {
@@ -154,7 +147,7 @@ impl SavedCounters {
         earlier: Option<&SavedState>,
         folder: &Path,
     ) -> io::Result<()> {
-        FILE.replace(folder, |file| write(exporter, earlier, false, file))
+        FILE.replace(folder, &|file| write(exporter, earlier, false, file))
     }
 
     /// Saves them likewise when nothing is counted any more.
@@ -163,7 +156,7 @@ impl SavedCounters {
         earlier: Option<&SavedState>,
         folder: &Path,
     ) -> io::Result<()> {
-        FILE.replace(folder, |file| write(exporter, earlier, true, file))
+        FILE.replace(folder, &|file| write(exporter, earlier, true, file))
     }
 
     /// Returns whether they were saved so long ago that beats may have been lost meanwhile.
@@ -223,7 +216,7 @@ impl SavedCounters {
         live: &Live,
         fleet: &Fleet,
         has_verdicts: bool,
-        is_wanted: impl Fn(TargetIndex) -> bool,
+        is_wanted: &dyn Fn(TargetIndex) -> bool,
     ) -> Vec<bool> {
         let mut targets = TargetFinder {
             fleet,
@@ -410,14 +403,14 @@ fn write(
     exporter: &Exporter,
     earlier: Option<&SavedState>,
     is_complete: bool,
-    file: &mut impl Write,
+    file: &mut dyn Write,
 ) -> io::Result<()> {
     let mut records = RecordWriter {
         file,
         portion: Vec::new(),
     };
     records.write(&Record::Start {
-        format: FORMAT,
+        format: FILE.format,
         time: clock::realtime(),
         offset: clock::offset(),
         is_complete,

@@ -8,8 +8,10 @@ use std::{
 };
 
 use heartprobe_live::exposition::Exporter;
-use heartprobe_os::threads;
-use heartprobe_storage::file::DISK_TIMEOUT;
+use heartprobe_storage::{
+    disk::{self, DISK_TIMEOUT},
+    failure_log::{FailureLog, Messages},
+};
 use tokio::time::{sleep, timeout};
 
 use super::{SavedCounters, SavedState, SavedVerdicts};
@@ -23,9 +25,16 @@ const REFRESH_INTERVAL: Duration = Duration::from_mins(5);
 /// How often the changes by beats are saved.
 const COUNTERS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// To save the state of a large fleet takes a while. The pause after it is so many times as long: for verdicts, and for counters,
-/// which are more.
-const PAUSES: [u32; 2] = [9, 19];
+/// Saving a large fleet is slow. The pause after a save is this multiple of its duration, which limits the CPU time spent.
+const VERDICTS_PAUSE: u32 = 9;
+const COUNTERS_PAUSE: u32 = 19;
+
+const MESSAGES: Messages = Messages {
+    failure: "cannot save verdicts in",
+    advice: "after a restart all targets are pending until they are judged again, and counters start at 0. Choose another \
+             folder with --storage.path",
+    recovery: "verdicts are saved again",
+};
 
 /// Writes one of the files.
 type Save = fn(&Exporter, Option<&SavedState>, &Path) -> io::Result<()>;
@@ -50,7 +59,7 @@ impl StateSaver {
     async fn save_verdicts(&self) {
         let live = &self.exporter.live;
         let mut saved = (0, Instant::now());
-        let mut is_logged = false;
+        let failures = FailureLog::new(&MESSAGES);
         loop {
             sleep(VERDICTS_INTERVAL).await;
             let (sequence, started) = (live.events.sequence(), Instant::now());
@@ -64,17 +73,8 @@ impl StateSaver {
             if written.is_ok() {
                 saved = (sequence, started);
             }
-            if let Err(error) = &written
-                && !is_logged
-            {
-                tracing::warn!(
-                    "cannot save verdicts in {}: {error}; after a restart all targets are pending until they are judged again, and \
-                 counters start at 0. Choose another folder with --storage.path",
-                    self.folder.display()
-                );
-            }
-            is_logged = written.is_err();
-            sleep(started.elapsed() * PAUSES[0]).await;
+            failures.record(&self.folder, &written);
+            sleep(started.elapsed() * VERDICTS_PAUSE).await;
         }
     }
 
@@ -94,7 +94,7 @@ impl StateSaver {
                 let written = self.save(SavedCounters::save).await;
                 saved = written.is_ok().then_some(fleet.version);
             }
-            pause = COUNTERS_INTERVAL.max(started.elapsed() * PAUSES[1]);
+            pause = COUNTERS_INTERVAL.max(started.elapsed() * COUNTERS_PAUSE);
         }
     }
 
@@ -110,10 +110,7 @@ impl StateSaver {
 
     async fn save(&self, save: Save) -> io::Result<()> {
         let own = self.clone();
-        threads::run(move || {
-            threads::lower_priority();
-            save(&own.exporter, own.earlier.upgrade().as_deref(), &own.folder)
-        })
-        .await?
+        let write = move || save(&own.exporter, own.earlier.upgrade().as_deref(), &own.folder);
+        disk::in_background(Box::new(write)).await
     }
 }

@@ -3,13 +3,12 @@
 
 use std::{
     collections::HashMap,
-    io::{self, Write as _},
+    io,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
 
-use anyhow::Context as _;
 use heartprobe_fleet::{Fleet, ServiceId, TargetId};
 use heartprobe_history as history;
 use heartprobe_history::PastEvent;
@@ -20,12 +19,14 @@ use heartprobe_live::{
     snapshot::{Live, Snapshot},
     verdicts::Verdict,
 };
-use heartprobe_os::{clock, threads};
-use heartprobe_storage::file::{DISK_TIMEOUT, SavedFile};
+use heartprobe_os::clock;
+use heartprobe_storage::{
+    disk,
+    file::{ReadError, SavedFile},
+};
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
 
 use super::{SavedState, by_this_clock};
 
@@ -33,17 +34,16 @@ const FILE: SavedFile = SavedFile {
     name: "verdicts.json.gz",
     content: "verdicts",
     loss: "all targets are pending until they are judged again",
+    // It also changes if a cause gets another number.
+    format: 1,
     most_bytes: 256 << 20,
 };
-
-/// Increases when older files cannot be understood any more, for example if a cause gets another number.
-const FORMAT: u32 = 1;
 
 /// Older files are ignored: who knows what has happened since.
 const MAX_AGE: Duration = Duration::from_hours(1);
 
 /// The verdicts of an earlier run.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub struct SavedVerdicts {
     format: u32,
     /// When they were saved, ns since the Unix epoch.
@@ -55,7 +55,7 @@ pub struct SavedVerdicts {
     mass_failures: Vec<MassFailure>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct SavedTarget {
     #[serde(flatten)]
     id: TargetId,
@@ -86,9 +86,9 @@ impl SavedVerdicts {
     async fn add_history(&mut self, folder: PathBuf) {
         let time = self.time / 1_000_000..u64::MAX;
         let find = move || history::find(&folder, u64::MAX, time, usize::MAX, |_| true);
-        let changes = threads::run(find);
+
         // If it cannot be read, hosts that recovered keep their verdicts until they answer again.
-        if let Ok(Ok(Ok(changes))) = timeout(DISK_TIMEOUT, changes).await {
+        if let Ok(changes) = disk::with_timeout(find).await {
             self.forget_changed(&changes.events);
         }
     }
@@ -124,11 +124,8 @@ impl SavedVerdicts {
     }
 
     /// Reads the content of an unpacked file.
-    pub fn parse(text: &[u8]) -> anyhow::Result<Self> {
-        let saved: Self = serde_json::from_slice(text).context("invalid content")?;
-        let format = saved.format;
-        anyhow::ensure!(format == FORMAT, "format {format}, expected {FORMAT}");
-        Ok(saved)
+    pub fn parse(text: &[u8]) -> Result<Self, ReadError> {
+        FILE.parse_json(text, |saved: &Self| saved.format)
     }
 
     /// Returns the verdicts of now.
@@ -148,7 +145,7 @@ impl SavedVerdicts {
             })
         });
         Self {
-            format: FORMAT,
+            format: FILE.format,
             time: clock::realtime(),
             offset: clock::offset(),
             targets: targets.collect(),
@@ -167,8 +164,7 @@ impl SavedVerdicts {
         if let Some(earlier) = earlier.and_then(|earlier| earlier.verdicts.as_ref()) {
             saved.targets.extend(earlier.missing_in(&snapshot.fleet));
         }
-        let content = serde_json::to_vec(&saved)?;
-        FILE.replace(folder, |file| file.write_all(&content))
+        FILE.replace_json(folder, &saved)
     }
 
     /// Returns the targets that a fleet may only lack because a list is unread, by this run's clock.
@@ -200,7 +196,7 @@ impl SavedVerdicts {
     }
 
     /// Gives the wanted targets and their services their verdicts. To be called before they are probed.
-    pub fn restore(&self, live: &Live, fleet: &Fleet, is_wanted: impl Fn(TargetIndex) -> bool) {
+    pub fn restore(&self, live: &Live, fleet: &Fleet, is_wanted: &dyn Fn(TargetIndex) -> bool) {
         let convert = by_this_clock(self.time, self.offset);
         // After the clock was set back, the beginning can seem to be in the future. It was before this run.
         let started =

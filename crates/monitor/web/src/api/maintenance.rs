@@ -22,6 +22,7 @@ use heartprobe_http::{is_json, problem::Problem};
 use heartprobe_live::maintenance::{
     Hosts, MOST_WINDOWS, Maintenance, MaintenanceWindow, SelectorDoubt,
 };
+use heartprobe_storage::disk::DISK_TIMEOUT;
 use heartprobe_time::calendar::zone_name;
 use humantime::format_rfc3339_seconds;
 use probe_common::index::TargetIndex;
@@ -32,8 +33,6 @@ pub use self::request::MaintenanceRequest;
 use super::{answer, change, search};
 use crate::WebState;
 
-/// How long an answer waits for the disk.
-const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many of its targets are named.
 const NAMED: usize = 10;
 

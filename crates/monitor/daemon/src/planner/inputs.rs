@@ -13,7 +13,7 @@ use heartprobe_pipeline::OwnShare;
 use crate::sources::Listed;
 
 /// What a plan is made of.
-pub struct Job {
+pub struct PlanInputs {
     /// Who is probed now.
     pub current: Arc<Fleet>,
     /// What files list now.
@@ -72,7 +72,7 @@ impl Plan {
     }
 }
 
-impl Job {
+impl PlanInputs {
     /// Plans the way to the desired fleet.
     ///
     /// # Errors

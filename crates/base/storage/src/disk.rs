@@ -1,0 +1,25 @@
+//! Accesses the disk on another thread, because a disk can hang and the event loop must not.
+
+use std::{io, time::Duration};
+
+use heartprobe_os::threads;
+use tokio::time::timeout;
+
+/// How long the start of the monitor, its shutdown, or a request waits for the disk.
+pub const DISK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Runs `access`, and fails with [`io::ErrorKind::TimedOut`] after [`DISK_TIMEOUT`]. The access itself then continues.
+pub async fn with_timeout<T: Send + 'static>(
+    access: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    timeout(DISK_TIMEOUT, threads::run(access)).await??
+}
+
+/// Runs `write` at a lower priority than the probers, and waits for it without a time limit.
+pub async fn in_background(write: Box<dyn FnOnce() -> io::Result<()> + Send>) -> io::Result<()> {
+    threads::run(move || {
+        threads::lower_priority();
+        write()
+    })
+    .await?
+}
