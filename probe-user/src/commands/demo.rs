@@ -2,6 +2,7 @@
 
 mod fleet;
 mod mesh;
+mod network;
 #[cfg(test)]
 mod picture;
 mod script;
@@ -108,7 +109,7 @@ async fn start() -> anyhow::Result<Monitor> {
     let mut monitor = Monitor::start(
         table,
         targets,
-        fleet::KEYS,
+        network::KEYS,
         Arc::default(),
         &PingOptions::default(),
         BeatOptions::default(),
@@ -153,7 +154,7 @@ async fn serve(
         settings: FeatureSettings(vec![Arc::new(heartprobe_mesh::MeshSection(Some(
             mesh::settings(),
         )))]),
-        keys: fleet::KEYS,
+        keys: network::KEYS,
     };
     features.attach(&monitor.live, &config);
     monitor

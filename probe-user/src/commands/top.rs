@@ -8,6 +8,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 mod view;
+mod widgets;
 
 use std::{
     env,

@@ -6,8 +6,9 @@ use foldhash::HashMap;
 use heartprobe_verdicts::baseline::SlowPolicy;
 
 use crate::{
+    hosts::ZoneId,
     links::WINDOW,
-    zones::{ROOT, ZoneId, Zones},
+    zones::{ROOT, Zones},
 };
 
 /// Bounds what an agent can make the monitor remember by naming hosts that are not its peers.

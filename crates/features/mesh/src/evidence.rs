@@ -9,9 +9,9 @@ use heartprobe_verdicts::baseline::SlowPolicy;
 use crate::{
     MeshSettings, cells,
     cells::Cells,
-    hosts::{AgentCounts, Host, HostId, Hosts, Participation},
+    hosts::{AgentCounts, Host, HostId, Hosts, Participation, ZoneId},
     links::{Link, Links},
-    zones::{ZoneId, Zones},
+    zones::Zones,
 };
 
 /// A link is cut after so many lost pings in a row.

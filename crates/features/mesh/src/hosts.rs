@@ -6,10 +6,11 @@ use heartprobe_fleet::mix;
 use heartprobe_mesh_agent::{PERIOD, wire::Header};
 use probe_common::index::TargetIndex;
 
-use crate::zones::ZoneId;
-
 /// The number of a host in the whole fleet.
 pub(crate) type HostId = u32;
+
+/// The number of a zone. The children of a zone have consecutive numbers, and so have its leaves.
+pub(crate) type ZoneId = u32;
 
 /// What the verdict of a host means for the mesh.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

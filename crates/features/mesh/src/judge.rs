@@ -13,11 +13,10 @@ use crate::{
     cells::MeanDelay,
     direction::OneWay,
     evidence::{ADOPTION, Evidence},
-    hosts::{HostId, Liveness, Participation},
+    hosts::{HostId, Liveness, Participation, ZoneId},
     links::{Link, WINDOW},
     search::{Failure, Finding, Search, Thresholds},
     suspect::Suspect,
-    zones::ZoneId,
 };
 
 /// For cuts and slowness, each link is one trial.

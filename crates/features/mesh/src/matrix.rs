@@ -12,9 +12,9 @@ use crate::{
     AgentCounts, Mesh,
     cells::{Cell, MeanDelay},
     evidence::Evidence,
-    hosts::HostId,
+    hosts::{HostId, ZoneId},
     links::Link,
-    zones::{ROOT, ZoneId},
+    zones::ROOT,
 };
 
 /// The loss of a matrix is that of so many periods.

@@ -14,10 +14,9 @@ use probe_common::{index::TargetIndex, siphash::Key};
 use crate::{
     AgentCounts, Liveness, MeshSettings, WatchedPath,
     evidence::Evidence,
-    hosts::{HostId, Participation, hash_of},
+    hosts::{HostId, Participation, ZoneId, hash_of},
     judge::Judge,
     peers::{PeerChoice, TURN},
-    zones::ZoneId,
 };
 
 /// The number of the first round: far enough from 0, which means never.

@@ -8,8 +8,8 @@ use std::hint::black_box;
 use heartprobe_fleet::mix;
 
 use crate::{
-    hosts::{HostId, Hosts, Participation},
-    zones::{ROOT, ZoneId, Zones},
+    hosts::{HostId, Hosts, Participation, ZoneId},
+    zones::{ROOT, Zones},
 };
 
 /// The rounds of a turn.

@@ -10,10 +10,9 @@ use heartprobe_mesh_agent::PERIOD;
 
 use crate::{
     evidence::Evidence,
-    hosts::HostId,
+    hosts::{HostId, ZoneId},
     links::WINDOW,
     suspect::{Suspect, merge_cells},
-    zones::ZoneId,
 };
 
 /// The limit of findings in one search.

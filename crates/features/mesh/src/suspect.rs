@@ -6,8 +6,8 @@ use heartprobe_incidents::MeshScope;
 use probe_common::index::TargetIndex;
 
 use crate::{
-    hosts::{HostId, Hosts},
-    zones::{ROOT, ZoneId, Zones},
+    hosts::{HostId, Hosts, ZoneId},
+    zones::{ROOT, Zones},
 };
 
 /// A possible cause. Of suspects with the same links, the first in this order is named.

@@ -10,11 +10,8 @@ use probe_common::{index::TargetIndex, siphash::identity};
 
 use crate::{
     MeshSettings,
-    hosts::{Host, HostId, Hosts, hash_of},
+    hosts::{Host, HostId, Hosts, ZoneId, hash_of},
 };
-
-/// The number of a zone. The children of a zone have consecutive numbers, and so have its leaves.
-pub(crate) type ZoneId = u32;
 
 /// The key and the value of each zone above a host, from coarse to fine.
 type ZonePath = Vec<(u64, Box<str>)>;

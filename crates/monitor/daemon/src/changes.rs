@@ -9,7 +9,7 @@ use heartprobe_web::ReloadRequest;
 use super::{
     Daemon,
     hop_finder::FleetRoutes,
-    planner::{DesiredFleet, Job, Plan, PlanResult},
+    planner::{DesiredFleet, Plan, PlanInputs, PlanResult},
     reload::NewSettings,
 };
 
@@ -110,7 +110,7 @@ impl Daemon {
             return;
         };
         self.progress = Progress::Planning(cause);
-        let job = Job {
+        let inputs = PlanInputs {
             current: self.fleet.clone(),
             listed,
             listed_before: self.discovery.listed.clone(),
@@ -120,7 +120,7 @@ impl Daemon {
             pages: self.pages.clone(),
             share: self.share.borrow().clone(),
         };
-        self.planner.begin(job, desired);
+        self.planner.begin(inputs, desired);
     }
 
     /// Takes a finished plan. A refused one changes nothing.
@@ -204,7 +204,12 @@ impl Daemon {
             self.discovery.listed = listed;
         }
         match cause {
-            ChangeReason::Config(settings) => self.apply(*settings, stage, routes).await,
+            ChangeReason::Config(mut settings) => {
+                let answer = settings.answer.take();
+                self.apply(*settings, stage, routes).await?;
+                self.progress = Progress::Settling(answer);
+                Ok(())
+            }
             ChangeReason::Names => self.apply_stage(stage, routes).await,
             ChangeReason::Sources | ChangeReason::Share => {
                 self.apply_stage(stage, routes).await?;

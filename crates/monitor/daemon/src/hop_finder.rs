@@ -38,7 +38,7 @@ use super::{
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A fleet whose next hops are to be found.
-pub struct RouteJob {
+pub struct RouteRequest {
     /// The fleet.
     pub fleet: Arc<Fleet>,
     /// Links and routes.
@@ -65,7 +65,7 @@ pub struct FleetRoutes {
 
 /// The thread that finds next hops. It ends when this is dropped.
 pub struct HopFinder {
-    jobs: UnboundedSender<RouteJob>,
+    requests: UnboundedSender<RouteRequest>,
     routes: UnboundedReceiver<FleetRoutes>,
     is_busy: bool,
 }
@@ -82,7 +82,7 @@ impl HopFinder {
         netlink: Netlink,
         live: Arc<Live>,
     ) -> anyhow::Result<Self> {
-        let (jobs, inbox) = unbounded_channel();
+        let (requests, inbox) = unbounded_channel();
         let (found, routes) = unbounded_channel();
         let thread = HopThread {
             hops,
@@ -93,29 +93,29 @@ impl HopFinder {
             live,
             network: Arc::default(),
             uses_raw_frames: false,
-            told_elsewhere: false,
+            has_logged_diversion: false,
         };
         let runtime = Builder::new_current_thread().enable_time().build()?;
         std::thread::Builder::new()
             .name("hops".into())
             .spawn(move || runtime.block_on(thread.run(inbox, found)))?;
         Ok(Self {
-            jobs,
+            requests,
             routes,
             is_busy: false,
         })
     }
 
-    /// Returns whether it has a job.
+    /// Returns whether it has a request.
     pub fn is_busy(&self) -> bool {
         self.is_busy
     }
 
-    /// Starts to find next hops, one fleet at a time. They must be in the rows before the next job.
-    pub fn begin(&mut self, job: RouteJob) {
+    /// Starts to find next hops, one fleet at a time. They must be in the rows before the next request.
+    pub fn begin(&mut self, request: RouteRequest) {
         self.is_busy = true;
         // `ready` notices that the thread has ended.
-        let _ = self.jobs.send(job);
+        let _ = self.requests.send(request);
     }
 
     /// Waits for the result.
@@ -137,18 +137,18 @@ struct HopThread {
     netlink: Netlink,
     live: Arc<Live>,
     events: Receiver<Arc<Event>>,
-    /// Links and routes of the last job.
+    /// Links and routes of the last request.
     network: Arc<Network>,
-    /// Whether the fleet of the last job wants raw frames.
+    /// Whether the fleet of the last request wants raw frames.
     uses_raw_frames: bool,
     /// Whether the log has said that raw frames cannot reach some targets.
-    told_elsewhere: bool,
+    has_logged_diversion: bool,
 }
 
 impl HopThread {
     async fn run(
         mut self,
-        mut jobs: UnboundedReceiver<RouteJob>,
+        mut requests: UnboundedReceiver<RouteRequest>,
         found: UnboundedSender<FleetRoutes>,
     ) {
         let mut check = interval(CHECK_INTERVAL);
@@ -160,9 +160,9 @@ impl HopThread {
                     self.hops.update_neighbours(update, |number, hop| set(&mut self.map, number, hop));
                 }
                 _ = check.tick() => self.check_neighbours(),
-                job = jobs.recv() => {
-                    let Some(job) = job else { return };
-                    if found.send(self.find(&job).await).is_err() {
+                request = requests.recv() => {
+                    let Some(request) = request else { return };
+                    if found.send(self.find(&request).await).is_err() {
                         return;
                     }
                 }
@@ -211,19 +211,19 @@ impl HopThread {
         Some((path.interface, path.gateway.unwrap_or(address)))
     }
 
-    async fn find(&mut self, job: &RouteJob) -> FleetRoutes {
-        self.network = job.network.clone();
-        let network = &job.network;
-        let routing = Routing::find(&job.fleet, network);
-        let load = FleetLoad::of(&job.fleet, network, &routing, job.paths);
+    async fn find(&mut self, request: &RouteRequest) -> FleetRoutes {
+        self.network = request.network.clone();
+        let network = &request.network;
+        let routing = Routing::find(&request.fleet, network);
+        let load = FleetLoad::of(&request.fleet, network, &routing, request.paths);
         self.uses_raw_frames =
-            self.map.is_some() && choice::wants_raw_frames(job.engine, load.rate);
+            self.map.is_some() && choice::wants_raw_frames(request.engine, load.rate);
         let sources = self.sources(network, &routing).await;
-        self.hops.set_traffic_class(job.traffic_class);
-        let tell = |number, hop: &Hop| set(&mut self.map, number, hop);
+        self.hops.set_traffic_class(request.traffic_class);
+        let write_hop = |number, hop: &Hop| set(&mut self.map, number, hop);
         let hops = self
             .hops
-            .assign(&job.fleet, network, &routing, &sources, tell);
+            .assign(&request.fleet, network, &routing, &sources, write_hop);
         let interfaces = routing.interfaces(network);
         let all: Vec<_> = interfaces
             .iter()
@@ -252,7 +252,7 @@ impl HopThread {
         let paths = paths.filter(|&(path, _)| has_exit(path));
         let sources = self.netlink.sources(network, paths).await;
         if let Some(target) = routing.diverted.as_ref().or(sources.elsewhere.first())
-            && !std::mem::replace(&mut self.told_elsewhere, true)
+            && !std::mem::replace(&mut self.has_logged_diversion, true)
         {
             tracing::warn!(
                 "pings to {target} and others are sent through sockets, because policy routing or IPsec may send them another way than the main table"

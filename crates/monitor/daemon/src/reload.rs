@@ -20,9 +20,7 @@ use probe_common::siphash::Key;
 use sd_notify::NotifyState;
 use tokio::{sync::Semaphore, task::JoinHandle, time::timeout};
 
-use super::{
-    Daemon, changes::Progress, hop_finder::FleetRoutes, restart_settings::RestartSettings,
-};
+use super::{Daemon, hop_finder::FleetRoutes, restart_settings::RestartSettings};
 
 /// The longest time for reading a configuration. With a million targets it takes seconds.
 const READ_TIMEOUT: Duration = Duration::from_mins(1);
@@ -166,7 +164,7 @@ impl Daemon {
         self.monitor.set_traffic_class(new.traffic_class);
         self.monitor.set_trace(new.trace);
         self.features.reload(&new.features);
-        self.progress = Progress::Settling(new.answer);
+
         Ok(())
     }
 }

@@ -13,7 +13,7 @@ use probe_common::index::InterfaceIndex;
 use tokio::sync::watch;
 
 use super::{
-    hop_finder::{FleetRoutes, HopFinder, RouteJob},
+    hop_finder::{FleetRoutes, HopFinder, RouteRequest},
     interfaces::Interfaces,
     link_check::LinkCheck,
     load::FleetLoad,
@@ -65,7 +65,7 @@ impl Router {
     /// Starts to find the next hops of a fleet.
     pub(super) fn find_hops(&mut self, monitor: &Monitor, fleet: Arc<Fleet>) {
         self.hops_due = false;
-        self.hops.begin(RouteJob {
+        self.hops.begin(RouteRequest {
             fleet,
             network: self.network.borrow().clone(),
             engine: self.interfaces.engine(),

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 
-use heartprobe_fleet::{Class, Probe, Service, Target};
+use heartprobe_fleet::{Class, Detail, Probe, Service, Target, TargetId};
 use heartprobe_rows::{
     Observed, histograms::RttHistogram, path_quality::MtuStatus, paths::WorstPath,
 };
@@ -28,7 +28,7 @@ pub struct OneWayDelays {
 }
 
 /// How many pongs without a time can be newer than the last one with a time: one may just be written.
-const FRESH: u32 = 1;
+const MAX_PONGS_SINCE_TIMESTAMP: u32 = 1;
 
 /// All data of one target.
 #[derive(Debug)]
@@ -76,9 +76,9 @@ pub fn cause_with_service(
     services: impl Iterator<Item = (Verdict, Arc<str>)>,
 ) -> Cause {
     let mut reason = None;
-    let cause = verdict.cause(|comes| {
+    let cause = verdict.cause(|is_beating| {
         let rank = |(service, _): &(Verdict, Arc<str>)| {
-            let fits = match (comes, service.state()) {
+            let fits = match (is_beating, service.state()) {
                 (true, State::Up) | (false, State::Critical) => 1,
                 (false, State::Dead) => 2,
                 _ => 0,
@@ -110,6 +110,50 @@ pub fn cause_with_service(
     match (cause, probe) {
         (Cause::PortClosed, Probe::Http) => Cause::Failed(Failure::Elsewhere),
         (cause, _) => cause,
+    }
+}
+
+impl Snapshot<'_> {
+    /// Returns these targets, or all in the order of their numbers.
+    pub fn readings<'b>(
+        &'b self,
+        of: Option<&'b [TargetIndex]>,
+    ) -> impl Iterator<Item = TargetReading<'b>> {
+        let count = of.map_or(self.fleet.targets.len(), <[_]>::len);
+        let index = move |at: usize| of.map_or(TargetIndex(at as u32), |of| of[at]);
+        (0..count).filter_map(move |at| TargetReading::new(self, index(at)))
+    }
+
+    /// Returns the target with this id.
+    pub fn target(&self, id: &TargetId) -> Option<TargetReading<'_>> {
+        self.reading(self.fleet.find(id)?)
+    }
+
+    /// Returns the target with this number.
+    pub fn reading(&self, index: TargetIndex) -> Option<TargetReading<'_>> {
+        TargetReading::new(self, index)
+    }
+
+    /// Returns the targets that have their own series; `None`: all of them.
+    pub fn detailed(&self) -> Option<Vec<TargetIndex>> {
+        let is_exception = |reading: &TargetReading<'_>| {
+            let usual = matches!(reading.verdict.state(), State::Up | State::Pending);
+            !usual || reading.is_flapping() || reading.is_lossy() || reading.worst_path().is_some()
+        };
+        match self.fleet.detail {
+            Detail::All => None,
+            Detail::Groups => Some(Vec::new()),
+            Detail::Exceptions => {
+                let exceptions = self.readings(None).filter(is_exception);
+                Some(exceptions.map(|reading| reading.index).collect())
+            }
+        }
+    }
+
+    /// Returns all services in the order of their numbers.
+    pub fn services(&self) -> impl Iterator<Item = ServiceReading<'_>> {
+        let services = self.fleet.services();
+        services.filter_map(|(index, service)| ServiceReading::new(self, index, service))
     }
 }
 
@@ -170,6 +214,10 @@ impl<'a> TargetReading<'a> {
         })
     }
 
+    fn observed(&self) -> &'a Observed {
+        &self.snapshot.live.observed
+    }
+
     /// Returns why it is in its state. If a service or a failed connection is the reason, the current one is shown.
     pub fn cause(&self) -> Cause {
         let services = self.services();
@@ -177,7 +225,7 @@ impl<'a> TargetReading<'a> {
         let cause = cause_with_service(self.verdict, self.class.probe, services);
         if matches!(cause, Cause::Failed(_) | Cause::PortClosed)
             && self.class.probe.is_connection()
-            && let Some(failure) = self.snapshot.live.observed.connections.failure(self.index)
+            && let Some(failure) = self.observed().connections.failure(self.index)
         {
             return Cause::Failed(failure);
         }
@@ -190,15 +238,10 @@ impl<'a> TargetReading<'a> {
 
     /// Returns what this monitor alone thinks of it.
     pub fn opinion(&self) -> State {
-        self.snapshot
-            .live
-            .observed
-            .target_states
-            .opinion(self.index)
-            .state
+        self.observed().target_states.opinion(self.index).state
     }
 
-    /// Returns whether it answers, so that what its last answer told is still news.
+    /// Returns whether it answers, so that what its last answer reported is still news.
     pub fn answers(&self) -> bool {
         let is_silent = self.missed() >= self.class.policy.critical_after.into();
         !is_silent && !matches!(self.opinion(), State::Dead | State::Unknown)
@@ -213,32 +256,22 @@ impl<'a> TargetReading<'a> {
 
     /// Returns whether its beats arrive; `None` if it has no services.
     pub fn beats(&self) -> Option<bool> {
-        self.snapshot
-            .live
-            .observed
-            .target_states
-            .opinion(self.index)
-            .beats
+        self.observed().target_states.opinion(self.index).beats
     }
 
     /// Returns how many pings it missed in a row.
     pub fn missed(&self) -> u32 {
-        self.snapshot
-            .live
-            .observed
-            .target_states
-            .get(self.index)
-            .missed
+        self.observed().target_states.get(self.index).missed
     }
 
     /// Returns how many pings were sent.
     pub fn pings(&self) -> u32 {
-        self.snapshot.live.observed.target_states.pings(self.index)
+        self.observed().target_states.pings(self.index)
     }
 
     /// Returns how many answers were late.
     pub fn late(&self) -> u32 {
-        self.snapshot.live.observed.target_states.late(self.index)
+        self.observed().target_states.late(self.index)
     }
 
     /// Returns how many pings were answered, including late answers.
@@ -248,16 +281,18 @@ impl<'a> TargetReading<'a> {
 
     /// Returns how often its host has restarted; `None` if the host does not report its boots.
     pub fn boots(&self) -> Option<u32> {
-        let boots = self.snapshot.live.observed.target_states.boots(self.index);
+        let boots = self.observed().target_states.boots(self.index);
         (self.row.boot() != 0).then_some(boots)
     }
 
     /// Returns CPU load and used memory, of 1, as last reported; `None` if the host does not report them.
     pub fn health(&self) -> [Option<f64>; 2] {
         let health = self.row.health();
-        let has_told = self.row.pong().0 != 0 || !self.class.pinged;
-        let share = |told: u16| (has_told && told != u16::MAX).then(|| f64::from(told) / 10_000.0);
-        [share((health >> 16) as u16), share(health as u16)]
+        let has_reported = self.row.pong().0 != 0 || !self.class.pinged;
+        let fraction = |reported: u16| {
+            (has_reported && reported != u16::MAX).then(|| f64::from(reported) / 10_000.0)
+        };
+        [fraction((health >> 16) as u16), fraction(health as u16)]
     }
 
     /// Returns how far its host's clock is ahead of this machine's, ns, with an error of up to half the round-trip time; `None`
@@ -269,7 +304,9 @@ impl<'a> TargetReading<'a> {
     /// Returns how long the last ping took in each direction; `None` if the clocks do not show it: this machine's is not
     /// synchronised, or they differ by more than a ping takes.
     pub fn one_way_delays(&self) -> Option<OneWayDelays> {
-        let exchange = self.exchange().filter(|_| self.snapshot.wall.right)?;
+        let exchange = self
+            .exchange()
+            .filter(|_| self.snapshot.wall.is_synchronised)?;
         let [forward, back] = exchange
             .delays(self.snapshot.wall.offset)?
             .map(Duration::from_nanos);
@@ -278,9 +315,9 @@ impl<'a> TargetReading<'a> {
 
     /// Returns the times that the host's newest pong reported.
     fn exchange(&self) -> Option<Exchange> {
-        let told = self.snapshot.live.observed.table.clocks()[self.index].get()?;
+        let reported = self.observed().table.clocks()[self.index].get()?;
         let (newest, _) = self.row.pong();
-        (newest.wrapping_sub(told.seq) <= FRESH).then_some(told)
+        (newest.wrapping_sub(reported.seq) <= MAX_PONGS_SINCE_TIMESTAMP).then_some(reported)
     }
 
     /// Returns whether some monitors of the cluster reach it and others do not, for longer than it takes to notice a death.
@@ -293,11 +330,7 @@ impl<'a> TargetReading<'a> {
     /// Returns when the first certificate of its last handshake expires, s since the Unix epoch; `None` unless it is probed by HTTPS.
     pub fn certificate_expiry(&self) -> Option<u64> {
         self.class.http.as_ref()?.tls.as_ref()?;
-        self.snapshot
-            .live
-            .observed
-            .connections
-            .certificate_expiry(self.index)
+        self.observed().connections.certificate_expiry(self.index)
     }
 
     /// Returns whether it is flapping.
@@ -307,7 +340,7 @@ impl<'a> TargetReading<'a> {
 
     /// Returns which of its last pings were lost; none while it does not answer.
     pub fn loss(&self) -> LossHistory {
-        let history = self.snapshot.live.observed.target_states.loss(self.index);
+        let history = self.observed().target_states.loss(self.index);
         if history.pings() == 0
             || self.class.pinged
                 && self.opinion() != State::Dead
@@ -326,7 +359,7 @@ impl<'a> TargetReading<'a> {
 
     /// Returns what was learnt from its round-trip times.
     pub fn baseline(&self) -> RttBaseline {
-        self.snapshot.live.observed.quality.baseline(self.index)
+        self.observed().quality.baseline(self.index)
     }
 
     /// Returns what its large pings have shown.
@@ -334,7 +367,7 @@ impl<'a> TargetReading<'a> {
         let status = self
             .class
             .mtu
-            .map(|_| self.snapshot.live.observed.quality.mtu(self.index));
+            .map(|_| self.observed().quality.mtu(self.index));
         status.unwrap_or(MtuStatus::Fine)
     }
 
@@ -345,19 +378,13 @@ impl<'a> TargetReading<'a> {
 
     /// Returns the path that loses significantly more pings than the others, if there is one.
     pub fn worst_path(&self) -> Option<WorstPath> {
-        self.snapshot.live.observed.paths.worst(self.index)
+        self.observed().paths.worst(self.index)
     }
 
     /// Returns the source port of each of its paths, and the share of pings by it that are lost, of 1. There are none if it has
     /// only one path.
     pub fn paths(&self) -> impl Iterator<Item = (u16, f64)> {
-        let losses = self
-            .snapshot
-            .live
-            .observed
-            .paths
-            .losses(self.index)
-            .zip(0..);
+        let losses = self.observed().paths.losses(self.index).zip(0..);
         losses.filter_map(|(loss, path)| Some((self.source_port(path)?, loss?)))
     }
 
@@ -370,14 +397,14 @@ impl<'a> TargetReading<'a> {
 
     /// Returns its round-trip times since the start; `None` if its class has no histogram for each target.
     pub fn rtt_histogram(&self) -> Option<RttHistogram> {
-        let histograms = &self.snapshot.live.observed.rtt_histograms;
+        let histograms = &self.observed().rtt_histograms;
         let has_one = self.class.own_histogram && self.class.pinged;
         has_one.then(|| histograms.get(self.index))
     }
 
     /// Returns the round-trip times of its last pings, oldest first; `None`: missed. Large fleets keep none.
     pub fn recent_rtts(&self) -> Vec<Option<Duration>> {
-        self.snapshot.live.observed.recent_pings.get(self.index)
+        self.observed().recent_pings.get(self.index)
     }
 
     /// Returns the last round-trip time; `None` before the first pong.
@@ -388,99 +415,4 @@ impl<'a> TargetReading<'a> {
 }
 
 #[cfg(test)]
-mod tests {
-    use heartprobe_fleet::{Fleet, Group};
-    use heartprobe_rows::table::Table;
-
-    use super::*;
-    use crate::snapshot::{Live, RealtimeClock};
-
-    #[test]
-    fn zombie_names_the_service_that_is_dead_now() {
-        let verdict =
-            |state, cause, since: u64| Verdict::new(state, &cause, Moment(since * 1_000_000));
-        let reported = |name: &str| Cause::FailureReported(name.into());
-        let silent = |name: &str| Cause::ServiceSilent(name.into());
-        let up = verdict(State::Up, Cause::Beats, 9);
-        let failed = verdict(State::Dead, reported(""), 5);
-        let ended = verdict(State::Dead, Cause::SessionEnded, 6);
-        for (backup, db, expected) in [
-            (failed, up, reported("backup")),
-            (failed, ended, reported("backup")),
-            (up, ended, silent("db")),
-            (up, failed, reported("db")),
-        ] {
-            for cause in [reported("backup"), silent("backup")] {
-                let zombie = verdict(State::Zombie, cause, 5);
-                let services = [(backup, "backup".into()), (db, "db".into())];
-                assert_eq!(
-                    cause_with_service(zombie, Probe::Heartprobe, services.into_iter()),
-                    expected
-                );
-            }
-        }
-        let zombie = verdict(State::Zombie, silent(""), 5);
-        assert_eq!(
-            [Probe::Tcp, Probe::Http].map(|probe| cause_with_service(
-                zombie,
-                probe,
-                [].into_iter()
-            )),
-            [Cause::PortClosed, Cause::Failed(Failure::Elsewhere)]
-        );
-    }
-
-    #[test]
-    fn one_way_delays_require_two_correct_clocks_and_recent_times() {
-        let group = Group {
-            name: "a".into(),
-            labels: [].into(),
-            gone: false,
-        };
-        let live = Live::new(Arc::new(Table::in_memory(1).unwrap()), 1, 1);
-        live.fleet.store(Arc::new(Fleet {
-            groups: vec![group],
-            classes: vec![Class::default()],
-            targets: vec![Some(Target::default())],
-            ..Fleet::default()
-        }));
-        let told = |right| {
-            let mut snapshot = live.snapshot();
-            snapshot.wall = RealtimeClock {
-                offset: 1_000_000,
-                right,
-            };
-            let reading = TargetReading::new(&snapshot, TargetIndex(0)).unwrap();
-            (reading.clock_offset(), reading.one_way_delays())
-        };
-        assert_eq!(told(true), (None, None), "nothing was told");
-
-        let (row, clock) = (
-            &live.observed.table.rows()[0],
-            &live.observed.table.clocks()[0],
-        );
-        let pong = |received| {
-            let seq = row.open();
-            row.record(seq, 900, false, u32::MAX, 0);
-            if let Some(exchange) = Exchange::new(seq, 50, received, received, 900) {
-                clock.set(exchange);
-            }
-        };
-        pong(1_000_050 + 300);
-        let one_way_delays = OneWayDelays {
-            forward: Duration::from_nanos(300),
-            back: Duration::from_nanos(600),
-        };
-        assert_eq!(told(true), (Some(-150), Some(one_way_delays)));
-        assert_eq!(
-            told(false),
-            (Some(-150), None),
-            "this machine's clock is free"
-        );
-        pong(1_000_050 + 1_000);
-        assert_eq!(told(true), (Some(550), None), "the way back is negative");
-        pong(0);
-        pong(0);
-        assert_eq!(told(true), (None, None), "it tells none any more");
-    }
-}
+mod tests;

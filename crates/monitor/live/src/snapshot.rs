@@ -7,7 +7,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_fleet::{Detail, Fleet, TargetId};
+use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_os::clock;
 use heartprobe_rows::{Observed, probers::ProberHealth, table::Table};
 use heartprobe_time::Moment;
@@ -26,7 +26,6 @@ use crate::{
     incidents::IncidentBoard,
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
-    readings::{ServiceReading, TargetReading},
     shared_fleet::SharedFleet,
     verdicts::{Verdict, Verdicts},
 };
@@ -110,7 +109,7 @@ pub(super) struct RealtimeClock {
     /// Its difference to the monotonic clock, see [`clock::offset`].
     pub(super) offset: u64,
     /// Whether it is synchronised.
-    pub(super) right: bool,
+    pub(super) is_synchronised: bool,
 }
 
 impl Live {
@@ -167,23 +166,13 @@ impl Live {
             live: self,
             wall: RealtimeClock {
                 offset: clock::offset(),
-                right: clock::is_synchronised(),
+                is_synchronised: clock::is_synchronised(),
             },
         }
     }
 }
 
 impl Snapshot<'_> {
-    /// Returns these targets, or all in the order of their numbers.
-    pub fn readings<'b>(
-        &'b self,
-        of: Option<&'b [TargetIndex]>,
-    ) -> impl Iterator<Item = TargetReading<'b>> {
-        let count = of.map_or(self.fleet.targets.len(), <[_]>::len);
-        let index = move |at: usize| of.map_or(TargetIndex(at as u32), |of| of[at]);
-        (0..count).filter_map(move |at| TargetReading::new(self, index(at)))
-    }
-
     /// Returns the mass failures that last.
     pub fn mass_failures(&self) -> Arc<Vec<MassFailure>> {
         self.live.published.mass_failures.load_full()
@@ -192,16 +181,6 @@ impl Snapshot<'_> {
     /// Returns the health of the probers.
     pub fn probers(&self) -> &ProberHealth {
         &self.live.observed.probers
-    }
-
-    /// Returns the target with this id.
-    pub fn target(&self, id: &TargetId) -> Option<TargetReading<'_>> {
-        self.reading(self.fleet.find(id)?)
-    }
-
-    /// Returns the target with this number.
-    pub fn reading(&self, index: TargetIndex) -> Option<TargetReading<'_>> {
-        TargetReading::new(self, index)
     }
 
     /// Returns the verdict on a target.
@@ -224,22 +203,6 @@ impl Snapshot<'_> {
         Duration::from_nanos(self.at.since(at))
     }
 
-    /// Returns the targets that have their own series; `None`: all of them.
-    pub fn detailed(&self) -> Option<Vec<TargetIndex>> {
-        let is_exception = |reading: &TargetReading<'_>| {
-            let usual = matches!(reading.verdict.state(), State::Up | State::Pending);
-            !usual || reading.is_flapping() || reading.is_lossy() || reading.worst_path().is_some()
-        };
-        match self.fleet.detail {
-            Detail::All => None,
-            Detail::Groups => Some(Vec::new()),
-            Detail::Exceptions => {
-                let exceptions = self.readings(None).filter(is_exception);
-                Some(exceptions.map(|reading| reading.index).collect())
-            }
-        }
-    }
-
     /// Counts the targets of each group that are not in maintenance: `[group][state as usize]`.
     pub fn by_state(&self) -> Vec<[u64; State::ALL.len()]> {
         let mut counts = vec![[0; State::ALL.len()]; self.fleet.groups.len()];
@@ -250,11 +213,5 @@ impl Snapshot<'_> {
             }
         }
         counts
-    }
-
-    /// Returns all services in the order of their numbers.
-    pub fn services(&self) -> impl Iterator<Item = ServiceReading<'_>> {
-        let services = self.fleet.services();
-        services.filter_map(|(index, service)| ServiceReading::new(self, index, service))
     }
 }

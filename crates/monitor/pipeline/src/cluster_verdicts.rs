@@ -24,7 +24,7 @@ use probe_common::index::ServiceIndex;
 use prometheus::IntGauge;
 use tokio::sync::watch;
 
-use super::driver::ProberCommand;
+use super::prober_command::ProberCommand;
 
 /// Added to the time in which all new targets have been pinged: the prober begins with one after the other.
 const START_TIME: Duration = Duration::from_secs(5);

@@ -12,6 +12,7 @@ mod known_dead;
 mod log;
 mod mtu;
 mod options;
+mod prober_command;
 mod publisher;
 mod raw_frames;
 mod restored;
@@ -51,7 +52,8 @@ use tokio::sync::watch;
 use self::{
     cluster::ClusterView,
     cluster_verdicts::ClusterVerdicts,
-    driver::{Driver, Handle, ProberCommand},
+    driver::{Driver, Handle},
+    prober_command::ProberCommand,
     publisher::{Publisher, PublisherMessage},
 };
 pub use self::{

@@ -7,7 +7,7 @@ use heartprobe_kernel::{HopTable, TransmitError, Transmitter};
 use probe_common::index::InterfaceIndex;
 use tokio::sync::oneshot;
 
-use super::{Monitor, driver::ProberCommand};
+use super::{Monitor, prober_command::ProberCommand};
 
 impl Monitor {
     /// Has the kernel send by these, one for each prober, where an interface is opened for it. Returns when those before are

@@ -3,7 +3,7 @@
 
 use std::{
     io,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{Ipv4Addr, SocketAddr},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -14,18 +14,15 @@ use heartprobe_verdicts::session::SessionPolicy;
 use probe_common::{
     index::ClassIndex,
     maps::Reflector,
-    siphash::Key,
     wire::{self, Message},
 };
 use tokio::net::UdpSocket;
 
 use super::{
     mesh::DemoAgent,
+    network::{KEYS, SLOW, address},
     script::{self, HostBehaviour, RACKS, behaviour},
 };
-
-/// Agents take part in a mesh only with a key. Nothing leaves the machine.
-pub const KEYS: [Key; 2] = [Key::from_bytes(*b"heartprobe demo!"); 2];
 
 /// The groups of the fleet: name, number of hosts, and their service.
 const GROUPS: [(&str, u32, Option<&str>); 4] = [
@@ -45,19 +42,6 @@ const SESSION: Duration = Duration::from_secs(2);
 const INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_millis(300);
 const LATE_AFTER: Duration = Duration::from_millis(100);
-pub const SLOW: Duration = Duration::from_millis(180);
-
-/// Returns the address of host `number`: all of 127.0.0.0/8 is this machine.
-fn address(number: u32) -> Ipv4Addr {
-    Ipv4Addr::from_bits(Ipv4Addr::new(127, 77, 0, 1).to_bits() + number / 200 * 256 + number % 200)
-}
-
-/// Returns the number of the host with an address.
-pub fn host_at(ip: IpAddr) -> Option<u32> {
-    let IpAddr::V4(ip) = ip else { return None };
-    let offset = ip.to_bits().checked_sub(address(0).to_bits())?;
-    Some(offset / 256 * 200 + offset % 256)
-}
 
 /// Starts a task for each host, and returns their fleet.
 ///

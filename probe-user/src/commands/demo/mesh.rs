@@ -17,7 +17,7 @@ use probe_common::wire::Message;
 use tokio::{net::UdpSocket, time::sleep};
 
 use super::{
-    fleet::{KEYS, SLOW, host_at},
+    network::{KEYS, SLOW, host_at},
     script::{self, HostBehaviour, behaviour},
 };
 

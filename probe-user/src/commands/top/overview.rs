@@ -12,8 +12,8 @@ use ratatui::{
 
 use super::{
     answer::{TopAnswer, TopOrder},
-    screen::{fitted, rule, short, state, style, target_state, without_behind},
     view::{GROUPS, TopList, TopView},
+    widgets::{fitted, rule, short, state, style, target_state, without_behind},
 };
 use crate::commands::targets::why;
 

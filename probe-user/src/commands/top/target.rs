@@ -12,7 +12,7 @@ use ratatui::{
 use super::{
     answer::TopAnswer,
     overview::draw_events,
-    screen::{fitted, rule, short, state, target_state},
+    widgets::{fitted, rule, short, state, target_state},
 };
 use crate::commands::targets::why;
 

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::Shape;
 use crate::{
     MeshSettings,
-    hosts::Hosts,
+    hosts::{Hosts, ZoneId},
     suspect::{Suspect, merge_cells},
-    zones::{ROOT, ZoneId, Zones},
+    zones::{ROOT, Zones},
 };
 
 /// Returns the trials on each side of a suspect, without the cells that `taken` explains.

@@ -11,7 +11,7 @@ use heartprobe_cluster::{
 use tokio::sync::{Semaphore, watch};
 
 use super::*;
-use crate::driver::ProberCommand;
+use crate::prober_command::ProberCommand;
 
 const HOST: TargetIndex = TargetIndex(0);
 const SERVICE: ServiceIndex = ServiceIndex(0);
