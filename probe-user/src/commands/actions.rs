@@ -170,7 +170,7 @@ impl TestArgs {
             stdout::print(format!("nothing to do: command.{phase} is not set\n"))?;
             return Ok(ExitCode::SUCCESS);
         }
-        let what = rule.action.describe(event).map_err(anyhow::Error::msg)?;
+        let what = rule.action.describe(event)?;
         if self.dry_run {
             stdout::print(format!("{what}\n"))?;
             return Ok(ExitCode::SUCCESS);

@@ -8,6 +8,7 @@ use std::{
     path::PathBuf,
     process::ExitCode,
     sync::Arc,
+    time::Duration,
 };
 
 use anyhow::anyhow;
@@ -30,8 +31,8 @@ use super::api::MonitorArgs;
 /// The start of an outage that was under way before the replay: its host has never answered.
 const ALWAYS: u64 = 0;
 
-/// How long the virtual monitor runs before the first outage, ms.
-const LEAD_TIME: u64 = 60_000;
+/// How long the virtual monitor runs before the first outage.
+const LEAD_TIME: Duration = Duration::from_mins(1);
 
 const HOUR: u64 = 3_600_000;
 
@@ -125,10 +126,13 @@ fn play(
         times.flatten().filter(|&time| time != ALWAYS)
     };
     let (first, last) = (
-        times().min().unwrap_or(LEAD_TIME),
-        times().max().unwrap_or(LEAD_TIME),
+        times().min().unwrap_or(LEAD_TIME.as_millis() as u64),
+        times().max().unwrap_or(LEAD_TIME.as_millis() as u64),
     );
-    let (start, zone) = (first.saturating_sub(LEAD_TIME), TimeZone::system());
+    let (start, zone) = (
+        first.saturating_sub(LEAD_TIME.as_millis() as u64),
+        TimeZone::system(),
+    );
     let locale = Locale {
         zone: zone.clone(),
         url: String::new(),

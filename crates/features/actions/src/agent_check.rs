@@ -6,7 +6,7 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Fleet, TargetId};
-use heartprobe_live::{events::Subject, snapshot::Live};
+use heartprobe_live::events::Subject;
 use heartprobe_net::clients::Clients;
 use heartprobe_verdicts::verdict::State;
 use tokio::{
@@ -16,17 +16,16 @@ use tokio::{
 };
 
 use super::{
-    ActionEvent, ActionPhase, ActionRule,
+    ActionError, ActionEvent, ActionPhase, ActionRule,
     kind::{ActionKind, OrderPolicy, ServerContext, Task},
     listen::listen,
-    rule_targets::LatestRuleTargets,
 };
 
-/// In which a question has to come and its answer to leave.
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
+/// In which a query has to come and its answer to leave.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Questions that are answered at a time.
-const MAX_QUESTIONS: usize = 512;
+/// Queries that are answered at a time.
+const MAX_QUERIES: usize = 512;
 
 /// Longer names are cut.
 const LONGEST_NAME: u64 = 512;
@@ -48,7 +47,7 @@ impl ActionKind for AgentCheck {
         OrderPolicy::server("agent_check")
     }
 
-    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+    fn describe(&self, event: &ActionEvent) -> Result<String, ActionError> {
         let word = self.word(
             event.to.state().unwrap_or_default(),
             event.action == ActionPhase::Start,
@@ -60,63 +59,39 @@ impl ActionKind for AgentCheck {
     }
 
     fn server(&self, context: ServerContext) -> Option<Task<'static, ()>> {
-        let ServerContext {
-            rule,
-            live,
-            targets,
-            ..
-        } = context;
-        Some(Box::pin(self.clone().serve(rule, live, targets)))
+        Some(Box::pin(self.clone().serve(context)))
     }
 }
 
 impl AgentCheck {
     /// Answers agent checks until it is dropped.
-    async fn serve(
-        self,
-        rule: Arc<ActionRule>,
-        live: Arc<Live>,
-        rule_targets: Arc<LatestRuleTargets>,
-    ) {
-        let listener = listen(&rule.name, self.listen, TcpListener::bind).await;
+    async fn serve(self, context: ServerContext) {
+        let context = Arc::new(context);
+        let listener = listen(&context.rule.name, self.listen, TcpListener::bind).await;
         // By address.
-        let mut clients = Clients::new(MAX_QUESTIONS, QUESTION_TIMEOUT);
+        let mut clients = Clients::new(MAX_QUERIES, QUERY_TIMEOUT);
         loop {
             let Ok((stream, from)) = listener.accept().await else {
                 sleep(RETRY_INTERVAL).await;
                 continue;
             };
-            let (check, rule, live, rule_targets) = (
-                self.clone(),
-                rule.clone(),
-                live.clone(),
-                rule_targets.clone(),
-            );
+            let (check, context) = (self.clone(), context.clone());
             // HAProxy asks again if it gets no answer.
             clients.serve(from.ip(), async move {
-                converse(stream, |name| {
-                    check.answer(name, &rule, &live, &rule_targets)
-                })
-                .await
+                converse(stream, |name| check.answer(name, &context)).await
             });
         }
     }
 
     /// Returns the answer for a server that is named `TARGET` or `GROUP/TARGET`; nothing where its state is not known, or where
     /// the limits hold: HAProxy then leaves it as it is.
-    fn answer(
-        &self,
-        name: &str,
-        rule: &ActionRule,
-        live: &Live,
-        rule_targets: &LatestRuleTargets,
-    ) -> String {
-        let Some(rule_targets) = rule_targets.load_full() else {
+    fn answer(&self, name: &str, context: &ServerContext) -> String {
+        let Some(rule_targets) = context.targets.load_full() else {
             return String::new();
         };
-        let overview = live.overview();
+        let overview = context.live.overview();
         let fleet = &overview.fleet;
-        let Some(id) = find(name, rule, fleet) else {
+        let Some(id) = find(name, &context.rule, fleet) else {
             return String::new();
         };
         let state = fleet.find(&id).map(|index| overview.verdict(index).state());

@@ -3,17 +3,17 @@
 use std::{process::Stdio, time::Duration};
 
 use heartprobe_os::command::{RunningCommand, log_output};
-use heartprobe_values::duration::show;
+
 use tokio::{io::AsyncWriteExt as _, process::Command, time::timeout};
 
 use super::{
-    ActionEvent, ActionPhase, DeliveryContext, DeliveryError, ReportedState,
+    ActionError, ActionEvent, ActionPhase, DeliveryContext, DeliveryError, ReportedState,
     kind::{ActionKind, OrderPolicy, Task},
 };
 use crate::shared_orders::AdminState;
 
 /// How long the output is read after the end of the program: somebody else may have it open.
-const LAST_WORDS: Duration = Duration::from_millis(500);
+const OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Programs with their arguments. No shell reads them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl ActionKind for ActionCommand {
         }
     }
 
-    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+    fn describe(&self, event: &ActionEvent) -> Result<String, ActionError> {
         Ok(format!("runs: {}", self.argv(event).join(" ")))
     }
 
@@ -69,7 +69,7 @@ impl ActionCommand {
     ///
     /// # Errors
     /// If the program cannot be run, fails, or takes too long.
-    async fn carry_out(&self, event: &ActionEvent) -> Result<(), String> {
+    async fn carry_out(&self, event: &ActionEvent) -> Result<(), ActionError> {
         // Texts and numbers alone always have a JSON form.
         let json = serde_json::to_vec(event).unwrap_or_default();
         let name = format!("{} {}", event.rule, event.target);
@@ -95,7 +95,7 @@ pub(super) async fn run(
     input: &[u8],
     name: &str,
     longest: Duration,
-) -> Result<(), String> {
+) -> Result<(), ActionError> {
     let Some((program, arguments)) = argv.split_first() else {
         return Ok(());
     };
@@ -107,7 +107,7 @@ pub(super) async fn run(
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     let running = RunningCommand::start(&mut command);
-    let mut running = running.map_err(|error| format!("cannot run {program}: {error}"))?;
+    let mut running = running.map_err(|error| ActionError::Spawn(program.clone(), error))?;
     let stdin = running.child.stdin.take();
     let stdout = running.child.stdout.take();
     let stderr = running.child.stderr.take();
@@ -128,14 +128,14 @@ pub(super) async fn run(
     drop(running);
     for reader in readers.into_iter().flatten() {
         let aborted = reader.abort_handle();
-        if timeout(LAST_WORDS, reader).await.is_err() {
+        if timeout(OUTPUT_TIMEOUT, reader).await.is_err() {
             aborted.abort();
         }
     }
     match ended {
-        Err(_) => Err(format!("{program} was killed after {}", show(longest))),
-        Ok(Err(error)) => Err(format!("cannot wait for {program}: {error}")),
-        Ok(Ok(status)) if !status.success() => Err(format!("{program} failed: {status}")),
+        Err(_) => Err(ActionError::Killed(program.clone(), longest)),
+        Ok(Err(error)) => Err(ActionError::Wait(program.clone(), error)),
+        Ok(Ok(status)) if !status.success() => Err(ActionError::Failed(program.clone(), status)),
         Ok(Ok(_)) => Ok(()),
     }
 }
@@ -240,13 +240,8 @@ mod tests {
             .await
             .expect("nothing is run at the end");
         event.action = ActionPhase::Start;
-        assert!(
-            fails
-                .carry_out(&event)
-                .await
-                .unwrap_err()
-                .contains("exit status: 3")
-        );
+        let error = fails.carry_out(&event).await.unwrap_err();
+        assert_eq!(error.to_string(), "sh failed: exit status: 3");
     }
 
     #[tokio::test]

@@ -1,6 +1,7 @@
 //! An attempt to deliver an order: its context, why it failed, and whether a retry can help.
 
 use std::{
+    fmt::Display,
     sync::Arc,
     time::{Duration, SystemTime},
 };
@@ -49,12 +50,12 @@ impl DeliveryError {
         Self { kind, message }
     }
 
-    pub(super) const fn transient(message: String) -> Self {
-        Self::new(FailureKind::Transient, message)
+    pub(super) fn transient(error: impl Display) -> Self {
+        Self::new(FailureKind::Transient, error.to_string())
     }
 
-    pub(super) const fn refused(message: String) -> Self {
-        Self::new(FailureKind::Refused, message)
+    pub(super) fn refused(error: impl Display) -> Self {
+        Self::new(FailureKind::Refused, error.to_string())
     }
 }
 

@@ -231,7 +231,7 @@ impl Director {
                 orders.for_each(|orders| known.merge(orders));
             }
             Err(error) => {
-                tracing::warn!(
+                tracing::warn!(rule = %rule.name,
                     "action {}: cannot read what it did before: {error}; it starts without that",
                     rule.name
                 );

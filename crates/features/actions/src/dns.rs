@@ -25,7 +25,7 @@ use tokio::{
 };
 
 use super::{
-    ActionEvent, ActionPhase, ActionRule, Coverage,
+    ActionError, ActionEvent, ActionPhase, ActionRule, Coverage,
     kind::{ActionKind, OrderPolicy, ServerContext, Task},
     listen::listen,
     rule_targets::{LatestRuleTargets, RuleTargets},
@@ -70,7 +70,7 @@ impl ActionKind for DnsZone {
         OrderPolicy::server("dns")
     }
 
-    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+    fn describe(&self, event: &ActionEvent) -> Result<String, ActionError> {
         let with = if event.action == ActionPhase::Start {
             "without"
         } else {
@@ -83,24 +83,19 @@ impl ActionKind for DnsZone {
     }
 
     fn server(&self, context: ServerContext) -> Option<Task<'static, ()>> {
-        let ServerContext {
-            rule,
-            live,
-            targets,
-            ..
-        } = context;
-        Some(Box::pin(self.clone().serve(rule, live, targets)))
+        Some(Box::pin(self.clone().serve(context)))
     }
 }
 
 impl DnsZone {
     /// Answers questions until it is dropped.
-    async fn serve(
-        self,
-        rule: Arc<ActionRule>,
-        live: Arc<Live>,
-        rule_targets: Arc<LatestRuleTargets>,
-    ) {
+    async fn serve(self, context: ServerContext) {
+        let ServerContext {
+            rule,
+            live,
+            targets: rule_targets,
+            ..
+        } = context;
         let addresses = Arc::<LatestGroupAddresses>::default();
         let name = &rule.name;
         let datagrams = async {

@@ -18,11 +18,10 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::{
-    ActionEvent, ActionPhase, ActionRule, Coverage, Template, command,
+    ActionError, ActionEvent, ActionPhase, ActionRule, Coverage, Template, command,
     kind::{ActionKind, OrderPolicy, ServerContext, Task},
-    rule_targets::{LatestRuleTargets, RuleTargets},
+    rule_targets::RuleTargets,
 };
-use crate::metrics::ActionMetrics;
 
 /// How often it is looked whether something has changed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,7 +30,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How often the file is compared although nothing has changed: somebody else may have written it.
-const CHECK: Duration = Duration::from_mins(1);
+const COMPARE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// How long a monitor without a last run leaves a file of before as it is, while it does not know all targets yet.
 const LEARNING_TIME: Duration = Duration::from_mins(1);
@@ -114,7 +113,7 @@ impl ActionKind for RenderedFile {
         OrderPolicy::server("file")
     }
 
-    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+    fn describe(&self, event: &ActionEvent) -> Result<String, ActionError> {
         let with = if event.action == ActionPhase::Start {
             "without"
         } else {
@@ -124,13 +123,7 @@ impl ActionKind for RenderedFile {
     }
 
     fn server(&self, context: ServerContext) -> Option<Task<'static, ()>> {
-        let ServerContext {
-            rule,
-            live,
-            targets,
-            metrics,
-        } = context;
-        Some(Box::pin(self.clone().follow(rule, live, targets, metrics)))
+        Some(Box::pin(self.clone().follow(context)))
     }
 }
 
@@ -145,7 +138,7 @@ impl RenderedFile {
         fleet: &Fleet,
         active: &BTreeSet<Subject>,
         state: impl Fn(TargetIndex) -> State,
-    ) -> Result<String, String> {
+    ) -> Result<String, ActionError> {
         // A group that discovery has emptied stays in the file: the program's configuration still refers to it.
         let mut groups: BTreeMap<u32, GroupValues> = (0..)
             .zip(&fleet.groups)
@@ -195,26 +188,26 @@ impl RenderedFile {
     }
 
     /// Adds to an error what is missing most often.
-    fn advise(&self, error: String) -> String {
+    fn advise(&self, error: ActionError) -> ActionError {
         if self.values.is_empty() {
-            error + "; if it needs the port of your service, write values: {port: 8080} under file"
+            ActionError::MissingValues(error.into())
         } else {
             error
         }
     }
 
     /// Keeps the file up to date until this is dropped. After its rule was removed, everyone is in service in the last version.
-    pub(super) async fn follow(
-        self,
-        rule: Arc<ActionRule>,
-        live: Arc<Live>,
-        rule_targets: Arc<LatestRuleTargets>,
-        metrics: Arc<ActionMetrics>,
-    ) {
+    pub(super) async fn follow(self, context: ServerContext) {
+        let ServerContext {
+            rule,
+            live,
+            targets: rule_targets,
+            metrics,
+        } = context;
         let this = Arc::new(self);
         let mut seen: Option<FileInputs> = None;
         let mut needs_reload = false;
-        let mut told = None;
+        let mut last_error = None;
         // When it last waited for a list.
         let mut last_unread: Option<Instant> = None;
         loop {
@@ -232,7 +225,11 @@ impl RenderedFile {
                 rule_targets,
                 at: Instant::now(),
             };
-            let pause = if needs_reload { WRITE_INTERVAL } else { CHECK };
+            let pause = if needs_reload {
+                WRITE_INTERVAL
+            } else {
+                COMPARE_INTERVAL
+            };
             if seen
                 .as_ref()
                 .is_some_and(|before| before.is_same(&now) && before.at.elapsed() < pause)
@@ -244,7 +241,7 @@ impl RenderedFile {
                 && this.exists().await
             {
                 if last_unread.replace(Instant::now()).is_none() {
-                    tracing::warn!(
+                    tracing::warn!(rule = %rule.name,
                         "action {}: {} stays as it is: {list}",
                         rule.name,
                         this.path.display()
@@ -260,20 +257,20 @@ impl RenderedFile {
             let (fleet, rule_targets) = (now.fleet.clone(), now.rule_targets.clone());
             let updated = threads::run(move || {
                 let (live, active) = (&*verdicts, &rule_targets.active);
-                if may_wait && file.may_know_better(&own, live, &fleet, active) {
+                if may_wait && file.must_keep_old_file(&own, live, &fleet, active) {
                     return Ok(None);
                 }
                 file.update(&own, live, &fleet, active).map(Some)
             });
             let updated = updated.await;
-            let updated = updated.unwrap_or_else(|error| Err(error.to_string()));
+            let updated = updated.unwrap_or_else(|error| Err(ActionError::Thread(error)));
             // Of a large fleet it takes a while: a tenth of the time is enough for it.
             sleep(now.at.elapsed() * 9).await;
             let Some(updated) = updated.transpose() else {
                 continue;
             };
             seen = Some(now);
-            needs_reload |= updated == Ok(true);
+            needs_reload |= matches!(updated, Ok(true));
             let mut result = updated.map(drop);
             if needs_reload && result.is_ok() {
                 result =
@@ -284,14 +281,14 @@ impl RenderedFile {
             if is_last && result.is_ok() {
                 return;
             }
-            let failed = result.err();
+            let failed = result.err().map(|error| error.to_string());
             if let Some(error) = &failed {
                 metrics.count(&rule.name, "failed", 1);
-                if failed != told {
-                    tracing::warn!("action {}: {}: {error}", rule.name, this.path.display());
+                if failed != last_error {
+                    tracing::warn!(rule = %rule.name, "action {}: {}: {error}", rule.name, this.path.display());
                 }
             }
-            told = failed;
+            last_error = failed;
         }
     }
 
@@ -303,7 +300,7 @@ impl RenderedFile {
 
     /// Returns whether the file exists, while a target that was out of service may still be so: it neither answers yet nor has the
     /// rule taken it out.
-    fn may_know_better(
+    fn must_keep_old_file(
         &self,
         rule: &ActionRule,
         live: &Live,
@@ -328,16 +325,15 @@ impl RenderedFile {
         live: &Live,
         fleet: &Fleet,
         active: &BTreeSet<Subject>,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, ActionError> {
         let overview = live.overview();
         let state = |index| overview.verdict(index).state();
         let text = self.render(rule, fleet, active, state)?;
         if fs::read(&self.path).is_ok_and(|before| before == text.as_bytes()) {
             return Ok(false);
         }
-        replace(&self.path, text.as_bytes(), 0o644)
-            .map_err(|error| format!("cannot write it: {error}"))?;
-        tracing::info!("action {}: wrote {}", rule.name, self.path.display());
+        replace(&self.path, text.as_bytes(), 0o644).map_err(ActionError::Write)?;
+        tracing::info!(rule = %rule.name, "action {}: wrote {}", rule.name, self.path.display());
         Ok(true)
     }
 }

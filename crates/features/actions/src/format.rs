@@ -15,7 +15,7 @@ use hyper::{
 };
 use serde_json::{Value, json};
 
-use super::{ActionEvent, ActionPhase, pace::Quota};
+use super::{ActionError, ActionEvent, ActionPhase, pace::Quota};
 use crate::event::IncidentNotice;
 
 /// The longest text, in characters. PagerDuty takes 1,024; at four bytes each it also fits ntfy's 4,096 bytes, and with every
@@ -170,9 +170,13 @@ impl MessageFormat {
     }
 
     /// Returns the body of a request at `now`, with the incidents in the given order.
-    pub(super) fn body(&self, events: &[ActionEvent], now: SystemTime) -> Result<String, String> {
+    pub(super) fn body(
+        &self,
+        events: &[ActionEvent],
+        now: SystemTime,
+    ) -> Result<String, ActionError> {
         let entries: Option<Vec<_>> = events.iter().map(Entry::of).collect();
-        let entries = entries.ok_or("format needs trigger: incidents")?;
+        let entries = entries.ok_or(ActionError::NotAnIncident)?;
         let text = || {
             let lines: Vec<_> = entries.iter().map(|entry| self.lines(entry)).collect();
             lines.join("\n")
@@ -187,7 +191,7 @@ impl MessageFormat {
             (Self::PagerDuty(key), [entry]) => {
                 pagerduty(key, entry.action, &entry.notice.report, &entry.summary())
             }
-            (Self::PagerDuty(_), _) => return Err("PagerDuty takes one event at a time".to_owned()),
+            (Self::PagerDuty(_), _) => return Err(ActionError::PagerDutyBatch),
             (Self::Alertmanager, _) => entries
                 .iter()
                 .map(|entry| alertmanager::alert(entry.action, &entry.notice.report, now))

@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::{
-    ActionEvent, ActionPhase, DeliveryContext, DeliveryError, Template,
+    ActionError, ActionEvent, ActionPhase, DeliveryContext, DeliveryError, Template,
     kind::{ActionKind, OrderPolicy, Task},
 };
 use crate::shared_orders::AdminState;
@@ -68,7 +68,7 @@ impl ActionKind for Haproxy {
         }
     }
 
-    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+    fn describe(&self, event: &ActionEvent) -> Result<String, ActionError> {
         let command = self.command(event)?;
         Ok(format!("HAProxy at {} gets: {command}", self.socket))
     }
@@ -91,17 +91,15 @@ impl Haproxy {
     ///
     /// # Errors
     /// If the template cannot be filled in.
-    pub fn command(&self, event: &ActionEvent) -> Result<String, String> {
+    pub fn command(&self, event: &ActionEvent) -> Result<String, ActionError> {
         Ok(set_state(&self.server_of(event)?, state_for(event)))
     }
 
-    fn server_of(&self, event: &ActionEvent) -> Result<String, String> {
+    fn server_of(&self, event: &ActionEvent) -> Result<String, ActionError> {
         let server = self.server.render(Serde(event), 1)?;
         let is_name = |c: char| !c.is_whitespace() && !c.is_control() && c != ';';
         if !server.contains('/') || !server.chars().all(is_name) {
-            return Err(format!(
-                "invalid server {server:?}: expected BACKEND/SERVER"
-            ));
+            return Err(ActionError::InvalidServer(server));
         }
         Ok(server)
     }
@@ -118,7 +116,7 @@ impl Haproxy {
         let server = self.server_of(event).map_err(DeliveryError::refused)?;
         let updated = timeout(ANSWER_TIMEOUT, self.update(&server, event, context)).await;
         let updated =
-            updated.unwrap_or_else(|_| Err(self.unreachable(&io::ErrorKind::TimedOut.into())));
+            updated.unwrap_or_else(|_| Err(self.unreachable(io::ErrorKind::TimedOut.into())));
         updated.map_err(DeliveryError::transient)
     }
 
@@ -127,7 +125,7 @@ impl Haproxy {
         server: &str,
         event: &ActionEvent,
         context: &DeliveryContext,
-    ) -> Result<AdminState, String> {
+    ) -> Result<AdminState, ActionError> {
         let mut servers = context.servers.lock().await;
         let (backend, name) = server.split_once('/').unwrap_or_default();
         let listing = self.ask(&format!("show servers state {backend}")).await?;
@@ -145,7 +143,7 @@ impl Haproxy {
                 "" => {}
                 // It was removed there, too.
                 "No such server." | "No such backend." if event.action == ActionPhase::End => {}
-                refused => return Err(format!("HAProxy refused {command:?}: {refused}")),
+                refused => return Err(ActionError::HaproxyRefused(command, refused.to_owned())),
             }
         }
         if event.action == ActionPhase::Start {
@@ -156,6 +154,8 @@ impl Haproxy {
         servers.remove(server);
         if !operator.is_ready() {
             tracing::info!(
+                rule = event.rule,
+                server,
                 "action {}: {server} stays in {}, which this monitor did not set",
                 event.rule,
                 operator.name()
@@ -164,14 +164,14 @@ impl Haproxy {
         Ok(AdminState::Ready)
     }
 
-    async fn ask(&self, command: &str) -> Result<String, String> {
+    async fn ask(&self, command: &str) -> Result<String, ActionError> {
         self.send(command)
             .await
-            .map_err(|error| self.unreachable(&error))
+            .map_err(|error| self.unreachable(error))
     }
 
-    fn unreachable(&self, error: &io::Error) -> String {
-        format!("cannot reach HAProxy at {}: {error}", self.socket)
+    fn unreachable(&self, error: io::Error) -> ActionError {
+        ActionError::HaproxyUnreachable(self.socket.clone(), error)
     }
 
     async fn send(&self, command: &str) -> io::Result<String> {

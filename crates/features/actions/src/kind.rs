@@ -6,8 +6,9 @@ use heartprobe_live::snapshot::Live;
 use minijinja::value::Serde;
 
 use super::{
-    ActionCommand, ActionEvent, ActionRule, AgentCheck, DeliveryContext, DeliveryError, DnsZone,
-    Haproxy, MessageFormat, RenderedFile, Template, Webhook, rule_targets::LatestRuleTargets,
+    ActionCommand, ActionError, ActionEvent, ActionRule, AgentCheck, DeliveryContext,
+    DeliveryError, DnsZone, Haproxy, MessageFormat, RenderedFile, Template, Webhook,
+    rule_targets::LatestRuleTargets,
 };
 use crate::{metrics::ActionMetrics, shared_orders::AdminState};
 
@@ -20,7 +21,7 @@ pub(super) trait ActionKind: Sync {
     fn policy(&self) -> OrderPolicy;
 
     /// Returns what an order does, for people. Fails if a template cannot be rendered.
-    fn describe(&self, event: &ActionEvent) -> Result<String, String>;
+    fn describe(&self, event: &ActionEvent) -> Result<String, ActionError>;
 
     /// Delivers an order once. Returns the state that an operator has set at the receiver.
     fn deliver<'a>(
@@ -157,9 +158,11 @@ impl Action {
 
     /// Returns whether the receiver takes two orders for two different servers or alerts.
     pub(super) fn tells_apart(&self, one: &ActionEvent, other: &ActionEvent) -> bool {
-        let differs = |template: &Template| {
-            template.render(Serde(one), 1) != template.render(Serde(other), 1)
+        let render = |template: &Template, event| {
+            let rendered = template.render(Serde(event), 1);
+            rendered.map_err(|error| error.to_string())
         };
+        let differs = |template| render(template, one) != render(template, other);
         self.kind().identity().is_some_and(differs)
     }
 
@@ -167,7 +170,7 @@ impl Action {
     ///
     /// # Errors
     /// If a template cannot be rendered.
-    pub fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+    pub fn describe(&self, event: &ActionEvent) -> Result<String, ActionError> {
         self.kind().describe(event)
     }
 

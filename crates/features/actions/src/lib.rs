@@ -16,6 +16,7 @@ mod coverage;
 mod delivery;
 mod director;
 mod dns;
+mod error;
 mod event;
 mod feature;
 mod file;
@@ -54,6 +55,7 @@ pub use self::{
     coverage::{Coverage, Scope},
     delivery::{DeliveryContext, DeliveryError},
     dns::DnsZone,
+    error::ActionError,
     feature::Actions,
     file::RenderedFile,
     format::{MessageFormat, RoutingKey},
@@ -102,6 +104,38 @@ pub enum Trigger {
     Verdicts,
     /// Each incident with one of these severities.
     Incidents(Vec<Severity>),
+}
+
+#[cfg(test)]
+impl ActionRule {
+    /// Returns a rule that covers every target, with the default limits.
+    fn sample(name: &str, trigger: Trigger, action: Action) -> Self {
+        Self {
+            name: name.into(),
+            trigger,
+            scope: Scope::default(),
+            states: Vec::new(),
+            wait: Duration::ZERO,
+            limits: ActionLimits::default(),
+            dry_run: false,
+            repeat: None,
+            action,
+        }
+    }
+
+    /// Returns a rule for critical incidents whose action does nothing.
+    fn pager(name: &str) -> Self {
+        let nothing = ActionCommand {
+            start: Vec::new(),
+            end: Vec::new(),
+            timeout: Duration::ZERO,
+        };
+        Self::sample(
+            name,
+            Trigger::Incidents(vec![Severity::Critical]),
+            Action::Command(nothing),
+        )
+    }
 }
 
 #[cfg(test)]

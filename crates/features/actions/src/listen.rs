@@ -17,15 +17,18 @@ pub async fn listen<T, F: Future<Output = io::Result<T>>>(
     loop {
         match bind(at).await {
             Ok(socket) => {
-                tracing::info!("action {rule}: listening on {at}");
+                tracing::info!(rule, "action {rule}: listening on {at}");
                 return socket;
             }
             // After a reload the listener before may need a moment to end.
             Err(error) if is_logged => {
-                tracing::debug!("action {rule}: cannot listen on {at}: {error}");
+                tracing::debug!(rule, "action {rule}: cannot listen on {at}: {error}");
             }
             Err(error) => {
-                tracing::warn!("action {rule}: cannot listen on {at}: {error}; trying again");
+                tracing::warn!(
+                    rule,
+                    "action {rule}: cannot listen on {at}: {error}; trying again"
+                );
                 is_logged = true;
             }
         }

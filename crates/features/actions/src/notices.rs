@@ -200,7 +200,6 @@ mod tests {
     use heartprobe_live::{incidents::IncidentBoard, testing::incident};
 
     use super::*;
-    use crate::{Action, ActionCommand, ActionLimits, Scope, Trigger};
 
     struct Trial {
         rule: ActionRule,
@@ -212,21 +211,7 @@ mod tests {
 
     impl Trial {
         fn new() -> Self {
-            let rule = ActionRule {
-                name: "tell".into(),
-                trigger: Trigger::Incidents(vec![Severity::Critical]),
-                scope: Scope::default(),
-                states: Vec::new(),
-                wait: Duration::ZERO,
-                limits: ActionLimits::default(),
-                dry_run: false,
-                repeat: None,
-                action: Action::Command(ActionCommand {
-                    start: Vec::new(),
-                    end: Vec::new(),
-                    timeout: Duration::ZERO,
-                }),
-            };
+            let rule = ActionRule::pager("tell");
             Self {
                 rule,
                 board: IncidentBoard::default(),

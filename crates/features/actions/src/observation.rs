@@ -8,12 +8,12 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::{session::SessionPolicy, verdict::State};
 use probe_common::index::TargetIndex;
 
-/// How long a verdict takes at most until rules see it, ns.
-const MARGIN: u64 = 1_000_000_000;
+/// How long a verdict takes at most until rules see it.
+const MARGIN: Duration = Duration::from_secs(1);
 
-/// How long a rule waits for a beat at most, ns. A backup that beats once a day has hardly done so in a gap, and a subject that is to
+/// How long a rule waits for a beat at most. A backup that beats once a day has hardly done so in a gap, and a subject that is to
 /// hear of its death must not wait for a day.
-const LONGEST_BEAT: u64 = 60_000_000_000;
+const LONGEST_BEAT: Duration = Duration::from_mins(1);
 
 /// Since when the monitor has observed the targets of its newest fleet.
 #[derive(Debug, Default)]
@@ -68,7 +68,7 @@ impl Observation {
             Some(service) => beat_time(service.policy),
             None => judging_time(self.fleet.class_of(known), state),
         };
-        now.since(since) >= time.saturating_add(MARGIN)
+        now.since(since) >= time.saturating_add(MARGIN.as_nanos() as u64)
     }
 }
 
@@ -92,7 +92,7 @@ pub fn judging_time(class: &Class, state: State) -> u64 {
 
 /// Returns how long to wait for a beat of a service, ns.
 fn beat_time(policy: SessionPolicy) -> u64 {
-    policy.limits(0).overdue.min(LONGEST_BEAT)
+    policy.limits(0).overdue.min(LONGEST_BEAT.as_nanos() as u64)
 }
 
 #[cfg(test)]
@@ -117,6 +117,9 @@ mod tests {
             ..Class::default()
         };
         assert_eq!(judging_time(&class, State::Dead), 16_000_000_000);
-        assert_eq!(judging_time(&class, State::Zombie), LONGEST_BEAT);
+        assert_eq!(
+            judging_time(&class, State::Zombie),
+            LONGEST_BEAT.as_nanos() as u64
+        );
     }
 }

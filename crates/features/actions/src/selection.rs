@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use heartprobe_live::events::Subject;
@@ -10,7 +11,7 @@ use heartprobe_time::Moment;
 
 use super::coverage::GroupCoverage;
 
-const MINUTE: u64 = 60_000_000_000;
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// What keeps a rule from acting on too many.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,7 +106,7 @@ impl Selection {
             return;
         };
         self.leaving.remove(&subject);
-        if self.active.insert(subject) && now.since(since) < MINUTE {
+        if self.active.insert(subject) && Duration::from_nanos(now.since(since)) < MINUTE {
             self.starts.push_back(since);
         }
     }
@@ -117,7 +118,7 @@ impl Selection {
         candidates: Vec<Candidate>,
         now: Moment,
     ) -> Vec<(Subject, Option<Moment>)> {
-        let is_old = |&start: &Moment| now.since(start) >= MINUTE;
+        let is_old = |&start: &Moment| Duration::from_nanos(now.since(start)) >= MINUTE;
         while self.starts.pop_front_if(|start| is_old(start)).is_some() {}
         self.leaving.retain(|subject, since| {
             let group = groups.get(&subject.target().group);

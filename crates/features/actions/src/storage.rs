@@ -114,6 +114,7 @@ pub(super) fn warn_of_removed(folder: &Path, rules: &[Arc<ActionRule>]) {
             continue;
         }
         tracing::warn!(
+            rule = name,
             "action {name} was removed while the monitor was stopped, which could not end what it did for {}. Add it again, \
              reload, remove it and reload; or undo it yourself and delete {}",
             targets(&orders),
@@ -126,6 +127,7 @@ pub(super) fn warn_of_removed(folder: &Path, rules: &[Arc<ActionRule>]) {
 pub(super) fn warn_of_unended(orders: &[TargetOrders]) {
     if let Some(first) = orders.first() {
         tracing::error!(
+            rule = first.newest.rule,
             "action {} was removed, but what it did for {} could not be ended: undo it yourself",
             first.newest.rule,
             targets(orders)

@@ -2,6 +2,8 @@
 
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, syntax::SyntaxConfig};
 
+use crate::ActionError;
+
 /// How many steps it may take for each target that it is about, and at least for ten: far more than any needs, but a loop without
 /// an end does not hold up the monitor.
 const STEPS_PER_TARGET: u64 = 10_000;
@@ -25,11 +27,11 @@ impl Template {
     ///
     /// # Errors
     /// If it uses a value that does not exist, or in a way that makes no sense, or takes too many steps.
-    pub fn render(&self, values: impl Into<Value>, targets: usize) -> Result<String, String> {
+    pub fn render(&self, values: impl Into<Value>, targets: usize) -> Result<String, ActionError> {
         let mut environment = environment();
         environment.set_fuel(Some(STEPS_PER_TARGET * targets.max(10) as u64));
         let rendered = environment.render_str(&self.0, values);
-        rendered.map_err(|error| format!("cannot fill in the template: {error}"))
+        rendered.map_err(ActionError::Template)
     }
 }
 
@@ -60,7 +62,7 @@ mod tests {
         let loops =
             "{% for a in range(99999) %}{% for b in range(99999) %}{% endfor %}{% endfor %}";
         let template = Template::parse(loops).unwrap();
-        let error = template.render((), 1).unwrap_err();
+        let error = template.render((), 1).unwrap_err().to_string();
         assert!(error.contains("out of fuel"), "{error}");
         let short = "{% for a in range(1000) %}{{ a }}{% endfor %}";
         let text = Template::parse(short).unwrap().render((), 1).unwrap();

@@ -19,7 +19,7 @@ use serde::Serialize;
 use tokio::time::timeout;
 
 use super::{
-    ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Template,
+    ActionError, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Template,
     delivery::{FailureKind, http_date},
     kind::{ActionKind, OrderPolicy, Task},
 };
@@ -108,7 +108,7 @@ impl ActionKind for Webhook {
         }
     }
 
-    fn describe(&self, event: &ActionEvent) -> Result<String, String> {
+    fn describe(&self, event: &ActionEvent) -> Result<String, ActionError> {
         let servers: Vec<_> = self.urls.iter().filter_map(Uri::host).collect();
         let server = servers.join(", ");
         let mut message = self.message(slice::from_ref(event), SystemTime::now())?;
@@ -147,12 +147,12 @@ impl Webhook {
     }
 
     /// Returns the body for some orders at `now`. Only a format joins several.
-    fn message(&self, events: &[ActionEvent], now: SystemTime) -> Result<String, String> {
+    fn message(&self, events: &[ActionEvent], now: SystemTime) -> Result<String, ActionError> {
         if let Some(format) = &self.format {
             return format.body(events, now);
         }
         let [event] = events else {
-            return Err("only a format can join messages".to_owned());
+            return Err(ActionError::BatchWithoutFormat);
         };
         if let Some(body) = &self.body {
             return body.render(Serde(event), 1);
@@ -162,7 +162,7 @@ impl Webhook {
             timestamp: &event.time,
             data: event,
         };
-        serde_json::to_string(&message).map_err(|error| error.to_string())
+        serde_json::to_string(&message).map_err(ActionError::Json)
     }
 
     /// Returns the request for some orders, signed at `now`.
@@ -171,7 +171,7 @@ impl Webhook {
         url: &Uri,
         events: &[ActionEvent],
         now: SystemTime,
-    ) -> Result<Request<Bytes>, String> {
+    ) -> Result<Request<Bytes>, ActionError> {
         let body = self.message(events, now)?;
         let timestamp = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let id = if let [event] = events {
@@ -193,9 +193,7 @@ impl Webhook {
                 .collect();
             request = request.header("webhook-signature", signatures.join(" "));
         }
-        let mut request = request
-            .body(body.into())
-            .map_err(|error| error.to_string())?;
+        let mut request = request.body(body.into()).map_err(ActionError::Request)?;
         let of_format = format
             .map(|format| format.headers(events))
             .unwrap_or_default();
@@ -220,7 +218,7 @@ impl Webhook {
         let tasks: Vec<_> = self.urls.iter().map(spawn).collect();
         let mut errors = Vec::new();
         for task in tasks {
-            let aborted = |error| Err(DeliveryError::transient(format!("{error}")));
+            let aborted = |error| Err(DeliveryError::transient(error));
             errors.extend(task.await.unwrap_or_else(aborted).err());
         }
         // The overload of one instance must not pause the others.
@@ -257,11 +255,8 @@ impl Webhook {
         let answer = timeout(self.timeout, self.client.send(request, SHOWN)).await;
         // The path of a URL is often a secret.
         let server = url.authority().map_or("", |at| at.as_str());
-        let answer = match answer {
-            Ok(answer) => answer.map_err(|error| error.to_string()),
-            Err(_) => Err(format!("no answer from {server} in time")),
-        };
-        let answer = answer.map_err(DeliveryError::transient)?;
+        let late = |_| DeliveryError::transient(format!("no answer from {server} in time"));
+        let answer = answer.map_err(late)?.map_err(DeliveryError::transient)?;
         if answer.status().is_success() {
             let date = answer.headers().get(DATE);
             return Ok(date.and_then(|date| http_date(date.to_str().ok()?)));

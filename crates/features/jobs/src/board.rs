@@ -12,6 +12,7 @@ use std::{
             Ordering::{Relaxed, SeqCst},
         },
     },
+    time::Duration,
 };
 
 use arc_swap::ArcSwap;
@@ -29,8 +30,8 @@ use probe_common::{
 pub use self::saves::{REFRESH_INTERVAL, SaveProgress};
 use crate::{Coverage, JobRecord, JobSchedule, JobStatus, WallClock};
 
-/// A longer time between two calls of [`JobBoard::listen`] means that the monitor was paused, ms.
-const LONGEST_PAUSE: u64 = 10_000;
+/// A longer time between two calls of [`JobBoard::listen`] means that the monitor was paused.
+const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
 /// A configured job.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -246,7 +247,7 @@ impl JobBoard {
     }
 
     fn extend(&self, coverage: &mut Coverage, now: u64) {
-        let is_paused = now.saturating_sub(coverage.end()) >= LONGEST_PAUSE;
+        let is_paused = now.saturating_sub(coverage.end()) >= LONGEST_PAUSE.as_millis() as u64;
         coverage.extend(now, self.is_listening.load(Relaxed) && !is_paused);
     }
 

@@ -64,7 +64,7 @@ impl Coverage {
     /// a sender's retries, it counts as two short ones.
     pub fn doubt_end(&mut self, now: u64, doubt: u64) {
         let latest = self.time.end.saturating_add(doubt);
-        if self.time.end > 0 && now < latest.saturating_add(RETRIES) {
+        if self.time.end > 0 && now < latest.saturating_add(RETRIES.as_millis() as u64) {
             self.extend(now.min(latest), false);
         }
     }

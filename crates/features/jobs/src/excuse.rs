@@ -2,14 +2,14 @@
 //!
 //! Only a lost success needs an excuse, so the outage must lie where the job usually reports, and outlast the sender's retries.
 
-use std::ops::Range;
+use std::{ops::Range, time::Duration};
 
 use heartprobe_time::time_set::overlap;
 
 use crate::{Coverage, JobRecord, JobSchedule, Run};
 
-/// For how long `heartprobe beat` repeats a report, ms.
-pub(crate) const RETRIES: u64 = 9_000;
+/// For how long `heartprobe beat` repeats a report.
+pub(crate) const RETRIES: Duration = Duration::from_secs(9);
 
 /// So many earlier runs show when a job usually reports.
 const LEAST_RUNS: usize = 3;
@@ -64,11 +64,17 @@ impl Excuses<'_> {
         // The delays cost a search of the calendar each.
         self.coverage.outage_in(allowed, length)?;
         let Some(usual) = usual(origin, &earlier.collect::<Vec<_>>()) else {
-            return self.coverage.outage_in(allowed, length + RETRIES);
+            return self
+                .coverage
+                .outage_in(allowed, length + RETRIES.as_millis() as u64);
         };
         // A plain curl gives up at once.
         let is_sent_once = self.record.runs().last().is_some_and(|run| run.is_by_http);
-        let retries = if is_sent_once { 0 } else { RETRIES };
+        let retries = if is_sent_once {
+            0
+        } else {
+            RETRIES.as_millis() as u64
+        };
         self.coverage
             .outage_in(&overlap(&usual, allowed), length + retries)
     }

@@ -1,5 +1,7 @@
 //! The last runs of a job. These types are saved on disk and sent to other monitors: add fields with a default, and rename none.
 
+use std::time::Duration;
+
 use heartprobe_agent::beats::job::{Outcome, RunReport};
 use probe_common::{beat::BeatFate, siphash::identity};
 use serde::{Deserialize, Serialize};
@@ -10,7 +12,7 @@ use crate::{JobSchedule, WallClock, wall_clock::SET};
 const KEPT: usize = 20;
 
 /// Times that differ by less may be the same, ms: monitors know each other's clocks only roughly.
-const CLOCK_ERROR: u64 = 10_000;
+const CLOCK_ERROR: Duration = Duration::from_secs(10);
 
 /// One run, with times by the monitor's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -218,7 +220,9 @@ impl JobRecord {
                 .filter(|run| match outcome {
                     Some(_) => run.ended.is_none(),
                     // The end of a short run can overtake its start.
-                    None => run.started.is_none() && now - run.last() < CLOCK_ERROR,
+                    None => {
+                        run.started.is_none() && now - run.last() < CLOCK_ERROR.as_millis() as u64
+                    }
                 }),
         };
         let report = RunReport {
@@ -238,7 +242,7 @@ impl JobRecord {
     /// Returns the time for a report that arrived at `now`. Reports keep their order, whatever the clock shows.
     fn arrival(&mut self, now: u64) -> u64 {
         // Another monitor may have told of runs in the future.
-        if now >= SET && self.newest().saturating_sub(now) > CLOCK_ERROR {
+        if now >= SET && self.newest().saturating_sub(now) > CLOCK_ERROR.as_millis() as u64 {
             *self = self.shifted(now.checked_signed_diff(self.newest()).unwrap_or(i64::MIN));
         }
         // Version 0.2.0 left it in the future when the clock was set back.
@@ -275,13 +279,18 @@ impl JobRecord {
 
     /// Takes in what another monitor knows. Known times stay, so that monitors whose clocks differ stop telling each other.
     pub fn merge(&mut self, other: &Self) {
-        if other.rhythm == self.rhythm && other.since.saturating_add(CLOCK_ERROR) < self.since {
+        if other.rhythm == self.rhythm
+            && other.since.saturating_add(CLOCK_ERROR.as_millis() as u64) < self.since
+        {
             self.since = other.since;
         }
         for &run in &other.runs {
             // Both times must be old, because `sent` is by the clock of a sender or of another monitor.
             let was_dropped = run.sent <= self.dropped
-                && run.last() <= self.dropped_at.saturating_add(CLOCK_ERROR);
+                && run.last()
+                    <= self
+                        .dropped_at
+                        .saturating_add(CLOCK_ERROR.as_millis() as u64);
             if !was_dropped || self.runs.iter().any(|known| known.id == run.id) {
                 self.add(run);
             }
@@ -346,9 +355,11 @@ impl JobRecord {
             let open = self.first_open();
             let dropped = self.runs.remove(if open > 1 { 0 } else { open + 1 });
             // A sender's clock that is far ahead must not make all later reports stale.
-            let latest = self
-                .newest()
-                .min(dropped.last().saturating_add(CLOCK_ERROR));
+            let latest = self.newest().min(
+                dropped
+                    .last()
+                    .saturating_add(CLOCK_ERROR.as_millis() as u64),
+            );
             self.dropped = self.dropped.max(dropped.sent.min(latest));
             self.dropped_at = self.dropped_at.max(dropped.last());
         }

@@ -5,11 +5,11 @@ use std::{fmt, time::Duration};
 use heartprobe_time::calendar::{Recurrence, TimeZone};
 use heartprobe_values::duration::show;
 
-/// How early a run may be by the monitor's clock, ms.
-const EARLY: u64 = 60_000;
+/// How early a run may be by the monitor's clock.
+const EARLY: Duration = Duration::from_mins(1);
 
-/// Cron takes a larger step of the clock for a correction, and then repeats fixed times, too, ms.
-const CORRECTION: u64 = 3 * 3_600_000;
+/// Cron takes a larger step of the clock for a correction, and then repeats fixed times, too.
+const CORRECTION: Duration = Duration::from_hours(3);
 
 /// When a job starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl JobSchedule {
             due.saturating_add_signed(step)
         } else if step > 0 {
             due.max(self.after(now))
-        } else if cron.is_fixed_time() && step.unsigned_abs() <= CORRECTION {
+        } else if cron.is_fixed_time() && step.unsigned_abs() <= CORRECTION.as_millis() as u64 {
             due
         } else {
             // Not every scheduler repeats the time that it has just served.
@@ -76,7 +76,7 @@ impl JobSchedule {
 
     /// Returns how early the run may be that is due at a time.
     pub(crate) fn tolerance(&self, due: u64) -> u64 {
-        (self.after(due).saturating_sub(due) / 4).min(EARLY)
+        (self.after(due).saturating_sub(due) / 4).min(EARLY.as_millis() as u64)
     }
 }
 

@@ -1,5 +1,7 @@
 //! Judges a job. It needs no memory beside the runs and the outages, so no restart can reset it.
 
+use std::time::Duration;
+
 use heartprobe_agent::beats::job::Outcome;
 use heartprobe_time::calendar;
 use heartprobe_values::duration::rounded;
@@ -8,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Coverage, JobRecord, JobSchedule, Run, excuse::Excuses};
 
 /// A time that is longer ago, ms, is shown with its date.
-const SAME_DAY: u64 = 20 * 3_600_000;
+const SAME_DAY: Duration = Duration::from_hours(20);
 
 /// The state of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,7 +153,7 @@ fn failure(run: &Run) -> Option<JobFault> {
 }
 
 fn missed(schedule: &JobSchedule, last: Option<&Run>, due: u64, now: u64) -> String {
-    let format = if now - due < SAME_DAY {
+    let format = if now - due < SAME_DAY.as_millis() as u64 {
         "at %H:%M %Z"
     } else {
         "on %Y-%m-%d at %H:%M %Z"

@@ -1,7 +1,9 @@
 //! Finds steps of the wall clock. Recorded times move with a step, so that every report keeps its age.
 
-/// A smaller step is ignored, ms.
-const LEAST_STEP: u64 = 1_000;
+use std::time::Duration;
+
+/// A smaller step is ignored.
+const LEAST_STEP: Duration = Duration::from_secs(1);
 
 /// A clock that shows an earlier time (2001) has not been set yet, as after a boot without a battery.
 pub(crate) const SET: u64 = 1_000_000_000_000;
@@ -20,7 +22,8 @@ impl WallClock {
     pub(crate) fn step_since(self, boot: i64) -> Option<i64> {
         let step = self.boot.saturating_sub(boot);
         // Recorded times do not fit before an unset clock, so they wait until it is set.
-        (step.unsigned_abs() >= LEAST_STEP && (step > 0 || self.now >= SET)).then_some(step)
+        (step.unsigned_abs() >= LEAST_STEP.as_millis() as u64 && (step > 0 || self.now >= SET))
+            .then_some(step)
     }
 
     /// Returns the boot time by the clock of an earlier boot, which has shown `latest`. That clock was ahead if `latest` is in the future.

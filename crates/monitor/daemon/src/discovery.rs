@@ -90,7 +90,11 @@ impl Discovery {
             }
         }
         if unread.is_empty() && !old.unread.is_empty() {
-            tracing::info!("all lists of targets are read: {} targets", fleet.len());
+            tracing::info!(
+                targets = fleet.len(),
+                "all lists of targets are read: {} targets",
+                fleet.len()
+            );
         }
         self.metrics.files.set_unread(unread.clone());
     }

@@ -181,7 +181,7 @@ impl Interfaces {
     fn repair(&mut self) {
         let lost = self.kernel.as_mut().map(Kernel::repair);
         for name in lost.unwrap_or_default() {
-            tracing::warn!(
+            tracing::warn!(interface = %name,
                 "{name}: another process detached heartprobe's eBPF programs; attaching them again"
             );
             // The result is logged again.
@@ -205,7 +205,7 @@ impl Interfaces {
     /// Logs a message about an interface, unless it was the last one.
     fn log(&mut self, name: &str, what: String) {
         if self.told.get(name) != Some(&what) {
-            tracing::info!("{name}: {what}");
+            tracing::info!(interface = %name, "{name}: {what}");
             self.told.insert(name.to_owned(), what);
         }
     }

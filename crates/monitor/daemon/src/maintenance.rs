@@ -31,7 +31,7 @@ pub async fn keep(maintenance: Arc<Maintenance>, folder: &Path) {
     let (read, is_read) = oneshot::channel();
     tokio::spawn(follow(maintenance, file.clone(), read));
     if timeout(DISK_TIMEOUT, is_read).await.is_err() {
-        tracing::warn!(
+        tracing::warn!(path = %file.display(),
             "still reading {}: until that is done, hosts in maintenance are alerted, and no change is written",
             file.display()
         );
@@ -101,7 +101,7 @@ fn read(file: &Path) -> (Vec<MaintenanceWindow>, bool) {
         Ok(aside) => format!("it is set aside as {}", aside.display()),
         Err(error) => format!("it cannot be set aside: {error}"),
     };
-    tracing::warn!(
+    tracing::warn!(path = %file.display(),
         "cannot read {}: {fault}; {fate}. Maintenance windows recovered: {}; hosts of any others are alerted",
         file.display(),
         windows.len()

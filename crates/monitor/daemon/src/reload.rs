@@ -127,7 +127,11 @@ impl Daemon {
         let error = result.as_ref().err().map(|error| format!("{error:#}"));
         self.monitor.metrics.set_reload_result(error);
         match &result {
-            Ok(()) => tracing::info!("configuration reloaded: {} targets", self.fleet.len()),
+            Ok(()) => tracing::info!(
+                targets = self.fleet.len(),
+                "configuration reloaded: {} targets",
+                self.fleet.len()
+            ),
             Err(error) => tracing::error!("reload failed, configuration unchanged: {error:#}"),
         }
         notify(&[NotifyState::Ready]);

@@ -56,7 +56,7 @@ impl RestartSettings {
     /// Logs a warning for each key with another value in the new configuration.
     pub fn warn_of_changes(&self, new: &Self) {
         for (key, value) in self.changed(new) {
-            tracing::warn!("changing {key} requires a restart; keeping {value}");
+            tracing::warn!(%key, "changing {key} requires a restart; keeping {value}");
         }
         if self.cluster != new.cluster {
             tracing::warn!(

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 pub use self::{
-    hosts::{Hosts, SelectorDoubt},
+    hosts::{Hosts, HostsError, SelectorDoubt},
     list::HostList,
     window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat},
 };

@@ -4,6 +4,7 @@ use std::{
     io,
     sync::{Arc, mpsc},
     thread::JoinHandle,
+    time::Duration,
 };
 
 use heartprobe_engine::{AfXdpEngine, Engines, KernelEngine, TransmitQueue};
@@ -30,10 +31,10 @@ use super::{prober_command::ProberCommand, publisher::PublisherMessage};
 
 /// The wait below which pongs may stay in the sockets, ns: the kernel has noted their time, and reading many at once is
 /// cheaper than waking for each.
-const SHORT_WAIT: u64 = 5_000_000;
+const SHORT_WAIT: Duration = Duration::from_millis(5);
 
-/// For how long it is measured how busy the thread is, ns.
-const MEASURE: u64 = 1_000_000_000;
+/// For how long it is measured how busy the thread is.
+const LOAD_PERIOD: Duration = Duration::from_secs(1);
 
 /// A prober with all that it needs to run.
 pub struct Driver {
@@ -256,7 +257,7 @@ impl Driver {
     fn wait(&self, waker: &Waker) -> io::Result<()> {
         let now = clock::monotonic();
         let next = self.prober.next_turn(now);
-        let is_nap = next.since(now) < SHORT_WAIT;
+        let is_nap = next.since(now) < SHORT_WAIT.as_nanos() as u64;
         wait(self.engines.watches().filter(|_| !is_nap), waker, next)
     }
 }
@@ -291,7 +292,7 @@ impl ThreadUsage {
     fn until(&mut self, now: Moment) -> Option<f64> {
         self.worked += now - self.turned;
         let passed = now - self.since;
-        (passed >= MEASURE).then(|| {
+        (passed >= LOAD_PERIOD.as_nanos() as u64).then(|| {
             let share = self.worked as f64 / passed as f64;
             *self = Self::since(now);
             share
@@ -310,11 +311,12 @@ mod tests {
 
     #[test]
     fn waiting_time_is_not_busy_time() {
+        let period = LOAD_PERIOD.as_nanos() as u64;
         let mut busy = ThreadUsage::since(Moment(0));
-        assert_eq!(busy.until(Moment(MEASURE / 4)), None);
-        busy.waited(Moment(MEASURE / 2));
-        assert_eq!(busy.until(Moment(MEASURE)), Some(0.75));
-        busy.waited(Moment(2 * MEASURE));
-        assert_eq!(busy.until(Moment(2 * MEASURE)), Some(0.0));
+        assert_eq!(busy.until(Moment(period / 4)), None);
+        busy.waited(Moment(period / 2));
+        assert_eq!(busy.until(Moment(period)), Some(0.75));
+        busy.waited(Moment(2 * period));
+        assert_eq!(busy.until(Moment(2 * period)), Some(0.0));
     }
 }

@@ -188,10 +188,12 @@ impl Checks {
                     .push(Reverse((now + class.timeout.as_nanos() as u64, target)));
                 self.trials.insert(target, trial);
             }
-            Err(error) if self.log_limit.count((), now).is_some() => tracing::warn!(
-                "cannot send a ping of {size} bytes to {}: {error}; its MTU is not checked. mtu must not exceed that of the monitor's own interface",
-                to.ip()
-            ),
+            Err(error) if self.log_limit.count((), now).is_some() => {
+                tracing::warn!(address = %to.ip(), size,
+                    "cannot send a ping of {size} bytes to {}: {error}; its MTU is not checked. mtu must not exceed that of the monitor's own interface",
+                    to.ip()
+                )
+            }
             Err(_) => {}
         }
     }

@@ -165,11 +165,15 @@ impl Suspects {
             list.iter().any(same)
         };
         for failure in failures.iter().filter(|new| !is_in(&before, new)) {
-            tracing::warn!("{failure}");
+            tracing::warn!(
+                scope = failure.scope.name(),
+                name = failure.name,
+                "{failure}"
+            );
         }
         for ended in before.iter().filter(|old| !is_in(&failures, old)) {
             let (scope, name) = (ended.scope.name(), &ended.name);
-            tracing::info!("{scope} {name}: the mass failure is over");
+            tracing::info!(scope, name, "{scope} {name}: the mass failure is over");
         }
     }
 

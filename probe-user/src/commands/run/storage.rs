@@ -31,7 +31,7 @@ impl StorageFolder {
                 path,
                 temporary: None,
             }),
-            Err(taken) if named.is_some() => Err(taken),
+            Err(taken) if named.is_some() => Err(taken.into()),
             Err(taken) => {
                 tracing::warn!(
                     "running without storage, so a restart forgets verdicts, history, maintenance and actions: {taken}"

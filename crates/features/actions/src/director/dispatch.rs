@@ -99,7 +99,7 @@ impl Director {
         self.runtime.spawn(async move {
             let result = match &rule.action {
                 _ if rule.dry_run => Ok(AdminState::Ready),
-                _ if is_gone => Err(DeliveryError::refused(GONE.to_owned())),
+                _ if is_gone => Err(DeliveryError::refused(GONE)),
                 Action::Webhook(webhook) => webhook.send(&events).await.map(|()| AdminState::Ready),
                 // Only webhooks join orders.
                 action => action.carry_out(&events[0], &context).await,
@@ -152,20 +152,20 @@ fn log(runner: &mut RuleRunner, subject: &Subject, fate: OrderFate, error: Optio
             // A rule with `repeat` has the same order refused repeatedly.
             let error = format!("{subject}: refused, not tried again: {error}");
             if runner.rule.repeat.is_none() || runner.last_error.as_ref() != Some(&error) {
-                tracing::error!("action {name}: {error}");
+                tracing::error!(rule = %name, %subject, "action {name}: {error}");
             }
             runner.last_error = Some(error);
         }
         (OrderFate::GivenUp, Some(error)) => {
-            tracing::error!("action {name}: {subject}: given up: {error}");
+            tracing::error!(rule = %name, %subject, "action {name}: {subject}: given up: {error}");
         }
         (OrderFate::Dropped, Some(error)) => {
-            tracing::warn!(
+            tracing::warn!(rule = %name, %subject,
                 "action {name}: {subject}: {error}; not tried again, since the target has changed"
             );
         }
         (_, Some(error)) if runner.last_error.as_ref() != Some(&error) => {
-            tracing::warn!("action {name}: {subject}: {error}; trying again");
+            tracing::warn!(rule = %name, %subject, "action {name}: {subject}: {error}; trying again");
             runner.last_error = Some(error);
         }
         (_, Some(_)) => {}

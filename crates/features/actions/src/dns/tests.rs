@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use tokio::time::timeout;
 
 use super::*;
-use crate::{Action, ActionLimits, Scope};
+use crate::Action;
 
 fn zone() -> DnsZone {
     DnsZone {
@@ -34,17 +34,7 @@ fn fleet(hosts: u32) -> Fleet {
 /// The addresses while a rule acts on the first `out` of so many hosts, and would act on more if `is_full`.
 fn addresses(hosts: u32, out: usize, is_full: bool) -> GroupAddresses {
     let fleet = fleet(hosts);
-    let rule = ActionRule {
-        name: "names".into(),
-        trigger: crate::Trigger::Verdicts,
-        scope: Scope::default(),
-        states: Vec::new(),
-        wait: Duration::ZERO,
-        limits: ActionLimits::default(),
-        dry_run: false,
-        repeat: None,
-        action: Action::Dns(zone()),
-    };
+    let rule = ActionRule::sample("names", crate::Trigger::Verdicts, Action::Dns(zone()));
     let active = fleet.iter().take(out);
     let rule_targets = RuleTargets {
         active: active

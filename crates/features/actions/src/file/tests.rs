@@ -7,7 +7,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::cause::Cause;
 
 use super::*;
-use crate::{Action, ActionLimits, Scope};
+use crate::{Action, metrics::ActionMetrics, rule_targets::LatestRuleTargets};
 
 const NGINX: &str = include_str!("../../../../../deploy/templates/nginx.conf.j2");
 const ENVOY: &str = include_str!("../../../../../deploy/templates/envoy.yaml.j2");
@@ -27,15 +27,8 @@ fn rule(path: &Path, template: &str) -> (RenderedFile, Arc<ActionRule>) {
         reload: Vec::new(),
     };
     let rule = Arc::new(ActionRule {
-        name: "web".into(),
-        trigger: crate::Trigger::Verdicts,
-        scope: Scope::default(),
         states: vec![State::Dead.into()],
-        wait: Duration::ZERO,
-        limits: ActionLimits::default(),
-        dry_run: false,
-        repeat: None,
-        action: Action::File(file.clone()),
+        ..ActionRule::sample("web", crate::Trigger::Verdicts, Action::File(file.clone()))
     });
     (file, rule)
 }
@@ -51,6 +44,7 @@ fn target(name: &str) -> Target {
 fn render(template: &str, fleet: &Fleet) -> Result<String, String> {
     let (file, rule) = rule(Path::new("unused"), template);
     file.render(&rule, fleet, &BTreeSet::new(), |_| State::Up)
+        .map_err(|error| error.to_string())
 }
 
 #[test]
@@ -112,7 +106,12 @@ async fn new_monitor_does_not_put_back_who_may_be_down() {
     fs::write(&path, "a, as before").unwrap();
     let rule_targets = Arc::new(LatestRuleTargets::from_pointee(RuleTargets::default()));
     let metrics = Arc::new(ActionMetrics::new(&Arc::default()));
-    let writer = file.follow(rule, live.clone(), rule_targets.clone(), metrics);
+    let writer = file.follow(ServerContext {
+        rule,
+        live: live.clone(),
+        targets: rule_targets.clone(),
+        metrics,
+    });
     let writer = tokio::spawn(writer);
 
     let judge = |index, state| {

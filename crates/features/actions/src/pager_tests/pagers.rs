@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    time::{Duration, UNIX_EPOCH},
+    time::UNIX_EPOCH,
 };
 
 use heartprobe_incidents::{Changes, Incident, Severity};
@@ -10,10 +10,7 @@ use heartprobe_live::incidents::IncidentBoard;
 use heartprobe_time::Moment;
 use serde_json::Value;
 
-use crate::{
-    Action, ActionCommand, ActionLimits, ActionRule, MessageFormat, Orders, RoutingKey, Scope,
-    Trigger, notices::Notices,
-};
+use crate::{ActionRule, MessageFormat, Orders, RoutingKey, notices::Notices};
 
 const RULES: &str = include_str!("../../../../../deploy/prometheus/heartprobe.rules.yml");
 const ROUTES: &str = include_str!("../../../../../deploy/alertmanager/alertmanager.yml");
@@ -40,21 +37,7 @@ impl Pagers {
             MessageFormat::Alertmanager,
         ];
         Self {
-            rule: ActionRule {
-                name: "pager".into(),
-                trigger: Trigger::Incidents(vec![Severity::Critical]),
-                scope: Scope::default(),
-                states: Vec::new(),
-                wait: Duration::ZERO,
-                limits: ActionLimits::default(),
-                dry_run: false,
-                repeat: None,
-                action: Action::Command(ActionCommand {
-                    start: Vec::new(),
-                    end: Vec::new(),
-                    timeout: Duration::ZERO,
-                }),
-            },
+            rule: ActionRule::pager("pager"),
             formats: formats.map(|format| (format, Vec::new())).into(),
             by_rules: Vec::new(),
             firing: HashMap::new(),

@@ -8,7 +8,7 @@ use heartprobe_rows::table::Table;
 use heartprobe_time::BootTime;
 
 use super::*;
-use crate::{Action, ActionLimits, RoutingKey, Scope, Webhook};
+use crate::{Action, RoutingKey, Webhook};
 
 const TERM: Term = Term {
     token: None,
@@ -26,15 +26,8 @@ fn rule(format: MessageFormat, urls: &[&str]) -> Arc<ActionRule> {
         timeout: Duration::ZERO,
     });
     Arc::new(ActionRule {
-        name: "tell".into(),
-        trigger: Trigger::Incidents(Severity::ALL.into()),
-        scope: Scope::default(),
-        states: Vec::new(),
-        wait: Duration::ZERO,
-        limits: ActionLimits::default(),
-        dry_run: false,
         repeat: action.default_repeat(),
-        action,
+        ..ActionRule::sample("tell", Trigger::Incidents(Severity::ALL.into()), action)
     })
 }
 

@@ -192,18 +192,18 @@ impl VerdictWatch {
             }
             let covered = self.coverage.groups.get(group);
             if covered.is_some_and(|covered| covered.members == 1) {
-                tracing::error!(
+                tracing::error!(rule = %name, %group,
                     "action {name}: it never acts on the last target of a group, and {group} has only one: write at_most: 100% to act on it"
                 );
             } else {
-                tracing::error!(
+                tracing::error!(rule = %name, %group,
                     "action {name}: at_most {at_most}% of group {group} is reached; {more} more are left as they are"
                 );
             }
         }
         for group in &self.full {
             if !decision.beyond_share.contains_key(group) {
-                tracing::info!("action {name}: group {group} is within at_most {at_most}% again");
+                tracing::info!(rule = %name, %group, "action {name}: group {group} is within at_most {at_most}% again");
             }
         }
         self.full = decision.beyond_share.keys().cloned().collect();

@@ -115,6 +115,8 @@ impl<'a> OrderWriter<'a> {
             None => format!("{}: {}, ", event.subject(), event.to.name()),
         };
         tracing::info!(
+            rule = event.rule,
+            id = event.id,
             "action {}{}: {} {about}{}",
             event.rule,
             if self.rule.dry_run { " (dry run)" } else { "" },

@@ -254,7 +254,7 @@ proptest! {
             }
             prop_assert!(active.len() < size, "never the last");
             prop_assert!(active.len() <= (size * usize::from(at_most) / 100).max(1));
-            let recent = starts.iter().filter(|start| now - **start < MINUTE).count();
+            let recent = starts.iter().filter(|start| Duration::from_nanos(now - **start) < MINUTE).count();
             prop_assert!(recent <= per_minute as usize);
             let mut expected: BTreeSet<_> = before.difference(&decision.ended.iter().cloned().collect()).cloned().collect();
             expected.extend(decision.started);

@@ -1,14 +1,14 @@
 //! Limits the requests for each URL. Unknown ones share one limit, so they never use up that of a job.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use heartprobe_time::Moment;
 
-/// The time between two requests in the long run, ns.
-const INTERVAL: u64 = 500_000_000;
+/// The time between two requests in the long run.
+const INTERVAL: Duration = Duration::from_millis(500);
 
 /// How many can come at once.
-const BURST: u64 = 30;
+const BURST: u32 = 30;
 
 /// The identity of a known URL, and whether the request reports a failure: other requests never use up the limit for failures.
 type Subject = Option<([u64; 2], bool)>;
@@ -25,12 +25,12 @@ impl RateLimit {
     /// Counts a request at `now`, unless it is one too many.
     pub fn admits(&mut self, subject: Subject, now: Moment) -> bool {
         if now >= self.next_cleanup {
-            self.next_cleanup = now + BURST * INTERVAL;
+            self.next_cleanup = now + (BURST * INTERVAL).as_nanos() as u64;
             self.rested.retain(|_, rested| *rested > now);
         }
         let rested = self.rested.entry(subject).or_insert(now);
-        let next = now.max(*rested) + INTERVAL;
-        let is_admitted = next.since(now) <= BURST * INTERVAL;
+        let next = now.max(*rested) + INTERVAL.as_nanos() as u64;
+        let is_admitted = next.since(now) <= (BURST * INTERVAL).as_nanos() as u64;
         if is_admitted {
             *rested = next;
         }

@@ -137,7 +137,7 @@ impl Senders {
     /// for zero-copy sockets, and keeps using their memory after they are closed.
     pub(super) async fn release(&mut self, link: &Link, monitor: &Monitor) {
         if self.has_queues(link.index) {
-            tracing::info!(
+            tracing::info!(interface = %link.name,
                 "{}: closing the AF_XDP sockets to attach native XDP",
                 link.name
             );

@@ -47,7 +47,7 @@ impl SavedLists {
         let text = fs::read(&file).ok()?;
         let listing = source.read(list, &Ok(text.into())).ok();
         if listing.is_none() && !self.is_damage_logged.swap(true, Relaxed) {
-            tracing::warn!(
+            tracing::warn!(path = %file.display(),
                 "{} is damaged: the targets that it had saved are not probed until their source can be read again",
                 file.display()
             );

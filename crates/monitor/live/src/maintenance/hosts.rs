@@ -1,6 +1,9 @@
 //! Which targets people mean.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    error::Error,
+};
 
 use heartprobe_fleet::{Fleet, Group, TargetSearch, literal, matchers::LabelMatchers, selector};
 use heartprobe_values::did_you_mean;
@@ -16,13 +19,24 @@ pub enum Hosts {
     Selector(LabelMatchers),
 }
 
+/// Why a text does not select hosts.
+#[derive(Debug, thiserror::Error)]
+pub enum HostsError {
+    /// It is neither the name of a target or group, nor a selector.
+    #[error("no target and no group is called {0:?}; for labels write NAME=VALUE")]
+    UnknownName(String),
+    /// The selector is invalid or too long.
+    #[error(transparent)]
+    Selector(Box<dyn Error + Send + Sync>),
+}
+
 impl Hosts {
     /// Reads a name as [`Fleet::named`] does, a group, a network or a selector. A name that exists comes first, because it can look like
     /// a selector.
     ///
     /// # Errors
     /// If there is no such name, or the selector is invalid.
-    pub fn parse(text: &str, fleet: &Fleet) -> Result<Self, String> {
+    pub fn parse(text: &str, fleet: &Fleet) -> Result<Self, HostsError> {
         let labels = |labels: &[(&str, &str)]| {
             Self::Labels(
                 labels
@@ -49,9 +63,9 @@ impl Hosts {
         let text = &*literal::quote(text, fleet);
         let matchers = LabelMatchers::try_from(text.to_owned()).map_err(|error| {
             if text.contains('=') {
-                error.to_string()
+                HostsError::Selector(error.into())
             } else {
-                format!("no target and no group is called {text:?}; for labels write NAME=VALUE")
+                HostsError::UnknownName(text.to_owned())
             }
         })?;
         let is_plain = |one: &selector::Condition<'_>| one.operator == "=" && one.name != "network";
@@ -70,9 +84,15 @@ impl Hosts {
     ///
     /// # Errors
     /// If they have too many labels.
-    pub fn plan(self, repeat: Option<Repeat>) -> Result<Plan, String> {
+    pub fn plan(self, repeat: Option<Repeat>) -> Result<Plan, HostsError> {
         let (hosts, selector) = match self {
-            Self::Labels(labels) => (describe(&labels), LabelMatchers::of_labels(&labels)?),
+            Self::Labels(labels) => {
+                let selector = LabelMatchers::of_labels(&labels);
+                (
+                    describe(&labels),
+                    selector.map_err(|error| HostsError::Selector(error.into()))?,
+                )
+            }
             Self::Selector(selector) => (selector.to_string(), selector),
         };
         Ok(Plan {

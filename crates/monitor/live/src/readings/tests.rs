@@ -1,4 +1,3 @@
-
 use heartprobe_fleet::{Fleet, Group};
 use heartprobe_rows::table::Table;
 

@@ -1,13 +1,15 @@
 //! Keeps what is known of lossy, slow and limited paths over a restart. Otherwise they would look recovered until it is learnt again.
 
+use std::time::Duration;
+
 use heartprobe_fleet::Fleet;
 use heartprobe_live::{readings::TargetReading, snapshot::Live};
 use heartprobe_rows::path_quality::MtuStatus;
 use heartprobe_verdicts::{baseline::RttBaseline, loss::LossHistory};
 use serde::{Deserialize, Serialize};
 
-/// Older knowledge is not restored, ms.
-const MAX_AGE: u64 = 3_600_000;
+/// Older knowledge is not restored.
+const MAX_AGE: Duration = Duration::from_hours(1);
 
 /// The paths with a gray failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +54,7 @@ impl SavedPaths {
 
     /// Gives the targets of a fleet their paths at `time`. Keeps the others as long as an unread list may have them.
     pub fn restore(&mut self, live: &Live, fleet: &Fleet, time: u64) {
-        let is_fresh = time.abs_diff(self.time) < MAX_AGE;
+        let is_fresh = Duration::from_millis(time.abs_diff(self.time)) < MAX_AGE;
         let may_come = fleet.groups.is_empty() || !fleet.unread.is_empty();
         self.paths.retain(|path| {
             let Some(target) = fleet.find_key(path.key).filter(|_| is_fresh) else {

@@ -1,6 +1,6 @@
 //! What the other monitors of a cluster add to verdicts.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use heartprobe_cluster::PeerMessage;
 use heartprobe_fleet::TargetId;
@@ -11,8 +11,8 @@ use probe_common::index::TargetIndex;
 
 use super::{ClusterVerdicts, LINES, Number, Publisher};
 
-/// How often lasting disputes are looked for, ns.
-const DISPUTE_INTERVAL: u64 = 1_000_000_000;
+/// How often lasting disputes are looked for.
+const DISPUTE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Publisher {
     pub(super) fn votes(&self, target: &TargetId) -> Vec<(usize, State)> {
@@ -71,7 +71,7 @@ impl Publisher {
         self.note_votes(now);
         self.finish();
         if now >= self.next_dispute_check {
-            self.next_dispute_check = now + DISPUTE_INTERVAL;
+            self.next_dispute_check = now + DISPUTE_INTERVAL.as_nanos() as u64;
             self.log_disputes(now);
         }
     }

@@ -27,7 +27,7 @@ impl Publisher {
     pub(super) fn log_flapping(&mut self) {
         let new = std::mem::take(&mut self.new_flapping);
         for (subject, _) in self.first_of(&new) {
-            tracing::warn!("{subject} is flapping: its changes are not logged until it settles");
+            tracing::warn!(%subject, "{subject} is flapping: its changes are not logged until it settles");
         }
         if new.len() > LINES {
             tracing::warn!("and {} more do", new.len() - LINES);
@@ -44,7 +44,7 @@ impl Publisher {
             self.show_flapping(number, false);
         }
         for (subject, state) in self.first_of(&settled) {
-            tracing::info!("{subject} has settled: it is {}", state.name());
+            tracing::info!(%subject, "{subject} has settled: it is {}", state.name());
         }
         if settled.len() > LINES {
             tracing::info!("and {} more have", settled.len() - LINES);

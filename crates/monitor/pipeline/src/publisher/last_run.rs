@@ -1,6 +1,6 @@
 //! What the publisher takes over from the last run, until this one has seen enough.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use heartprobe_live::events::Subject;
 use heartprobe_time::Moment;
@@ -10,7 +10,7 @@ use crate::restored::RestoredVerdicts;
 
 /// How long a start or a new target leaves others time to answer, ns: mass failures of the last run stay, and so do its verdicts
 /// while too few other monitors are heard.
-pub(super) const GRACE: u64 = 5_000_000_000;
+pub(super) const GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct LastRun {
@@ -27,7 +27,7 @@ pub(super) struct LastRun {
 impl LastRun {
     /// Begins the grace period again.
     pub fn begin_grace(&mut self, now: Moment) {
-        self.until = now + GRACE;
+        self.until = now + GRACE.as_nanos() as u64;
     }
 
     /// Keeps the verdict of a row for the grace period.

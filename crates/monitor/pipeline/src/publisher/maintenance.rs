@@ -40,7 +40,11 @@ impl MaintenanceEvents {
         }
         let before = std::mem::replace(&mut self.known, current.clone());
         for window in only_in(&before, &current) {
-            tracing::info!("maintenance of {window} has ended: {}", window.reason);
+            tracing::info!(
+                window = window.id,
+                "maintenance of {window} has ended: {}",
+                window.reason
+            );
             publish(
                 live,
                 window,
@@ -54,7 +58,11 @@ impl MaintenanceEvents {
             } else {
                 humantime::format_rfc3339_seconds(window.until).to_string()
             };
-            tracing::info!("maintenance of {window} until {until}: {}", window.reason);
+            tracing::info!(
+                window = window.id,
+                "maintenance of {window} until {until}: {}",
+                window.reason
+            );
             if uptime >= CATCH_UP || window.since.elapsed().unwrap_or_default() <= uptime {
                 publish(
                     live,

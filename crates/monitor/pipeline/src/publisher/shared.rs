@@ -4,7 +4,7 @@
 //! They are brought up to date while there are no messages, a few at a time: however large the fleet is, this monitor's own
 //! verdicts do not wait for that.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use heartprobe_cluster::votes::{Changed, STAND_IN};
 use heartprobe_fleet::Fleet;
@@ -22,8 +22,8 @@ use probe_common::index::TargetIndex;
 
 use super::{Number, Publisher};
 
-/// How long some are brought up to date before it is looked for a message, ns.
-const AT_A_TIME: u64 = 1_000_000;
+/// How long some are brought up to date before it is looked for a message.
+const TIME_SLICE: Duration = Duration::from_millis(1);
 
 /// If more wait than this, all are brought up to date.
 const MOST_WAITING: usize = 1 << 20;
@@ -123,7 +123,7 @@ impl Publisher {
         };
         self.offset = clock::offset();
         let judged = shared.judged.load_full();
-        while clock::monotonic().since(now) < AT_A_TIME {
+        while Duration::from_nanos(clock::monotonic().since(now)) < TIME_SLICE {
             if let Some(key) = self.shared.waiting.pop_front() {
                 for target in judged.fleet.alike(key) {
                     self.judge_shared(shared, &judged, target, now);

@@ -270,7 +270,7 @@ impl SavedCounters {
             }
         }
         if count > 0 {
-            tracing::info!("the counters of {count} targets continue");
+            tracing::info!(targets = count, "the counters of {count} targets continue");
         }
         is_known
     }

@@ -231,7 +231,10 @@ impl SavedVerdicts {
             }
         }
         if count > 0 {
-            tracing::info!("{count} targets keep their verdicts of the last run");
+            tracing::info!(
+                targets = count,
+                "{count} targets keep their verdicts of the last run"
+            );
         }
     }
 }

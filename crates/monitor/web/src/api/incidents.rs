@@ -2,7 +2,7 @@
 
 mod first_step;
 
-use std::{cmp::Reverse, sync::Arc};
+use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -32,8 +32,8 @@ use super::{
 };
 use crate::WebState;
 
-/// For how long after it opened an incident is new, ms.
-const NEW_FOR: u64 = 3_600_000;
+/// For how long after it opened an incident is new.
+const NEW_FOR: Duration = Duration::from_hours(1);
 
 /// Some incidents: the new ones, the other open ones, then the ended ones, the last to end first.
 #[derive(Debug, Serialize, Deserialize)]
@@ -134,7 +134,7 @@ pub(super) fn router() -> Router<Arc<WebState>> {
 pub(super) fn new_first(incidents: &mut [Arc<Incident>], now: u64) -> usize {
     let is_new = |incident: &Incident| {
         let headline = &incident.headline;
-        now.saturating_sub(headline.opened) < NEW_FOR
+        now.saturating_sub(headline.opened) < NEW_FOR.as_millis() as u64
             && incident.recovered.is_none()
             && headline.ended.is_none()
     };
@@ -319,7 +319,7 @@ mod tests {
 
     #[test]
     fn new_incidents_lead_however_large_the_old_ones_are() {
-        let now = 100 * NEW_FOR;
+        let now = 100 * NEW_FOR.as_millis() as u64;
         let make = |(id, minutes, severity): (&str, u64, Severity)| {
             let mut incident = incident(id);
             incident.headline.opened = now - minutes * 60_000;

@@ -1,12 +1,10 @@
 //! Maintenance: who is in it, and how it begins and ends.
 
+mod error;
 mod list;
 mod request;
 
-use std::{
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
+use std::{sync::Arc, time::SystemTime};
 
 use axum::{
     Router,
@@ -29,6 +27,7 @@ use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
+use self::error::RequestError;
 pub use self::request::MaintenanceRequest;
 use super::{answer, change, search};
 use crate::WebState;
@@ -179,16 +178,13 @@ async fn begin_maintenance(
     let live = &shared.web.exporter.live;
     let fleet = live.whole_fleet();
     let now = SystemTime::now();
-    request.check().map_err(Problem::bad_request)?;
+    request.check()?;
     let doubt = check_selector(&request.hosts, &fleet)?;
     let (windows, left_out) = if request.is_for_a_list() {
-        list::windows(&request, live, now)
+        list::windows(&request, live, now)?
     } else {
-        request
-            .window(&fleet, now)
-            .map(|window| (vec![window], None))
-    }
-    .map_err(Problem::bad_request)?;
+        (vec![request.window(&fleet, now)?], None)
+    };
     let first: Vec<_> = windows
         .iter()
         .filter_map(|one| one.occurrence(now))
@@ -198,10 +194,10 @@ async fn begin_maintenance(
         .pop()
         .ok_or_else(|| Problem::bad_request("it would be over already; choose a later start"))?;
     if let Some(error) = search.errors().first() {
-        return Err(Problem::bad_request(format!("hosts: {error}")));
+        return Err(RequestError::Search(error.to_string()).into());
     }
     if targets.is_empty() {
-        return Err(Problem::bad_request(no_target(&first.to_string())));
+        return Err(RequestError::NoTarget(first.to_string()).into());
     }
     if !live.maintenance.add_all(windows) {
         let detail =
@@ -229,10 +225,6 @@ fn check_selector(hosts: &str, fleet: &Fleet) -> Result<Option<String>, Problem>
         }
         doubt => Ok(doubt.map(|doubt| doubt.to_string())),
     }
-}
-
-fn no_target(selector: &str) -> String {
-    format!("no target has the labels {selector}; for either of two values write NAME=~A|B")
 }
 
 /// Waits until a change is on disk, and returns what the operator has to know if it is not.

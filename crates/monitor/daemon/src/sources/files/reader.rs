@@ -236,7 +236,7 @@ impl FileState {
             Ok(listing) => {
                 if self.said.take().is_some() {
                     let file = listing.file.display();
-                    tracing::info!("targets of {file} are up to date again");
+                    tracing::info!(path = %file, "targets of {file} are up to date again");
                 }
                 if self.skipped != listing.skipped.reasons {
                     listing.skipped.log();

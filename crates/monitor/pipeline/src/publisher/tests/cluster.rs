@@ -159,7 +159,7 @@ fn host_dies_once_when_a_voter_drops_out() {
 fn restored_verdict_waits_for_the_others_but_not_for_long() {
     let mut alone = Clustered::after(State::Dead, State::Pending);
     assert_eq!(alone.verdicts()[0], State::Dead);
-    let later = clock::monotonic() + super::super::last_run::GRACE;
+    let later = clock::monotonic() + super::super::last_run::GRACE.as_nanos() as u64;
     alone.publisher.end_restored(later);
     assert_eq!(alone.verdicts()[0], State::Unknown);
 

@@ -9,14 +9,17 @@ use heartprobe_live::{
 };
 use probe_common::index::TargetIndex;
 
-use super::request::{MaintenanceRequest, new_id};
+use super::{
+    error::RequestError,
+    request::{MaintenanceRequest, new_id},
+};
 
 /// Returns the windows for such a request, and a notice if some of its hosts are left out.
 pub(super) fn windows(
     request: &MaintenanceRequest,
     live: &Live,
     now: SystemTime,
-) -> Result<(Vec<MaintenanceWindow>, Option<String>), String> {
+) -> Result<(Vec<MaintenanceWindow>, Option<String>), RequestError> {
     let until = (!request.until_up)
         .then(|| request.duration())
         .transpose()?;
@@ -35,9 +38,7 @@ pub(super) fn windows(
         .filter_map(|index| Some(fleet.key_of(fleet.target(index)?)))
         .collect();
     if keys.is_empty() {
-        return Err(format!(
-            "no host of {hosts} is down, and --until-up is for hosts that are down already; before work on a host, use --for"
-        ));
+        return Err(RequestError::NoneDown(hosts));
     }
     let (all, left_out) = (named.len(), named.len() - keys.len() as u64);
     let notice =
@@ -52,32 +53,28 @@ pub(super) fn windows(
     Ok((windows, notice))
 }
 
-fn of_incident(id: &str, live: &Live, fleet: &Fleet) -> Result<TargetSet, String> {
+fn of_incident(id: &str, live: &Live, fleet: &Fleet) -> Result<TargetSet, RequestError> {
     let incidents = live.incidents.current();
     let incident = incidents.open.iter().find(|open| open.headline.id == id);
-    let incident = incident.ok_or_else(|| {
-        format!("there is no open incident {id:?}; for their ids, run: heartprobe incidents")
-    })?;
+    let incident = incident.ok_or_else(|| RequestError::UnknownIncident(id.to_owned()))?;
     let found = incident.keys.iter().filter_map(|&key| fleet.find_key(key));
     let found: TargetSet = found.map(|index| index.0).collect();
     if found.is_empty() {
-        return Err(format!(
-            "incident {id} has no hosts; name the hosts by a selector instead"
-        ));
+        return Err(RequestError::IncidentWithoutHosts(id.to_owned()));
     }
     Ok(found)
 }
 
 /// Returns a selector as `maintenance list` shows it, and its targets.
-fn of_selector(text: &str, fleet: &Fleet) -> Result<(String, TargetSet), String> {
+fn of_selector(text: &str, fleet: &Fleet) -> Result<(String, TargetSet), RequestError> {
     let plan = Hosts::parse(text, fleet)?.plan(None)?;
     let mut search = TargetSearch::new(fleet);
     let found = search.find(&plan.selector);
     if let Some(error) = search.errors().first() {
-        return Err(format!("hosts: {error}"));
+        return Err(RequestError::Search(error.to_string()));
     }
     if found.is_empty() {
-        return Err(super::no_target(&plan.hosts));
+        return Err(RequestError::NoTarget(plan.hosts));
     }
     Ok((plan.hosts, found))
 }

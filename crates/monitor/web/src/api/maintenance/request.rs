@@ -9,8 +9,7 @@ use heartprobe_time::calendar::{Recurrence, time_zone};
 use heartprobe_values::{duration, is_invisible, moment};
 use serde::{Deserialize, Serialize};
 
-/// The most that the hosts, the reason and the cron expression take, bytes.
-const MOST_TEXT: usize = 1_000;
+use super::error::{MOST_TEXT, RequestError};
 
 /// How far ahead a window can begin.
 const FURTHEST: Duration = Duration::from_hours(5 * 366 * 24);
@@ -51,44 +50,35 @@ impl MaintenanceRequest {
     }
 
     /// Checks what all kinds of maintenance have in common.
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), RequestError> {
         if self.hosts.is_empty() == self.incident.is_none() {
-            return Err("expected either `hosts` or `incident`".to_owned());
+            return Err(RequestError::HostsOrIncident);
         }
         if self.r#for.is_empty() != self.until_up {
-            return Err("expected either `for` or `until_up`".to_owned());
+            return Err(RequestError::ForOrUntilUp);
         }
         if self.is_for_a_list() && (self.start.is_some() || self.cron.is_some()) {
-            return Err(
-                "`until_up` and `incident` begin at once; leave out `start` and `cron`".to_owned(),
-            );
+            return Err(RequestError::ScheduledList);
         }
         if self.hosts.len() + self.reason.len() + self.cron.as_ref().map_or(0, String::len)
             > MOST_TEXT
         {
-            return Err(format!(
-                "hosts and reason are too long: expected at most {MOST_TEXT} bytes"
-            ));
+            return Err(RequestError::TooLong);
         }
         if [&self.hosts, &self.reason]
             .iter()
             .any(|text| text.contains(is_invisible))
         {
-            return Err(
-                "hosts and reason must be one line without invisible characters".to_owned(),
-            );
+            return Err(RequestError::InvisibleCharacters);
         }
         Ok(())
     }
 
     /// Returns the value of `for`.
-    pub(super) fn duration(&self) -> Result<Duration, String> {
-        let lasts = duration::parse(&self.r#for)?;
+    pub(super) fn duration(&self) -> Result<Duration, RequestError> {
+        let lasts = duration::parse(&self.r#for).map_err(RequestError::syntax)?;
         if !MaintenanceWindow::DURATIONS.contains(&lasts) {
-            return Err(format!(
-                "invalid duration {:?}: expected 1s to 30days; for hosts that are dead for longer, use --until-up",
-                self.r#for
-            ));
+            return Err(RequestError::DurationOutOfRange(self.r#for.clone()));
         }
         Ok(lasts)
     }
@@ -97,24 +87,29 @@ impl MaintenanceRequest {
         &self,
         fleet: &Fleet,
         now: SystemTime,
-    ) -> Result<MaintenanceWindow, String> {
+    ) -> Result<MaintenanceWindow, RequestError> {
         let lasts = self.duration()?;
-        let zone = time_zone(self.time_zone.as_deref())?;
+        let zone = time_zone(self.time_zone.as_deref()).map_err(RequestError::syntax)?;
         let since = match (&self.start, &self.time_zone) {
             (None, _) => now,
-            (Some(start), None) => moment::parse_future(start, now)?,
-            (Some(start), Some(zone)) => {
-                moment::parse_future(&moment::in_zone(start, Some(zone))?, now)?
+            (Some(start), None) => {
+                moment::parse_future(start, now).map_err(RequestError::syntax)?
             }
+            (Some(start), Some(zone)) => moment::parse_future(
+                &moment::in_zone(start, Some(zone)).map_err(RequestError::syntax)?,
+                now,
+            )
+            .map_err(RequestError::syntax)?,
         };
         if since > now + FURTHEST {
-            return Err("start is too far ahead: expected at most five years".to_owned());
+            return Err(RequestError::TooFarAhead);
         }
         let cron = self
             .cron
             .as_deref()
             .map(|cron| Recurrence::parse(cron, zone))
-            .transpose()?;
+            .transpose()
+            .map_err(RequestError::syntax)?;
         let (id, reason) = (new_id()?, self.reason.clone());
         Ok(match (Hosts::parse(&self.hosts, fleet)?, cron) {
             (Hosts::Labels(labels), None) if since <= now => MaintenanceWindow {
@@ -141,8 +136,8 @@ impl MaintenanceRequest {
 }
 
 /// Returns the id for a new window.
-pub(super) fn new_id() -> Result<String, String> {
-    let id: [u8; 4] = random::bytes().map_err(|error| format!("no random number: {error}"))?;
+pub(super) fn new_id() -> Result<String, RequestError> {
+    let id: [u8; 4] = random::bytes().map_err(RequestError::Random)?;
     Ok(format!("{:08x}", u32::from_be_bytes(id)))
 }
 
@@ -158,10 +153,11 @@ mod tests {
             ..Default::default()
         };
         change(&mut request);
-        request.check()?;
+        request.check().map_err(|error| error.to_string())?;
         let now = humantime::parse_rfc3339("2026-01-01T12:00:00Z").unwrap();
         let first = request
-            .window(&Fleet::default(), now)?
+            .window(&Fleet::default(), now)
+            .map_err(|error| error.to_string())?
             .occurrence(now)
             .ok_or("over")?;
         Ok(format!(
