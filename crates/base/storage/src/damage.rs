@@ -1,4 +1,5 @@
-//! Damage to a file of the storage folder. Its readable records still count, so the log and the affected answers must name it.
+//! Reports damage to a file in the storage folder. The readable records are still used, so the log and every affected answer must
+//! name the file.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,7 +31,7 @@ impl Damage {
         Self { file, content }
     }
 
-    /// The same for a file that was set aside, which was logged then.
+    /// Creates the damage of a file that was set aside, without logging it again.
     pub const fn known(file: PathBuf, content: &'static str) -> Self {
         Self { file, content }
     }

@@ -11,7 +11,7 @@ use std::{
 
 use crate::disk;
 
-/// The file that is locked. Only those who can write to the folder can open it. It names the process, for the message.
+/// The lock file. It holds the process id for the error message, and only its owner can open it.
 const FILE: &str = "lock";
 
 /// Another monitor uses the storage folder.

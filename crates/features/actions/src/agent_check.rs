@@ -21,16 +21,16 @@ use super::{
     listen::listen,
 };
 
-/// In which a query has to come and its answer to leave.
+/// The time limit for receiving a query and sending its answer.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Queries that are answered at a time.
+/// The maximum number of concurrent queries.
 const MAX_QUERIES: usize = 512;
 
 /// Longer names are cut.
 const LONGEST_NAME: u64 = 512;
 
-/// How long nobody is accepted after an error.
+/// The pause after a failed `accept`.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Where agent checks are answered.
@@ -38,7 +38,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub struct AgentCheck {
     /// The address that HAProxy connects to.
     pub listen: SocketAddr,
-    /// The share of its weight that an overloaded server keeps, in percent.
+    /// The percentage of its weight that an overloaded server keeps.
     pub overloaded_weight: u8,
 }
 
@@ -68,7 +68,7 @@ impl AgentCheck {
     async fn serve(self, context: ServerContext) {
         let context = Arc::new(context);
         let listener = listen(&context.rule.name, self.listen, TcpListener::bind).await;
-        // By address.
+        // The limit is shared fairly between client addresses.
         let mut clients = Clients::new(MAX_QUERIES, QUERY_TIMEOUT);
         loop {
             let Ok((stream, from)) = listener.accept().await else {

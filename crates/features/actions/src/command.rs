@@ -12,7 +12,7 @@ use super::{
 };
 use crate::shared_orders::AdminState;
 
-/// How long the output is read after the end of the program: somebody else may have it open.
+/// How long output is read after the program has exited. Another process may keep the pipe open.
 const OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Programs with their arguments. No shell reads them.
@@ -22,7 +22,7 @@ pub struct ActionCommand {
     pub start: Vec<String>,
     /// Run when it ends; empty: nothing is.
     pub end: Vec<String>,
-    /// After which a program is killed with all that it has started.
+    /// After this time, the program and its child processes are killed.
     pub timeout: Duration,
 }
 

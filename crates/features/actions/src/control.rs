@@ -45,7 +45,7 @@ async fn resume_actions(State(control): State<HoldControl>) -> String {
 struct HoldControl {
     folder: Arc<Path>,
     maintenance: Arc<Maintenance>,
-    /// Locked by the one who writes: on a disk that hangs only one thread waits.
+    /// Serialises the writes, so that a hanging disk blocks only one thread.
     writing: Arc<Mutex<()>>,
 }
 

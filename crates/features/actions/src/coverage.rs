@@ -1,4 +1,4 @@
-//! Whom a rule covers.
+//! The targets and services that a rule covers.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -13,7 +13,7 @@ use super::observation::judging_time;
 pub struct Scope {
     /// Names of groups.
     pub groups: Vec<Box<str>>,
-    /// Labels, which a target must have all of.
+    /// The labels that a target must have.
     pub labels: LabelSet,
     /// Targets by their `target` label.
     pub targets: Vec<Box<str>>,
@@ -54,7 +54,7 @@ impl Scope {
 pub struct GroupCoverage {
     /// How many targets or services.
     pub members: usize,
-    /// How long it takes at most until all that live are seen again after an outage, ns.
+    /// The longest time until all live members are seen again after an outage, ns.
     pub recovery: u64,
     /// Whether it may have more members, because a list is unread.
     pub is_incomplete: bool,

@@ -1,6 +1,6 @@
-//! Drives the rules: a thread that looks at verdicts several times a second, and has orders carried out by tasks.
+//! Drives the rules: a thread that polls the verdicts several times a second, and delivers orders in tasks.
 //!
-//! It reads overviews, so it misses nothing that still holds, however late it is. Events only tell the states before.
+//! It reads the current state, so it misses no lasting change, however late it runs. Events only supply the previous state.
 
 mod dispatch;
 
@@ -43,13 +43,13 @@ use crate::{
     shared_orders::{AdminState, ReceiverId, SharedOrders, TargetOrders},
 };
 
-/// How often verdicts are looked at.
+/// How often verdicts are polled.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often rules are looked at while no verdict changes, and how often orders are written to disk, ns.
+/// How often rules are evaluated while no verdict changes, and how often orders are saved.
 const RULE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// After a longer pause of this thread the whole monitor may have been paused, and knows only how targets were before.
+/// If this thread did not run for longer, the whole monitor may have been suspended, and its verdicts may be stale.
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// How long rules for incidents wait after a gap, so that the other monitors can report what has happened meanwhile.
@@ -67,15 +67,15 @@ pub struct ActionOptions {
     pub folder: PathBuf,
 }
 
-/// What the director is told.
+/// A message to the director.
 pub enum DirectorMessage {
     /// These are the rules from now on.
     Rules(ActionRules),
     /// A message or command was carried out, or failed.
     Finished {
-        /// The number of the runner that it is of.
+        /// The number of the runner that sent it.
         runner: u64,
-        /// Whom it was about.
+        /// The targets, services or incidents of its orders.
         subjects: Vec<Subject>,
         /// The state that an operator has set in HAProxy, or why it failed.
         result: Result<AdminState, DeliveryError>,
@@ -96,11 +96,11 @@ pub struct Director {
     paces: HashMap<ReceiverId, Pace>,
     /// The servers that are acted on, by the socket of their HAProxy.
     servers: HashMap<Box<str>, Arc<ServerStates>>,
-    /// The orders of rules that every monitor decides on for itself, because others ask it.
+    /// The orders of rules that serve queries or write files. Each monitor evaluates these rules itself.
     own_orders: Arc<SharedOrders>,
     /// The orders that the monitors of a cluster exchange.
     shared_orders: Arc<SharedOrders>,
-    /// How many runners there have been.
+    /// The number of the newest runner.
     last_runner_number: u64,
     events: Receiver<Arc<Event>>,
     origins: Origins,
@@ -109,9 +109,9 @@ pub struct Director {
     last_run: BootTime,
     /// When this monitor has caught up with its cluster after the last gap.
     caught_up: Moment,
-    /// Whether an operator held all actions when that was looked at last.
+    /// Whether all actions were held at the last poll.
     is_held: bool,
-    /// The newest event when verdicts were looked at last, and when that was.
+    /// The sequence number of the newest event at the last evaluation, and the time of that evaluation.
     last_poll: (u64, Moment),
     /// When orders were written to disk last.
     saved: Moment,
@@ -150,7 +150,7 @@ impl Director {
         })
     }
 
-    /// Follows verdicts and notices until the end is told.
+    /// Runs until it receives [`DirectorMessage::End`].
     pub fn run(mut self, rules: &ActionRules, inbox: &mpsc::Receiver<DirectorMessage>) {
         // The verdicts may be those of the last run.
         self.observation.interrupt(clock::monotonic());
@@ -171,7 +171,7 @@ impl Director {
         self.save();
     }
 
-    /// Follows these rules from now on. What a rule does that is gone, or does something else now, is ended.
+    /// Switches to new rules. The active actions of removed or changed rules are ended.
     fn set_rules(&mut self, rules: &ActionRules) {
         let now = clock::monotonic();
         let is_kept = |runner: &RuleRunner| rules.iter().any(|rule| runner.may_follow(rule));
@@ -184,7 +184,7 @@ impl Director {
             if !runner.is_retired && is_kept(runner) {
                 return true;
             }
-            // A file that nobody writes any more must leave nobody out for good.
+            // If no rule writes the file any more, its server keeps running to write a last version with all targets.
             if !matches!(&runner.rule.action, Action::File(file) if !is_written(&file.path)) {
                 runner.server = None;
             }
@@ -256,7 +256,7 @@ impl Director {
         self.runners.push(runner);
     }
 
-    /// Looks at verdicts and starts what is due at `now`.
+    /// Polls the verdicts, and starts the orders that are due at `now`.
     fn poll(&mut self, now: Moment) {
         self.follow_events();
         let live = self.options.live.clone();
@@ -305,11 +305,11 @@ impl Director {
                 runner.leads = permission == Permission::Act || runner.server.is_some();
                 let dropped = match &runner.rule.clone().trigger {
                     Trigger::Verdicts => {
-                        runner.look(&overview, &self.origins, &self.observation, now)
+                        runner.poll(&overview, &self.origins, &self.observation, now)
                     }
                     Trigger::Incidents(severities) => {
                         let is_catching_up = now < self.caught_up;
-                        runner.look_at_incidents(severities, &live.incidents, is_catching_up, now)
+                        runner.poll_incidents(severities, &live.incidents, is_catching_up, now)
                     }
                 };
                 let name = &runner.rule.name;
@@ -359,7 +359,7 @@ impl Director {
                         self.origins.insert(event.subject.clone(), from);
                     }
                 }
-                // The state before is then told as unknown.
+                // Orders then report the previous state as unknown.
                 Err(TryRecvError::Lagged(_)) => self.origins.clear(),
                 Err(TryRecvError::Empty | TryRecvError::Closed) => return,
             }

@@ -1,4 +1,4 @@
-//! Answers DNS questions for a group with the addresses of its targets in service.
+//! Answers DNS queries for a group with the addresses of its targets in service.
 
 use std::{
     collections::HashMap,
@@ -31,7 +31,7 @@ use super::{
     rule_targets::{LatestRuleTargets, RuleTargets},
 };
 
-/// How often it is looked whether something has changed.
+/// How often the addresses are checked for changes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The largest answer by UDP, bytes: larger ones may be lost on their way, so resolvers ask again by TCP.
@@ -41,7 +41,7 @@ const MOST_UDP: u16 = 1232;
 const RECORDS: usize = 63 << 10;
 const RECORD: usize = 27;
 
-/// A prime number: answers for a large group begin all over it.
+/// A prime number, which spreads the first record of the answers over a large group.
 const STRIDE: usize = 1_000_003;
 
 /// TCP connections at a time, and how long each may take.
@@ -62,7 +62,7 @@ pub struct DnsZone {
 /// The addresses in service, by the name of the group in lower case; `None` while a list of the group is unread.
 type GroupAddresses = HashMap<String, Option<Vec<IpAddr>>>;
 
-/// The same for those who ask; `None` until the monitor knows the targets.
+/// The addresses that the servers read; `None` until the monitor knows the targets.
 type LatestGroupAddresses = ArcSwapOption<GroupAddresses>;
 
 impl ActionKind for DnsZone {
@@ -130,7 +130,7 @@ impl DnsZone {
     }
 
     async fn answer_streams(&self, listener: &TcpListener, addresses: &Arc<LatestGroupAddresses>) {
-        // By address.
+        // The limit is shared fairly between client addresses.
         let mut clients = Clients::new(CONNECTIONS, CONNECTION_TIMEOUT);
         loop {
             let Ok((stream, from)) = listener.accept().await else {
@@ -224,7 +224,8 @@ impl DnsZone {
         };
         let found: Vec<_> = group.into_iter().flatten().filter(is_asked).collect();
         if !found.is_empty() {
-            // Many clients take the first. Of a large group each answer has another part.
+            // Many clients use only the first record, so rotate the list. For a large group, each answer also has a different
+            // subset.
             let first = usize::from(question.metadata.id) * STRIDE % found.len();
             let (last, first) = found.split_at(first);
             let some = first
@@ -236,7 +237,7 @@ impl DnsZone {
             answer.add_answers(some.map(record));
             return ResponseCode::NoError;
         }
-        // How long resolvers may keep that there is nothing.
+        // The SOA record sets how long resolvers cache a negative answer.
         let zone = || self.zone.clone();
         let authority = RData::SOA(SOA::new(zone(), zone(), 1, 3600, 600, 86_400, ttl));
         let authority = Record::from_rdata(zone(), ttl, authority);

@@ -1,4 +1,4 @@
-//! What an action tells the world: that a rule begins to act on a target or service, or no longer does.
+//! The event that an action delivers: a rule starts or stops acting on a target or service.
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::SystemTime};
 
@@ -69,10 +69,10 @@ impl From<State> for ReportedState {
     }
 }
 
-/// An order, with all that receivers may need. Its JSON is documented in `docs/actions.md`.
+/// An order, with all that receivers may need. Its JSON is documented in `docs/actions-reference.md`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActionEvent {
-    /// The same in every attempt, so that receivers can tell repetitions.
+    /// The same in every attempt, so that receivers can detect duplicates.
     pub id: String,
     /// The name of the rule.
     pub rule: String,
@@ -152,7 +152,7 @@ impl ActionEvent {
         self
     }
 
-    /// Returns whom it is about.
+    /// Returns the target, service or incident that the order is about.
     pub fn subject(&self) -> Subject {
         let target = TargetId {
             group: Arc::from(&*self.group),

@@ -29,7 +29,7 @@ use crate::{
     storage,
 };
 
-/// How long the end of the monitor waits for their thread: a disk that hangs does not keep it from its end.
+/// How long the shutdown waits for the director, whose disk may hang.
 const END_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// The feature.
@@ -91,12 +91,12 @@ impl Feature for Actions {
 #[derive(Debug)]
 struct DirectorThread {
     notices: mpsc::Sender<DirectorMessage>,
-    /// Closed when their thread has ended.
+    /// Disconnects when the thread has ended.
     ended: mpsc::Receiver<Infallible>,
 }
 
 impl DirectorThread {
-    /// Starts their thread, which waits for rules.
+    /// Starts the director's thread, which waits for the first rules.
     ///
     /// # Errors
     /// If no thread can be started.
@@ -129,7 +129,7 @@ impl DirectorThread {
 
     /// Follows these rules from now on.
     fn set_rules(&self, rules: ActionRules) {
-        // The thread ends with this alone.
+        // The thread runs until this value is dropped.
         let _ = self.notices.send(DirectorMessage::Rules(rules));
     }
 }

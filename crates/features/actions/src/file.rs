@@ -23,16 +23,16 @@ use super::{
     rule_targets::RuleTargets,
 };
 
-/// How often it is looked whether something has changed.
+/// How often the inputs of the file are checked for changes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Between two versions of the file: the program is not told of every single change in an outage.
+/// The minimum time between two versions of the file, so that an outage does not reload the program for every host.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How often the file is compared although nothing has changed: somebody else may have written it.
 const COMPARE_INTERVAL: Duration = Duration::from_mins(1);
 
-/// How long a monitor without a last run leaves a file of before as it is, while it does not know all targets yet.
+/// A monitor without saved state keeps an existing file for up to this long, until it has judged all targets.
 const LEARNING_TIME: Duration = Duration::from_mins(1);
 
 /// The longest time that the program may take to read the file.
@@ -92,7 +92,7 @@ struct TargetValues {
     state: &'static str,
 }
 
-/// What the file was made of last.
+/// The inputs from which the file was last rendered.
 struct FileInputs {
     sequence: u64,
     fleet: Arc<Fleet>,
@@ -187,7 +187,7 @@ impl RenderedFile {
         rendered.map_err(|error| self.advise(error))
     }
 
-    /// Adds to an error what is missing most often.
+    /// Adds advice about the most common mistake to a template error.
     fn advise(&self, error: ActionError) -> ActionError {
         if self.values.is_empty() {
             ActionError::MissingValues(error.into())
@@ -264,7 +264,7 @@ impl RenderedFile {
             });
             let updated = updated.await;
             let updated = updated.unwrap_or_else(|error| Err(ActionError::Thread(error)));
-            // Of a large fleet it takes a while: a tenth of the time is enough for it.
+            // Rendering a large fleet is slow, so limit it to a tenth of the time.
             sleep(now.at.elapsed() * 9).await;
             let Some(updated) = updated.transpose() else {
                 continue;
@@ -292,14 +292,14 @@ impl RenderedFile {
         }
     }
 
-    /// Returns whether there may be a file of before.
+    /// Returns whether the file exists. If that cannot be checked, it is assumed to exist.
     async fn exists(&self) -> bool {
         let path = self.path.clone();
         threads::run(move || path.exists()).await.unwrap_or(true)
     }
 
-    /// Returns whether the file exists, while a target that was out of service may still be so: it neither answers yet nor has the
-    /// rule taken it out.
+    /// Returns whether the existing file may be more accurate than a new one, because some target is neither up nor taken out by
+    /// the rule yet.
     fn must_keep_old_file(
         &self,
         rule: &ActionRule,

@@ -27,7 +27,7 @@ const LONGEST_ANSWER: u64 = 16 << 20;
 const FORCED_MAINT: u32 = 0x01;
 const FORCED_DRAIN: u32 = 0x08;
 
-/// A HAProxy and how it calls the servers.
+/// An HAProxy instance, and the template for the names of its servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Haproxy {
     /// Its socket: a path, or `HOST:PORT`.

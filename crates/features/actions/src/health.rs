@@ -1,4 +1,4 @@
-//! The health of targets for programs that ask, as a status code.
+//! Reports the health of a target as an HTTP status code.
 
 use std::{cmp::Reverse, sync::Arc};
 
@@ -31,13 +31,13 @@ pub fn router(live: Arc<Live>) -> Router {
         .merge(consul::router(live))
 }
 
-/// The target of this name. If several groups have one, that which is worst: the host works only if all of them do.
+/// Reports on the target with this name. If several groups have it, the worst state counts.
 async fn health_by_name(Shared(live): Shared<Arc<Live>>, Path(name): Path<String>) -> Response {
     let overview = live.overview();
     let named = overview.fleet.named(&name).into_iter();
     let named = named.filter_map(|index| overview.target(index));
     let worst = named.min_by_key(|reading| Reverse(status(reading).0));
-    tell(&overview, worst.as_ref(), &name)
+    respond(&overview, worst.as_ref(), &name)
 }
 
 async fn health(
@@ -50,15 +50,15 @@ async fn health(
         target: target.into(),
     };
     let overview = live.overview();
-    tell(
+    respond(
         &overview,
         overview.find(&Subject::Target(id)).as_ref(),
         &name,
     )
 }
 
-/// Tells about the target with this name, if there is one.
-fn tell(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &str) -> Response {
+/// Returns the response for a target, which may not exist.
+fn respond(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &str) -> Response {
     let Some(reading) = found else {
         let unread = overview
             .fleet

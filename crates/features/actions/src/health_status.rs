@@ -8,8 +8,8 @@ use heartprobe_live::overview::SubjectReading;
 use heartprobe_verdicts::verdict::State;
 use serde_json::Value;
 
-/// Whether a target serves, as far as anybody can tell: one whose state is not known is not condemned. One that goes down again
-/// and again is not to be relied on before it settles.
+/// Returns whether a target should get traffic. A target of unknown state passes. A flapping target does not, until it has
+/// settled.
 pub(super) fn status(reading: &SubjectReading<'_>) -> (StatusCode, &'static str) {
     match reading.verdict.state() {
         State::Up | State::Pending | State::Unknown if !reading.is_flapping => {

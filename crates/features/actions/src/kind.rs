@@ -157,7 +157,7 @@ impl Action {
     }
 
     /// Returns whether the receiver takes two orders for two different servers or alerts.
-    pub(super) fn tells_apart(&self, one: &ActionEvent, other: &ActionEvent) -> bool {
+    pub(super) fn distinguishes(&self, one: &ActionEvent, other: &ActionEvent) -> bool {
         let render = |template: &Template, event| {
             let rendered = template.render(Serde(event), 1);
             rendered.map_err(|error| error.to_string())

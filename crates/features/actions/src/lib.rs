@@ -1,8 +1,8 @@
-//! Actions: what happens outside of heartprobe when a verdict changes. `docs/actions.md` describes them.
+//! Actions: what happens outside of heartprobe when a verdict changes. See `docs/actions.md` and `docs/actions-reference.md`.
 //!
-//! [`Selection`] decides which targets a rule acts on, and [`Orders`] what is due to be carried out. Both are pure: they do no
-//! I/O and have no clock. The director compares rules and verdicts on a thread of its own, and has orders carried out by tasks,
-//! so that nothing here can hold up a ping or a verdict.
+//! An *order* is one start or end of an action, queued until it is delivered. [`Selection`] decides which targets a rule acts on,
+//! and [`Orders`] which orders are due. Both are pure: they do no I/O and have no clock. The director evaluates the rules on its
+//! own thread and delivers orders in tasks, so that nothing here can delay a ping or a verdict.
 
 #![forbid(unsafe_code)]
 
@@ -74,24 +74,24 @@ pub use crate::event::{ActionEvent, ActionPhase, ReportedState};
 /// The rules of a configuration, in its order.
 pub type ActionRules = Arc<[Arc<ActionRule>]>;
 
-/// When to act, on whom, and how.
+/// A rule: when to act, on which targets, and how.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ActionRule {
     /// What it is called: the value of the `rule` label.
     pub name: Arc<str>,
     /// What it reacts to.
     pub trigger: Trigger,
-    /// Whom it covers.
+    /// The targets or services that it covers.
     pub scope: Scope,
     /// The states and conditions that it acts on.
     pub states: Vec<ReportedState>,
     /// How long a target must have been in one of them.
     pub wait: Duration,
-    /// What keeps it from acting on too many.
+    /// The limits on how many targets it acts on.
     pub limits: ActionLimits,
     /// Whether it only logs what it would do.
     pub dry_run: bool,
-    /// After which an order that still holds is carried out again; `None`: never.
+    /// How often an order that still applies is repeated; `None`: never.
     pub repeat: Option<Duration>,
     /// What it does.
     pub action: Action,

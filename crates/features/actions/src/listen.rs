@@ -1,10 +1,10 @@
-//! Listens for those who ask.
+//! Opens the sockets of actions that serve queries.
 
 use std::{io, net::SocketAddr, time::Duration};
 
 use tokio::time::sleep;
 
-/// Before the address is tried again if it is taken.
+/// The pause between attempts to bind an address that is in use.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Opens a socket at this address with `bind`, as soon as the address is free.

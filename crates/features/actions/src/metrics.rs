@@ -36,7 +36,7 @@ pub struct ActionMetrics {
 }
 
 impl ActionMetrics {
-    /// Nothing has been done yet.
+    /// Creates and registers the metrics.
     pub fn new(metrics: &MonitorMetrics) -> Self {
         let registry = metrics.registry();
         let gauges = |name, help, labels: &[&str]| {
@@ -79,7 +79,7 @@ impl ActionMetrics {
         self.show(rule, [0; 4]);
     }
 
-    /// Shows no longer a rule that was removed.
+    /// Removes the series of a rule.
     pub fn remove(&self, rule: &str) {
         // What is not there need not be removed.
         let _ = self.active.remove_label_values(&[rule]);
@@ -89,8 +89,7 @@ impl ActionMetrics {
         }
     }
 
-    /// Shows how many targets a rule acts on, how many of them wait for it, and how many it leaves alone because of `at_most` and
-    /// `per_minute`.
+    /// Sets how many targets a rule acts on, how many of them have pending orders, and how many `at_most` and `per_minute` skip.
     pub fn show(&self, rule: &str, [active, waiting, share, rate]: [usize; 4]) {
         self.active.with_label_values(&[rule]).set(active as i64);
         self.waiting.with_label_values(&[rule]).set(waiting as i64);
@@ -100,7 +99,7 @@ impl ActionMetrics {
         }
     }
 
-    /// Counts orders of a rule that ended so.
+    /// Counts the orders of a rule that ended with `result`.
     pub fn count(&self, rule: &str, result: &str, orders: usize) {
         let counter = self.orders.with_label_values(&[rule, result]);
         counter.inc_by(orders as u64);

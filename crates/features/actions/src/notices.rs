@@ -65,7 +65,7 @@ fn subject(id: &str) -> Subject {
     })
 }
 
-/// What a rule has noticed of the incidents that it may report.
+/// A rule's observations of the incidents that it may report.
 #[derive(Debug, Default)]
 pub struct Notices {
     open: HashMap<String, Watch>,
@@ -78,7 +78,7 @@ struct Watch {
     first_seen: Moment,
     affected: u32,
     changed: Moment,
-    /// Since when it differs much from the last message.
+    /// Since when the incident's size has differed enough from the last message for an update.
     differs: Option<Moment>,
 }
 

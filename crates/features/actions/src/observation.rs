@@ -8,11 +8,11 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::{session::SessionPolicy, verdict::State};
 use probe_common::index::TargetIndex;
 
-/// How long a verdict takes at most until rules see it.
+/// The maximum delay until rules see a verdict.
 const MARGIN: Duration = Duration::from_secs(1);
 
-/// How long a rule waits for a beat at most. A backup that beats once a day has hardly done so in a gap, and a subject that is to
-/// hear of its death must not wait for a day.
+/// The longest time that a rule waits for a beat after a gap. A daily backup is unlikely to have beaten during the gap, and the
+/// news of its death must not wait for a day.
 const LONGEST_BEAT: Duration = Duration::from_mins(1);
 
 /// Since when the monitor has observed the targets of its newest fleet.
@@ -49,8 +49,8 @@ impl Observation {
         self.moved.extend(moved.map(|(index, _)| (index, now)));
     }
 
-    /// Returns whether a target in this state, or one of its services, has been observed for long enough at `now` to be in
-    /// another one if it lived.
+    /// Returns whether a target, or one of its services, has been observed for so long at `now` that it would have left this
+    /// state if it were alive.
     pub fn is_enough(
         &self,
         target: TargetIndex,

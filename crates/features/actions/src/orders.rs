@@ -15,7 +15,7 @@ pub use self::scheduled::Urgency;
 use super::{ActionEvent, ActionPhase, MessageFormat, delivery::FailureKind};
 use crate::shared_orders::{AdminState, ReceiverId, TargetOrders};
 
-/// Between the first attempt and the second; twice as long after each further one.
+/// The delay before the first retry. It doubles with each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 
 /// The longest time between two attempts.
@@ -24,7 +24,7 @@ const LONGEST_RETRY: Duration = Duration::from_mins(5);
 /// After so many attempts, which take some six hours, an order is given up.
 const MOST_ATTEMPTS: u32 = 100;
 
-/// The same while the orders of another rule wait for that.
+/// The maximum number of attempts while another rule waits for these orders.
 const MOST_HURRIED_ATTEMPTS: u32 = 5;
 
 /// A rule keeps orders for so many targets at a time, which bounds memory and disk.
@@ -40,10 +40,10 @@ const NEVER: Moment = Moment(u64::MAX);
 #[derive(Debug)]
 pub struct Orders {
     all: BTreeMap<Subject, ScheduledOrders>,
-    /// How many wait for each target; of more, the newest. 0: only the newest counts, and nothing is missed without the others.
+    /// The maximum number of pending orders per target; older ones are dropped. With 0, only the newest order matters.
     depth: usize,
-    /// Whether every change is told. Otherwise nothing begins any more once something newer is to be done.
-    tells_all: bool,
+    /// Whether every change is delivered. Otherwise a newer order supersedes a pending start.
+    delivers_all: bool,
     /// After so many attempts an order is given up.
     most_attempts: u32,
     /// The receiver of a webhook.
@@ -81,12 +81,12 @@ impl OrderFate {
 }
 
 impl Orders {
-    /// Creates a list in which up to `depth` orders wait for each target, also outdated ones if it `tells_all`.
-    pub const fn new(depth: usize, tells_all: bool) -> Self {
+    /// Creates a list in which up to `depth` orders wait for each target, also outdated ones if it `delivers_all`.
+    pub const fn new(depth: usize, delivers_all: bool) -> Self {
         Self {
             all: BTreeMap::new(),
             depth,
-            tells_all,
+            delivers_all,
             most_attempts: MOST_ATTEMPTS,
             receiver: None,
             repeats_ends: false,
@@ -107,7 +107,7 @@ impl Orders {
         }
     }
 
-    /// Gives up after some 15 seconds from now on: others wait.
+    /// Limits retries to about 15 seconds, because another rule waits for these orders.
     pub const fn hurry(&mut self) {
         self.most_attempts = MOST_HURRIED_ATTEMPTS;
     }
@@ -143,14 +143,14 @@ impl Orders {
             scheduled.kept_until = now + END_REPEATED.as_nanos() as u64;
         }
         let orders = &mut scheduled.orders;
-        // Nothing new waits because something older has failed.
+        // A new order does not inherit the backoff of an older one.
         (scheduled.due, scheduled.attempts) = (now, 0);
         scheduled.has_changed = true;
         orders.newest = event.clone();
         orders.waiting.push_back(event);
         let count = orders.waiting.len();
         let running = orders.waiting.pop_front_if(|_| scheduled.is_running);
-        if !self.tells_all {
+        if !self.delivers_all {
             drop_outdated(orders, scheduled.has_begun);
         }
         let excess = orders.waiting.len().saturating_sub(self.depth);
@@ -180,7 +180,7 @@ impl Orders {
             self.all.remove(&subject);
             return true;
         }
-        if !self.tells_all {
+        if !self.delivers_all {
             drop_outdated(&mut orders, true);
         }
         let is_due = repeated || !orders.waiting.is_empty();
@@ -279,7 +279,7 @@ impl Orders {
         let waiting = &mut scheduled.orders.waiting;
         let is_outdated = std::mem::take(&mut scheduled.is_obsolete)
             || waiting.len() > self.depth
-            || !self.tells_all && waiting.len() > 1 && waiting[0].action == ActionPhase::Start;
+            || !self.delivers_all && waiting.len() > 1 && waiting[0].action == ActionPhase::Start;
         if result.is_err_and(FailureKind::is_retryable)
             && !is_outdated
             && scheduled.attempts + 1 < self.most_attempts
@@ -373,7 +373,7 @@ pub fn may_start(orders: &TargetOrders, still_holds: impl Fn(&ActionEvent) -> bo
         || still_holds(&orders.newest)
 }
 
-/// Drops what was to begin before the newest order, since the target has changed, and every end if nothing `has_begun`.
+/// Drops the starts that the newest order supersedes. Unless the action `has_begun`, it also drops every end.
 fn drop_outdated(orders: &mut TargetOrders, has_begun: bool) {
     let newest = &orders.newest;
     orders.waiting.retain(|order| match order.action {

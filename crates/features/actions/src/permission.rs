@@ -14,8 +14,7 @@ pub enum Permission {
 }
 
 impl Permission {
-    /// Returns the right of a monitor while all actions are held or not, while it can judge or not, and in its term as the
-    /// leader.
+    /// Returns what a monitor may do, given the operator's hold, its own fitness, and its term as the leader.
     pub const fn new(is_held: bool, is_fit: bool, term: Option<Term>) -> Self {
         match term {
             _ if is_held || !is_fit => Self::Nothing,

@@ -33,7 +33,7 @@ impl ActionRule {
         )
     }
 
-    /// Returns whether it leaves a subject to the people who work on its host.
+    /// Returns whether the rule skips a subject until the maintenance of its host has ended.
     pub(super) fn waits(&self, in_maintenance: bool) -> bool {
         in_maintenance
             && !self.states.contains(&ReportedState::Maintenance)

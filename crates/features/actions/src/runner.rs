@@ -29,8 +29,8 @@ use crate::shared_orders::{ReceiverId, SharedOrders, TargetOrders};
 /// How many messages about one incident can wait.
 const QUEUED_NOTICES: usize = 8;
 
-/// Messages or commands of one rule that are carried out side by side.
-const SIDE_BY_SIDE: usize = 8;
+/// The maximum number of concurrent messages or commands of one rule.
+const MAX_CONCURRENT: usize = 8;
 
 /// The states that targets were in before their last change, as far as they are known.
 pub type Origins = HashMap<Subject, State>;
@@ -162,7 +162,7 @@ impl RuleRunner {
             .collect();
         let mut writer = OrderWriter::new(&self.rule, &mut self.orders, now);
         for mut notice in started {
-            // Or it would stay open at the receiver. The message must not read like a recovery.
+            // Without an end, the incident would stay open at the receiver. The message must not read like a recovery.
             notice
                 .report
                 .summary
@@ -210,7 +210,7 @@ impl RuleRunner {
     }
 
     /// Decides at `now` which targets to act on. Returns how many orders were dropped because too many wait.
-    pub fn look(
+    pub fn poll(
         &mut self,
         overview: &Overview<'_>,
         origins: &Origins,
@@ -259,7 +259,7 @@ impl RuleRunner {
 
     /// Decides at `now` which incidents to report, unless the monitor `is_catching_up` with its cluster. Returns how many messages
     /// were dropped because too many wait.
-    pub fn look_at_incidents(
+    pub fn poll_incidents(
         &mut self,
         severities: &[Severity],
         board: &IncidentBoard,
@@ -332,7 +332,7 @@ impl RuleRunner {
         is_ending: impl Fn(&Subject) -> bool,
         now: Moment,
     ) -> Vec<Vec<ActionEvent>> {
-        // It has to look as the leader before.
+        // The rule must have been evaluated once since this monitor became the leader.
         let Some(term) = term.filter(|_| self.leads || self.is_retired) else {
             return Vec::new();
         };
@@ -344,7 +344,7 @@ impl RuleRunner {
                 && (event.incident.is_some()
                     || verdicts.still_holds(rule, wait, event, overview, observation, now))
         };
-        let room = most.min(SIDE_BY_SIDE - self.running);
+        let room = most.min(MAX_CONCURRENT - self.running);
         let may_start = |orders: &TargetOrders| may_start(orders, still_holds);
         let format = rule.action.format();
         let messages = self.orders.start_messages(room, may_start, format, now);
@@ -362,7 +362,7 @@ impl RuleRunner {
             orders.newest.action == ActionPhase::Start
                 && orders.accepted_by != Some(ReceiverId::NOBODY)
         };
-        let room = most.min(SIDE_BY_SIDE - self.running);
+        let room = most.min(MAX_CONCURRENT - self.running);
         let format = self.rule.action.format();
         let messages = self.orders.start_messages(room, is_firing, format, now);
         self.hand_out(messages, term)

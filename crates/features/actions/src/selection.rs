@@ -1,4 +1,4 @@
-//! Whom a rule acts on: everyone in the wrong state for long enough, as far as the limits allow. Pure.
+//! Selects the targets that a rule acts on: all that have been in a matching state for long enough, within the limits. Pure.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
@@ -13,10 +13,10 @@ use super::coverage::GroupCoverage;
 
 const MINUTE: Duration = Duration::from_mins(1);
 
-/// What keeps a rule from acting on too many.
+/// The limits on how many targets a rule acts on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActionLimits {
-    /// The share of a group that it acts on at a time, in percent; 100: no limit.
+    /// The maximum percentage of a group that the rule acts on at a time; 100: no limit.
     pub at_most: u8,
     /// How many targets it begins to act on within any minute.
     pub per_minute: u32,
@@ -62,17 +62,17 @@ pub struct Decision {
     /// The rule no longer acts on these.
     pub ended: Vec<Subject>,
     /// How many more it would act on if `at_most` allowed it, by group.
-    pub beyond_share: BTreeMap<Arc<str>, usize>,
+    pub over_at_most: BTreeMap<Arc<str>, usize>,
     /// How many more wait because of `per_minute`.
-    pub beyond_rate: usize,
+    pub over_per_minute: usize,
 }
 
 /// The targets and services that a rule acts on.
 #[derive(Debug, Default)]
 pub struct Selection {
     active: BTreeSet<Subject>,
-    /// Whom it no longer acts on, and since when. They keep their places until all others that live have been seen, too: when an
-    /// outage ends, these still look dead.
+    /// The recently released subjects, with the time of their release. They count toward `at_most` until all live members have
+    /// been seen again, because those still look dead at the end of an outage.
     leaving: HashMap<Subject, Moment>,
     /// The candidates of the last time, and since when each has been in a state that the rule acts on.
     matching: HashMap<Subject, Option<Moment>>,
@@ -81,7 +81,7 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Returns whom the rule acts on.
+    /// Returns the subjects that the rule acts on.
     pub const fn active(&self) -> &BTreeSet<Subject> {
         &self.active
     }
@@ -92,7 +92,7 @@ impl Selection {
         since.is_some_and(|since| now.since(since) >= wait)
     }
 
-    /// Forgets since when states have lasted: nobody looks for a while.
+    /// Forgets how long states have lasted, because the rule is suspended.
     pub fn pause(&mut self) {
         self.matching.clear();
     }
@@ -128,7 +128,8 @@ impl Selection {
         let watched = candidates
             .into_iter()
             .map(|Candidate { subject, since, .. }| {
-                // `critical` and then `dead` is one time for a rule that acts on both. After maintenance the time starts again.
+                // For a rule that matches both `critical` and `dead`, the wait continues across that change. After maintenance it
+                // starts again.
                 let since = since.map(|since| match before.get(&subject) {
                     Some(before) => before.unwrap_or(now),
                     None => since,
@@ -139,10 +140,11 @@ impl Selection {
         watched.collect()
     }
 
-    /// Decides at `now` whom to act on. A candidate must have matched for `wait` (ns). `groups` tells what the rule covers.
+    /// Decides at `now` which subjects to act on. A candidate must have matched for `wait` (ns). `groups` describes what the rule
+    /// covers.
     ///
-    /// Whom the rule acts on already stays until it is up or no longer covered: nobody is put back into service because the
-    /// monitor cannot tell how it is. One that flaps stays longer, unless the limits need its place for another one that is down.
+    /// An active subject stays active until it is up or no longer covered; an unknown state never puts it back into service. A
+    /// flapping subject stays longer, unless the limits need its place for one that is down.
     pub fn decide(
         &mut self,
         limits: ActionLimits,
@@ -174,17 +176,17 @@ impl Selection {
             let own = usize::from(self.leaving.contains_key(&subject));
             let others = if is_new { *kept - own } else { 0 };
             let covered = groups.get(group).copied().unwrap_or_default();
-            // A limit from too few members must put nobody back into service.
+            // While discovery is incomplete, the limit is too low, and must not put a subject back into service.
             let stays = !is_new && covered.is_incomplete;
             if !stays && *taken + others >= limits.limit(covered.members) {
                 if !up.contains(&subject) {
-                    *decision.beyond_share.entry(group.clone()).or_default() += 1;
+                    *decision.over_at_most.entry(group.clone()).or_default() += 1;
                 }
                 continue;
             }
             if is_new {
                 if self.starts.len() >= limits.per_minute as usize {
-                    decision.beyond_rate += 1;
+                    decision.over_per_minute += 1;
                     continue;
                 }
                 self.starts.push_back(now);

@@ -1,5 +1,5 @@
-//! What the actions of the leader have done and still have to do, as every monitor of a cluster knows it: so the next leader
-//! continues there. A monitor alone uses it to continue after a restart.
+//! The delivered and pending orders, replicated to all monitors of a cluster so that a new leader can continue them. A single
+//! monitor uses them to continue after a restart.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -15,24 +15,23 @@ use tokio::sync::watch;
 
 use crate::event::{ActionEvent, ActionPhase};
 
-/// How many targets are remembered with which nothing is to be done any more. They keep a monitor that was away from bringing
-/// back old orders.
+/// The maximum number of finished entries that are kept. They stop a monitor that was away from bringing back old orders.
 const MOST_DONE: usize = 1_000;
 
 /// The orders of a rule for one target or service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TargetOrders {
-    /// What is to be so.
+    /// The newest order, which defines the desired state.
     pub newest: ActionEvent,
-    /// What has not succeeded yet, the oldest first.
+    /// The orders that have not been delivered yet, the oldest first.
     pub waiting: VecDeque<ActionEvent>,
     /// When they were changed, ms since the Unix epoch.
     #[serde(default)]
     pub at: u64,
-    /// The last change by another monitor that was known then; 0: none.
+    /// The time of the last change by another monitor that the writer knew of; 0: none.
     #[serde(default)]
     pub seen: u64,
-    /// Which monitor changed them: a random number that it has from its start.
+    /// The monitor that changed them, by the random id that it chose at its start.
     #[serde(default)]
     pub by: u64,
     /// The state in which an operator has put the server in HAProxy. The end of the action restores it.
@@ -93,9 +92,10 @@ impl TargetOrders {
         incident.is_some_and(|notice| notice.report.ended.is_some())
     }
 
-    /// Returns whether they count more than others for the same target: they are later ones of the same monitor, or their monitor
-    /// knew the others. If neither knew the other, two monitors have led at the same time. Then the orders with something left to
-    /// do count, since to end an action twice does no harm. The end of an incident beats any start, and its delivery any attempt.
+    /// Returns whether these orders replace `others` for the same target. They do if they are a later version from the same
+    /// monitor, or if their monitor knew `others`. If neither monitor knew the other's version, both have led at once; then
+    /// unfinished orders win, since ending an action twice does no harm. The end of an incident beats any start, and a delivered
+    /// end beats a pending one.
     fn supersede(&self, others: &Self) -> bool {
         let finality = |orders: &Self| orders.is_final().then(|| orders.is_done());
         if finality(self) != finality(others) {
@@ -130,7 +130,7 @@ struct KnownOrders {
     changes: BTreeMap<u64, OrdersChange>,
     /// The numbers, by rule and target.
     numbers: HashMap<(String, Subject), u64>,
-    /// Until when each monitor of the cluster counts as heard, after it has told all its orders.
+    /// For each monitor, until when its orders count as fully received.
     heard: Vec<Moment>,
     /// See [`SharedOrders::wait_for_silence`].
     least_wait: Duration,
@@ -181,7 +181,7 @@ impl SharedOrders {
                 && before.operator_state == orders.operator_state
                 && before.accepted_by == orders.accepted_by
             {
-                // Only a monitor that was away has to be told.
+                // This is no new change: only a monitor that reconnects needs it.
                 *before = orders;
                 return false;
             }
@@ -232,12 +232,12 @@ impl SharedOrders {
         let is_done = change.orders.is_done();
         known.changes.insert(number, change);
         if is_done {
-            known.make_room();
+            known.evict_done();
         }
         self.last.send_replace(number);
     }
 
-    /// Takes all orders of a rule for done at `now`: it does something else from now on, or nothing.
+    /// Marks all orders of a rule as done, because the rule was changed or removed.
     pub fn forget(&self, rule: &str, now: Moment) {
         for mut orders in self.of(rule) {
             orders.waiting.clear();
@@ -276,7 +276,7 @@ impl SharedOrders {
         self.last.subscribe()
     }
 
-    /// Notes that so many monitors know them, this one included.
+    /// Sets the number of monitors in the cluster, including this one.
     pub fn share_among(&self, monitors: usize) {
         self.known().heard = vec![Moment(0); monitors];
     }
@@ -286,8 +286,8 @@ impl SharedOrders {
         self.known().heard.len() > 1
     }
 
-    /// Has every action wait at least for so long. Where one monitor alone can call a host dead, it may be cut off itself, and needs
-    /// that time to notice that it hears nobody.
+    /// Sets a minimum wait for all actions. If one monitor alone can declare a host dead, it needs this time to notice that it is
+    /// cut off itself.
     pub fn wait_for_silence(&self, time: Duration) {
         self.known().least_wait = time;
     }
@@ -297,12 +297,12 @@ impl SharedOrders {
         self.known().least_wait
     }
 
-    /// Notes that another monitor has told all its orders, and counts as heard `until` then.
+    /// Records that all orders of another monitor were received. They count as current `until` then.
     pub fn set_heard(&self, monitor: usize, until: Moment) {
         self.known().heard[monitor] = until;
     }
 
-    /// Returns whether this monitor knows at `now` what most monitors know. After it hung, others may have acted meanwhile.
+    /// Returns whether this monitor has the current orders of a majority. While it was suspended, others may have acted.
     pub fn are_current(&self, now: Moment) -> bool {
         let heard = &self.known().heard;
         let others = heard.iter().filter(|&&until| now <= until).count();
@@ -317,8 +317,8 @@ impl KnownOrders {
         self.changes.get_mut(number)
     }
 
-    /// Forgets the oldest of those that are done, if they are too many.
-    fn make_room(&mut self) {
+    /// Evicts the oldest finished entries beyond [`MOST_DONE`].
+    fn evict_done(&mut self) {
         let done = self.changes.iter();
         let done = done.filter(|(_, change)| change.orders.is_done());
         let done: Vec<u64> = done.map(|(number, _)| *number).collect();

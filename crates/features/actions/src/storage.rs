@@ -19,11 +19,11 @@ use heartprobe_storage::{
 use super::ActionRule;
 use crate::shared_orders::TargetOrders;
 
-/// Of these files, the one that was written last tells whether all actions are held.
+/// The modification times of these two files record the hold. The newer file wins.
 const HELD: &str = "held";
 const RESUMED: &str = "resumed";
 
-/// How often they are looked at.
+/// How often the two files are polled.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How many targets of a removed rule are named.
@@ -51,7 +51,7 @@ pub struct ActionStorage {
 
 #[derive(Debug, Default)]
 struct StorageState {
-    /// What is to be written, by the name of the file; nothing: the file is to be removed.
+    /// The pending content by file name. Empty content removes the file.
     changed: Mutex<BTreeMap<Arc<str>, Vec<u8>>>,
 }
 
@@ -102,14 +102,14 @@ impl ActionStorage {
     }
 }
 
-/// Warns of each rule that still acts on somebody, but is gone. Only the rule tells how to end that.
+/// Warns about each removed rule with actions that were never ended. Without the rule, the monitor does not know how to end them.
 pub(super) fn warn_of_removed(folder: &Path, rules: &[Arc<ActionRule>]) {
     let folder = folder.join("actions");
     let is_known = |name: &str| rules.iter().any(|rule| *rule.name == *name);
     for (name, orders) in removed(&folder, is_known) {
         if name.contains('.') {
             warn_of_unended(&orders);
-            // To tell it once is enough.
+            // Remove the file, so that the warning is logged only once.
             let _ = remove(&file(&folder, &name));
             continue;
         }
@@ -123,7 +123,7 @@ pub(super) fn warn_of_removed(folder: &Path, rules: &[Arc<ActionRule>]) {
     }
 }
 
-/// Tells that nobody ends any more what a removed rule has done.
+/// Logs that the actions of a removed rule could not be ended.
 pub(super) fn warn_of_unended(orders: &[TargetOrders]) {
     if let Some(first) = orders.first() {
         tracing::error!(
@@ -148,7 +148,7 @@ fn targets(orders: &[TargetOrders]) -> String {
     named.join(", ")
 }
 
-/// Returns the files of other rules that still act on somebody, by their names, with these orders.
+/// Returns the name and the unfinished orders of each file that belongs to no known rule.
 fn removed(folder: &Path, is_known: impl Fn(&str) -> bool) -> Vec<(String, Vec<TargetOrders>)> {
     let files = fs::read_dir(folder).into_iter().flatten().flatten();
     let removed = files.filter_map(|file| {

@@ -105,11 +105,11 @@ impl Actor {
     }
 
     /// Has its rule look at the verdicts.
-    fn look(&mut self, now: Moment) {
+    fn poll(&mut self, now: Moment) {
         let overview = self.live.overview();
         self.observation.follow(&overview.fleet, now);
         self.runner
-            .look(&overview, &Origins::new(), &self.observation, now);
+            .poll(&overview, &Origins::new(), &self.observation, now);
     }
 
     /// Returns the orders to be carried out.
@@ -133,7 +133,7 @@ impl Actor {
             token: None,
             until: BootTime(u64::MAX),
         };
-        self.look(now);
+        self.poll(now);
         let started = self.start(Some(term), now);
         for event in &started {
             let result = succeeded
@@ -321,7 +321,7 @@ impl ActingCluster {
             actor.looked = now;
             actor.runner.leads = permission == Permission::Act;
             let now = Moment(now * MS);
-            actor.look(now);
+            actor.poll(now);
         }
         for event in actor.start(term, Moment(now * MS)) {
             let host: usize = event.target.parse().unwrap();
@@ -439,7 +439,7 @@ fn flapping_host_returns_to_service_when_settled() {
         actor.observe(verdicts, now);
         actor.live.published.flapping.set(RowIndex(0), is_flapping);
         let now = Moment(now * MS);
-        actor.look(now);
+        actor.poll(now);
         let rule_targets = actor.runner.rule_targets.load_full();
         !rule_targets.unwrap().active.is_empty()
     };
@@ -458,7 +458,7 @@ fn flapping_hosts_keep_their_places_when_an_outage_ends() {
     let mut verdicts = [Some(State::Dead); HOSTS];
     let mut active = |verdicts, now| {
         actor.observe(verdicts, now);
-        actor.look(Moment(now * MS));
+        actor.poll(Moment(now * MS));
         let rule_targets = actor.runner.rule_targets.load_full();
         for host in (0..HOSTS as u32).map(RowIndex) {
             actor.live.published.flapping.set(host, true);
@@ -494,7 +494,7 @@ fn target_that_is_no_longer_judged_returns_to_service() {
         fleet.classes[0].pinged = pinged;
         actor.live.fleet.store(fleet.into());
         let now = Moment(now * MS);
-        actor.look(now);
+        actor.poll(now);
         let active = &actor.runner.rule_targets.load_full().unwrap().active;
         assert_eq!(active.is_empty(), !is_acted_on, "{state:?} {pinged}");
     }

@@ -1,4 +1,4 @@
-//! Tells a web server of each change, after the specification of Standard Webhooks.
+//! Notifies a web server of each change, following the Standard Webhooks specification.
 
 use std::{
     slice,
@@ -25,7 +25,7 @@ use super::{
 };
 use crate::shared_orders::{AdminState, ReceiverId};
 
-/// So much of an answer is shown if it is an error.
+/// The maximum number of bytes of an error response that are logged.
 const SHOWN: usize = 200;
 
 /// What secrets begin with.
@@ -34,7 +34,7 @@ const PREFIX: &str = "whsec_";
 /// The sizes of a secret, in bytes, that the specification allows.
 const SIZES: std::ops::RangeInclusive<usize> = 24..=64;
 
-/// Where changes are told, and how.
+/// The receivers of a webhook, and the format of its requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Webhook {
     /// The server's URL, or that of each instance of Alertmanager.

@@ -42,7 +42,7 @@ pub struct Job {
     pub host: Option<String>,
     /// When it is expected.
     pub schedule: JobSchedule,
-    /// That of its incidents.
+    /// The severity of its incidents.
     pub severity: Severity,
     /// Labels of its incidents and series.
     pub labels: LabelSet,
@@ -81,7 +81,7 @@ pub struct JobReading {
     pub job: Arc<Job>,
     /// Its last runs.
     pub record: Arc<JobRecord>,
-    /// What they mean.
+    /// The status that follows from these runs.
     pub status: JobStatus,
 }
 
@@ -127,7 +127,7 @@ pub struct JobBoard {
     pub saves: SaveProgress,
     table: ArcSwap<JobTable>,
     coverage: ArcSwap<Coverage>,
-    /// Whether the last call of [`JobBoard::listen`] in this run said so.
+    /// Whether the monitor could receive reports at the last call of [`JobBoard::listen`].
     is_listening: AtomicBool,
     /// Whether this run has listened, so that the coverage has its start.
     has_listened: AtomicBool,
@@ -337,7 +337,8 @@ impl JobBoard {
         (fate, self.saves.result(version).map(ack))
     }
 
-    /// Changes a record, and returns its version. One that stays equal keeps its allocation, by which news are recognised.
+    /// Changes a record, and returns its version. An unchanged record keeps its allocation, so that a pointer comparison detects
+    /// changes.
     fn update(
         &self,
         Entry {

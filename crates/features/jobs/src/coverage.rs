@@ -60,8 +60,8 @@ impl Coverage {
         self.boot = Some(clock.boot_after(self.time.end));
     }
 
-    /// Notes at `now` that a killed monitor may have listened for `doubt` ms beyond its last save. If that alone makes the outage outlast
-    /// a sender's retries, it counts as two short ones.
+    /// Accounts for a killed monitor, which may have listened for up to `doubt` ms after its last save. If only that time makes
+    /// the outage longer than a sender's retries, the outage is recorded as two short ones.
     pub fn doubt_end(&mut self, now: u64, doubt: u64) {
         let latest = self.time.end.saturating_add(doubt);
         if self.time.end > 0 && now < latest.saturating_add(RETRIES.as_millis() as u64) {

@@ -11,7 +11,7 @@ use crate::{Coverage, JobRecord, JobSchedule, Run};
 /// For how long `heartprobe beat` repeats a report.
 pub(crate) const RETRIES: Duration = Duration::from_secs(9);
 
-/// So many earlier runs show when a job usually reports.
+/// The minimum number of earlier runs from which a job's usual reporting time is estimated.
 const LEAST_RUNS: usize = 3;
 
 /// A report can differ from all earlier ones by at least this, ms.
@@ -53,7 +53,8 @@ impl Excuses<'_> {
         self.outage(&allowed, due, delays, length)
     }
 
-    /// Returns the end of an outage that may have swallowed a report. Earlier ones came so many ms after their `origin`.
+    /// Returns the end of an outage that may have swallowed a report. Earlier reports of the job give the usual delay after
+    /// `origin`.
     fn outage(
         &self,
         allowed: &Range<u64>,

@@ -106,7 +106,7 @@ impl BeatListener {
         let Request { token, signal, run } =
             Request::parse(uri.path(), uri.query().unwrap_or_default());
         let subject = config.settings.get::<JobSettings>().tokens.subject(token);
-        // A log line costs no more than its refusal would.
+        // Accepting a `log` request is as cheap as refusing it, so it bypasses the rate limit.
         if subject.is_some() && signal == Ok(Signal::Log) {
             return OK;
         }

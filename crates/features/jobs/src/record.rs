@@ -34,7 +34,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// Returns what its sender calls it.
+    /// Returns the id that the sender gave the run.
     fn name(&self) -> u32 {
         self.reused.unwrap_or(self.id)
     }
@@ -58,7 +58,7 @@ impl Run {
     }
 }
 
-/// Reports move with a step of the clock and the calendar does not, so they no longer show when the next run is due.
+/// A step of the wall clock. Recorded reports move with the step but the calendar does not, so the due time is stored separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct ClockStep {
     /// The time of the last report before the step.
@@ -299,7 +299,7 @@ impl JobRecord {
         self.trim();
     }
 
-    /// Returns it by a clock that is so many ms ahead.
+    /// Returns the record with its times converted to a clock that is `offset` ms ahead.
     pub fn shifted(&self, offset: i64) -> Self {
         let shift = |time: u64| time.saturating_add_signed(offset);
         let run = |run: &Run| Run {

@@ -8,7 +8,7 @@ use heartprobe_values::duration::show;
 /// How early a run may be by the monitor's clock.
 const EARLY: Duration = Duration::from_mins(1);
 
-/// Cron takes a larger step of the clock for a correction, and then repeats fixed times, too.
+/// Cron treats a larger step of the clock as a correction, and then also repeats jobs with fixed times.
 const CORRECTION: Duration = Duration::from_hours(3);
 
 /// When a job starts.
@@ -34,7 +34,7 @@ pub struct JobSchedule {
 }
 
 impl JobSchedule {
-    /// Returns the next start after a time at which a run was due, or nothing is known of.
+    /// Returns the first scheduled start after `time`.
     pub fn after(&self, time: u64) -> u64 {
         match &self.rhythm {
             Rhythm::Every(period) => time.saturating_add(period.as_millis() as u64),
@@ -47,7 +47,7 @@ impl JobSchedule {
         if let Rhythm::Every(_) = self.rhythm {
             return self.after(first).max(last);
         }
-        // By a clock that is ahead, the run was the one that is due here in a moment.
+        // If the sender's clock is ahead, the run was the one that is about to be due by this clock.
         let due = self.after(last);
         if due - last <= self.tolerance(due) {
             self.after(due)

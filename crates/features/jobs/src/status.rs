@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Coverage, JobRecord, JobSchedule, Run, excuse::Excuses};
 
-/// A time that is longer ago, ms, is shown with its date.
+/// Older times are shown with their date.
 const SAME_DAY: Duration = Duration::from_hours(20);
 
 /// The state of a job.

@@ -52,7 +52,7 @@ const MESSAGES: Messages = Messages {
 /// The least size of [`RECENT`], bytes.
 const RESERVE: usize = 128 << 10;
 
-/// So many records are written within milliseconds.
+/// Up to this number of records, a complete save takes only milliseconds.
 const FEW: usize = 200;
 
 /// How often the board is checked for reports that a prober has recorded, and while there is no job.

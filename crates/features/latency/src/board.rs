@@ -44,17 +44,18 @@ impl LatencyBoard {
 pub struct Series(Arc<str>);
 
 impl Series {
-    /// Returns that of a host.
+    /// Returns the series of a host.
     pub fn host(id: &TargetId) -> Self {
         Self(format!("target={}/{}", id.group, id.target).into())
     }
 
-    /// Returns that of a group.
+    /// Returns the series of a group.
     pub fn group(name: &str) -> Self {
         Self(format!("group={name}").into())
     }
 
-    /// Returns those of a target's zones, from coarse to fine: `site=fra`, `site=fra,rack=r7`. Levels that it lacks are left out.
+    /// Returns the series of a target's zones, from coarse to fine: `site=fra`, `site=fra,rack=r7`. Levels for which the target
+    /// has no label are left out.
     pub fn zones(fleet: &Fleet, target: &Target, topology: &[String]) -> Vec<Self> {
         let labels = fleet.zone_of(target, topology).into_iter();
         let labels: Vec<_> = labels

@@ -1,4 +1,5 @@
-//! The history of delay and loss: a [`Summary`] for each series and step, in steps that grow with age. `docs/loss.md` describes it.
+//! The history of delay and loss: a [`Summary`] for each series and step, in steps that grow with age. See `docs/loss.md` and
+//! `docs/loss-reference.md`.
 //!
 //! [`Samples`] collects one minute, the [`Store`] writes it and merges it into coarser steps, and [`read`] returns a series. A
 //! thread samples the rows of the probers. Times are in seconds since the Unix epoch.
@@ -38,7 +39,7 @@ pub const SERIES_SIZE: u64 = 200_000;
 pub struct Tier {
     /// The length of a step, as people write it. It is also the name of its folder.
     pub name: &'static str,
-    /// The same in seconds.
+    /// The length of a step in seconds.
     pub step: u64,
     /// For how many days it is kept.
     pub days: u64,

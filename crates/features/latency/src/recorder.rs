@@ -22,7 +22,7 @@ use crate::{
     board::{LatencyBoard, note_damage},
 };
 
-/// The time between two samples. A large fleet has enough hosts for fewer of them.
+/// The time between two samples. A large fleet is sampled less often, since its groups have enough hosts.
 const PERIOD: Duration = Duration::from_secs(5);
 const LARGE_PERIOD: Duration = Duration::from_secs(20);
 const LARGE_FLEET: usize = 50_000;

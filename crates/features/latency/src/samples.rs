@@ -2,15 +2,15 @@
 
 use crate::{PERCENTILES, Summary};
 
-/// Of more round-trip times, a random part is kept.
+/// The maximum number of round-trip times per step. Beyond it, a random sample is kept.
 const MOST_RTTS: usize = 1_024;
 
 /// What a host was when it was sampled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostState {
-    /// It worked.
+    /// The host was up.
     Up,
-    /// It did not.
+    /// The host was down.
     Down,
     /// It was in maintenance.
     Maintenance,
@@ -32,7 +32,8 @@ pub struct Samples {
 }
 
 impl Samples {
-    /// Adds a look at a host: its state, its newest round-trip time (ns), and its answered and lost pings since the last look.
+    /// Adds a sample of a host: its state, its newest round-trip time (ns), and its answered and lost pings since the last
+    /// sample.
     pub fn add(&mut self, state: HostState, rtt: Option<u32>, [answered, lost]: [u16; 2]) {
         self.states[state as usize] += 1;
         self.answered += u64::from(answered);

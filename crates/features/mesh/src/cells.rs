@@ -11,7 +11,7 @@ use crate::{
     zones::{ROOT, Zones},
 };
 
-/// Bounds what an agent can make the monitor remember by naming hosts that are not its peers.
+/// The maximum number of cells per leaf. It bounds the memory that an agent can use up by reporting hosts that are not its peers.
 const MOST_OF_LEAF: usize = 256;
 
 /// The usual delay of a path that is not measured any more is kept for so many periods.
@@ -80,7 +80,7 @@ impl MeanDelay {
     }
 }
 
-/// The usual delay of the cells that take the same way.
+/// The usual delay of the cells that share a route.
 #[derive(Debug, Default)]
 struct Baseline {
     usual: f32,
@@ -113,8 +113,9 @@ impl Baseline {
     }
 }
 
-/// Identifies the way between two leaves. The leaves of one parent share a baseline, since their pairs are measured only in turn.
-fn way(zones: &Zones, from: ZoneId, to: ZoneId) -> [u64; 2] {
+/// Identifies the route between two leaves. The leaves of one parent share a baseline, since each of their pairs is measured only
+/// in some turns.
+fn route_key(zones: &Zones, from: ZoneId, to: ZoneId) -> [u64; 2] {
     let common = zones.common(from, to);
     if from == to || common != ROOT && zones[from].parent == common {
         return [zones[common].key; 2];
@@ -163,7 +164,7 @@ impl Cells {
             .position(|cell| cell.to == to)
             .unwrap_or(row.len());
         if at == row.len() && at < MOST_OF_LEAF {
-            let baseline = self.baselines.get(&way(zones, from, to));
+            let baseline = self.baselines.get(&route_key(zones, from, to));
             row.reserve_exact(1);
             row.push(Cell {
                 to,
@@ -190,7 +191,10 @@ impl Cells {
             });
             row.shrink_to_fit();
             for cell in row {
-                let baseline = self.baselines.entry(way(zones, from, cell.to)).or_default();
+                let baseline = self
+                    .baselines
+                    .entry(route_key(zones, from, cell.to))
+                    .or_default();
                 let mean = MeanDelay {
                     logs: cell.log_delays.into(),
                     weight: cell.delays.into(),
@@ -207,7 +211,7 @@ impl Cells {
                 };
             }
         }
-        // With one level and very many zones, each turn brings new ways.
+        // With one level and very many zones, each turn adds new routes.
         let is_crowded = self.baselines.len() > 65_536 + 4 * zones.len();
         self.baselines.retain(|_, baseline| {
             baseline.learn(policy, adoption) && !(is_crowded && baseline.idle_periods > 0)

@@ -4,7 +4,7 @@ use heartprobe_mesh_agent::wire::Arrival;
 
 use crate::{evidence::Evidence, hosts::HostId, suspect::Suspect};
 
-/// Fewer pings show nothing.
+/// The minimum number of pings for a conclusion.
 const LEAST_PINGS: f32 = 20.0;
 
 /// The absence of losses shows something only if so many were expected.

@@ -24,21 +24,22 @@ use crate::{
     matrix::Matrix,
 };
 
-/// Datagrams of one system call, and such calls for each socket in one pass. A full pass must take much longer than the pause after
-/// it, or a backlog would never be cleared.
+/// The datagrams per system call, and the calls per socket and pass. A full pass must take much longer than the pause after it,
+/// or a backlog would never be cleared.
 const BATCH: usize = 64;
 const MOST_READS: usize = 256;
 
 /// The pause after a pass that had work, in which reports gather into batches.
 const GATHER: Duration = Duration::from_millis(3);
 
-/// Room for a second's reports of a million agents, bytes, which wait while the mesh is judged. The kernel allocates only what is used.
+/// The socket buffer in bytes. It holds one second of reports from a million agents while the mesh is judged. The kernel
+/// allocates only what is used.
 const BUFFER: usize = 64 << 20;
 
 /// With more sites there are no series for their pairs.
 const MOST_SITES: usize = 64;
 
-/// A changed fleet is arranged at most once in so many times as long as that takes.
+/// After the zones are rebuilt, the next rebuild waits this multiple of the time that it took.
 const ARRANGE_PAUSE: u64 = 50;
 
 /// The thread, which ends when this is dropped.

@@ -48,7 +48,7 @@ impl MeshFeature {
             thread.set_keys(config.keys);
             return Ok(());
         }
-        // First, because both may want the same port.
+        // Stop the old thread first, because the new one may need its port.
         self.thread = None;
         let start = |settings| MeshThread::start(live.clone(), settings, config.keys);
         let started = section.0.clone().map(start).transpose();

@@ -60,7 +60,7 @@ const SAMPLES: u8 = 32;
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(C)]
 pub(crate) struct Host {
-    /// Of its IP address: its place in the ring of its zone. 0: the number belongs to no host of the mesh.
+    /// The hash of its IP address, which is its position in the ring of its zone. 0 marks an unused entry.
     pub hash: u32,
     pub zone: ZoneId,
     /// When it last may have left pings unanswered for a reason of its own.

@@ -84,7 +84,7 @@ impl WatchedPath {
 #[derive(Debug)]
 struct Case {
     kind: IncidentKind,
-    /// Canonical.
+    /// The suspect, in its [canonical](Suspect::canonical) form.
     suspect: Suspect,
     /// When it was first found.
     found: u32,
@@ -98,7 +98,7 @@ pub(crate) struct Judge {
     cases: Vec<Case>,
     /// With their suspects, if these are in the mesh.
     watched: Vec<(WatchedPath, Option<Suspect>)>,
-    /// Those that would be found if they were broken, as of the last period.
+    /// The watched paths that were measured well enough in the last period to detect a fault.
     measured: Vec<(IncidentKind, MeshScope)>,
     /// The cuts that have just ended, and the round until which their lost pings are still reported.
     healed: Vec<(Suspect, u32)>,
@@ -454,7 +454,7 @@ fn onset(
         IncidentKind::Slow => (is_known || evidence.round - case.found >= evidence.slow_rounds())
             .then_some(case.found),
         _ => {
-            // When the first agents report it again, all others have had their say, so the scope is complete.
+            // Once the first agents report the fault a second time, all other agents have reported too, so the scope is complete.
             let repeated = links
                 .iter()
                 .filter(|(_, link)| link.cut[1] > link.cut[0])

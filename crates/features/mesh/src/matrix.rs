@@ -68,7 +68,7 @@ pub struct MatrixCell {
     pub loss: f32,
     /// The geometric mean of the pairs' round-trip times.
     pub delay_seconds: Option<f32>,
-    /// The usual one.
+    /// The baseline of that round-trip time.
     pub usual_delay_seconds: Option<f32>,
 }
 
@@ -105,7 +105,7 @@ struct Sum {
     usual: MeanDelay,
 }
 
-/// Returns whether a cell still has most of its links. After a turn a few are left, with the losses of all.
+/// Returns whether a cell still has most of its links. After peers rotate, the few remaining links would carry the losses of all.
 fn is_current(cell: &Cell) -> bool {
     let most = cell.history()[..PERIODS]
         .iter()

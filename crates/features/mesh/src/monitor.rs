@@ -229,7 +229,8 @@ impl Mesh {
         Some(self.fleet.target(TargetIndex(host))?.address?.into())
     }
 
-    /// Returns the turn of a leaf. Leaves change at different times, which spreads the assignments.
+    /// Returns the current turn of a leaf, that is, how often its peers have rotated. Leaves rotate at different times, which
+    /// spreads the new assignments.
     fn turn(&self, leaf: ZoneId) -> u64 {
         let rounds = self.time.wrapping_mul(1_000_000) / self.interval();
         (rounds + self.evidence.zones[leaf].key % TURN) / TURN

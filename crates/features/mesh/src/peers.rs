@@ -12,7 +12,7 @@ use crate::{
     zones::{ROOT, Zones},
 };
 
-/// The rounds of a turn.
+/// The length of a turn in rounds. Peers rotate after each turn.
 pub(crate) const TURN: u64 = 300;
 
 /// From this size on, the two halves of a leaf have different partners.

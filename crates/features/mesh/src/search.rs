@@ -43,7 +43,7 @@ pub(crate) struct Failure {
     pub weight: f32,
 }
 
-/// When a suspect is guilty.
+/// The thresholds above which a suspect is blamed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Thresholds {
     /// Whether each ping of the window is a trial, or else each current link.
@@ -51,8 +51,8 @@ pub(crate) struct Thresholds {
     /// The least fraction of failed trials on one side, and their least number on both.
     pub rate: f32,
     pub failures: f32,
-    /// From this rate on it takes its links, even if that is no incident. Otherwise the parts of a path just below `rate` that
-    /// exceed it by chance would be blamed.
+    /// From this rate on, a suspect claims its links even without an incident. Otherwise, on a path just below `rate`, the parts
+    /// that exceed it by chance would be blamed.
     pub contending_rate: f32,
     /// The fraction that fails without a cause.
     pub noise: f32,

@@ -25,7 +25,7 @@ const CHOICES: usize = 48;
 pub(crate) struct Zone {
     pub parent: ZoneId,
     pub depth: usize,
-    /// Of its label; empty for hosts without it.
+    /// The value of the zone's label; empty for hosts without that label.
     pub value: Box<str>,
     /// Identifies it in every fleet.
     pub key: u64,

@@ -20,7 +20,7 @@ pub(super) struct Due {
     pub(super) names: bool,
     /// Services were adopted, or files list other targets.
     pub(super) sources: bool,
-    /// Other targets are this monitor's.
+    /// This monitor's shard has changed.
     pub(super) share: bool,
     /// A new configuration, and who waits for the result.
     pub(super) config: Option<(Box<Config>, Option<ReloadRequest>)>,
@@ -38,7 +38,7 @@ pub(super) enum Progress {
     Ready(Box<Plan>, ChangeReason),
     /// The next hops of its next stage are being found.
     Routing(Box<Plan>, ChangeReason),
-    /// It is that of a new configuration, and is being taken over. The reload is answered after that, so that the next scrape
+    /// The probers are switching to the fleet of a new configuration. The reload is answered afterwards, so that the next scrape
     /// shows it.
     Settling(Option<ReloadRequest>),
 }

@@ -64,7 +64,7 @@ impl Discovery {
         Arc::new(self.files.listed(sources, fleet, &self.listed))
     }
 
-    /// Tells which lists have targets that are not probed. The log says it once.
+    /// Reports the lists with targets that are not probed. Each problem is logged once.
     pub(super) fn report_lists(&mut self, problems: ListProblems) {
         let said: BTreeSet<String> = problems.values().cloned().collect();
         for problem in said.difference(&self.list_problems) {
@@ -99,7 +99,7 @@ impl Discovery {
         self.metrics.files.set_unread(unread.clone());
     }
 
-    /// Logs once what is wrong with parents. Files may list them later, so that refuses no fleet.
+    /// Logs each problem with a parent once. The fleet is still accepted, because discovery may add the parent later.
     pub(super) fn log_parent_problems(&mut self, problems: BTreeMap<TargetId, String>) {
         for (parent, problem) in &problems {
             if !self.parent_problems.contains_key(parent) {

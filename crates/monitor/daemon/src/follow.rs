@@ -15,7 +15,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const INTERFACE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How often new services are adopted, all at once, because a new fleet takes some time.
-const ADOPT: Duration = Duration::from_secs(1);
+const ADOPTION_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Daemon {
     /// Applies changes until a prober or the publisher ends, which happens only after an error.
@@ -28,7 +28,7 @@ impl Daemon {
         let mut link_checks = link_check::start(self.monitor.live.clone());
         let mut look = interval(CHECK_INTERVAL);
         let mut again = interval(INTERFACE_INTERVAL);
-        let mut adopt = interval(ADOPT);
+        let mut adopt = interval(ADOPTION_INTERVAL);
         loop {
             self.plan();
             if self.router.hops_due && !self.router.hops.is_busy() {

@@ -1,5 +1,5 @@
-//! Finds the next hops of all targets on a thread of its own: with a million targets that takes longer than anything in the
-//! daemon's loop may. The same thread follows the neighbours, whose changes wait until it has finished.
+//! Finds the next hops of all targets on a separate thread, because a million targets would block the daemon's event loop for too
+//! long. The same thread follows changes of the neighbour table between requests.
 
 use std::{
     collections::BTreeSet,
@@ -55,11 +55,11 @@ pub struct RouteRequest {
 pub struct FleetRoutes {
     /// The interfaces of their routes, each once, in order.
     pub interfaces: Vec<InterfaceIndex>,
-    /// The same as links, and those by which the packets really leave.
+    /// The links of these interfaces, and of the physical interfaces below them.
     pub links: Vec<Link>,
     /// Their next hops.
     pub hops: HopAssignment,
-    /// What they ask of this machine.
+    /// The load that the targets put on this machine.
     pub load: FleetLoad,
 }
 

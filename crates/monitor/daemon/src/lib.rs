@@ -88,7 +88,7 @@ pub struct Daemon {
     capacity: Capacity,
     scale: Scale,
     adoption: Adoption,
-    /// What the last run has left, while lists are unread whose targets may continue with it.
+    /// The state of the last run. It is kept while discovery sources are unread, because their targets still need it.
     earlier: Option<Arc<SavedState>>,
     features: Features,
     /// What the features start with.
@@ -110,8 +110,7 @@ fn warn_of_missing_key(config: &Config) {
     }
 }
 
-/// Returns what this monitor is to observe of what is configured and listed, and whether there is something to report about the
-/// lists.
+/// Returns this monitor's shard of the configured and discovered targets, and whether any discovery source has problems.
 fn first_fleet(
     config: &mut Config,
     listed: &Listed,
@@ -290,7 +289,7 @@ impl Daemon {
         Ok(())
     }
 
-    /// Returns what the last run has left, for as long as a part of it has to be saved again.
+    /// Returns the state of the last run, for as long as parts of it must be carried over into new saves.
     pub fn earlier_state(&self) -> Weak<SavedState> {
         self.earlier
             .as_ref()

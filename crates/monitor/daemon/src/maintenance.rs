@@ -25,7 +25,7 @@ const MESSAGES: Messages = Messages {
 /// How long to wait before writing again what could not be written.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Continues with what is in `folder`, and writes each change there from now on.
+/// Restores the windows from `folder`, and saves every later change there.
 pub async fn keep(maintenance: Arc<Maintenance>, folder: &Path) {
     let file: Arc<Path> = folder.join(FILE).into();
     let (read, is_read) = oneshot::channel();
@@ -49,7 +49,7 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
         maintenance.add(window);
     }
     let mut needs_setting_aside = !may_overwrite;
-    // Nothing changes any more once all others have dropped it.
+    // A weak reference lets this task end when the monitor drops the maintenance.
     let weak = Arc::downgrade(&maintenance);
     drop((maintenance, is_read));
     let failures = FailureLog::new(&MESSAGES);

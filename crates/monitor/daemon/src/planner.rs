@@ -1,4 +1,4 @@
-//! Plans the next fleet on a thread of its own: with a million targets that takes longer than anything in the daemon's loop may.
+//! Plans the next fleet on a separate thread, because a million targets would block the daemon's event loop for too long.
 
 mod inputs;
 
@@ -16,7 +16,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 pub use self::inputs::{DesiredFleet, Plan, PlanInputs, PlanResult};
 use super::loading;
 
-/// After this time the probers have taken over a new fleet, and nothing else of the change is left.
+/// Memory is returned to the system this long after a plan. By then the probers have released the old fleet.
 const TRIM_DELAY: Duration = Duration::from_secs(10);
 
 enum PlanTask {
@@ -35,7 +35,7 @@ impl Planner {
     /// Starts the thread.
     ///
     /// # Errors
-    /// When the system gives none.
+    /// If no thread can be started.
     pub fn start() -> io::Result<Self> {
         let (ready, plans) = unbounded_channel();
         let tasks = Worker::start("planner", Duration::ZERO, move |inbox| run(&inbox, &ready))?;

@@ -1,5 +1,5 @@
-//! What a feature is to a monitor. A feature owns its settings, flags, threads, saved state, routes, series and cluster messages,
-//! and the monitor does not know it by name.
+//! The interface between the monitor and its features. A feature owns its settings, flags, threads, saved state, routes, series
+//! and cluster messages, and the monitor does not know it by name.
 
 #![forbid(unsafe_code)]
 
@@ -17,9 +17,9 @@ use heartprobe_web::Routes;
 use probe_common::siphash::Key;
 use tokio::sync::watch;
 
-/// One feature. The monitor calls these methods in the order in which they stand, on its event loop, so none may block.
+/// One feature. The monitor calls these methods in the order of their declaration, on its event loop, so none may block.
 pub trait Feature {
-    /// Returns how it reads the configuration, if it has keys.
+    /// Returns the feature's section of the configuration, if it has one.
     fn section(&self) -> Option<Section> {
         None
     }
@@ -66,7 +66,7 @@ pub trait Feature {
 /// The part of the configuration that features get.
 #[derive(Clone, Debug)]
 pub struct FeatureConfig {
-    /// What their sections say.
+    /// The parsed sections of all features.
     pub settings: FeatureSettings,
     /// The current and the previous key of the fleet.
     pub keys: [Key; 2],

@@ -1,4 +1,4 @@
-//! Causes of verdicts that name more than a [verdict](super::verdicts) has room for.
+//! Causes that do not fit into the bits of a [verdict](super::verdicts), because they contain names.
 
 use std::{
     collections::HashMap,
@@ -8,12 +8,12 @@ use std::{
 use heartprobe_verdicts::cause::Cause;
 use probe_common::index::TargetIndex;
 
-/// Such causes by target. Written by the publisher, read by everyone.
+/// The detailed causes by target. Only the publisher writes them.
 #[derive(Debug, Default)]
 pub struct Causes(Mutex<HashMap<TargetIndex, Cause>>);
 
 impl Causes {
-    /// Stores the cause of a new verdict, if it is one of these.
+    /// Stores the cause of a new verdict if it has details, and otherwise removes the previous one.
     pub fn set(&self, target: TargetIndex, cause: &Cause) {
         match cause {
             Cause::ReachedFrom(_)
@@ -25,7 +25,7 @@ impl Causes {
         };
     }
 
-    /// Returns the cause as it was set, where the verdict alone has `cause`.
+    /// Adds the stored details to a `cause` that was decoded from a verdict.
     pub fn complete(&self, target: TargetIndex, cause: Cause) -> Cause {
         let complete = self.lock().get(&target).cloned();
         let complete = complete.filter(|complete| complete.to_bits() == cause.to_bits());

@@ -22,7 +22,7 @@ struct Dispute {
 }
 
 impl Disputes {
-    /// Notes which monitors miss a target that others reach at `now`; `None`: they agree.
+    /// Records which monitors cannot reach a target that others reach. `None` ends the dispute.
     pub fn set(&self, target: TargetIndex, missed_by: Option<Arc<str>>, now: Moment) {
         let mut disputes = self.lock();
         let before = disputes.remove(&target);
@@ -43,7 +43,7 @@ impl Disputes {
         Some(self.lock().get(&target)?.missed_by.clone())
     }
 
-    /// Returns since when monitors disagree about each target, as of now: the publisher must not wait for a reader.
+    /// Returns the start of each dispute. It is a copy, so that the publisher never waits for a reader.
     pub fn all(&self) -> HashMap<TargetIndex, Moment> {
         let disputes = self.lock();
         let since = disputes
@@ -52,7 +52,7 @@ impl Disputes {
         since.collect()
     }
 
-    /// Returns the targets whose dispute `lasts`, given since when, each once.
+    /// Returns the disputed targets for which `lasts(target, start)` holds. Each dispute is returned only once.
     pub fn report(&self, lasts: impl Fn(TargetIndex, Moment) -> bool) -> Vec<TargetIndex> {
         let mut disputes = self.lock();
         let new = disputes

@@ -34,9 +34,9 @@ pub struct Event {
     pub time: u64,
     /// The target or service.
     pub subject: Subject,
-    /// The further labels of its group, and its own.
+    /// The labels of the target's group, and the target's own labels.
     pub labels: [LabelSet; 2],
-    /// The previous state; `None`: it was not configured. The same as the new one if only more is known of the cause.
+    /// The previous state, or `None` for a new target. It equals `to` if only the cause has changed.
     pub from: Option<State>,
     /// The new state; `None`: it is no longer configured.
     pub to: Option<State>,
@@ -114,7 +114,8 @@ impl Events {
     /// Makes sure that events are numbered after the last recorded one of an earlier run, even if the clock has been set back. To be
     /// called before the first event.
     pub fn continue_after(&self, recorded: u64) {
-        /// More than can have followed without being recorded, such as the first answers of a whole fleet.
+        /// Exceeds the number of events that the earlier run can have published without recording them, such as the first replies
+        /// of a whole fleet.
         const UNRECORDED: u64 = 10_000_000;
         if recorded >= self.sequence() {
             self.last.store(recorded + UNRECORDED, Ordering::Release);
@@ -127,8 +128,8 @@ impl Events {
         recent.iter().cloned().collect()
     }
 
-    /// Returns how many changes between such states (from, to) have occurred, without those of who flaps. So a reader that fell
-    /// behind knows how many it missed.
+    /// Counts the state changes for which `is_counted(from, to)` holds, except those of flapping targets. A reader that fell
+    /// behind uses this to find out how many it missed.
     pub fn count(&self, is_counted: impl Fn(Option<State>, Option<State>) -> bool) -> u64 {
         let state = |index: usize| State::ALL.get(index).copied();
         let counts = self.counts.iter().enumerate().flat_map(|(from, counts)| {

@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 
 use crate::exposition::text::Text;
 
-/// What the monitor asks of a feature. No call comes from a prober.
+/// The hooks through which the monitor calls a feature. Probers never call them.
 pub trait Extension: Debug + Send + Sync {
     /// Writes its series into a scrape.
     fn write_series(&self, _text: &mut Text<'_>) -> io::Result<()> {

@@ -6,7 +6,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-/// Who flaps, by a number or key of each. Written by the publisher, read by everyone.
+/// The indexes or keys of the flapping targets and services. Only the publisher writes them.
 #[derive(Debug)]
 pub struct Flapping<K>(Mutex<HashSet<K>>);
 
@@ -17,7 +17,7 @@ impl<K> Default for Flapping<K> {
 }
 
 impl<K: Copy + Eq + Hash> Flapping<K> {
-    /// Notes whether somebody flaps.
+    /// Records whether a target or service is flapping.
     pub fn set(&self, who: K, is_flapping: bool) {
         let mut all = self.lock();
         if is_flapping {
@@ -27,7 +27,7 @@ impl<K: Copy + Eq + Hash> Flapping<K> {
         }
     }
 
-    /// Returns all of them, as of now: the publisher must not wait for a reader.
+    /// Returns a copy of the set, so that the publisher never waits for a reader.
     pub fn all(&self) -> HashSet<K> {
         self.lock().clone()
     }

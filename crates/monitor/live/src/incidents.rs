@@ -35,13 +35,13 @@ const RULE_RANGE: Duration = Duration::from_hours(24);
 /// For how long the end of an incident is announced to other monitors.
 const END_ANNOUNCED: Duration = Duration::from_mins(1);
 
-/// For how long an announcement of another monitor counts.
+/// How long an announcement of another monitor stays valid.
 const HEARD: Duration = Duration::from_secs(30);
 
 /// If another monitor saw an incident end so much earlier, this one was away and does not know the true times.
 const LATE_END: Duration = Duration::from_secs(5);
 
-/// Bounds what other monitors can make this one remember.
+/// The maximum number of announcements that are stored.
 const MOST_HEARD: usize = 100_000;
 
 /// The incidents, and what their tracker needs from other threads.
@@ -84,7 +84,8 @@ impl Incidents {
             .find(|incident| incident.headline.id == id)
     }
 
-    /// Returns whether an incident has ended and is not listed so. One that is older than a full list may be in the archive.
+    /// Returns whether an ended incident is missing from the list of ended ones. If the list is full, older incidents do not
+    /// count as missing, because they may be in the archive.
     fn lacks_end_of(&self, incident: &Incident) -> bool {
         let oldest = self.ended.first().filter(|_| self.ended.len() >= RECENT);
         let horizon = oldest.and_then(|(oldest, _)| oldest.headline.ended);

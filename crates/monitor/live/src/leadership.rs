@@ -24,12 +24,12 @@ pub struct Term {
 }
 
 impl Leadership {
-    /// Returns what a monitor knows that follows this leader.
+    /// Returns the view of a monitor that follows `leader`.
     pub fn of(leader: Option<Arc<str>>) -> Self {
         Self { leader, own: None }
     }
 
-    /// Returns what a monitor with this name knows that leads itself.
+    /// Returns the view of the leader itself.
     pub fn own(name: Arc<str>, term: Term) -> Self {
         Self {
             leader: Some(name),
@@ -37,7 +37,7 @@ impl Leadership {
         }
     }
 
-    /// Returns what a monitor knows that belongs to no cluster: it leads itself.
+    /// Returns the view of a monitor outside of a cluster, which always leads.
     pub fn alone() -> Self {
         let (token, until) = (None, BootTime(u64::MAX));
         Self {
@@ -51,8 +51,8 @@ impl Leadership {
         self.leader.is_some() && self.own.is_none()
     }
 
-    /// Returns the term of this monitor if it may act at `now`. To be asked right before each action: this process may have been
-    /// stopped since it looked last.
+    /// Returns this monitor's term if it may act at `now`. Call it right before each action, because the process may have been
+    /// suspended since the last check.
     pub fn term(&self, now: BootTime) -> Option<Term> {
         self.own.filter(|term| now < term.until)
     }

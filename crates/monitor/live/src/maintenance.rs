@@ -24,7 +24,7 @@ pub use self::{
     window::{LAST_SECOND, MaintenanceWindow, Plan, Repeat},
 };
 
-/// How many there can be at a time.
+/// The maximum number of windows.
 pub const MOST_WINDOWS: usize = 1_000;
 
 /// All windows that are not over. One that was ended early is kept until then, so that no other monitor brings it back.
@@ -33,17 +33,17 @@ pub type MaintenanceWindows = Arc<[Arc<MaintenanceWindow>]>;
 /// The targets in maintenance, each with the window that ends last.
 pub type TargetsInMaintenance = HashMap<TargetIndex, Arc<MaintenanceWindow>>;
 
-/// What an operator decided last about all actions. Of two, the later one counts.
+/// An operator's latest decision to hold or resume all actions. The later of two decisions wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Hold {
     /// When, ms since the Unix epoch; 0: nobody has decided anything.
     pub at: u64,
-    /// Whether they are held.
+    /// Whether actions are held.
     pub is_held: bool,
 }
 
 impl Hold {
-    /// Returns what is decided now. It counts more than this decision, also if that was made by a clock that is ahead.
+    /// Returns a new decision that overrides this one, even if this one came from a clock that is ahead.
     pub fn followed_by(self, is_held: bool) -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.unwrap_or_default().as_millis() as u64;
@@ -52,21 +52,22 @@ impl Hold {
     }
 }
 
-/// What operators have told this monitor or another one of its cluster.
+/// The maintenance windows and the hold, as set on this monitor or on another one of its cluster.
 #[derive(Debug, Default)]
 pub struct Maintenance {
     hold: Mutex<Hold>,
     windows: watch::Sender<MaintenanceWindows>,
     /// The windows that were last written to disk, and why that failed; `None` if nobody writes them.
     saved: watch::Sender<Option<(MaintenanceWindows, Option<String>)>>,
-    /// Those of the last two fleets: where monitors share one, readers ask for the whole and for this monitor's part.
+    /// Caches the matching targets of two fleets, because readers in a sharded cluster ask for both the whole fleet and the
+    /// shard.
     found: Mutex<VecDeque<FoundTargets>>,
     calendar: Mutex<Calendar>,
     /// By how much the wall clock is ahead of the boot time, ms. A step of the wall clock changes it.
     clock_offset: Mutex<Option<i64>>,
 }
 
-/// The windows that hold, which are worked out again only when one begins or ends.
+/// Caches the active windows until one begins or ends.
 #[derive(Debug, Default)]
 struct Calendar {
     configured: MaintenanceWindows,
@@ -75,7 +76,7 @@ struct Calendar {
     valid: Option<(MaintenanceWindows, Range<SystemTime>)>,
 }
 
-/// Targets that were found, in which fleet and by which windows.
+/// The targets in maintenance, with the fleet and the windows from which they were computed.
 #[derive(Debug)]
 struct FoundTargets {
     fleet: Arc<Fleet>,
@@ -96,19 +97,19 @@ impl Maintenance {
         *known
     }
 
-    /// Takes in what somebody has decided about all actions, unless something later is known.
+    /// Applies a decision about all actions, unless a later one is known.
     pub fn set_hold(&self, hold: Hold) {
         let mut known = self.hold.lock().unwrap_or_else(PoisonError::into_inner);
         *known = hold.max(*known);
     }
 
-    /// Takes in a window, that it was ended early, or that hosts have left its list. Returns whether that is new and there was room
-    /// for it.
+    /// Adds a window, or applies its early end or its shortened host list. Returns `false` if nothing changed or [`MOST_WINDOWS`]
+    /// is reached.
     pub fn add(&self, window: MaintenanceWindow) -> bool {
         self.add_all(vec![window])
     }
 
-    /// The same for several: all of them are taken in, or none.
+    /// Adds several windows like [`Self::add`]: all of them, or none.
     pub fn add_all(&self, new: Vec<MaintenanceWindow>) -> bool {
         let now = self.now();
         self.windows.send_if_modified(|windows| {
@@ -122,7 +123,7 @@ impl Maintenance {
         })
     }
 
-    /// Takes targets off the lists that last until they are up: the keys of these targets, by the ids of the windows.
+    /// Removes recovered targets from `until_up` windows. `up` maps the id of a window to the keys of those targets.
     pub fn release(&self, up: &HashMap<&str, HashSet<u64>>) {
         let now = self.now();
         self.windows.send_if_modified(|windows| {
@@ -141,13 +142,13 @@ impl Maintenance {
         });
     }
 
-    /// Returns all windows, as they are to be kept and told.
+    /// Returns all added windows, including ended ones, for saving and for other monitors.
     pub fn windows(&self) -> MaintenanceWindows {
         self.now();
         self.windows.borrow().clone()
     }
 
-    /// Follows them.
+    /// Subscribes to changes of the windows.
     pub fn follow(&self) -> watch::Receiver<MaintenanceWindows> {
         self.windows.subscribe()
     }
@@ -235,7 +236,7 @@ impl Maintenance {
         let windows = self.current();
         let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
         if windows.is_empty() {
-            // Nor are former fleets kept in memory.
+            // Clearing the cache also frees the old fleets.
             found.clear();
             return Arc::default();
         }
@@ -274,7 +275,8 @@ impl Maintenance {
     }
 }
 
-/// Adds a window to the `kept` ones, or updates the one with its id. Returns whether that is new and there was room for it.
+/// Adds a window to `kept`, or updates the one with the same id. Returns `false` if nothing changed or [`MOST_WINDOWS`] is
+/// reached.
 fn merge(
     kept: &mut Vec<Arc<MaintenanceWindow>>,
     window: MaintenanceWindow,
@@ -297,8 +299,7 @@ fn merge(
         }
         None if now < window.until => {
             if kept.len() >= MOST_WINDOWS {
-                // The oldest one that was ended makes room, but only for one that lasts: else monitors would tell each other of
-                // ended ones for ever.
+                // Only an active window may evict the oldest ended one. Otherwise monitors would exchange ended windows for ever.
                 let ended = kept.iter().position(|known| known.ended);
                 let Some(ended) = ended.filter(|_| !window.ended) else {
                     return false;

@@ -1,4 +1,4 @@
-//! The mass failures that last, as readers see them.
+//! The ongoing mass failures.
 
 use std::fmt;
 
@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 /// Most hosts that share something have stopped answering together. It is also saved on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MassFailure {
-    /// What they share.
+    /// What the hosts have in common.
     pub scope: FailureScope,
-    /// Its name.
+    /// The name of the interface, gateway or group.
     pub name: String,
-    /// How many hosts share it.
+    /// The number of hosts in the scope.
     pub hosts: u32,
     /// How many of them do not answer, by the name of their group.
     pub silent: Vec<(String, u32)>,

@@ -1,4 +1,4 @@
-//! The whole fleet at one moment, for actions and those who ask: also where monitors share it, and this one observes only a part.
+//! The whole fleet at one moment, for actions and the API. In a sharded cluster it includes the targets of other monitors.
 
 use std::{collections::HashSet, sync::Arc, time::SystemTime};
 
@@ -19,7 +19,7 @@ use super::{
 /// How many targets or services each group has in each state: `[group][state as usize]`.
 pub type CountsByState = Vec<[u64; State::ALL.len()]>;
 
-/// The whole fleet at one moment. Verdicts are read when a target is looked at.
+/// The whole fleet at one moment. Verdicts are read on demand.
 #[derive(Debug)]
 pub struct Overview<'a> {
     /// All targets and services.
@@ -28,7 +28,7 @@ pub struct Overview<'a> {
     pub maintenance: Arc<TargetsInMaintenance>,
     /// What this monitor observes itself.
     pub own: Snapshot<'a>,
-    /// Where that is only a part: the verdicts on all, and the keys of those that flap.
+    /// Set in a sharded cluster: the verdicts on the whole fleet, and the keys of the flapping targets and services.
     shared: Option<(Arc<JudgedFleet>, HashSet<u64>)>,
 }
 
@@ -41,7 +41,7 @@ pub struct SubjectReading<'a> {
     pub index: TargetIndex,
     /// The verdict.
     pub verdict: Verdict,
-    /// Why it is so.
+    /// The cause of the verdict.
     pub cause: Cause,
     /// Whether it is flapping.
     pub is_flapping: bool,
@@ -81,7 +81,7 @@ impl Live {
         }
     }
 
-    /// Says which part of the fleet this monitor observes, and has the history of; `None`: all.
+    /// Returns a notice that the history covers only this monitor's shard, or `None` if the monitor observes the whole fleet.
     pub fn describe_share(&self) -> Option<String> {
         let (own, all) = (self.fleet.load().len(), self.whole_fleet().len());
         self.shared.get().filter(|_| own < all)?;
@@ -234,7 +234,7 @@ impl Overview<'_> {
         self.count(targets.map(|(index, _)| (index, self.verdict(index))))
     }
 
-    /// Counts those of them that are in maintenance.
+    /// Counts the targets in maintenance by state.
     pub fn maintenance_by_state(&self) -> CountsByState {
         let targets = self.maintenance.keys();
         self.count(targets.map(|&index| (index, self.verdict(index))))
@@ -313,7 +313,7 @@ impl Overview<'_> {
                 (own.cause(), own.is_flapping())
             }
             Some((_, flapping)) => {
-                // Only who observes it knows more than a word.
+                // Votes carry only the state. The detailed cause is known only to a monitor that observes the target.
                 let own = self.own.target(&self.fleet.id_of(target));
                 let own = own.filter(|own| own.verdict.state() == verdict.state());
                 let cause =

@@ -27,7 +27,8 @@ pub struct OneWayDelays {
     pub back: Duration,
 }
 
-/// How many pongs without a time can be newer than the last one with a time: one may just be written.
+/// A host's timestamp is current if at most this many pongs have followed it. One is allowed, because a pong and its timestamp
+/// are not written atomically.
 const MAX_PONGS_SINCE_TIMESTAMP: u32 = 1;
 
 /// All data of one target.
@@ -68,8 +69,8 @@ pub struct ServiceReading<'a> {
     row: &'a Row,
 }
 
-/// Returns the cause of a verdict on a target with these services. If one of them is the reason, its current verdict counts; of
-/// several dead ones that of the first that died.
+/// Returns the cause of a target's verdict. If a service caused the verdict, the cause reflects that service's current state.
+/// Among several dead services, it names the one that died first.
 pub fn cause_with_service(
     verdict: Verdict,
     probe: Probe,
@@ -102,7 +103,7 @@ pub fn cause_with_service(
             Cause::ServiceSilent(name)
         }
         (Cause::FailureReported(name), Some(false)) => Cause::HostSilent(name),
-        // Without services nothing else makes a zombie.
+        // A target without services can be a zombie only because its port is closed.
         (Cause::ServiceSilent(_), None) if reason.is_none() => Cause::PortClosed,
         (cause, _) => cause,
     };
@@ -114,7 +115,7 @@ pub fn cause_with_service(
 }
 
 impl Snapshot<'_> {
-    /// Returns these targets, or all in the order of their numbers.
+    /// Returns the readings of the targets in `of`, or of all targets in index order.
     pub fn readings<'b>(
         &'b self,
         of: Option<&'b [TargetIndex]>,
@@ -241,7 +242,7 @@ impl<'a> TargetReading<'a> {
         self.observed().target_states.opinion(self.index).state
     }
 
-    /// Returns whether it answers, so that what its last answer reported is still news.
+    /// Returns whether the target answers. Only then is the data from its last reply current.
     pub fn answers(&self) -> bool {
         let is_silent = self.missed() >= self.class.policy.critical_after.into();
         !is_silent && !matches!(self.opinion(), State::Dead | State::Unknown)
@@ -285,7 +286,7 @@ impl<'a> TargetReading<'a> {
         (self.row.boot() != 0).then_some(boots)
     }
 
-    /// Returns CPU load and used memory, of 1, as last reported; `None` if the host does not report them.
+    /// Returns the CPU and memory utilisation from 0 to 1, as last reported. Each is `None` unless the host reports it.
     pub fn health(&self) -> [Option<f64>; 2] {
         let health = self.row.health();
         let has_reported = self.row.pong().0 != 0 || !self.class.pinged;
@@ -357,12 +358,12 @@ impl<'a> TargetReading<'a> {
         self.loss().is_lossy()
     }
 
-    /// Returns what was learnt from its round-trip times.
+    /// Returns the baseline of its round-trip times.
     pub fn baseline(&self) -> RttBaseline {
         self.observed().quality.baseline(self.index)
     }
 
-    /// Returns what its large pings have shown.
+    /// Returns the result of its MTU check.
     pub fn mtu(&self) -> MtuStatus {
         let status = self
             .class
@@ -381,14 +382,14 @@ impl<'a> TargetReading<'a> {
         self.observed().paths.worst(self.index)
     }
 
-    /// Returns the source port of each of its paths, and the share of pings by it that are lost, of 1. There are none if it has
-    /// only one path.
+    /// Returns the source port of each path, with the fraction of pings lost on that path. A target with a single path returns
+    /// nothing.
     pub fn paths(&self) -> impl Iterator<Item = (u16, f64)> {
         let losses = self.observed().paths.losses(self.index).zip(0..);
         losses.filter_map(|(loss, path)| Some((self.source_port(path)?, loss?)))
     }
 
-    /// Returns the source port of its pings by a path; `None` if there is none.
+    /// Returns the source port that a path uses, or `None` if the path does not exist.
     pub fn source_port(&self, path: u32) -> Option<u16> {
         let ports = self.snapshot.live.ports.get().copied().unwrap_or_default();
         let family = usize::from(self.target.address.is_some_and(|at| at.ip().is_ipv6()));

@@ -1,5 +1,5 @@
-//! The fleet that the monitors of a cluster share, with the verdicts on all of it. Each monitor observes only a part, and knows the
-//! rest by the votes of the others. An [overview](super::overview) shows it.
+//! The whole fleet of a sharded cluster, with its verdicts. Each monitor observes one shard, and learns the other verdicts from
+//! votes. An [overview](super::overview) reads it.
 
 use std::sync::Arc;
 
@@ -46,7 +46,7 @@ impl JudgedFleet {
         }
     }
 
-    /// Returns the next fleet. Who stays has the same number in it, and keeps its verdict.
+    /// Returns the verdicts for the next fleet. Targets and services that remain keep their index and their verdict.
     #[must_use]
     pub fn followed_by(&self, fleet: Arc<Fleet>) -> Self {
         let next = Self::new(fleet);

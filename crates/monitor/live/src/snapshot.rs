@@ -33,8 +33,7 @@ use crate::{
 /// The live state. Prober and publisher write it, and everyone can read it.
 #[derive(Debug)]
 pub struct Live {
-    /// The current fleet for readers. After a reload the publisher replaces it as soon as the state of all reused numbers is
-    /// reset.
+    /// The current fleet. After a reload, the publisher replaces it once the state of every reused index is reset.
     pub fleet: ArcSwap<Fleet>,
     /// What the probers have seen.
     pub observed: Arc<Observed>,
@@ -42,12 +41,12 @@ pub struct Live {
     pub published: Published,
     /// How this run relates to the one before.
     pub last_run: LastRun,
-    /// Who is in maintenance. Operators and other monitors change it.
+    /// The maintenance windows. Operators and other monitors change them.
     pub maintenance: Arc<Maintenance>,
-    /// The targets in maintenance as the last snapshot found them. Verdicts use these, so that they never wait for a selector. The
-    /// thread for incidents takes a snapshot about every second.
+    /// The targets in maintenance, cached by the last snapshot. The publisher reads this cache, so that no verdict waits for a
+    /// selector to be evaluated. The incident thread refreshes it about once a second.
     pub last_maintenance: ArcSwap<TargetsInMaintenance>,
-    /// The same for the whole fleet, from the last overview.
+    /// The targets in maintenance of the whole fleet, cached by the last overview.
     pub last_whole_maintenance: ArcSwap<TargetsInMaintenance>,
     /// The incidents. Their tracker writes them, and other monitors announce theirs.
     pub incidents: Arc<IncidentBoard>,
@@ -55,7 +54,7 @@ pub struct Live {
     pub ports: OnceLock<Ports>,
     /// Every change of a verdict.
     pub events: Events,
-    /// The whole fleet, where monitors share it: set when this one joins them, before there is a fleet.
+    /// The whole fleet, if it is sharded across a cluster. It is set when the monitor joins, before the first fleet.
     pub shared: OnceLock<SharedFleet>,
     /// What features add.
     pub extensions: Extensions,
@@ -74,18 +73,18 @@ pub struct Published {
     pub disputes: Disputes,
     /// The flapping targets and services.
     pub flapping: Flapping<RowIndex>,
-    /// The mass failures that last. The publisher writes them.
+    /// The ongoing mass failures.
     pub mass_failures: ArcSwap<Vec<MassFailure>>,
 }
 
 /// How this run relates to the one before. Set at most once, before the first ping.
 #[derive(Debug, Default)]
 pub struct LastRun {
-    /// Targets of the first fleet that the last run did not have, if it left what it had.
+    /// The targets of the first fleet that the last run did not have. Unset if that run saved no list of targets.
     pub new_targets: OnceLock<Vec<TargetId>>,
 }
 
-/// The fleet at one moment. Counters and verdicts are read when a target is looked at: reading takes no lock, and delays no ping.
+/// The fleet at one moment. Counters and verdicts are read on demand, without a lock, so reading delays no ping.
 #[derive(Debug)]
 pub struct Snapshot<'a> {
     /// The fleet.
@@ -94,11 +93,11 @@ pub struct Snapshot<'a> {
     at: Moment,
     /// Since when monitors disagree about targets.
     pub(super) disputes: HashMap<TargetIndex, Moment>,
-    /// Who flaps.
+    /// The rows of the flapping targets and services.
     pub(super) flapping: HashSet<RowIndex>,
     /// The targets in maintenance.
     pub maintenance: Arc<TargetsInMaintenance>,
-    /// The state that it was taken of.
+    /// The live state behind this snapshot.
     pub live: &'a Live,
     pub(super) wall: RealtimeClock,
 }
@@ -173,7 +172,7 @@ impl Live {
 }
 
 impl Snapshot<'_> {
-    /// Returns the mass failures that last.
+    /// Returns the ongoing mass failures.
     pub fn mass_failures(&self) -> Arc<Vec<MassFailure>> {
         self.live.published.mass_failures.load_full()
     }

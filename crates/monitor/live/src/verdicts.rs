@@ -17,13 +17,13 @@ use serde::{Deserialize, Serialize};
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// The state of a target or a service, since when, and why. One word, so that a reader on another thread sees it whole: from
-/// the lowest bit on 3 bits are the state, [`Cause::BITS`] the cause, and 40 the time in ms.
+/// The state of a target or service, with its cause and start time. It is one 64-bit word, so other threads read it atomically.
+/// From the lowest bit, it has 3 bits of state, [`Cause::BITS`] of cause, and 40 of time in ms.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict(u64);
 
 impl Verdict {
-    /// In this state for this cause since `since`.
+    /// Creates a verdict that has held since `since`.
     pub fn new(state: State, cause: &Cause, since: Moment) -> Self {
         Self((since.0 / MILLISECOND) << (3 + Cause::BITS) | cause.to_bits() << 3 | state as u64)
     }
@@ -33,18 +33,19 @@ impl Verdict {
         State::from_number((self.0 & 7) as u8)
     }
 
-    /// Returns since when, to the millisecond.
+    /// Returns when the state began, to the millisecond.
     pub const fn since(self) -> Moment {
         Moment((self.0 >> (3 + Cause::BITS)) * MILLISECOND)
     }
 
-    /// Returns the same with another beginning.
+    /// Returns this verdict with another start time.
     pub const fn at(self, since: Moment) -> Self {
         const REASON: u64 = (1 << (3 + Cause::BITS)) - 1;
         Self((since.0 / MILLISECOND) << (3 + Cause::BITS) | self.0 & REASON)
     }
 
-    /// Why. `service` gives the name of one of the target's services whose beats come, or do not.
+    /// Returns the cause. If it involves a service, `service` supplies the name; its argument is whether that service sends
+    /// beats.
     pub fn cause(self, service: impl FnOnce(bool) -> Arc<str>) -> Cause {
         Cause::from_bits(self.0 >> 3 & ((1 << Cause::BITS) - 1), service)
     }
@@ -62,7 +63,7 @@ impl fmt::Debug for Verdict {
     }
 }
 
-/// A verdict for each target, or for each service: by `I`, the index of either.
+/// A verdict for each target or for each service. `I` is the index type.
 #[derive(Debug)]
 pub struct Verdicts<I> {
     words: Zeroed<AtomicU64>,
@@ -81,7 +82,7 @@ where
         }
     }
 
-    /// Returns the verdict on one of them.
+    /// Returns the verdict at an index.
     pub fn get(&self, index: I) -> Verdict {
         Verdict(self.words[index].load(Relaxed))
     }

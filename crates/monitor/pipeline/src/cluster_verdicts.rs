@@ -43,7 +43,7 @@ pub struct ClusterVerdicts {
     share: watch::Sender<OwnShare>,
     /// The number of the first service.
     first_service: usize,
-    /// Why this monitor has its opinions, where the state does not tell.
+    /// The causes of this monitor's opinions, if the state does not imply them.
     causes: HashMap<u32, Cause>,
     /// How many targets this monitor observes.
     share_size: IntGauge,
@@ -217,7 +217,7 @@ impl ClusterVerdicts {
         changed
     }
 
-    /// Has another monitor told the newest beats of those of these services that it disagrees on.
+    /// Sends another monitor the newest beat of each changed service on which the two disagree.
     fn compare_beats(&self, with: usize, changed: &[u32]) {
         let first = self.first_service as u32;
         for &row in changed.iter().filter(|&&row| row >= first) {
@@ -255,7 +255,7 @@ impl ClusterVerdicts {
     ) -> (State, Cause) {
         let opinions = self.agreement.opinions_elsewhere(key, now);
         match self.conclude(opinions, is_service, before, State::Pending, || None) {
-            // Which one is found among those of the host.
+            // The caller finds the dead service among those of the host.
             (State::Zombie, _) => (State::Zombie, Cause::ServiceSilent(Arc::default())),
             verdict => verdict,
         }
@@ -325,7 +325,7 @@ impl ClusterVerdicts {
         self.agreement.own_opinion(number)
     }
 
-    /// Returns whether one was down when this monitor began to observe it, and has not answered since.
+    /// Returns whether a target or service was already down when this monitor took it over, and has not answered since.
     pub fn is_inherited(&self, number: u32) -> bool {
         self.agreement.is_inherited(number)
     }
@@ -343,7 +343,7 @@ impl ClusterVerdicts {
         self.agreement.votes(number, now)
     }
 
-    /// Returns the same of a target that only other monitors observe, by its key.
+    /// Returns the votes on a target of another shard, by its key.
     pub fn votes_elsewhere(&self, key: u64, now: Moment) -> Vec<(usize, State)> {
         self.agreement.votes_elsewhere(key, now)
     }

@@ -1,4 +1,4 @@
-//! The prober's thread: has the prober turn, with the engines and the clock of this machine, and waits in between.
+//! The prober's thread. It runs the prober's turns with the real engines and clock, and sleeps in between.
 
 use std::{
     io,
@@ -29,11 +29,11 @@ use tokio::sync::oneshot;
 
 use super::{prober_command::ProberCommand, publisher::PublisherMessage};
 
-/// The wait below which pongs may stay in the sockets, ns: the kernel has noted their time, and reading many at once is
-/// cheaper than waking for each.
+/// During a shorter sleep, replies do not wake the thread. The kernel timestamps them, and one batched read costs less than a
+/// wakeup for each.
 const SHORT_WAIT: Duration = Duration::from_millis(5);
 
-/// For how long it is measured how busy the thread is.
+/// The period over which the thread's utilisation is measured.
 const LOAD_PERIOD: Duration = Duration::from_secs(1);
 
 /// A prober with all that it needs to run.
@@ -42,13 +42,13 @@ pub struct Driver {
     pub number: u8,
     /// The CPU that the thread is bound to; `None`: any.
     pub cpu: Option<u32>,
-    /// It has not turned yet.
+    /// The prober, before its first turn.
     pub prober: Prober,
     /// What it sends and receives with.
     pub engines: Engines,
     /// The kernel's directory of services, where it takes beats in.
     pub directory: Option<Arc<Pages>>,
-    /// Gets what the prober tells.
+    /// Carries the prober's reports to the publisher.
     pub reports: mpsc::Sender<PublisherMessage>,
     /// Its health is written here.
     pub live: Arc<Live>,
@@ -81,7 +81,7 @@ impl Commander {
 }
 
 impl Handle {
-    /// Gives a command likewise.
+    /// Calls [`Commander::command`].
     pub fn command(&self, command: ProberCommand) {
         self.commander.command(command);
     }
@@ -147,7 +147,7 @@ impl Driver {
                 }
             }
             self.prober.turn(&mut self.engines, &SystemClock)?;
-            self.tell();
+            self.forward_reports();
             if let Some(share) = measured.until(clock::monotonic()) {
                 self.live.observed.probers.set_busy(self.number, share);
             }
@@ -227,8 +227,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Hands on what the last turn has to tell.
-    fn tell(&mut self) {
+    /// Forwards the reports and directory changes of the last turn.
+    fn forward_reports(&mut self) {
         let changes = self.prober.take_directory_changes();
         if let Some(directory) = &self.directory {
             for change in changes {
@@ -236,7 +236,7 @@ impl Driver {
                     DirectoryChange::Remove(identity) => directory.remove_service(identity),
                     DirectoryChange::Insert(identity, row) => {
                         if let Err(error) = directory.insert_service(identity, row) {
-                            // Its beats come up to the sockets then.
+                            // The sockets receive the service's beats instead.
                             tracing::warn!("cannot pass a service to the kernel: {error}");
                         }
                     }
@@ -288,7 +288,7 @@ impl ThreadUsage {
         }
     }
 
-    /// Ends a turn at `now`. Returns the share of its time that the thread worked, of 1, when that has been measured.
+    /// Ends a turn at `now`. At the end of a measuring period, returns the thread's utilisation from 0 to 1.
     fn until(&mut self, now: Moment) -> Option<f64> {
         self.worked += now - self.turned;
         let passed = now - self.since;

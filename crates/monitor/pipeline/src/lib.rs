@@ -87,7 +87,7 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    /// Starts the probers on this table, which probe nobody yet: the first `targets` rows are targets', the rest services'.
+    /// Starts the probers, without targets yet. The first `targets` rows of `table` are for targets, and the rest for services.
     ///
     /// # Errors
     /// When the sockets cannot be opened.
@@ -156,8 +156,7 @@ impl Monitor {
         Ok(monitor)
     }
 
-    /// Starts one more prober, which has nothing to do before [`Monitor::share`]. The kernel's receiver has to know the new
-    /// `settings` before that.
+    /// Starts another prober, which is idle until [`Monitor::share`]. Pass the new `settings` to the eBPF programs before that.
     ///
     /// # Errors
     /// When there are no ports for it, or no thread.
@@ -329,7 +328,7 @@ impl Monitor {
         self.probers.len()
     }
 
-    /// Shares this fleet, which is probed now, among all probers: the last was added since it was shared before.
+    /// Redistributes the current fleet among the probers, after [`Monitor::add_prober`].
     pub fn share(&self, fleet: Arc<Fleet>) {
         let all = fleet.iter().map(|(number, _)| FleetChange::Change(number));
         let all = all.collect();
@@ -349,8 +348,7 @@ impl Monitor {
         }
     }
 
-    /// Probes this fleet from now on in place of the one before. Readers see it as soon as a prober begins with it: who is new in
-    /// it is pending until the prober has come to that.
+    /// Replaces the fleet. Readers see it as soon as one prober starts on it; new targets are pending until they are probed.
     pub fn set_fleet(&self, Stage { fleet, changes }: Stage) {
         self.command(|| ProberCommand::Fleet(fleet.clone(), changes.clone()));
     }
@@ -368,7 +366,7 @@ impl Monitor {
         }
     }
 
-    /// Sets whether it finds out where the path to a dead host ends.
+    /// Turns the tracing of paths to dead hosts on or off.
     pub fn set_trace(&mut self, is_on: bool) {
         if is_on == self.tracer.is_some() {
             return;
@@ -389,7 +387,7 @@ impl Monitor {
         self.links = (links, interfaces);
     }
 
-    /// Sets the network by which targets are reached, so that what silent ones share can be named.
+    /// Sets the routes to the targets, by which a mass failure can name the common interface or gateway.
     pub fn set_network(&self, network: Arc<Network>) {
         // Each monitor of a cluster has its own gateways, but all must agree on a scope.
         if self.cluster.is_none() {
@@ -399,7 +397,7 @@ impl Monitor {
         let _ = self.reports.send(PublisherMessage::Network(network));
     }
 
-    /// Sets all interfaces of the box: pongs and beats may come by any. They were read at `checked` or later.
+    /// Sets all interfaces of the machine, since replies and beats can arrive on any. They were read no earlier than `checked`.
     pub fn set_interfaces(&self, interfaces: &[Interface], checked: Moment) {
         self.command(|| ProberCommand::Interfaces(interfaces.to_vec(), checked));
     }
@@ -409,13 +407,13 @@ impl Monitor {
         self.command(|| ProberCommand::FrameLoss(loss));
     }
 
-    /// Pings of the sockets bear this type of service or traffic class from now on.
+    /// Sets the type of service or traffic class of the pings that sockets send.
     pub fn set_traffic_class(&mut self, traffic_class: u8) {
         self.traffic_class = traffic_class;
         self.command(|| ProberCommand::TrafficClass(traffic_class));
     }
 
-    /// Returns what scrapes read: of the sockets, and of the kernel where it receives.
+    /// Returns the exporter for scrapes. It adds the counters of `kernel` to those of the sockets.
     pub fn exporter(&self, kernel: Option<Arc<dyn Source>>) -> Exporter {
         let sockets: Arc<dyn Source> = self.counters.clone();
         Exporter {
@@ -425,7 +423,7 @@ impl Monitor {
         }
     }
 
-    /// Returns whether a prober, the publisher, or the thread of incidents or of known dead hosts has ended, which they do only when told to or when they cannot go on.
+    /// Returns whether an essential thread has ended, which before [`Monitor::stop`] means that it failed.
     pub fn has_ended(&self) -> bool {
         self.probers.iter().any(Handle::has_ended)
             || self.publisher.is_finished()
@@ -433,10 +431,10 @@ impl Monitor {
             || self.incidents.as_ref().is_some_and(Worker::has_ended)
     }
 
-    /// Ends the probers, and the publisher when it has told all, and waits for them.
+    /// Stops the probers, lets the publisher drain its queue, and waits for these threads.
     ///
     /// # Errors
-    /// With what ended one, if it had not been told to.
+    /// If a thread had failed.
     pub fn stop(self) -> anyhow::Result<()> {
         drop(self.incidents);
         let stopped: Vec<_> = self.probers.into_iter().map(Handle::stop).collect();

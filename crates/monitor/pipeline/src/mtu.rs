@@ -21,8 +21,8 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::mtu::{MtuResult, MtuSearch};
 use probe_common::{index::TargetIndex, maps::Settings};
 
-/// At most so many pings leave in each tick: 2,000 a second.
-const PINGS_A_TICK: usize = 40;
+/// The maximum number of pings per tick, which makes 2,000 a second.
+const PINGS_PER_TICK: usize = 40;
 const TICK: Duration = Duration::from_millis(20);
 const IDLE: Duration = Duration::from_secs(1);
 
@@ -37,7 +37,7 @@ pub fn start(live: Arc<Live>, settings: Settings) -> io::Result<Worker<Settings>
 /// A search whose ping is in flight.
 struct Trial {
     search: MtuSearch,
-    /// What it is about. It is abandoned if that changes.
+    /// The target's address and configured MTU. The search is abandoned if either changes.
     subject: (SocketAddr, u16),
     is_answered: bool,
 }
@@ -91,7 +91,7 @@ impl Checks {
         if self.waiting.is_empty() {
             self.begin_rounds(fleet, now);
         }
-        let mut left = PINGS_A_TICK;
+        let mut left = PINGS_PER_TICK;
         while left > 0 {
             let is_due = self
                 .timeouts
@@ -131,7 +131,7 @@ impl Checks {
         }
     }
 
-    /// Returns the address and the wanted size of a target whose large pings mean something now.
+    /// Returns a target's address and configured MTU, unless it is down or lossy, which would falsify the check.
     fn subject(&self, fleet: &Fleet, index: TargetIndex) -> Option<(SocketAddr, u16)> {
         let (target, states) = (fleet.target(index)?, &self.live.observed.target_states);
         let class = fleet.class_of(target);

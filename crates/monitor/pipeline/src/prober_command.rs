@@ -16,22 +16,22 @@ use probe_common::{
 };
 use tokio::sync::oneshot;
 
-/// Commands for the thread.
+/// A command for a prober's thread.
 #[derive(Debug)]
 pub enum ProberCommand {
-    /// Probe this fleet from now on: these steps lead to it from the one before.
+    /// Replaces the fleet. The changes lead from the previous fleet to the new one.
     Fleet(Arc<Fleet>, Vec<FleetChange>),
     /// Sign with the first key, accept both.
     Keys([Key; 2]),
     /// These are the links that targets are reached through now, see [`heartprobe_prober::Prober::set_links`].
     Links(Vec<Link>, Arc<[InterfaceIndex]>),
-    /// These are all interfaces of the box: pongs and beats may come by any. They were read at this time or later.
+    /// Sets all interfaces of the machine, which were read no earlier than this time.
     Interfaces(Vec<Interface>, Moment),
     /// An interface has dropped frames.
     FrameLoss(FrameLoss),
-    /// Pings of the sockets bear this type of service or traffic class.
+    /// Sets the type of service or traffic class of the pings that sockets send.
     TrafficClass(u8),
-    /// Have the kernel send by this interface, which has this Ethernet address, if it can; the answer tells why not.
+    /// Starts in-kernel transmission on an interface.
     Open {
         /// Its index.
         interface: InterfaceIndex,
@@ -42,18 +42,17 @@ pub enum ProberCommand {
         /// Gets the answer.
         answer: oneshot::Sender<Result<(), TransmitError>>,
     },
-    /// Have the kernel no longer send by this interface.
+    /// Stops in-kernel transmission on an interface.
     Close(InterfaceIndex),
     /// Send through these AF_XDP queues to these next hops. Earlier queues are dropped once that is answered.
     Queues(Arc<HopTable>, Vec<TransmitQueue>, oneshot::Sender<()>),
-    /// Have the kernel send by this, where an interface is opened for it, or by nothing. What there was before is gone once that
-    /// is answered.
+    /// Replaces or removes the in-kernel transmitter. The old one is dropped before the answer.
     Transmit(Option<Transmitter>, oneshot::Sender<()>),
-    /// Have this share of the fleet.
+    /// Sets the prober's shard of the fleet.
     ProberShare(ProberShare),
-    /// Tell the other monitor with this number the newest beat of a service.
+    /// Sends the newest beat of a service to the monitor with this index.
     TellBeat(usize, ServiceIndex),
-    /// The other monitor with this number tells the newest beat of a service.
+    /// Merges the newest beat of a service, as the monitor with this index reports it.
     HearBeat(usize, HeardBeat),
     /// End.
     Stop,

@@ -40,20 +40,20 @@ use probe_common::index::TargetIndex;
 use tokio::sync::oneshot;
 
 use self::{
-    deferred::DeferredDeaths, last_run::LastRun, maintenance::MaintenanceEvents, number::Number,
-    shared::SharedVerdicts,
+    deferred::DeferredDeaths, last_run::LastRun, maintenance::MaintenanceEvents,
+    number::TargetOrService, shared::SharedVerdicts,
 };
 use super::{cluster_verdicts::ClusterVerdicts, restored::outweighs, suspects::Suspects};
 
 /// Messages for the publisher.
 pub enum PublisherMessage {
-    /// These were not well when the history of the last run ended.
+    /// The targets and services that were not up when the history of the last run ended.
     UnwellBefore(HashMap<Subject, State>),
     /// Which targets of the next fleet are not new, but continue from the last run after their list was read; by number.
     Continued(Vec<bool>),
-    /// By a prober.
+    /// Reports from a prober.
     Reports(Vec<Report>),
-    /// By another monitor of the cluster.
+    /// A message from another monitor of the cluster.
     Peer(PeerMessage),
     /// Verdicts are made together with the other monitors of a cluster from now on.
     Cluster(Box<ClusterVerdicts>),
@@ -63,17 +63,17 @@ pub enum PublisherMessage {
     Votes(TargetId, oneshot::Sender<Vec<(usize, State)>>),
     /// The path to a dead target ends there.
     PathEnd(TargetId, PathEnd),
-    /// There is nothing more.
+    /// Stops the publisher.
     End,
 }
 
-/// How often is looked who has settled, and whose death was deferred for long enough.
+/// How often the publisher checks for targets that have stopped flapping, and for held deaths that are due.
 const SETTLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The longest wait for a message: the loop shows that it runs.
 const TURN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How many disputed or flapping targets are logged in one look; of more it is logged how many they are.
+/// The maximum number of disputed or flapping targets that are logged at once. The rest are only counted.
 const LINES: usize = 10;
 
 /// What turns reports into verdicts.
@@ -86,14 +86,14 @@ pub struct Publisher {
     last_run: LastRun,
     suspects: Suspects,
     deferred: DeferredDeaths,
-    damping: FlapDamping<Number>,
-    /// Who began to flap with the last reports.
-    new_flapping: Vec<Number>,
-    /// When that was looked at last.
+    damping: FlapDamping<TargetOrService>,
+    /// The targets and services that began to flap in the last batch of reports.
+    new_flapping: Vec<TargetOrService>,
+    /// When flapping was last checked.
     settled: Moment,
     /// When disputes are looked at next.
     next_dispute_check: Moment,
-    /// What leads from the monotonic clock to the real-time one, see [`clock::offset`].
+    /// The offset from the monotonic clock to the wall clock, see [`clock::offset`].
     offset: u64,
 }
 
@@ -166,7 +166,7 @@ impl Publisher {
         }
     }
 
-    /// Concludes from all verdicts that were made together.
+    /// Finishes a batch of verdicts.
     fn finish(&mut self) {
         self.suspects.update(&self.live, &self.fleet);
         self.log_flapping();
@@ -190,14 +190,19 @@ impl Publisher {
                     cause,
                     at,
                 } => {
-                    let number = service.map_or(Number::Target(target), Number::Service);
+                    let number =
+                        service.map_or(TargetOrService::Target(target), TargetOrService::Service);
                     if self.cluster.is_some() {
                         self.set_opinion(number, state, cause);
                         self.update_from_cluster(number, at);
                         if service.is_some() && self.is_no_longer_zombie(target) {
                             let state = self.live.observed.target_states.opinion(target).state;
-                            self.set_opinion(Number::Target(target), state, Cause::Answers);
-                            self.update_from_cluster(Number::Target(target), at);
+                            self.set_opinion(
+                                TargetOrService::Target(target),
+                                state,
+                                Cause::Answers,
+                            );
+                            self.update_from_cluster(TargetOrService::Target(target), at);
                         }
                     } else if !self.keeps_restored(number, state, &cause) {
                         self.judge(number, state, cause, at);
@@ -207,15 +212,19 @@ impl Publisher {
                     }
                 }
                 Report::Alive { target, cause, at } => {
-                    self.set_opinion(Number::Target(target), State::Critical, cause.clone());
-                    self.update_from_cluster(Number::Target(target), at);
+                    self.set_opinion(
+                        TargetOrService::Target(target),
+                        State::Critical,
+                        cause.clone(),
+                    );
+                    self.update_from_cluster(TargetOrService::Target(target), at);
                     // The mesh reaches a host only after it has become critical.
                     let verdict = self.live.published.verdicts.get(target);
                     if verdict.state() == State::Critical
                         && matches!(verdict.bare_cause(), Cause::Missed(_))
                     {
                         self.set(
-                            Number::Target(target),
+                            TargetOrService::Target(target),
                             State::Critical,
                             &cause,
                             verdict.since(),
@@ -234,14 +243,14 @@ impl Publisher {
 
     /// Returns whether a verdict of the last run stays, although the prober has a first opinion now. A host that answers is still
     /// a zombie while one of its services has not been heard since.
-    fn keeps_restored(&mut self, number: Number, opinion: State, cause: &Cause) -> bool {
+    fn keeps_restored(&mut self, number: TargetOrService, opinion: State, cause: &Cause) -> bool {
         let row = number.row(&self.live);
         if !self.last_run.verdicts.has(row) {
             return false;
         }
         let restored = self.state(number);
         let stays = match number {
-            Number::Target(target) if opinion.is_up() => {
+            TargetOrService::Target(target) if opinion.is_up() => {
                 restored == State::Zombie && self.has_restored_service(target)
             }
             _ => outweighs(restored, opinion, cause),
@@ -259,13 +268,13 @@ impl Publisher {
         services.any(|(service, _)| {
             self.last_run
                 .verdicts
-                .has(Number::Service(service).row(&self.live))
+                .has(TargetOrService::Service(service).row(&self.live))
         })
     }
 
     /// Judges a host at `at` that was only a zombie because of a service that has just been judged again.
     fn judge_restored_host(&mut self, target: TargetIndex, at: Moment) {
-        let number = Number::Target(target);
+        let number = TargetOrService::Target(target);
         let opinion = self.live.observed.target_states.opinion(target).state;
         if self.last_run.verdicts.has(target.0)
             && opinion.is_up()
@@ -275,11 +284,11 @@ impl Publisher {
         }
     }
 
-    /// Notes this monitor's new opinion. A host that answers is still a zombie while one of its services is as dead as it was to
-    /// the monitor that observed it before, or to the last run of this one.
-    fn set_opinion(&mut self, number: Number, state: State, cause: Cause) {
+    /// Records this monitor's new opinion. A host that answers remains a zombie while one of its services has an inherited `dead`
+    /// verdict, from the monitor that observed it before or from the last run.
+    fn set_opinion(&mut self, number: TargetOrService, state: State, cause: Cause) {
         let lost = match number {
-            Number::Target(target) if state.is_up() => self.lost_service(target),
+            TargetOrService::Target(target) if state.is_up() => self.lost_service(target),
             _ => None,
         };
         let (state, cause) = match lost {
@@ -295,12 +304,13 @@ impl Publisher {
     fn lost_service(&self, target: TargetIndex) -> Option<Arc<str>> {
         let cluster = self.cluster.as_ref()?;
         let mut services = self.fleet.services_of(target);
-        let (_, service) = services
-            .find(|&(service, _)| cluster.is_inherited(Number::Service(service).row(&self.live)))?;
+        let (_, service) = services.find(|&(service, _)| {
+            cluster.is_inherited(TargetOrService::Service(service).row(&self.live))
+        })?;
         Some(service.name.clone())
     }
 
-    /// Returns whether a target that was held to be a zombie for such a service is none to the prober.
+    /// Returns whether a target is a zombie only because of an inherited verdict that no longer applies.
     fn is_no_longer_zombie(&self, target: TargetIndex) -> bool {
         let own = |cluster: &ClusterVerdicts| cluster.own_opinion(target.0);
         self.cluster.as_deref().map(own) == Some(State::Zombie)
@@ -314,13 +324,13 @@ impl Publisher {
             && self.lost_service(target).is_none()
     }
 
-    fn class_of(&self, number: Number) -> Option<&Class> {
+    fn class_of(&self, number: TargetOrService) -> Option<&Class> {
         let target = number.target(&self.fleet)?;
         Some(self.fleet.class_of(target))
     }
 
     /// Publishes a verdict that was made at `at`, if it is a new one.
-    fn judge(&mut self, number: Number, state: State, cause: Cause, at: Moment) {
+    fn judge(&mut self, number: TargetOrService, state: State, cause: Cause, at: Moment) {
         // One that was removed may be probed for a moment yet.
         let Some(&Class {
             group, flapping, ..
@@ -336,7 +346,7 @@ impl Publisher {
         if state == before {
             return;
         }
-        if let Number::Target(index) = number {
+        if let TargetOrService::Target(index) = number {
             self.metrics.count_change(group, state);
             let fleet = (&*self.live, &self.fleet);
             self.suspects.note(fleet, index, (state, &cause), at);
@@ -374,7 +384,7 @@ impl Publisher {
         let cause = Cause::Traced(Arc::new((reading.cause(), end)));
         self.live.published.causes.set(reading.index, &cause);
         self.offset = clock::offset();
-        let number = Number::Target(reading.index);
+        let number = TargetOrService::Target(reading.index);
         let states = [Some(State::Dead); 2];
         self.publish_event(&self.fleet, number, states, cause, clock::monotonic());
     }
@@ -383,7 +393,7 @@ impl Publisher {
     fn publish_event(
         &self,
         fleet: &Fleet,
-        number: Number,
+        number: TargetOrService,
         states: [Option<State>; 2],
         cause: Cause,
         at: Moment,
@@ -400,7 +410,7 @@ impl Publisher {
     fn event(
         &self,
         fleet: &Fleet,
-        number: Number,
+        number: TargetOrService,
         [from, to]: [Option<State>; 2],
         cause: Cause,
         at: Moment,
@@ -420,25 +430,27 @@ impl Publisher {
         })
     }
 
-    fn verdict(&self, number: Number) -> Verdict {
+    fn verdict(&self, number: TargetOrService) -> Verdict {
         match number {
-            Number::Target(index) => self.live.published.verdicts.get(index),
-            Number::Service(index) => self.live.published.service_verdicts.get(index),
+            TargetOrService::Target(index) => self.live.published.verdicts.get(index),
+            TargetOrService::Service(index) => self.live.published.service_verdicts.get(index),
         }
     }
 
-    fn state(&self, number: Number) -> State {
+    fn state(&self, number: TargetOrService) -> State {
         self.verdict(number).state()
     }
 
-    fn set(&self, number: Number, state: State, cause: &Cause, since: Moment) {
+    fn set(&self, number: TargetOrService, state: State, cause: &Cause, since: Moment) {
         let verdict = Verdict::new(state, cause, since);
         match number {
-            Number::Target(index) => {
+            TargetOrService::Target(index) => {
                 self.live.published.causes.set(index, cause);
                 self.live.published.verdicts.set(index, verdict);
             }
-            Number::Service(index) => self.live.published.service_verdicts.set(index, verdict),
+            TargetOrService::Service(index) => {
+                self.live.published.service_verdicts.set(index, verdict)
+            }
         }
     }
 }

@@ -1,12 +1,12 @@
-//! What a monitor leaves for its next run, in these files of its folder:
+//! The state that a monitor saves for its next run:
 //!
-//! | file | has | is written |
+//! | file | content | is written |
 //! | --- | --- | --- |
 //! | [`verdicts`] | targets and services that are not up, so that their alerts go on | within a second of a change |
-//! | [`counters`] | counters, histograms, and what replayed beats are told by | at the end. While services send beats every ten seconds |
+//! | [`counters`] | counters, histograms, and the state that detects replayed beats | at shutdown, and every ten seconds if there are services |
 //!
-//! Each is replaced at once and has a checksum. The schedule needs no file: it depends only on the clock and on the
-//! order of the targets, so pings keep their rhythm.
+//! Each file is replaced atomically and has a checksum. The schedule needs no file: it depends only on the clock and on the order
+//! of the targets, so pings keep their rhythm.
 
 mod counters;
 mod saver;
@@ -26,11 +26,11 @@ use probe_common::index::TargetIndex;
 pub use self::{counters::SavedCounters, saver::StateSaver, verdicts::SavedVerdicts};
 use super::{Monitor, PublisherMessage};
 
-/// What the last run has left.
+/// The state that the last run saved.
 pub struct SavedState {
     verdicts: Option<SavedVerdicts>,
     counters: Option<SavedCounters>,
-    /// Not all who were not well then have a verdict.
+    /// The end of the history. It also knows targets that were down but have no saved verdict.
     history: HistoryEnd,
 }
 
@@ -52,7 +52,7 @@ impl SavedState {
         }
     }
 
-    /// Has a monitor continue with it. To be called before the first fleet is probed.
+    /// Restores the state into a monitor. Call it before the first fleet is probed.
     pub fn restore(&mut self, monitor: &Monitor, fleet: &Fleet) {
         let live = &monitor.live;
         self.history.restore(live);
@@ -85,8 +85,8 @@ impl SavedState {
         }
     }
 
-    /// Has the targets continue that the `old` fleet lacked because their list was unread. To be called before the stage is
-    /// probed.
+    /// Restores the targets that the `old` fleet lacked because their discovery source had not been read. Call it before the
+    /// stage is probed.
     pub fn restore_late(&self, monitor: &Monitor, old: &Fleet, stage: &Stage) {
         let fleet = &stage.fleet;
         let mut is_late = vec![false; fleet.targets.len()];
@@ -122,8 +122,8 @@ impl SavedState {
     }
 }
 
-/// Returns the moment of this run for each of another run, which was saved at a real `time` with this [`clock::offset`]. A time before the start of this
-/// machine becomes that start; 0 stands for none, and stays.
+/// Returns a function that converts monotonic times of an earlier run to this run's clock. That run saved them at the wall-clock
+/// `time`, with this [`clock::offset`]. Times before the last boot become the boot time; 0 means none, and stays 0.
 fn by_this_clock(time: u64, offset: u64) -> impl Fn(Moment) -> Moment {
     // If the clock was set back since, the moment of the save is now rather than in the future.
     let now = clock::offset().saturating_add(time.saturating_sub(clock::realtime()));

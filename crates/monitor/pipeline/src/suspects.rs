@@ -1,4 +1,4 @@
-//! Looks for mass failures in the verdicts, and tells of them.
+//! Detects mass failures in the verdicts, and publishes and logs them.
 
 use std::sync::Arc;
 
@@ -17,8 +17,8 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::{InterfaceIndex, TargetIndex};
 
-/// Watches what silent hosts share. They are counted only when the first of them falls silent: most changes of fleet and network
-/// never matter here.
+/// Tracks what silent hosts have in common. Hosts are counted lazily, when the first one falls silent, because most changes of
+/// the fleet or the network happen while all are up.
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
@@ -27,10 +27,10 @@ pub(super) struct Suspects {
     /// Each failure in a sentence.
     sentences: Vec<Arc<str>>,
     is_counted: bool,
-    /// Whether was looked who is in maintenance since the last [`Self::update`].
+    /// Whether maintenance was checked since the last [`Self::update`].
     is_current: bool,
     has_died: bool,
-    /// Whether was looked for new suspects since the last [`Self::update`].
+    /// Whether new suspects were searched for since the last [`Self::update`].
     is_searched: bool,
     /// Whether the failures of the last run are shown as they were, because hosts have not been judged again yet.
     is_restored: bool,
@@ -38,7 +38,7 @@ pub(super) struct Suspects {
     now: Moment,
 }
 
-/// What tells where hosts are.
+/// The routes and the maintenance that decide where a host is counted.
 #[derive(Debug, Default)]
 struct Surroundings {
     network: Arc<Network>,
@@ -113,8 +113,8 @@ impl Suspects {
         self.sentences.get(suspect).cloned()
     }
 
-    /// Returns the mass failure that a target dies in, in a sentence. New ones are looked for before the first of those whose
-    /// verdicts are made together.
+    /// Returns the description of the mass failure that explains a target's death. The first death in a batch of verdicts
+    /// triggers a search for new failures.
     pub(super) fn explain_death(
         &mut self,
         live: &Live,
@@ -123,7 +123,7 @@ impl Suspects {
     ) -> Option<Arc<str>> {
         if !std::mem::replace(&mut self.is_searched, true) {
             self.has_died = true;
-            self.look(live, fleet);
+            self.search(live, fleet);
         }
         let location = self.surroundings.locate(fleet, target)?;
         let is_part = self.failures.explain_death(&location, self.now);
@@ -133,11 +133,11 @@ impl Suspects {
     /// Looks for mass failures after some verdicts or another change, and shows and logs them.
     pub(super) fn update(&mut self, live: &Live, fleet: &Arc<Fleet>) {
         self.is_searched = false;
-        self.look(live, fleet);
+        self.search(live, fleet);
         self.is_current = false;
     }
 
-    fn look(&mut self, live: &Live, fleet: &Arc<Fleet>) {
+    fn search(&mut self, live: &Live, fleet: &Arc<Fleet>) {
         if self.is_restored || !self.has_died && self.failures.suspects().is_empty() {
             return;
         }

@@ -27,11 +27,11 @@ use tokio::sync::broadcast::{Receiver, error::TryRecvError};
 
 use super::publisher::PublisherMessage;
 
-/// So many dead hosts wait for their sweep at most.
-const MOST_DEAD: usize = 20;
+/// The maximum number of dead hosts that wait for a trace.
+const MAX_QUEUED: usize = 20;
 
 /// The time between two pings: there are at most 50 a second.
-const PACE: Duration = Duration::from_millis(20);
+const PING_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How often new deaths are looked for.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -40,8 +40,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// send.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
 
-/// So many targets are looked at then, to find one whose path is due.
-const SEARCHED: usize = 10_000;
+/// The maximum number of targets that are scanned for one whose path is due.
+const MAX_SCANNED: usize = 10_000;
 
 /// Starts the thread. It signs its pings with the keys in `settings`, until it receives new settings.
 pub fn start(
@@ -70,12 +70,12 @@ struct Tracing {
     settings: Settings,
     reports: mpsc::Sender<PublisherMessage>,
     events: Receiver<Arc<Event>>,
-    /// Who died and has not been traced yet.
+    /// The dead targets that have not been traced yet.
     dead: VecDeque<TargetId>,
     known: KnownPaths,
     /// When the path to a host that answers is looked up next.
     next_lookup: Moment,
-    /// The last target that was looked at for that.
+    /// The index at which the last scan stopped.
     searched: usize,
 }
 
@@ -104,7 +104,7 @@ impl Tracing {
             match self.events.try_recv() {
                 Ok(event) if event.to == Some(State::Dead) && event.from != event.to => {
                     if let Subject::Target(id) = &event.subject
-                        && self.dead.len() < MOST_DEAD
+                        && self.dead.len() < MAX_QUEUED
                     {
                         self.dead.push_back(id.clone());
                     }
@@ -141,7 +141,7 @@ impl Tracing {
         }
         self.next_lookup = now + LOOKUP_INTERVAL.as_nanos() as u64;
         let count = fleet.targets.len();
-        for _ in 0..count.min(SEARCHED) {
+        for _ in 0..count.min(MAX_SCANNED) {
             self.searched = (self.searched + 1) % count;
             let index = TargetIndex(self.searched as u32);
             let address = fleet.target(index).and_then(|target| target.address);
@@ -179,7 +179,7 @@ impl Tracing {
                 // What did not leave gets no answer.
                 let _ = socket.ping(ttl);
             }
-            thread::sleep(PACE);
+            thread::sleep(PING_INTERVAL);
             if let Some(reply) = socket.reply() {
                 sweep.hear(reply);
             }

@@ -70,7 +70,7 @@ impl Director {
                     pace.start(quota, now);
                 }
             }
-            // What a monitor has forgotten, because it was killed, it would never end.
+            // Save before sending: after a kill, the monitor could not end an action that it does not remember.
             if !messages.is_empty() {
                 save(runner, &self.storage);
             }

@@ -10,8 +10,8 @@ use crate::{
     shared_orders::{ReceiverId, TargetOrders},
 };
 
-/// The place of an order in the queue; the least goes first. Among equals the oldest does, or the repetitions for some targets
-/// could use up all that a slow receiver accepts.
+/// The priority of an order; the lowest value is sent first. Ties go to the oldest order, or the repetitions for a few targets
+/// could use up the rate limit of a slow receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     /// The first message about an open incident, by its severity and its number of hosts.
@@ -27,13 +27,13 @@ pub enum Urgency {
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct ScheduledOrders {
     pub orders: TargetOrders,
-    /// When the first that waits is to be tried. If none waits, the newest is to be repeated then.
+    /// When the first pending order is tried. Without pending orders, when the newest one is repeated.
     pub due: Moment,
-    /// How often the first that waits has failed.
+    /// The failed attempts of the first pending order.
     pub attempts: u32,
     /// Whether it is being carried out.
     pub is_running: bool,
-    /// Whether something may have begun, also by another monitor or before a restart.
+    /// Whether the action may have started, possibly on another monitor or before a restart.
     pub has_begun: bool,
     /// Whether they were taken over, and none has succeeded here since.
     pub is_inherited: bool,

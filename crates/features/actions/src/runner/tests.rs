@@ -95,7 +95,7 @@ impl Leader {
     fn start(&mut self, most: usize) -> Vec<Vec<ActionEvent>> {
         self.now = self.now + 1_000_000_000;
         let (runner, now) = (&mut self.runner, self.now);
-        runner.look_at_incidents(&Severity::ALL, &self.live.incidents, false, now);
+        runner.poll_incidents(&Severity::ALL, &self.live.incidents, false, now);
         let (overview, observation) = (self.live.overview(), Observation::default());
         runner.start(Some(TERM), most, &overview, &observation, |_| false, now)
     }
@@ -299,6 +299,6 @@ fn figures_from_before_a_gap_are_no_update() {
     let board = &first.live.incidents;
     first
         .runner
-        .look_at_incidents(&Severity::ALL, board, true, first.now);
+        .poll_incidents(&Severity::ALL, board, true, first.now);
     assert!(first.run(9, Ok(())).is_empty());
 }

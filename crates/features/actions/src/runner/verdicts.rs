@@ -62,7 +62,10 @@ impl VerdictWatch {
             .selection
             .decide(rule.limits, wait, groups, candidates, now);
         self.warn_of_limit(rule, &decision);
-        self.skipped = [decision.beyond_share.values().sum(), decision.beyond_rate];
+        self.skipped = [
+            decision.over_at_most.values().sum(),
+            decision.over_per_minute,
+        ];
         Some(decision)
     }
 
@@ -81,7 +84,7 @@ impl VerdictWatch {
         if !known.is_some_and(|known| rule.may_begin(&known)) {
             return false;
         }
-        // A program may restart the host, which may live if the monitor cannot tell.
+        // A command may restart the host, so it must not run while the monitor cannot tell that the host is down.
         if !rule.action.policy().follows_states && !self.selection.has_matched(&subject, wait, now)
         {
             return false;
@@ -152,7 +155,7 @@ impl VerdictWatch {
         });
         let mut candidates: Vec<_> = targets.chain(services).collect();
         for subject in active {
-            // Of a target that is no longer judged, nobody will know that it is up.
+            // A target that is no longer judged would never be seen to recover.
             let is_covered = |known: &SubjectReading<'_>| {
                 rule.scope.contains(&self.fleet, known.target) && self.fleet.judges(known.index)
             };
@@ -186,7 +189,7 @@ impl VerdictWatch {
     /// Logs when a group reaches `at_most`, and when it is within the limit again.
     fn warn_of_limit(&mut self, rule: &ActionRule, decision: &Decision) {
         let (name, at_most) = (&rule.name, rule.limits.at_most);
-        for (group, more) in &decision.beyond_share {
+        for (group, more) in &decision.over_at_most {
             if self.full.contains(group) {
                 continue;
             }
@@ -202,10 +205,10 @@ impl VerdictWatch {
             }
         }
         for group in &self.full {
-            if !decision.beyond_share.contains_key(group) {
+            if !decision.over_at_most.contains_key(group) {
                 tracing::info!(rule = %name, %group, "action {name}: group {group} is within at_most {at_most}% again");
             }
         }
-        self.full = decision.beyond_share.keys().cloned().collect();
+        self.full = decision.over_at_most.keys().cloned().collect();
     }
 }

@@ -35,7 +35,7 @@ impl<'a> OrderWriter<'a> {
         };
         let renewed = before.clone().about(&overview.fleet, known.target);
         let waits = self.rule.waits(known.maintenance.is_some());
-        if waits || !self.rule.action.tells_apart(before, &renewed) {
+        if waits || !self.rule.action.distinguishes(before, &renewed) {
             return;
         }
         self.order(overview, subject, ActionPhase::End, None);
@@ -59,9 +59,9 @@ impl<'a> OrderWriter<'a> {
             let reason = self.rule.reason_for(&known);
             reason.filter(|_| !self.rule.waits(in_maintenance))
         });
-        let told = self.orders.newest(subject).map(|order| order.to);
-        if reason.is_some() && told != reason {
-            let from = told.and_then(ReportedState::state);
+        let reported = self.orders.newest(subject).map(|order| order.to);
+        if reason.is_some() && reported != reason {
+            let from = reported.and_then(ReportedState::state);
             self.order(overview, subject, ActionPhase::Start, from);
         }
     }
@@ -103,8 +103,8 @@ impl<'a> OrderWriter<'a> {
             event.address = start.address;
             event.labels.clone_from(&start.labels);
         }
-        let told = || Some(self.orders.newest(subject)?.to);
-        event.from = from.map(ReportedState::from).or_else(told);
+        let reported = || Some(self.orders.newest(subject)?.to);
+        event.from = from.map(ReportedState::from).or_else(reported);
         self.add(event);
     }
 

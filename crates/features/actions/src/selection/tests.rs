@@ -61,7 +61,7 @@ fn limit_holds_when_most_of_a_rack_dies() {
         |dead, now| selection.decide(ActionLimits::default(), 0, &members(100), dead, Moment(now));
     let decision = decide(dead_since(1, 0..60), SECOND);
     assert_eq!(decision.started.len(), 30);
-    assert_eq!(decision.beyond_share, BTreeMap::from([("web".into(), 30)]));
+    assert_eq!(decision.over_at_most, BTreeMap::from([("web".into(), 30)]));
     let later = decide(dead_since(1, 0..60), 300 * SECOND);
     assert!(
         later.started.is_empty() && later.ended.is_empty(),
@@ -143,7 +143,7 @@ fn flapping_host_makes_room_for_a_dead_one() {
     let decision = decide([vec![flapping], dead].concat(), 3);
     assert_eq!(decision.started, [host("web", 2)]);
     assert_eq!(decision.ended, [host("web", 1)]);
-    assert_eq!(decision.beyond_share, BTreeMap::new());
+    assert_eq!(decision.over_at_most, BTreeMap::new());
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn rate_limit_defers_targets_to_the_next_minute() {
     let mut decide = |now| {
         let dead = dead_since(0, 0..12);
         let decision = selection.decide(limits, 0, &members(12), dead, Moment(now * SECOND));
-        (decision.started.len(), decision.beyond_rate)
+        (decision.started.len(), decision.over_per_minute)
     };
     assert_eq!(decide(1), (5, 7));
     assert_eq!(decide(60), (0, 7));
@@ -206,8 +206,8 @@ fn limits_count_what_other_monitors_do() {
     let mut decide = |now| {
         let dead = dead_since(1, 1..9);
         let decision = selection.decide(limits, 0, &members(10), dead, Moment(now * SECOND));
-        let beyond_share = decision.beyond_share.values().sum::<usize>();
-        (decision.started, beyond_share, decision.beyond_rate)
+        let over_at_most = decision.over_at_most.values().sum::<usize>();
+        (decision.started, over_at_most, decision.over_per_minute)
     };
     assert_eq!(decide(100), (vec![host("web", 4)], 0, 4));
     assert_eq!(decide(130), (vec![host("web", 5)], 3, 0));
@@ -260,9 +260,9 @@ proptest! {
             expected.extend(decision.started);
             prop_assert_eq!(active, &expected, "every change is told");
             // A host is left out only if a limit is reached, and is counted then.
-            let beyond_share = decision.beyond_share.values().sum::<usize>();
-            prop_assert!(beyond_share == 0 || active.len() + selection.leaving.len() >= own.limit(size));
-            prop_assert!(decision.beyond_rate == 0 || recent == per_minute as usize);
+            let over_at_most = decision.over_at_most.values().sum::<usize>();
+            prop_assert!(over_at_most == 0 || active.len() + selection.leaving.len() >= own.limit(size));
+            prop_assert!(decision.over_per_minute == 0 || recent == per_minute as usize);
         }
     }
 }

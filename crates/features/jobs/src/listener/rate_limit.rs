@@ -16,8 +16,8 @@ type Subject = Option<([u64; 2], bool)>;
 /// The generic cell rate algorithm.
 #[derive(Default)]
 pub(super) struct RateLimit {
-    /// When each subject has its whole burst again.
-    rested: HashMap<Subject, Moment>,
+    /// When the bucket of each subject is full again.
+    refilled: HashMap<Subject, Moment>,
     next_cleanup: Moment,
 }
 
@@ -26,13 +26,13 @@ impl RateLimit {
     pub fn admits(&mut self, subject: Subject, now: Moment) -> bool {
         if now >= self.next_cleanup {
             self.next_cleanup = now + (BURST * INTERVAL).as_nanos() as u64;
-            self.rested.retain(|_, rested| *rested > now);
+            self.refilled.retain(|_, refilled| *refilled > now);
         }
-        let rested = self.rested.entry(subject).or_insert(now);
-        let next = now.max(*rested) + INTERVAL.as_nanos() as u64;
+        let refilled = self.refilled.entry(subject).or_insert(now);
+        let next = now.max(*refilled) + INTERVAL.as_nanos() as u64;
         let is_admitted = next.since(now) <= (BURST * INTERVAL).as_nanos() as u64;
         if is_admitted {
-            *rested = next;
+            *refilled = next;
         }
         is_admitted
     }

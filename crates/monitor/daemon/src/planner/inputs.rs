@@ -1,4 +1,4 @@
-//! Plans the way to the next fleet from what is configured, listed and adopted.
+//! Computes the stages that lead to the next fleet, from the configuration, the discovery sources and the adopted services.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,13 +12,13 @@ use heartprobe_pipeline::OwnShare;
 
 use crate::sources::Listed;
 
-/// What a plan is made of.
+/// The inputs of a plan.
 pub struct PlanInputs {
-    /// Who is probed now.
+    /// The current fleet.
     pub current: Arc<Fleet>,
-    /// What files list now.
+    /// The current targets of the discovery sources.
     pub listed: Arc<Listed>,
-    /// What they listed when the current fleet was planned.
+    /// The targets of the discovery sources when the current fleet was planned.
     pub listed_before: Arc<Listed>,
     /// Which targets are to have series of their own; `None`: as suits their number.
     pub detail: Option<Detail>,
@@ -36,20 +36,20 @@ pub struct PlanInputs {
 pub enum DesiredFleet {
     /// The same targets, at the addresses that their names have now.
     Moved,
-    /// Another part of this same fleet, with these services adopted: monitors share it.
+    /// Another shard of this same fleet, with these adopted services.
     PartOf(Arc<Fleet>, Vec<Adopted>),
     /// What is configured now, what files list, and these services.
     Current(Vec<Adopted>),
-    /// The same with another configuration.
+    /// Like [`Self::Current`], but from a new configuration.
     Configured(Box<Config>, Vec<Adopted>),
 }
 
-/// What a job comes to: a plan, or why there is none.
+/// A plan, or the reason why it was refused.
 pub type PlanResult = anyhow::Result<Plan>;
 
-/// The way to the next fleet.
+/// The stages that lead to the next fleet.
 pub struct Plan {
-    /// One after the other.
+    /// The stages, in the order in which they are applied.
     pub stages: Vec<Stage>,
     /// The lists whose targets are in it; `None`: the same as before.
     pub listed: Option<Arc<Listed>>,
@@ -158,7 +158,7 @@ fn listings(listed: &Listed) -> impl Iterator<Item = &Arc<Listing>> {
     listed.lists.iter().map(|(_, listing)| listing)
 }
 
-/// Returns why the targets of some lists are not probed: of those of the `new` ones that differ from those `used` instead.
+/// Returns `refusal` as the problem of each list in `new` that differs from the lists that are `used` instead.
 fn refused(refusal: &anyhow::Error, new: &Listed, used: &Listed) -> ListProblems {
     let what = format!("targets of files stay as they were: {refusal:#}");
     let is_used = |listing| listings(used).any(|used| Arc::ptr_eq(used, listing));
@@ -170,7 +170,7 @@ fn id((source, listing): &(Arc<TargetSource>, Arc<Listing>)) -> ListId {
     (source.group().into(), listing.file.clone())
 }
 
-/// Returns those of these lists that a configuration has, too.
+/// Returns the lists whose sources are still in `config`.
 fn still_configured(config: &Config, listed: &Listed) -> Listed {
     let find = |(source, listing): &(Arc<TargetSource>, Arc<Listing>)| {
         let mut sources = config.sources.iter();

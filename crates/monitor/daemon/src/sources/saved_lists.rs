@@ -55,13 +55,14 @@ impl SavedLists {
         listing
     }
 
-    /// Keeps the text of a valid list. The first error is logged.
+    /// Saves the text of a valid list.
     pub fn save(&self, source: &TargetSource, list: &Path, text: &[u8]) {
         let file = self.folder.join(list_name(source, list));
         self.failures.record(&self.folder, &replace(&file, text));
     }
 
-    /// Removes the lists of a source except these: a file that is gone and comes back must not have the targets of then.
+    /// Removes the saved lists of a source, except `lists`. A file that is deleted and later recreated must not bring back its
+    /// old targets.
     pub fn keep(&self, source: &TargetSource, lists: &[PathBuf]) {
         let of_source = source_name(source);
         let kept: HashSet<_> = lists.iter().map(|list| list_name(source, list)).collect();

@@ -1,4 +1,4 @@
-//! Which targets people mean.
+//! Resolves the hosts that an operator names for maintenance.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,7 +49,7 @@ impl Hosts {
         let named: Vec<_> = named.filter_map(|index| fleet.target(index)).collect();
         match *named {
             [] => {}
-            // With its group, however it was called: so it is found again.
+            // Always store the group too, so that any spelling of the name finds the window later.
             [target] => {
                 let id = fleet.id_of(target);
                 return Ok(labels(&[("group", &*id.group), ("target", &*id.target)]));

@@ -22,7 +22,7 @@ pub const LAST_SECOND: u64 = 253_402_300_799;
 /// The time in which people work on some targets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaintenanceWindow {
-    /// Tells it from others, on all monitors of a cluster.
+    /// Identifies the window on all monitors of a cluster.
     pub id: String,
     /// The labels that its targets have, `group` and `target` among them.
     pub labels: BTreeMap<String, String>,
@@ -34,7 +34,7 @@ pub struct MaintenanceWindow {
     /// When it ends by itself.
     #[serde(with = "rfc3339")]
     pub until: SystemTime,
-    /// Whether somebody has ended it before.
+    /// Whether an operator has ended it early.
     #[serde(default)]
     pub ended: bool,
     /// Set if it begins later, recurs, or selects by more than equal labels.
@@ -45,7 +45,7 @@ pub struct MaintenanceWindow {
     pub list: Option<Box<HostList>>,
 }
 
-/// What a window has beyond labels that hold from now on.
+/// The selector and schedule of a window that plain labels and an immediate start cannot express.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     /// Its targets, for people.
@@ -180,7 +180,7 @@ impl MaintenanceWindow {
         self.occurrence_after(UNIX_EPOCH, now)
     }
 
-    /// The same among the occurrences that begin later than `skipped`.
+    /// Works like [`Self::occurrence`], but ignores occurrences that begin at or before `skipped`.
     pub(super) fn occurrence_after(&self, skipped: SystemTime, now: SystemTime) -> Option<Self> {
         let Some(Repeat { cron, duration }) = self.repeat() else {
             return (now < self.until).then(|| self.clone());
@@ -209,8 +209,8 @@ impl MaintenanceWindow {
         one
     }
 
-    /// Returns the entry that ends all occurrences of this occurrence's series that hold at `now`, if later ones overlap it. An entry
-    /// for each could be too many.
+    /// Returns one entry that ends every occurrence of this series that is active at `now`, or `None` if occurrences do not
+    /// overlap. An entry for each occurrence could exceed the limit of windows.
     pub fn end_of_overlapping(&self, now: SystemTime) -> Option<Self> {
         let Repeat { cron, duration } = self.repeat()?;
         (cron.after(millis(self.since))? <= millis(now)).then(|| Self {
@@ -234,7 +234,7 @@ impl MaintenanceWindow {
         }
     }
 
-    /// Returns whether people call its target so: `TARGET` or `GROUP/TARGET`. They may do so after it was removed, too.
+    /// Returns whether `name` is the window's target, as `TARGET` or `GROUP/TARGET`. The target need not exist any more.
     pub fn is_called(&self, name: &str) -> bool {
         if let Some(hosts) = self.hosts() {
             return hosts == name
@@ -264,7 +264,7 @@ impl fmt::Display for MaintenanceWindow {
     }
 }
 
-/// Times as texts.
+/// Serialises times in the format of RFC 3339.
 mod rfc3339 {
     use std::time::SystemTime;
 

@@ -1,4 +1,4 @@
-//! Keeps incidents over a restart. A thread of its own writes them, so that a disk that hangs delays none for long.
+//! Saves incidents across restarts. A separate thread writes them, so a hanging disk delays an incident only briefly.
 
 use std::{
     io,
@@ -83,7 +83,7 @@ pub struct IncidentStorage {
 }
 
 impl IncidentStorage {
-    /// Starts the writing thread. `saved` is what the folder has already, if it has a file.
+    /// Starts the writing thread. `saved` holds the open incidents that are already on disk, or is `None` without a file.
     pub fn start(folder: PathBuf, saved: Option<Vec<Arc<Incident>>>) -> io::Result<Self> {
         let (done, results) = mpsc::channel();
         let writer = Worker::start("incident-store", Duration::ZERO, move |inbox| {

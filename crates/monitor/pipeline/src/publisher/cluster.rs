@@ -9,7 +9,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::TargetIndex;
 
-use super::{ClusterVerdicts, LINES, Number, Publisher};
+use super::{ClusterVerdicts, LINES, Publisher, TargetOrService};
 
 /// How often lasting disputes are looked for.
 const DISPUTE_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ impl Publisher {
     }
 
     /// Makes a verdict of the last run this monitor's own opinion, if it was down. Returns whether it was.
-    pub(super) fn restore_opinion(&mut self, number: Number) -> bool {
+    pub(super) fn restore_opinion(&mut self, number: TargetOrService) -> bool {
         let verdict = self.verdict(number);
         let state = verdict.state();
         let is_down = matches!(state, State::Dead | State::Zombie);
@@ -39,8 +39,8 @@ impl Publisher {
         true
     }
 
-    /// Judges what still has its verdict of the last run, if there was time to hear the other monitors by `now`, and its mass
-    /// failures.
+    /// Ends the grace period at `now`: restored verdicts and mass failures are judged again, since the other monitors have had
+    /// time to vote.
     pub(super) fn end_restored(&mut self, now: Moment) {
         if now < self.last_run.until {
             return;
@@ -51,7 +51,7 @@ impl Publisher {
         }
         let rows = self.last_run.verdicts.take();
         for &row in &rows {
-            self.update_from_cluster(Number::of_row(row, &self.live), now);
+            self.update_from_cluster(TargetOrService::of_row(row, &self.live), now);
         }
         if !rows.is_empty() {
             self.finish();
@@ -66,7 +66,7 @@ impl Publisher {
             return;
         };
         for row in cluster.receive(message, now) {
-            self.update_from_cluster(Number::of_row(row, &self.live), now);
+            self.update_from_cluster(TargetOrService::of_row(row, &self.live), now);
         }
         self.note_votes(now);
         self.finish();
@@ -108,8 +108,8 @@ impl Publisher {
         }
     }
 
-    /// Makes the verdict that the cluster may hold something new on, at `now`.
-    pub(super) fn update_from_cluster(&mut self, number: Number, now: Moment) {
+    /// Recomputes the cluster's verdict on a target or service at `now`.
+    pub(super) fn update_from_cluster(&mut self, number: TargetOrService, now: Moment) {
         let before = self.state(number);
         let Some((state, cause, is_disputed)) = self.verdict_of_cluster(number, before, now) else {
             return;
@@ -120,7 +120,7 @@ impl Publisher {
             let is_open = match state {
                 // After a start the others are not heard yet.
                 State::Pending | State::Unknown => true,
-                // Who does not have a new target yet says nothing against it, as if it were up.
+                // A monitor that does not know a new target yet casts no vote against it, which looks like `up`.
                 State::Up => self.cluster.as_deref().map(own) == Some(State::Pending),
                 _ => false,
             };
@@ -131,16 +131,16 @@ impl Publisher {
         }
         self.judge(number, state, cause, now);
         match number {
-            Number::Target(target) => {
+            TargetOrService::Target(target) => {
                 let missed_by = self.missed_by(target, state, is_disputed, now);
                 self.live.published.disputes.set(target, missed_by, now);
             }
-            Number::Service(_) if (before == State::Dead) != (state == State::Dead) => {
+            TargetOrService::Service(_) if (before == State::Dead) != (state == State::Dead) => {
                 if let Some(target) = number.target_index(&self.fleet) {
-                    self.update_from_cluster(Number::Target(target), now);
+                    self.update_from_cluster(TargetOrService::Target(target), now);
                 }
             }
-            Number::Service(_) => {}
+            TargetOrService::Service(_) => {}
         }
     }
 
@@ -177,22 +177,22 @@ impl Publisher {
     /// there is no cluster.
     pub(super) fn verdict_of_cluster(
         &mut self,
-        number: Number,
+        number: TargetOrService,
         before: State,
         now: Moment,
     ) -> Option<(State, Cause, bool)> {
         let row = number.row(&self.live);
         let (mut state, mut cause, is_disputed) = self.cluster.as_mut()?.verdict(row, before, now);
         match number {
-            Number::Target(target) if state.is_up() || state == State::Zombie => {
+            TargetOrService::Target(target) if state.is_up() || state == State::Zombie => {
                 if let Some(dead) = self.cause_of_zombie(target, now)
                     && (state == State::Zombie || self.is_zombie_to_some(target, now))
                 {
                     (state, cause) = (State::Zombie, dead);
                 }
             }
-            Number::Target(_) => {}
-            Number::Service(service) => {
+            TargetOrService::Target(_) => {}
+            TargetOrService::Service(service) => {
                 if let (Cause::FailureReported(name), Some(service)) =
                     (&mut cause, self.fleet.service(service))
                 {
@@ -218,7 +218,11 @@ impl Publisher {
         let mut services = self.fleet.services_of(target);
         services.find_map(|(number, service)| {
             let before = self.live.published.service_verdicts.get(number).state();
-            match cluster.verdict(Number::Service(number).row(&self.live), before, now) {
+            match cluster.verdict(
+                TargetOrService::Service(number).row(&self.live),
+                before,
+                now,
+            ) {
                 (State::Dead, Cause::FailureReported(_), _) => {
                     Some(Cause::FailureReported(service.name.clone()))
                 }

@@ -7,10 +7,10 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, mass_failure::MassFailureMode, verdict::State};
 use probe_common::index::TargetIndex;
 
-use super::{Number, Publisher};
+use super::{Publisher, TargetOrService};
 
-/// Who would be dead, and why.
-pub(super) type DeferredDeaths = HashMap<Number, DeferredDeath>;
+/// The held deaths, by target or service.
+pub(super) type DeferredDeaths = HashMap<TargetOrService, DeferredDeath>;
 
 #[derive(Debug)]
 pub(super) struct DeferredDeath {
@@ -20,11 +20,11 @@ pub(super) struct DeferredDeath {
 }
 
 impl Publisher {
-    /// Returns the verdict to publish in place of a new one: `unknown` for who died in a mass failure. In a cluster the votes
-    /// decide.
+    /// Returns the verdict to publish instead of a new one: a death within a mass failure becomes `unknown`. In a cluster, the
+    /// votes decide.
     pub(super) fn defer_death(
         &mut self,
-        number: Number,
+        number: TargetOrService,
         state: State,
         cause: Cause,
     ) -> (State, Cause) {
@@ -42,13 +42,13 @@ impl Publisher {
         (State::Unknown, Cause::MassFailure(failure))
     }
 
-    /// Has a death wait for the end of its mass failure.
-    pub(super) fn wait_for_end(&mut self, number: Number, cause: Cause) {
+    /// Holds a death until its mass failure ends.
+    pub(super) fn wait_for_end(&mut self, number: TargetOrService, cause: Cause) {
         let deferred = DeferredDeath { cause, over: None };
         self.deferred.insert(number, deferred);
     }
 
-    /// Judges at `now` whose mass failure is over, when there was time to answer again.
+    /// Marks held hosts dead once their mass failure has ended and they have had time to reply.
     pub(super) fn judge_deferred(&mut self, now: Moment) {
         // Routes or maintenance may have changed since the last verdict.
         self.suspects.update(&self.live, &self.fleet);
@@ -77,10 +77,10 @@ impl Publisher {
 
     /// Returns the host whose death waits for the end of a mass failure: the target itself, or the silent one that a service is
     /// on.
-    fn silent_host(&self, number: Number) -> Option<TargetIndex> {
+    fn silent_host(&self, number: TargetOrService) -> Option<TargetIndex> {
         let holds = |class: &Class| class.mass_failure == MassFailureMode::Hold;
         let host = number.target_index(&self.fleet)?;
-        let is_silent = matches!(number, Number::Target(_))
+        let is_silent = matches!(number, TargetOrService::Target(_))
             || !matches!(
                 self.live.observed.target_states.opinion(host).state,
                 State::Up | State::Overloaded | State::Zombie

@@ -1,32 +1,32 @@
-//! Who flaps: one line when it begins, one when it ends, and none between.
+//! Tracks flapping. The log gets one line when it begins and one when it ends.
 
 use heartprobe_live::events::Subject;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::RowIndex;
 
-use super::{LINES, Number, Publisher};
+use super::{LINES, Publisher, TargetOrService};
 
 impl Publisher {
-    /// Notes that somebody went down at `at`.
-    pub(super) fn note_outage(&mut self, number: Number, at: Moment) {
+    /// Records that a target or service went down at `at`.
+    pub(super) fn note_outage(&mut self, number: TargetOrService, at: Moment) {
         if self.damping.note_outage(number, at) {
             self.show_flapping(number, true);
             self.new_flapping.push(number);
         }
     }
 
-    /// Forgets the outages of who had this number before.
-    pub(super) fn forget_outages(&mut self, number: Number) {
+    /// Forgets the outages of the previous owner of an index.
+    pub(super) fn forget_outages(&mut self, number: TargetOrService) {
         if self.damping.remove(number) {
             self.show_flapping(number, false);
         }
     }
 
-    /// Logs who has begun to flap.
+    /// Logs the targets and services that have begun to flap.
     pub(super) fn log_flapping(&mut self) {
         let new = std::mem::take(&mut self.new_flapping);
-        for (subject, _) in self.first_of(&new) {
+        for (subject, _) in self.logged_part(&new) {
             tracing::warn!(%subject, "{subject} is flapping: its changes are not logged until it settles");
         }
         if new.len() > LINES {
@@ -34,7 +34,7 @@ impl Publisher {
         }
     }
 
-    /// Looks who has settled by `now`.
+    /// Ends the flapping of the targets and services that have been stable until `now`.
     pub(super) fn settle(&mut self, now: Moment) {
         let mut damping = std::mem::take(&mut self.damping);
         let may_flap = |number| self.class_of(number).is_some_and(|class| class.flapping);
@@ -43,7 +43,7 @@ impl Publisher {
         for &number in &settled {
             self.show_flapping(number, false);
         }
-        for (subject, state) in self.first_of(&settled) {
+        for (subject, state) in self.logged_part(&settled) {
             tracing::info!(%subject, "{subject} has settled: it is {}", state.name());
         }
         if settled.len() > LINES {
@@ -51,13 +51,13 @@ impl Publisher {
         }
     }
 
-    /// Returns those that are logged, with their states.
-    fn first_of(&self, numbers: &[Number]) -> impl Iterator<Item = (Subject, State)> {
+    /// Returns the first [`LINES`] targets or services, with their states.
+    fn logged_part(&self, numbers: &[TargetOrService]) -> impl Iterator<Item = (Subject, State)> {
         let first = numbers.iter().take(LINES);
         first.filter_map(|&number| Some((number.subject(&self.fleet)?, self.state(number))))
     }
 
-    fn show_flapping(&self, number: Number, is_flapping: bool) {
+    fn show_flapping(&self, number: TargetOrService, is_flapping: bool) {
         let row = RowIndex(number.row(&self.live));
         self.live.published.flapping.set(row, is_flapping);
     }

@@ -6,11 +6,11 @@ use heartprobe_fleet::Fleet;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 
-use super::{Number, Publisher};
+use super::{Publisher, TargetOrService};
 
 impl Publisher {
-    /// Shows this fleet from `now` on. A new target is pending before it is visible: under its name nobody reads or
-    /// hears of another one that had its number before.
+    /// Publishes a new fleet. A new target is reset to pending before it becomes visible, so that it never shows the state of the
+    /// previous owner of its index.
     pub(super) fn set_fleet(&mut self, fleet: Arc<Fleet>, now: Moment) {
         let old = std::mem::replace(&mut self.fleet, fleet);
         self.suspects.forget_fleet();
@@ -18,7 +18,7 @@ impl Publisher {
         self.live.observed.recent_pings.set_fleet_size(fleet.len());
         let cluster = self.cluster.as_mut();
         let new = cluster.map_or_else(Vec::new, |cluster| cluster.set_fleet(fleet, now));
-        let changed: Vec<Number> = Number::all_of([&old, fleet])
+        let changed: Vec<TargetOrService> = TargetOrService::all_of([&old, fleet])
             .filter(|number| number.name(&old) != number.name(fleet))
             .collect();
         // At the start there may be verdicts of the last run.
@@ -40,7 +40,7 @@ impl Publisher {
             }
             self.last_run.verdicts.remove(number.row(&self.live));
             self.forget_outages(number);
-            // Who is only called otherwise from now on stays in its state. If its death waits, it goes on waiting.
+            // A target that is only renamed keeps its state, and a held death stays held.
             let is_renamed = [&old, fleet].map(|fleet| number.target(fleet).is_some()) == [true; 2];
             if is_renamed && self.deferred.contains_key(&number) {
                 continue;
@@ -51,13 +51,13 @@ impl Publisher {
                 .map(|_| (self.state(number), Cause::Renamed));
             let (state, cause) = known.unwrap_or_else(|| self.first_verdict(number, now));
             self.set(number, state, &cause, now);
-            if let Number::Target(target) = number {
+            if let TargetOrService::Target(target) = number {
                 self.live.published.disputes.set(target, None, now);
             }
         }
         self.metrics.set_groups(&fleet.groups);
         self.live.fleet.store(fleet.clone());
-        // Removed targets come first: a name may be another number's now.
+        // Removed targets come first, because a name may have moved to another index.
         for &number in &changed {
             let states = [Some(self.state(number)), None];
             self.publish_event(&old, number, states, Cause::Removed, now);
@@ -79,7 +79,7 @@ impl Publisher {
             self.publish_event(fleet, number, [None, Some(verdict.state())], cause, now);
         }
         for row in new {
-            let number = Number::of_row(row, &self.live);
+            let number = TargetOrService::of_row(row, &self.live);
             // The others may not have it yet. Until they have said so, it is not up.
             if !is_first && self.state(number) == State::Pending {
                 self.last_run.keep(row, now);
@@ -90,8 +90,8 @@ impl Publisher {
         self.live.observed.probers.set_published(fleet.version);
     }
 
-    /// Returns the verdict on something new. Where monitors share the fleet, another one may have observed it before.
-    fn first_verdict(&mut self, number: Number, now: Moment) -> (State, Cause) {
+    /// Returns the first verdict on a new target or service. In a sharded cluster, another monitor may have observed it before.
+    fn first_verdict(&mut self, number: TargetOrService, now: Moment) -> (State, Cause) {
         let is_shared = self.fleet.part.is_some();
         match is_shared
             .then(|| self.verdict_of_cluster(number, State::Pending, now))

@@ -8,19 +8,19 @@ use heartprobe_verdicts::verdict::State;
 
 use crate::restored::RestoredVerdicts;
 
-/// How long a start or a new target leaves others time to answer, ns: mass failures of the last run stay, and so do its verdicts
-/// while too few other monitors are heard.
+/// The grace period after a start or a new target. During it, restored mass failures stay, and so do restored verdicts while too
+/// few other monitors have voted.
 pub(super) const GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct LastRun {
     /// The verdicts that have not been judged again.
     pub verdicts: RestoredVerdicts,
-    /// Who was not well when its history ended, and has not been judged since.
+    /// The targets and services that were not up at the end of the history, and have not been judged since.
     pub unwell: HashMap<Subject, State>,
     /// See [`PublisherMessage::Continued`](super::PublisherMessage::Continued).
     pub continued: Vec<bool>,
-    /// Until when its verdicts need no other monitors, and its mass failures no silent hosts.
+    /// The end of the grace period.
     pub until: Moment,
 }
 

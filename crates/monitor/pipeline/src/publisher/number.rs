@@ -1,4 +1,4 @@
-//! Targets and services by their numbers.
+//! Identifies a target or a service by its index.
 
 use heartprobe_fleet::{Fleet, Label, Service, ServiceId, Target};
 use heartprobe_live::{
@@ -10,14 +10,14 @@ use heartprobe_live::{
 use heartprobe_verdicts::cause::Cause;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
-/// The number of a target or of a service.
+/// The index of a target or of a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Number {
+pub(super) enum TargetOrService {
     Target(TargetIndex),
     Service(ServiceIndex),
 }
 
-impl Number {
+impl TargetOrService {
     /// Returns the numbers that these fleets have.
     pub fn all_of(fleets: [&Fleet; 2]) -> impl Iterator<Item = Self> + use<> {
         let most =
@@ -35,7 +35,7 @@ impl Number {
         }
     }
 
-    /// Returns what has this row.
+    /// Returns the target or service that owns a row.
     pub fn of_row(row: u32, live: &Live) -> Self {
         match row.checked_sub(live.observed.target_states.capacity()) {
             None => Self::Target(TargetIndex(row)),
@@ -99,7 +99,7 @@ impl Number {
         })
     }
 
-    /// Returns what the one with this number is called.
+    /// Returns the names that identify the target or service.
     pub fn name(self, fleet: &Fleet) -> Option<(&str, Label<'_>, Option<&str>)> {
         let target = self.target(fleet)?;
         let service = self.service(fleet).map(|service| &*service.name);

@@ -1,8 +1,7 @@
-//! The verdicts on the whole fleet, where monitors share it: on what this one observes its own, and on the rest what follows from
-//! the votes of the others.
+//! The verdicts on the whole fleet of a sharded cluster: this monitor's own for its shard, and those from the votes of other
+//! monitors for the rest.
 //!
-//! They are brought up to date while there are no messages, a few at a time: however large the fleet is, this monitor's own
-//! verdicts do not wait for that.
+//! They are updated in short slices while the publisher is idle, so this monitor's own verdicts never wait for them.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -20,22 +19,22 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::TargetIndex;
 
-use super::{Number, Publisher};
+use super::{Publisher, TargetOrService};
 
-/// How long some are brought up to date before it is looked for a message.
+/// How long an update runs before the publisher checks for messages again.
 const TIME_SLICE: Duration = Duration::from_millis(1);
 
-/// If more wait than this, all are brought up to date.
+/// If more updates are queued, the whole fleet is updated instead.
 const MOST_WAITING: usize = 1 << 20;
 
-/// What is to be brought up to date, and who flaps.
+/// The queue of verdicts to update, and the flapping state of the whole fleet.
 #[derive(Default)]
 pub(super) struct SharedVerdicts {
     /// Targets and services, by the keys that all monitors know them by.
     waiting: VecDeque<u64>,
     /// The next target, while all are brought up to date.
     next: Option<TargetIndex>,
-    /// When all are due once more: the last votes of a monitor that is gone count only for a while.
+    /// When the whole fleet is updated again, because the votes of a lost monitor expire.
     again: Option<Moment>,
     damping: FlapDamping<u64>,
 }
@@ -60,15 +59,15 @@ impl SharedVerdicts {
 }
 
 impl Publisher {
-    /// Notes that this monitor has another verdict on one of its fleet, or begins or ceases to observe it.
-    pub(super) fn note_change(&mut self, fleet: &Fleet, number: Number) {
+    /// Queues an update because this monitor's verdict has changed, or the target has entered or left its shard.
+    pub(super) fn note_change(&mut self, fleet: &Fleet, number: TargetOrService) {
         if self.live.shared.get().is_some() {
             let target = number.target(fleet);
             self.shared.add(target.map(|target| fleet.key_of(target)));
         }
     }
 
-    /// Notes at `now` what the votes of the other monitors have changed on.
+    /// Queues updates for the targets and services whose votes have changed.
     pub(super) fn note_votes(&mut self, now: Moment) {
         let changed = self
             .cluster
@@ -84,7 +83,7 @@ impl Publisher {
         }
     }
 
-    /// Follows a new fleet at `now`. Who stays keeps its verdict, whichever monitors observe it.
+    /// Switches to a new fleet at `now`. Remaining targets keep their verdicts, even if they move to another shard.
     pub(super) fn set_whole_fleet(&mut self, now: Moment) {
         let live = self.live.clone();
         let (Some(shared), Some(part)) = (live.shared.get(), self.fleet.part.clone()) else {
@@ -100,7 +99,7 @@ impl Publisher {
             self.shared.add_all();
             return;
         }
-        for number in Number::all_of([&old.fleet, &new.fleet]) {
+        for number in TargetOrService::all_of([&old.fleet, &new.fleet]) {
             if number.name(&old.fleet) == number.name(&new.fleet) {
                 continue;
             }
@@ -138,7 +137,7 @@ impl Publisher {
         }
     }
 
-    /// Notes at `now` who has settled, and that the last votes of others no longer count.
+    /// Ends the flapping of stable targets, and queues a full update when the votes of a lost monitor expire.
     pub(super) fn settle_shared(&mut self, now: Moment) {
         let Some(shared) = self.live.shared.get() else {
             return;
@@ -165,16 +164,19 @@ impl Publisher {
         };
         let services = fleet.services_of(target);
         let services = services.filter_map(|(number, service)| {
-            Some((Number::Service(number), fleet.service_key(service)?))
+            Some((
+                TargetOrService::Service(number),
+                fleet.service_key(service)?,
+            ))
         });
-        let host = (Number::Target(target), fleet.key_of(host));
+        let host = (TargetOrService::Target(target), fleet.key_of(host));
         for (number, key) in services.chain([host]) {
             let Some((before, verdict)) = self.new_shared_verdict(judged, number, key, now) else {
                 continue;
             };
             match number {
-                Number::Target(index) => judged.verdicts.set(index, verdict),
-                Number::Service(index) => judged.service_verdicts.set(index, verdict),
+                TargetOrService::Target(index) => judged.verdicts.set(index, verdict),
+                TargetOrService::Service(index) => judged.service_verdicts.set(index, verdict),
             }
             let states = [before.state(), verdict.state()];
             let cause = verdict.cause(|_| "a service".into());
@@ -196,20 +198,20 @@ impl Publisher {
         }
     }
 
-    /// Returns the verdict on a target or a service before, and the one at `now` if its state is another one.
+    /// Returns the previous verdict on a target or service, and the new one if the state has changed.
     fn new_shared_verdict(
         &self,
         judged: &JudgedFleet,
-        number: Number,
+        number: TargetOrService,
         key: u64,
         now: Moment,
     ) -> Option<(Verdict, Verdict)> {
         let cluster = self.cluster.as_ref()?;
         let before = number.shared_verdict(judged)?;
         let verdict = if let Some(row) = cluster.find(key) {
-            self.verdict(Number::of_row(row, &self.live))
+            self.verdict(TargetOrService::of_row(row, &self.live))
         } else {
-            let is_service = matches!(number, Number::Service(_));
+            let is_service = matches!(number, TargetOrService::Service(_));
             let (state, cause) = cluster.verdict_elsewhere(key, is_service, before.state(), now);
             Verdict::new(state, &cause, now)
         };
@@ -219,7 +221,7 @@ impl Publisher {
     fn publish_shared(
         &self,
         judged: &JudgedFleet,
-        number: Number,
+        number: TargetOrService,
         states: [Option<State>; 2],
         verdict: Verdict,
     ) {
@@ -231,8 +233,8 @@ impl Publisher {
     }
 }
 
-impl Number {
-    /// Returns the verdict on who has this number in the whole fleet.
+impl TargetOrService {
+    /// Returns the verdict on this target or service in the whole fleet.
     fn shared_verdict(self, judged: &JudgedFleet) -> Option<Verdict> {
         self.name(&judged.fleet)?;
         Some(match self {

@@ -51,8 +51,8 @@ const FILE: SavedFile = SavedFile {
     most_bytes: 1 << 30,
 };
 
-/// Records are packed in portions of this size, bytes.
-const PORTION: usize = 1 << 16;
+/// Records are passed to the compressor in chunks of this many bytes.
+const CHUNK_SIZE: usize = 1 << 16;
 
 /// The counters of an earlier run, as they were written.
 pub struct SavedCounters(Vec<u8>);
@@ -65,7 +65,7 @@ enum Record<'a> {
         format: u32,
         /// When they were saved, ns since the Unix epoch.
         time: u64,
-        /// What led from the monotonic clock to the real-time one, see [`clock::offset`].
+        /// The offset from the monotonic clock to the wall clock, see [`clock::offset`].
         offset: u64,
         /// Whether nothing was counted after this.
         is_complete: bool,
@@ -89,22 +89,22 @@ enum Record<'a> {
 /// Packs records into a file.
 struct RecordWriter<'a> {
     file: &'a mut dyn Write,
-    portion: Vec<u8>,
+    chunk: Vec<u8>,
 }
 
 impl RecordWriter<'_> {
     fn write(&mut self, record: &Record<'_>) -> io::Result<()> {
-        let written = postcard::to_extend(record, std::mem::take(&mut self.portion));
-        self.portion = written.map_err(|error| io::Error::other(error.to_string()))?;
-        if self.portion.len() >= PORTION {
+        let written = postcard::to_extend(record, std::mem::take(&mut self.chunk));
+        self.chunk = written.map_err(|error| io::Error::other(error.to_string()))?;
+        if self.chunk.len() >= CHUNK_SIZE {
             self.flush()?;
         }
         Ok(())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.file.write_all(&self.portion)?;
-        self.portion.clear();
+        self.file.write_all(&self.chunk)?;
+        self.chunk.clear();
         Ok(())
     }
 }
@@ -150,7 +150,7 @@ impl SavedCounters {
         FILE.replace(folder, &|file| write(exporter, earlier, false, file))
     }
 
-    /// Saves them likewise when nothing is counted any more.
+    /// Saves the final counters, after the probers have stopped.
     pub fn save_complete(
         exporter: &Exporter,
         earlier: Option<&SavedState>,
@@ -168,7 +168,7 @@ impl SavedCounters {
         clock::realtime().abs_diff(time) > outages::SHORT
     }
 
-    /// Has the monitor and its groups continue with their counters. To be called before the first fleet is probed.
+    /// Restores the counters of the monitor and its groups. Call it before the first fleet is probed.
     pub fn restore_totals(
         &self,
         fleet: &Fleet,
@@ -209,8 +209,8 @@ impl SavedCounters {
         received.add(&sum);
     }
 
-    /// Has the wanted targets and their services continue, and returns which of them the last run had, by number. To be called
-    /// when their verdicts are restored, and before they are probed.
+    /// Restores the counters of the wanted targets and their services. Returns, by index, which targets the last run had. Call it
+    /// after their verdicts are restored, and before they are probed.
     pub fn restore_targets(
         &self,
         live: &Live,
@@ -245,7 +245,7 @@ impl SavedCounters {
                 Record::TargetRtt(buckets, sum_ns) => {
                     live.observed
                         .rtt_histograms
-                        .set(target, &unfold(&buckets, sum_ns));
+                        .set(target, &from_sparse(&buckets, sum_ns));
                 }
                 Record::Service(name, session) => {
                     let mut services = fleet.services_of(target);
@@ -327,7 +327,7 @@ impl SavedCounters {
         })
     }
 
-    /// Returns the records of the targets that a fleet may only lack because a list is unread.
+    /// Returns the records of the targets that `fleet` lacks while their discovery source is unread.
     fn missing_in<'a>(
         &'a self,
         fleet: &Fleet,
@@ -359,7 +359,8 @@ fn group_numbers(fleet: &Fleet) -> HashMap<&str, u32> {
         .collect()
 }
 
-/// Finds targets of the last run. Most follow one another as they did then, and to search for each of a million takes a second.
+/// Finds the targets of the last run in the fleet. It tries the next index first, because the order rarely changes and a million
+/// lookups take a second.
 struct TargetFinder<'a> {
     fleet: &'a Fleet,
     /// The one after the last that was found.
@@ -387,9 +388,9 @@ impl TargetFinder<'_> {
     }
 }
 
-/// Has a service continue.
+/// Restores the session of a service.
 fn restore_session(live: &Live, index: ServiceIndex, service: &Service, mut session: SavedSession) {
-    // The verdict is newer than this: what it tells of a failure counts.
+    // The saved verdict is newer than the saved session, so it decides whether the service has failed.
     let cause = live.published.service_verdicts.get(index).bare_cause();
     let has_failed = matches!(cause, Cause::FailureReported(_));
     session.memory.failed = if has_failed { session.seq } else { 0 };
@@ -407,7 +408,7 @@ fn write(
 ) -> io::Result<()> {
     let mut records = RecordWriter {
         file,
-        portion: Vec::new(),
+        chunk: Vec::new(),
     };
     records.write(&Record::Start {
         format: FILE.format,
@@ -442,7 +443,7 @@ fn write(
         records.write(&Record::Target(class.group, &name, counts))?;
         if class.own_histogram {
             let rtt = live.observed.rtt_histograms.get(index);
-            records.write(&Record::TargetRtt(fold(&rtt), rtt.sum_ns))?;
+            records.write(&Record::TargetRtt(to_sparse(&rtt), rtt.sum_ns))?;
         }
         for (service, known) in fleet.services_of(index) {
             if let Some(session) = live.observed.sessions.save(rows, service) {
@@ -471,13 +472,13 @@ fn write(
 }
 
 /// Returns the buckets that are not empty, with their numbers.
-fn fold(rtt: &RttHistogram) -> Vec<(u8, u32)> {
+fn to_sparse(rtt: &RttHistogram) -> Vec<(u8, u32)> {
     let buckets = (0..).zip(rtt.buckets);
     buckets.filter(|&(_, pongs)| pongs > 0).collect()
 }
 
-/// Returns the histogram that [`fold`] returned the buckets of.
-fn unfold(buckets: &[(u8, u32)], sum_ns: u64) -> RttHistogram {
+/// Returns the histogram that [`to_sparse`] returned the buckets of.
+fn from_sparse(buckets: &[(u8, u32)], sum_ns: u64) -> RttHistogram {
     let mut rtt = RttHistogram {
         sum_ns,
         ..RttHistogram::EMPTY

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{SavedCounters, SavedState, SavedVerdicts};
 
-/// How often it is looked whether verdicts have changed.
+/// How often verdicts are checked for changes.
 const VERDICTS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often verdicts are saved without a change: the time of the file shows until when the monitor ran.
@@ -46,7 +46,7 @@ pub struct StateSaver {
     pub exporter: Arc<Exporter>,
     /// Where it is saved.
     pub folder: PathBuf,
-    /// What the last run has left. Its part about the targets of unread lists is saved again.
+    /// The state of the last run. Targets of discovery sources that are still unread are carried over from it.
     pub earlier: Weak<SavedState>,
 }
 
@@ -80,14 +80,14 @@ impl StateSaver {
 
     async fn save_counters(&self) {
         let live = &self.exporter.live;
-        // Soon, because the counters of the last run are not complete any more.
+        // The first save comes early, to mark the counters of the last run as incomplete.
         let mut pause = VERDICTS_INTERVAL;
         let mut saved = None;
         loop {
             sleep(pause).await;
             let started = Instant::now();
             let fleet = live.fleet.load_full();
-            // A monitor that is killed leaves nothing but the names of its targets and what beats have changed.
+            // After a kill, only target names and service sessions are restored, so only their changes are worth a save.
             let is_changed = saved != Some(fleet.version) || !fleet.services.is_empty();
             if live.observed.probers.is_ready() && is_changed {
                 // If this fails, verdicts cannot be saved either, and that is logged.

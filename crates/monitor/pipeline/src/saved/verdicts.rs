@@ -39,7 +39,7 @@ const FILE: SavedFile = SavedFile {
     most_bytes: 256 << 20,
 };
 
-/// Older files are ignored: who knows what has happened since.
+/// Older files are ignored, because their verdicts may no longer be true.
 const MAX_AGE: Duration = Duration::from_hours(1);
 
 /// The verdicts of an earlier run.
@@ -48,7 +48,7 @@ pub struct SavedVerdicts {
     format: u32,
     /// When they were saved, ns since the Unix epoch.
     time: u64,
-    /// What led from the monotonic clock to the real-time one, see [`clock::offset`].
+    /// The offset from the monotonic clock to the wall clock, see [`clock::offset`].
     offset: u64,
     targets: Vec<SavedTarget>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -128,7 +128,7 @@ impl SavedVerdicts {
         FILE.parse_json(text, |saved: &Self| saved.format)
     }
 
-    /// Returns the verdicts of now.
+    /// Collects the current verdicts.
     fn of(snapshot: &Snapshot<'_>) -> Self {
         let fleet = &snapshot.fleet;
         let targets = fleet.iter().filter_map(|(index, target)| {
@@ -153,7 +153,7 @@ impl SavedVerdicts {
         }
     }
 
-    /// Saves the verdicts of now in `folder`, and the `earlier` ones of targets whose list is unread.
+    /// Saves the current verdicts in `folder`, with the `earlier` verdicts of targets whose discovery source is still unread.
     pub fn save(
         exporter: &Exporter,
         earlier: Option<&SavedState>,
@@ -167,7 +167,8 @@ impl SavedVerdicts {
         FILE.replace_json(folder, &saved)
     }
 
-    /// Returns the targets that a fleet may only lack because a list is unread, by this run's clock.
+    /// Returns the saved targets that `fleet` lacks while their discovery source is unread, with times converted to this run's
+    /// clock.
     fn missing_in(&self, fleet: &Fleet) -> impl Iterator<Item = SavedTarget> {
         let convert = by_this_clock(self.time, self.offset);
         let is_missing = |target: &&SavedTarget| {

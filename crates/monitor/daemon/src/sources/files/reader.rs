@@ -27,7 +27,7 @@ use super::{Listings, ReadProgress, SourceState, lock};
 use crate::sources::saved_lists::SavedLists;
 
 /// How long changes are collected before files are read: an editor may remove a file before it writes the new one.
-const COLLECT: Duration = Duration::from_millis(100);
+const DEBOUNCE: Duration = Duration::from_millis(100);
 
 /// The first backoff for a remote list that has never been read.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
@@ -49,12 +49,12 @@ pub(super) struct Reader {
 /// What is known of one file.
 #[derive(Default)]
 pub(super) struct FileState {
-    /// As it was when it was read last; `None` if it may have changed since without a sign.
+    /// The file's stamp at the last read, or `None` if it could change again without a new stamp.
     stamp: Option<FileStamp>,
-    /// As it was when it could be read last.
+    /// The last valid content.
     listing: Option<Arc<Listing>>,
-    /// What was said of it when it could not.
-    said: Option<String>,
+    /// The last error that was logged.
+    logged_error: Option<String>,
     /// What was logged of its invalid entries.
     skipped: Vec<String>,
 }
@@ -100,18 +100,18 @@ impl Reader {
                 tracing::error!("waiting for changes of files: {error}");
             }
             if !self.has_ended.load(Relaxed) {
-                thread::sleep(COLLECT);
+                thread::sleep(DEBOUNCE);
             }
             if let Some(watch) = &watch {
                 watch.drain();
             }
         }
         let wanted = lock(&self.wanted).clone();
-        self.know(&wanted, &[]);
+        self.set_files(&wanted, &[]);
     }
 
     /// Sets which files there are, and forgets those that are gone.
-    fn know(&mut self, wanted: &TargetSource, files: &[PathBuf]) {
+    fn set_files(&mut self, wanted: &TargetSource, files: &[PathBuf]) {
         let metrics = &self.metrics.files;
         let is_gone = |file: &PathBuf, _: &mut FileState| files.binary_search(file).is_err();
         for (file, _) in self.known.extract_if(.., is_gone) {
@@ -132,7 +132,7 @@ impl Reader {
         if wanted.is_remote()
             && let Some(listing) = self.saved.read(&wanted, &url)
         {
-            self.know(&wanted, std::slice::from_ref(&url));
+            self.set_files(&wanted, std::slice::from_ref(&url));
             self.known.entry(url).or_default().listing = Some(Arc::new(listing));
             self.is_complete = true;
             self.deliver();
@@ -192,7 +192,7 @@ impl Reader {
         all: bool,
     ) -> Vec<(PathBuf, Bytes)> {
         let group = wanted.group();
-        self.know(wanted, files);
+        self.set_files(wanted, files);
         let metrics = &self.metrics.files;
         let mut new = Vec::new();
         for file in files {
@@ -207,7 +207,7 @@ impl Reader {
             let is_flawless = listing.as_ref().is_ok_and(|read| read.skipped.count == 0);
             if !is_flawless && stamp.is_none() && !wanted.is_remote() {
                 // It may be half written.
-                thread::sleep(COLLECT);
+                thread::sleep(DEBOUNCE);
                 text = wanted.text(file);
                 listing = wanted.read(file, &text);
             }
@@ -230,11 +230,11 @@ impl Reader {
 }
 
 impl FileState {
-    /// Takes in what was read, and returns whether it differs from what was known. After an error all stays as it was.
+    /// Stores the result of a read, and returns whether the targets have changed. An error keeps the previous targets.
     fn take(&mut self, read: Result<Listing, String>) -> bool {
         match read {
             Ok(listing) => {
-                if self.said.take().is_some() {
+                if self.logged_error.take().is_some() {
                     let file = listing.file.display();
                     tracing::info!(path = %file, "targets of {file} are up to date again");
                 }
@@ -249,13 +249,13 @@ impl FileState {
                 return is_new;
             }
             Err(error) => {
-                if self.said.as_ref() != Some(&error) {
+                if self.logged_error.as_ref() != Some(&error) {
                     let targets = match self.listing {
                         Some(_) => "targets stay as they were",
                         None => "no targets yet",
                     };
                     tracing::error!("{targets}: {error}");
-                    self.said = Some(error);
+                    self.logged_error = Some(error);
                 }
             }
         }
