@@ -7,6 +7,7 @@ use std::{
 };
 
 use heartprobe_live::events::Subject;
+use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_time::Moment;
 
 use super::coverage::GroupCoverage;
@@ -159,7 +160,7 @@ impl Selection {
         let up = candidates.iter().filter(|candidate| candidate.is_up);
         let up: HashSet<Subject> = up.map(|candidate| candidate.subject.clone()).collect();
         let mut matching = self.matching_for(wait, groups, candidates, now);
-        matching.sort_by_key(|(.., subject)| up.contains(subject));
+        sort_by_rank(&mut matching, |(.., subject)| up.contains(subject).into());
         let gone = self.active.iter();
         let gone = gone.filter(|subject| !self.matching.contains_key(*subject));
         self.leaving

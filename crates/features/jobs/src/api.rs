@@ -11,6 +11,7 @@ use axum::{
 use heartprobe_agent::beats::job::Outcome;
 use heartprobe_fleet::label_texts;
 use heartprobe_live::incidents::report::rfc3339;
+use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_os::clock;
 use heartprobe_time::calendar::zone_name;
 use heartprobe_web::{
@@ -160,7 +161,7 @@ async fn list_jobs(
             .as_ref()
             .is_none_or(|name| *name == job.name || *name == job.id())
     });
-    jobs.sort_by_key(|reading| reading.status.fault.is_none());
+    sort_by_rank(&mut jobs, |reading| reading.status.fault.is_none().into());
     let (first, PageSize(limit)) = (query.after.0 as usize, query.limit);
     answer(&JobPage {
         next: (jobs.len() > first + limit).then(|| (first + limit).to_string()),

@@ -58,7 +58,7 @@ pub(crate) fn list(folder: &Path, tier: Tier) -> io::Result<Vec<SegmentName>> {
     let mut names: Vec<_> = entries
         .filter_map(|entry| parse(entry.ok()?.path()))
         .collect();
-    names.sort();
+    names.sort_unstable();
     Ok(names)
 }
 

@@ -8,6 +8,7 @@ use crate::{
     DamagedFiles, Summary, TIERS, Tier,
     segment::{self, Segment, SegmentName},
 };
+use heartprobe_live::ranking::sort_by_rank;
 
 /// The writer of a folder.
 #[derive(Debug)]
@@ -138,7 +139,7 @@ impl Store {
                 });
                 kept.push((fs::metadata(&name.path)?.len(), name));
             }
-            kept.sort_by_key(|(_, name)| name.first.abs_diff(now));
+            sort_by_rank(&mut kept, |(_, name)| name.first.abs_diff(now).into());
             tiers.push(kept);
         }
         let size =

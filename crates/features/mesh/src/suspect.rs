@@ -112,7 +112,7 @@ impl Suspect {
             Self::Pair(one, other) => {
                 let mut names = [one, other]
                     .map(|zone| (std::cmp::Reverse(zones[zone].depth), zones.name(zone)));
-                names.sort();
+                names.sort_unstable();
                 MeshScope::Zones(names.map(|(_, name)| name))
             }
             Self::Fabric(ROOT) if !zones.topology.is_empty() => {

@@ -295,7 +295,7 @@ impl Zones {
         if self.all.iter().filter(is_alike).count() == 1 {
             labels.drain(..labels.len().saturating_sub(1));
         }
-        labels.sort();
+        labels.sort_unstable();
         labels
     }
 

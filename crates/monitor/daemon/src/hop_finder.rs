@@ -12,6 +12,7 @@ use anyhow::Context;
 use heartprobe_config::EngineChoice;
 use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_kernel::HopMap;
+use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_live::{events::Event, snapshot::Live};
 use heartprobe_net::network::{Link, NeighbourUpdate, Netlink, Network, Sources};
 use heartprobe_verdicts::verdict::State;
@@ -275,7 +276,7 @@ fn links(network: &Network, interfaces: &[InterfaceIndex]) -> Vec<Link> {
     let exits = network.served(interfaces);
     let links = interfaces.iter().chain(&exits);
     let mut links: Vec<_> = links.filter_map(|&index| network.link(index)).collect();
-    links.sort_by_key(|link| link.index);
+    sort_by_rank(&mut links, |link| link.index.0.into());
     links.dedup();
     links.into_iter().cloned().collect()
 }

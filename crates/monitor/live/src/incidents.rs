@@ -21,6 +21,8 @@ use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use tokio::sync::watch;
 
+use crate::ranking::sort_by_rank;
+
 /// How many ended incidents stay in memory.
 pub const RECENT: usize = 1_000;
 
@@ -96,6 +98,10 @@ impl Incidents {
     }
 }
 
+fn end_time(incident: &Incident) -> i128 {
+    incident.headline.ended.unwrap_or_default().into()
+}
+
 /// Returns the time since an incident ended.
 fn time_since_end(incident: &Incident) -> Duration {
     let now = clock::unix_millis();
@@ -131,9 +137,7 @@ impl IncidentBoard {
                 .ended
                 .extend(ended.into_iter().map(|incident| (incident, scrapes)));
             // Missed incidents arrive late.
-            current
-                .ended
-                .sort_by_key(|(incident, _)| incident.headline.ended);
+            sort_by_rank(&mut current.ended, |(incident, _)| end_time(incident));
             current
                 .ended
                 .drain(..current.ended.len().saturating_sub(RECENT));
@@ -213,7 +217,7 @@ impl IncidentBoard {
         let closed = missed.extract_if(|id, _| !is_open(id));
         let closed = closed.map(|(_, incident)| incident);
         ended.extend(closed.filter(|incident| current.lacks_end_of(incident)));
-        ended.sort_by_key(|incident| incident.headline.ended);
+        sort_by_rank(ended, |incident| end_time(incident));
     }
 
     fn missed(&self) -> MutexGuard<'_, HashMap<String, Arc<Incident>>> {

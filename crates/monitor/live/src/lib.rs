@@ -16,6 +16,7 @@ pub mod leadership;
 pub mod maintenance;
 pub mod mass_failures;
 pub mod overview;
+pub mod ranking;
 pub mod readings;
 pub mod shared_fleet;
 pub mod snapshot;

@@ -7,25 +7,16 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_engine::{AfXdpEngine, Engines, KernelEngine, TransmitQueue};
-use heartprobe_fleet::{Fleet, FleetChange, Probe};
-use heartprobe_kernel::{HopTable, Pages, TransmitError, Transmitter};
+use heartprobe_engine::{AfXdpEngine, Engines, KernelEngine};
+use heartprobe_fleet::Probe;
+use heartprobe_kernel::{Pages, TransmitError, Transmitter};
 use heartprobe_live::snapshot::Live;
 use heartprobe_metrics::MonitorMetrics;
-use heartprobe_net::{
-    network::{FrameLoss, Link},
-    udp::{Waker, wait},
-};
+use heartprobe_net::udp::{Waker, wait};
 use heartprobe_os::{clock, clock::SystemClock, threads};
-use heartprobe_prober::{DirectoryChange, Prober, ProberShare};
-use heartprobe_rows::{engine::EngineError, outages::Interface};
+use heartprobe_prober::{DirectoryChange, Prober};
+use heartprobe_rows::engine::EngineError;
 use heartprobe_time::Moment;
-use heartprobe_verdicts::heard_beat::HeardBeat;
-use probe_common::{
-    index::{InterfaceIndex, ServiceIndex},
-    siphash::Key,
-};
-use tokio::sync::oneshot;
 
 use super::{prober_command::ProberCommand, publisher::PublisherMessage};
 

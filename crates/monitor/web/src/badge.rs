@@ -1,6 +1,6 @@
 //! Badges: the state of a host or a group as a small picture, for wikis and readmes.
 
-use std::{cmp::Reverse, sync::Arc};
+use std::sync::Arc;
 
 use axum::{
     Router,
@@ -12,6 +12,7 @@ use axum::{
 };
 use heartprobe_fleet::TargetId;
 use heartprobe_live::overview::Overview;
+use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_verdicts::verdict::State;
 
 use super::{WebState, api::search};
@@ -78,7 +79,7 @@ fn group_message(overview: &Overview<'_>, name: &str) -> Option<Message> {
     let count = |state: State| all[state as usize].saturating_sub(maintained[state as usize]);
     let mut present = State::ALL.to_vec();
     present.retain(|&state| count(state) > 0);
-    present.sort_by_key(|state| Reverse(state.severity()));
+    sort_by_rank(&mut present, |state| -i128::from(state.severity()));
     if present.len() > 1 {
         present.retain(|&state| state != State::Up);
     }

@@ -4,6 +4,7 @@ use std::fmt;
 
 use heartprobe_config::ReadList;
 use heartprobe_fleet::Fleet;
+use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_values::table::{Alignment, write_table};
 
 /// Prints how many targets each list has; nothing without lists.
@@ -32,7 +33,7 @@ impl fmt::Display for TargetTable<'_> {
         let Self(fleet) = self;
         let mut rows = vec![["group", "target", "address", "labels"].map(str::to_owned)];
         let mut targets: Vec<_> = fleet.iter().map(|(_, target)| target).collect();
-        targets.sort_by_key(|target| fleet.class_of(target).group);
+        sort_by_rank(&mut targets, |target| fleet.class_of(target).group.into());
         rows.extend(targets.into_iter().map(|target| {
             let labels = fleet.labels_of(target).iter();
             let labels: Vec<_> = labels

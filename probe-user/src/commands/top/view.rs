@@ -1,12 +1,12 @@
 //! What the user has chosen, and what the monitor has answered: all that the screen shows. Keys and answers change it.
 
 use std::{
-    cmp::Reverse,
     ops::ControlFlow,
     time::{Duration, SystemTime},
 };
 
 use heartprobe_fleet::TargetId;
+use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::summary::GroupSummary;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
@@ -136,7 +136,7 @@ impl TopView {
         }
         let groups = &mut answer.summary.groups;
         if groups.len() > GROUPS {
-            groups.sort_by_key(|group| Reverse(in_trouble(group)));
+            sort_by_rank(groups, |group| -i128::from(in_trouble(group)));
         }
         self.answer = Some(answer);
         self.move_by(|_| 0);

@@ -159,7 +159,7 @@ impl Sampler {
                 });
         }
         let mut exposed: Vec<_> = exposed.into_iter().collect();
-        exposed.sort_by_key(|&(number, (depth, _))| (depth, number));
+        exposed.sort_unstable_by_key(|&(number, (depth, _))| (depth, number));
         let exposed = exposed.into_iter().take(MOST_EXPOSED);
         self.exposed = exposed
             .map(|(number, (_, series))| (series, number))

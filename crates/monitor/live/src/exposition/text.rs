@@ -150,8 +150,12 @@ impl<'a> Text<'a> {
 
 /// Returns the beginning of a line: the name and some labels. More labels can follow.
 pub fn series<const N: usize>(name: &str, labels: [(&str, &str); N]) -> Vec<u8> {
+    start_line(name, &labels)
+}
+
+fn start_line(name: &str, labels: &[(&str, &str)]) -> Vec<u8> {
     let mut line = Vec::from(name);
-    for (i, (label_name, value)) in labels.into_iter().enumerate() {
+    for (i, (label_name, value)) in labels.iter().enumerate() {
         line.push(if i == 0 { b'{' } else { b',' });
         label(&mut line, label_name, value);
     }

@@ -54,10 +54,10 @@ pub fn find(
     is_wanted: impl Fn(&Incident) -> bool,
 ) -> io::Result<Vec<Arc<Incident>>> {
     let mut found = Vec::new();
-    visit(folder, |incident| {
-        let has_room = found.len() < most;
+    visit(folder, &mut |incident| {
+        let is_below_limit = found.len() < most;
         found.extend(
-            has_room
+            is_below_limit
                 .then_some(incident)
                 .filter(&is_wanted)
                 .map(Arc::new),
@@ -72,11 +72,13 @@ pub fn find(
 /// # Errors
 /// If the disk fails.
 pub fn damage_since(folder: &Path, since: u64) -> io::Result<Vec<Damage>> {
-    visit(folder, |incident| incident.headline.ended >= Some(since))
+    visit(folder, &mut |incident| {
+        incident.headline.ended >= Some(since)
+    })
 }
 
 /// Calls `take` for each incident, the last to end first, while that returns `true`. Returns the damage until then.
-fn visit(folder: &Path, mut take: impl FnMut(Incident) -> bool) -> io::Result<Vec<Damage>> {
+fn visit(folder: &Path, take: &mut dyn FnMut(Incident) -> bool) -> io::Result<Vec<Damage>> {
     let mut damage = Vec::new();
     for file in FILES.map(|name| folder.join(name)) {
         let text = match fs::read(&file) {
@@ -91,7 +93,7 @@ fn visit(folder: &Path, mut take: impl FnMut(Incident) -> bool) -> io::Result<Ve
         let goes_on = incidents
             .inspect(|read| is_damaged |= read.is_err())
             .flatten()
-            .all(&mut take);
+            .all(&mut *take);
         damage.extend(is_damaged.then(|| Damage::found(file, "ended incidents")));
         if !goes_on {
             break;

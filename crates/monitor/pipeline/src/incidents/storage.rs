@@ -14,7 +14,7 @@ use heartprobe_os::threads;
 use heartprobe_storage::{
     disk,
     failure_log::{FailureLog, Messages},
-    file::SavedFile,
+    file::{ReadError, SavedFile},
 };
 use serde::{Deserialize, Serialize};
 
@@ -41,20 +41,38 @@ const WRITE_TIMEOUT: Duration = Duration::from_millis(300);
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The content of the file.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize)]
 pub struct OpenIncidents {
     format: u32,
     #[serde(flatten)]
     pub incidents: SavedIncidents,
-    #[serde(default)]
     pub paths: SavedPaths,
+}
+
+impl OpenIncidents {
+    /// Parses the JSON twice, because deserialising with `flatten` would compile the code for incidents several times over.
+    fn parse(json: &[u8]) -> Result<Self, ReadError> {
+        #[derive(Deserialize)]
+        struct OtherFields {
+            format: u32,
+            #[serde(default)]
+            paths: SavedPaths,
+        }
+
+        let OtherFields { format, paths } =
+            FILE.parse_json(json, |other: &OtherFields| other.format)?;
+        let incidents = serde_json::from_slice(json).map_err(ReadError::Json)?;
+        Ok(Self {
+            format,
+            incidents,
+            paths,
+        })
+    }
 }
 
 /// Returns the open incidents of the last run, and the last ones that ended, the oldest first.
 pub async fn read(folder: &Path) -> (Option<OpenIncidents>, Vec<Arc<Incident>>) {
-    let open = FILE.read(folder, |json| {
-        FILE.parse_json(&json, |saved: &OpenIncidents| saved.format)
-    });
+    let open = FILE.read(folder, |json| OpenIncidents::parse(&json));
     let own = folder.to_owned();
     let ended = disk::with_timeout(move || archive::find(&own, RECENT, |_| true));
     let (open, ended) = tokio::join!(open, ended);

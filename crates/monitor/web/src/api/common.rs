@@ -1,6 +1,6 @@
 //! What hosts in trouble have in common: the labels and networks that the search for the scopes of incidents finds.
 
-use std::{cmp::Reverse, sync::Arc};
+use std::sync::Arc;
 
 use axum::{
     Router,
@@ -12,6 +12,7 @@ use heartprobe_incidents::{
     IncidentScope,
     search::{Question, search},
 };
+use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_live::snapshot::Live;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
@@ -103,7 +104,7 @@ fn read(live: &Live, states: &StateList) -> CommonReport {
         })
     });
     let mut common: Vec<_> = common.take(LISTED).collect();
-    common.sort_by_key(|found| Reverse(found.targets));
+    sort_by_rank(&mut common, |found| -i128::from(found.targets));
     CommonReport {
         targets: bad.len() as u32,
         common,

@@ -14,6 +14,7 @@ use axum::{
 use heartprobe_fleet::TargetId;
 use heartprobe_http::problem::Problem;
 use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Measurement};
+use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_live::{
     incidents::{
         RECENT, archive,
@@ -285,7 +286,11 @@ async fn get_incident(
         }
     });
     let mut members: Vec<_> = members.collect();
-    members.sort_by_key(|member| Reverse(member.state.map(State::severity)));
+    sort_by_rank(&mut members, |member| {
+        member
+            .state
+            .map_or(1, |state| -i128::from(state.severity()))
+    });
     let timeline = incident.timeline.iter().map(|milestone| IncidentMilestone {
         time: rfc3339(milestone.time),
         affected: milestone.affected,

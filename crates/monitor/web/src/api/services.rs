@@ -1,6 +1,6 @@
 //! The services of all targets, those first whose state has changed last.
 
-use std::{cmp::Reverse, sync::Arc};
+use std::sync::Arc;
 
 use axum::{
     Router,
@@ -10,6 +10,7 @@ use axum::{
 };
 use heartprobe_fleet::{Service, Target, TargetId};
 use heartprobe_http::problem::Problem;
+use heartprobe_live::ranking::sort_by_rank;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -87,7 +88,9 @@ async fn list_services(
         is_wanted(number, service, target).then_some((number, target))
     });
     let mut found: Vec<_> = found.collect();
-    found.sort_by_key(|&(number, _)| Reverse(overview.service_verdict(number).since()));
+    sort_by_rank(&mut found, |&(number, _)| {
+        -i128::from(overview.service_verdict(number).since().0)
+    });
     let (PageSize(limit), first) = (filter.limit, filter.after.0 as usize);
     let page = found.iter().skip(first).take(limit);
     let services = page.filter_map(|&(number, target)| {
