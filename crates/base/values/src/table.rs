@@ -20,10 +20,23 @@ pub fn write_table<const N: usize>(
     rows: &[[String; N]],
     alignment: Alignment,
 ) -> fmt::Result {
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
-    let widths: [usize; N] = std::array::from_fn(|column| width(column).unwrap_or(0).min(WIDEST));
-    for row in rows {
-        let cells = row.iter().zip(widths).enumerate();
+    write_cells(f, rows.as_flattened(), N, alignment)
+}
+
+/// Does the work of [`write_table`] without being generic, so that it is compiled only once.
+fn write_cells(
+    f: &mut fmt::Formatter<'_>,
+    cells: &[String],
+    columns: usize,
+    alignment: Alignment,
+) -> fmt::Result {
+    let rows = || cells.chunks(columns);
+    let width = |column: usize| rows().map(|row| row[column].chars().count()).max();
+    let widths: Vec<_> = (0..columns)
+        .map(|column| width(column).unwrap_or(0).min(WIDEST))
+        .collect();
+    for row in rows() {
+        let cells = row.iter().zip(&widths).enumerate();
         let cells = cells.map(|(column, (cell, width))| {
             if column == 0 || alignment == Alignment::Left {
                 format!("{cell:<width$}")
