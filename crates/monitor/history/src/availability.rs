@@ -23,11 +23,11 @@ use super::{
     cohorts::{Cohort, Listings, TargetPeriod},
     epochs::Epochs,
     files::{DatedFile, dated_files},
-    journal::Journal,
+    journal::{Book, Journal, Span},
     names::TargetNumbers,
     record::{DISCOVERED, PastEvent, Record},
     recorder::NOTE_INTERVAL,
-    roster::{self, Book, Membership, Present, Span},
+    roster::{self, Membership, Present},
 };
 
 /// How long before an incident the outage of one of its hosts counts for it, ms: the host was critical then.

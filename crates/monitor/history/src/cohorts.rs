@@ -12,8 +12,9 @@ use heartprobe_verdicts::{availability::Availability, verdict::State};
 use probe_common::index::TargetIndex;
 
 use super::{
+    journal::{Book, Span},
     names::TargetNumbers,
-    roster::{Book, Membership, Span},
+    roster::Membership,
 };
 
 /// Targets of one group that had the same labels and the same availability.

@@ -1,6 +1,7 @@
 //! The [roster](super::roster) on disk: packed entries with checksums, and the journal of the spans that have ended.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     io::{self, Read as _, Write as _},
     os::unix::fs::OpenOptionsExt as _,
@@ -11,16 +12,36 @@ use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
 use heartprobe_storage::damage::Damage;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{
-    record::{frame, unframe},
-    roster::Span,
-};
+use super::record::{frame, unframe};
 
 /// The older file first. The number in a name is the format.
 const FILES: [&str; 2] = ["older.1", "newer.1"];
 
 /// What is lost with a damaged file of the roster.
 pub(super) const CONTENT: &str = "removed hosts, earlier labels or maintenance";
+
+/// What a span says of its targets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Book {
+    /// They were probed, and had these labels.
+    Members,
+    /// They were in maintenance.
+    Maintenance,
+}
+
+/// Targets of one group, in a period.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Span {
+    pub book: Book,
+    /// 0: since before there was a roster.
+    pub since: u64,
+    /// `u64::MAX` while it is open.
+    pub until: u64,
+    pub group: String,
+    pub labels: BTreeMap<String, String>,
+    /// A name on each line.
+    pub targets: String,
+}
 
 /// An entry of the journal. Older versions skip kinds that they do not know.
 #[derive(Serialize, Deserialize)]

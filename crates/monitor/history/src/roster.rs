@@ -26,7 +26,7 @@ use tokio::time::sleep;
 
 use super::{
     HistoryFolder,
-    journal::{CONTENT, Journal, JournalEntry, append, encode, read_frames},
+    journal::{Book, CONTENT, Journal, JournalEntry, Span, append, encode, read_frames},
     names::Finder,
 };
 
@@ -39,29 +39,6 @@ const PAUSE: u32 = 19;
 
 /// How long to wait for a disk that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-
-/// What a span says of its targets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Book {
-    /// They were probed, and had these labels.
-    Members,
-    /// They were in maintenance.
-    Maintenance,
-}
-
-/// Targets of one group, in a period.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Span {
-    pub book: Book,
-    /// 0: since before there was a roster.
-    pub since: u64,
-    /// `u64::MAX` while it is open.
-    pub until: u64,
-    pub group: String,
-    pub labels: BTreeMap<String, String>,
-    /// A name on each line.
-    pub targets: String,
-}
 
 /// The file of a book.
 #[derive(Debug, Serialize, Deserialize)]
