@@ -25,7 +25,7 @@ pub(super) fn is_outage_in(incident: &Incident, window: &Range<u64>) -> bool {
         && !overlap(&period(incident), window).is_empty()
 }
 
-/// Returns the outages that took the most time of the targets that were `down`, which are given by their numbers.
+/// Ranks outages by the downtime that they caused. Only the targets with a number in `down` count.
 pub(super) fn costliest(
     outages: &[Arc<Incident>],
     down: &HashSet<u32>,

@@ -28,10 +28,10 @@ use super::{
     },
 };
 
-/// How many gaps are named.
+/// How many gaps a report lists with their times.
 const NAMED_GAPS: usize = 3;
 
-/// The periods of some targets.
+/// The summed availability of a set of targets.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sum {
     availability: Availability,
@@ -41,7 +41,7 @@ struct Sum {
 }
 
 impl Sum {
-    /// Adds so many targets, each with these periods.
+    /// Adds a number of `targets` that all have these periods.
     fn add<'a, 'b: 'a>(
         &mut self,
         periods: impl Iterator<Item = &'a &'a TargetPeriod<'b>>,
@@ -57,7 +57,7 @@ impl Sum {
     }
 }
 
-/// All rows.
+/// The sums behind all rows of a report.
 #[derive(Debug, Default)]
 struct Sums<'a> {
     total: Sum,
@@ -68,7 +68,7 @@ struct Sums<'a> {
 }
 
 impl<'a> Sums<'a> {
-    /// Adds the periods of a cohort that are asked for.
+    /// Adds the periods of a cohort that the query selects.
     fn select(&mut self, cohort: Cohort<'a>, query: &ReportQuery, numbers: &TargetNumbers) {
         let Cohort { targets, periods } = cohort;
         let in_group = |period: &&TargetPeriod<'_>| {
@@ -183,7 +183,7 @@ fn target_rows(
         })
 }
 
-/// Returns the report with the costliest of these `outages`, and apart from it the rows of all targets.
+/// Builds the report, which ranks `outages` by cost. The rows of targets come separately, so that CSV can stream them.
 pub(super) fn make(
     folder: &Path,
     live: &Live,
@@ -282,7 +282,7 @@ pub(super) fn make(
     Ok((report, target_rows(targets, history.into_numbers())))
 }
 
-/// The budget also covers the time that is `ahead` in the period, ms.
+/// Turns a sum into a row. The error budget also covers `ahead`, the host time that remains in the period, ms.
 fn row(
     of: Availability,
     ahead: u64,
@@ -311,7 +311,7 @@ fn row(
     }
 }
 
-/// Says how much time counts in addition because the clock was set back, if any does.
+/// Describes the time that counts twice because the clock was set back; `None` if there is none.
 fn describe_repeats(history: &FleetHistory, period: &Period) -> Option<String> {
     let shown = history.observed().length_within(&period.time);
     let more = history.counted().saturating_sub(shown);
@@ -323,7 +323,7 @@ fn describe_repeats(history: &FleetHistory, period: &Period) -> Option<String> {
     })
 }
 
-/// Says for how much of a period the monitor has a record, unless it has one for all.
+/// Describes the gaps of the history in a period; `None` if there are none.
 fn describe_gaps(history: &FleetHistory, Period { time, zone, .. }: &Period) -> Option<String> {
     let mut gaps: Vec<_> = history.observed().gaps_within(time.clone()).collect();
     gaps.sort_by_key(|gap| Reverse(gap.end - gap.start));

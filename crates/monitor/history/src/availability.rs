@@ -20,42 +20,42 @@ use probe_common::index::TargetIndex;
 
 use super::{
     clock::STEP,
-    cohorts::{Cohort, Listings, TargetPeriod},
+    cohorts::{Cohort, SpanIndex, TargetPeriod},
     epochs::Epochs,
     files::{DatedFile, dated_files},
-    journal::{Book, Journal, Span},
+    journal::{Journal, Span, SpanKind},
     names::TargetNumbers,
     record::{DISCOVERED, PastEvent, Record},
-    recorder::NOTE_INTERVAL,
-    roster::{self, Membership, Present},
+    recorder::MARK_INTERVAL,
+    roster::{self, Listing, Membership},
 };
 
-/// How long before an incident the outage of one of its hosts counts for it, ms: the host was critical then.
+/// An outage that began up to this long before an incident counts for the incident, because the host was critical first, ms.
 const LEAD: u64 = 60_000;
 
-/// A file that was not touched for so long was not being recorded to, ms.
-const STALE: u64 = 3 * NOTE_INTERVAL.as_millis() as u64;
+/// If the last file is older than this, recording has stopped, ms.
+const STALE: u64 = 3 * MARK_INTERVAL.as_millis() as u64;
 
-/// The course of each target that the monitor has had in a window of time.
+/// The states of every target that was configured during a window of time.
 #[derive(Debug)]
 pub struct FleetHistory {
     now: u64,
     epochs: Epochs,
-    /// In order; the first one is the time before the history.
+    /// The periods without a record, in order. The first is the time before the history.
     gaps: Vec<Range<u64>>,
     /// The time that has a record, in or outside of the window.
     recorded: TimeSet,
     coverage: Coverage,
     numbers: TargetNumbers,
-    /// Of the targets with events, by their numbers.
+    /// The timelines of the targets that have events, by target number.
     timelines: HashMap<u32, StateTimeline>,
     causes: Vec<Box<str>>,
     cause_numbers: HashMap<Box<str>, u32>,
     /// For each cause, when the dead parent that it names was in maintenance.
     planned: Vec<TimeSet>,
     /// The spans of membership that have ended, and all maintenance.
-    listings: Listings,
-    /// Before its beginning, only events tell which targets there were.
+    spans: SpanIndex,
+    /// When each current target joined. Before the roster began, only events tell which targets existed.
     members: Arc<Membership>,
     damage: Vec<Damage>,
 }
@@ -105,11 +105,11 @@ impl FleetHistory {
             causes: Vec::new(),
             cause_numbers: HashMap::new(),
             planned: Vec::new(),
-            listings: Listings::default(),
+            spans: SpanIndex::default(),
             members: board.membership.load_full(),
             damage: Vec::new(),
         };
-        // The one that was written when the window began tells which targets were well then. A boot may have begun before.
+        // Start with the file that was current when the window began, or earlier if a target may still have been booting.
         let since = window.start.saturating_sub(BOOT_TIME);
         let files = &files[files
             .iter()
@@ -144,7 +144,7 @@ impl FleetHistory {
     fn read_events(&mut self, files: &[DatedFile], until: u64) -> io::Result<()> {
         self.gaps.push(0..files[0].file.begun);
         let (mut is_first, mut follows_gap) = (true, true);
-        // When the file before was written last, and the skew of the record before.
+        // The modification time of the previous file, and the skew of the previous record.
         let (mut written, mut skew_before) = (None, files[0].skew);
         for &DatedFile {
             ref file,
@@ -227,8 +227,8 @@ impl FleetHistory {
         snapshot: &Snapshot<'_>,
         since: u64,
     ) -> io::Result<u64> {
-        // The books first: a span that ends meanwhile is then read twice, and not missed.
-        let [members, maintenance] = Present::of(&snapshot.fleet, &snapshot.maintenance);
+        // Read the open spans first: a span that ends meanwhile is then read twice, and not missed.
+        let [members, maintenance] = Listing::of(&snapshot.fleet, &snapshot.maintenance);
         let mut latest = Vec::new();
         if !self.members.is_of(&snapshot.fleet) {
             let members = members.update(members.read(folder, &mut self.damage)?, self.now);
@@ -239,14 +239,14 @@ impl FleetHistory {
         let journal = Journal::read(folder, since)?;
         self.damage.extend(journal.damage);
         for span in journal.ended.into_iter().chain(latest) {
-            self.listings.add(span, &mut self.numbers);
+            self.spans.add(span, &mut self.numbers);
         }
         self.add_removed_before_roster();
         let of_parent = |cause: &str| {
             let parents = dead_parent(cause)
                 .into_iter()
                 .flat_map(|name| self.numbers.named(name));
-            let spans = parents.flat_map(|parent| self.listings.of(parent, Book::Maintenance));
+            let spans = parents.flat_map(|parent| self.spans.of(parent, SpanKind::Maintenance));
             spans.map(|span| span.since..span.until).collect()
         };
         self.planned = self.causes.iter().map(|cause| of_parent(cause)).collect();
@@ -256,7 +256,7 @@ impl FleetHistory {
     /// Returns until when the roster lists a target; `None`: it never does.
     fn member_until(&self, number: u32) -> Option<u64> {
         let current = self.numbers.fleet().target(TargetIndex(number));
-        let last = || Some(self.listings.of(number, Book::Members).next()?.until);
+        let last = || Some(self.spans.of(number, SpanKind::Members).next()?.until);
         current.map(|_| u64::MAX).or_else(last)
     }
 
@@ -272,23 +272,23 @@ impl FleetHistory {
             let until = timeline.removed().or_else(stopped).unwrap_or(u64::MAX);
             let id = self.numbers.id(number);
             let span = Span {
-                book: Book::Members,
+                kind: SpanKind::Members,
                 since: 0,
                 until: until.min(self.members.begun),
                 group: id.group.to_string(),
                 labels: BTreeMap::new(),
                 targets: id.target.to_string(),
             };
-            self.listings.add(span, &mut self.numbers);
+            self.spans.add(span, &mut self.numbers);
         }
     }
 
-    /// Returns the whole course of a target whose state is now `state`, and when it was in maintenance. A target that is cut off by a
+    /// Returns the timeline of a target whose state is now `state`, and when it was in maintenance. A target that is cut off by a
     /// parent in maintenance is in maintenance, too.
-    fn course(&self, number: u32, state: State) -> (StateTimeline, TimeSet) {
+    fn timeline_of(&self, number: u32, state: State) -> (StateTimeline, TimeSet) {
         let mut timeline = self.timelines.get(&number).cloned().unwrap_or_default();
         timeline.end(state, self.now, &self.gaps);
-        let own = self.listings.of(number, Book::Maintenance);
+        let own = self.spans.of(number, SpanKind::Maintenance);
         let outages = timeline.outages();
         let planned = outages.flat_map(|(time, cause)| self.planned[cause as usize].within(time));
         let maintenance = own
@@ -298,12 +298,12 @@ impl FleetHistory {
         (timeline, maintenance)
     }
 
-    /// Returns the numbers by which it knows targets.
+    /// Returns the numbering of targets that cohorts use.
     pub const fn numbers(&self) -> &TargetNumbers {
         &self.numbers
     }
 
-    /// The same, and drops the rest.
+    /// Returns the numbering of targets, and frees the rest of the history.
     pub fn into_numbers(self) -> TargetNumbers {
         self.numbers
     }
@@ -331,7 +331,7 @@ impl FleetHistory {
     /// Returns for how long a target was down in the period of an incident, which is by the wall clock.
     pub fn downtime(&self, number: u32, period: &Range<u64>) -> u64 {
         let period = self.epochs.steady(period, &self.recorded);
-        let (timeline, maintenance) = self.course(number, State::Up);
+        let (timeline, maintenance) = self.timeline_of(number, State::Up);
         let outages: TimeSet = timeline.outages().map(|(time, _)| time).collect();
         let first = outages
             .within(0..self.now)
@@ -355,7 +355,7 @@ impl FleetHistory {
             has_events[number as usize] = true;
         }
         let quiet = self
-            .listings
+            .spans
             .quiet_cohorts(&has_events, &self.members, snapshot);
         let state = |number| {
             let index = TargetIndex(number);
@@ -372,10 +372,10 @@ impl FleetHistory {
     }
 
     fn periods(&self, number: u32, state: State) -> Vec<TargetPeriod<'_>> {
-        let (timeline, maintenance) = self.course(number, state);
+        let (timeline, maintenance) = self.timeline_of(number, state);
         let mut counted_until = 0;
         let periods = self
-            .listings
+            .spans
             .periods(number, self.numbers.fleet(), &self.members);
         let periods = periods.into_iter().filter_map(|(time, labels)| {
             let time = time.start.max(counted_until)..time.end.min(self.now);

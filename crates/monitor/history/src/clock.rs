@@ -16,7 +16,7 @@ const MILLISECOND: i64 = 1_000_000;
 
 /// How the wall clock is set between two steps.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Setting {
+pub(super) struct ClockSetting {
     /// See [`clock::offset`].
     offset: u64,
     pub skew: u64,
@@ -24,18 +24,18 @@ pub(super) struct Setting {
     pub repeats_until: u64,
 }
 
-impl Setting {
+impl ClockSetting {
     /// Returns what the wall clock shows at a moment.
     pub fn wall(self, at: Moment) -> u64 {
         (at.0.wrapping_add(self.offset) as i64 / MILLISECOND).max(0) as u64
     }
 
-    /// Returns what it shows now, unless it has been stepped since.
+    /// Returns the current wall-clock time by this setting.
     pub fn now(self) -> u64 {
         self.wall(clock::monotonic())
     }
 
-    /// Returns the same in steady time.
+    /// Returns the current steady time.
     pub fn steady(self) -> u64 {
         self.now() + self.skew
     }
@@ -53,7 +53,7 @@ impl Setting {
 /// Follows the steps of the wall clock, for all threads that write or read the history.
 #[derive(Debug)]
 pub(super) struct HistoryClock {
-    setting: Mutex<Setting>,
+    setting: Mutex<ClockSetting>,
     /// Added to the wall clock, ms: a test cannot step the real one.
     #[cfg(test)]
     pub error: std::sync::atomic::AtomicI64,
@@ -63,9 +63,9 @@ impl Default for HistoryClock {
     fn default() -> Self {
         let offset = clock::offset();
         Self {
-            setting: Mutex::new(Setting {
+            setting: Mutex::new(ClockSetting {
                 offset,
-                ..Setting::default()
+                ..ClockSetting::default()
             }),
             #[cfg(test)]
             error: 0.into(),
@@ -75,12 +75,12 @@ impl Default for HistoryClock {
 
 impl HistoryClock {
     /// Returns how the clock is set now.
-    pub fn read(&self) -> Setting {
+    pub fn read(&self) -> ClockSetting {
         self.change(|_| {})
     }
 
-    /// Continues records that end at this steady time, and have this skew.
-    pub fn continue_from(&self, end: u64, skew: u64) -> Setting {
+    /// Raises the skew so that steady time continues after stored records, which end at `end` and have this `skew`.
+    pub fn continue_from(&self, end: u64, skew: u64) -> ClockSetting {
         self.change(|setting| {
             setting.skew = setting.skew.max(skew);
             if let back @ STEP.. = end.saturating_sub(setting.steady()) {
@@ -101,7 +101,7 @@ impl HistoryClock {
         self.change(|setting| (setting.skew, setting.repeats_until) = (0, 0));
     }
 
-    fn change(&self, change: impl FnOnce(&mut Setting)) -> Setting {
+    fn change(&self, change: impl FnOnce(&mut ClockSetting)) -> ClockSetting {
         let mut setting = self.setting.lock().unwrap_or_else(PoisonError::into_inner);
         let before = *setting;
         setting.offset = clock::offset();

@@ -12,7 +12,7 @@ use heartprobe_verdicts::{availability::Availability, verdict::State};
 use probe_common::index::TargetIndex;
 
 use super::{
-    journal::{Book, Span},
+    journal::{Span, SpanKind},
     names::TargetNumbers,
     roster::Membership,
 };
@@ -31,7 +31,7 @@ pub struct Cohort<'a> {
 pub struct TargetPeriod<'a> {
     /// Their group and labels then.
     pub labels: Labels<'a>,
-    /// What became of the period, for one target. [`FleetHistory::cause`](super::FleetHistory::cause) explains its cause.
+    /// The availability of one target in the period. [`FleetHistory::cause`](super::FleetHistory::cause) explains its cause.
     pub availability: Availability,
 }
 
@@ -40,7 +40,7 @@ pub struct TargetPeriod<'a> {
 pub enum Labels<'a> {
     /// Of a period that has ended.
     Past(&'a str, &'a BTreeMap<String, String>),
-    /// Those that this target has now.
+    /// The current group and labels of this target.
     Current(&'a Fleet, &'a Target),
 }
 
@@ -65,17 +65,17 @@ impl<'a> Labels<'a> {
 
 /// For each target, the spans of the roster that list it. Targets in the same spans share one chain of them.
 #[derive(Debug, Default)]
-pub(super) struct Listings {
-    /// Without their names.
+pub(super) struct SpanIndex {
+    /// The spans, with their lists of names emptied.
     spans: Vec<Span>,
     /// Chain `n` is `links[n - 1]`: the chain before it, and an index into `spans`. Chain 0 is empty.
     links: Vec<(u32, usize)>,
-    /// By the number of a target.
+    /// The chain of each target, by target number.
     chains: Vec<u32>,
 }
 
-impl Listings {
-    /// Adds a span, which is not older than the others of its book.
+impl SpanIndex {
+    /// Adds a span, which must not be older than earlier spans of its kind.
     pub fn add(&mut self, mut span: Span, numbers: &mut TargetNumbers) {
         let mut longer = BTreeMap::new();
         for name in std::mem::take(&mut span.targets).lines() {
@@ -96,12 +96,12 @@ impl Listings {
         self.chains.get(number as usize).copied().unwrap_or(0)
     }
 
-    /// Returns the spans of a book that list a target, the newest first.
-    pub fn of(&self, number: u32, book: Book) -> impl Iterator<Item = &Span> {
+    /// Returns the spans of one kind that list a target, the newest first.
+    pub fn of(&self, number: u32, kind: SpanKind) -> impl Iterator<Item = &Span> {
         let link = |chain: u32| self.links.get((chain as usize).checked_sub(1)?);
         std::iter::successors(link(self.chain(number)), move |&&(before, _)| link(before))
             .map(|&(_, span)| &self.spans[span])
-            .filter(move |span| span.book == book)
+            .filter(move |span| span.kind == kind)
     }
 
     /// Returns when a target was configured, and with which labels, the oldest period first. Periods can overlap.
@@ -116,7 +116,7 @@ impl Listings {
             let time = members.since(index)..u64::MAX;
             (time, Labels::Current(fleet, target))
         });
-        let past = self.of(number, Book::Members).map(|span| {
+        let past = self.of(number, SpanKind::Members).map(|span| {
             (
                 span.since..span.until,
                 Labels::Past(&span.group, &span.labels),
@@ -136,7 +136,7 @@ impl Listings {
         snapshot: &Snapshot<'_>,
     ) -> Vec<(State, Vec<u32>)> {
         let (mut cohorts, mut places) = (Vec::new(), HashMap::new());
-        // Neighbours are mostly alike, except that some are pending, and then need no search.
+        // Consecutive targets mostly share a cohort, so remembering the last cohort of up and of pending targets saves most lookups.
         let mut last = [None; 2];
         for (time, numbers) in members.runs(has_events.len() as u32) {
             for number in numbers {

@@ -40,7 +40,7 @@ impl Epochs {
         let mut steady: Vec<_> = (self.0.iter())
             .map(|(time, skew)| overlap(time, &shifted(window, *skew)))
             .collect();
-        // "The last hour" has that hour, even if the clock has dated a part of it in the future.
+        // A window that ends now also covers records that a step back has left in the future.
         if let Some((_, skew)) = self.0.last().filter(|_| window.end >= now) {
             steady.push(shifted(window, *skew));
         }

@@ -18,8 +18,8 @@ use super::{
     record::{Record, decode, visit},
 };
 
-/// The ending of their names. Before it comes when the file was begun, in [steady time](super::clock).
-const ENDING: &str = "events";
+/// The extension of event files. The stem is the file's start in [steady time](super::clock).
+const EXTENSION: &str = "events";
 
 /// How many files the history has when it is full.
 const FILES: u64 = 16;
@@ -30,7 +30,7 @@ pub struct HistoryFile {
     /// When it was begun, in [steady time](super::clock).
     pub begun: u64,
     path: PathBuf,
-    /// Whether a later file exists. Otherwise its last record may be in the making.
+    /// Whether a later file exists. If not, the last record may be half written.
     is_closed: bool,
 }
 
@@ -45,7 +45,7 @@ pub fn files(folder: &Path) -> io::Result<Vec<HistoryFile>> {
     };
     let file = |entry: io::Result<fs::DirEntry>| {
         let path = entry.ok()?.path();
-        let is_ours = path.extension()? == ENDING;
+        let is_ours = path.extension()? == EXTENSION;
         let begun = path.file_stem()?.to_str()?.parse().ok()?;
         is_ours.then_some(HistoryFile {
             begun,
@@ -67,7 +67,7 @@ pub struct DatedFile {
     pub file: HistoryFile,
     /// The times that the wall clock showed, ms since the Unix epoch. The last file has no end.
     pub time: Range<u64>,
-    /// What leads from those to steady time.
+    /// Wall-clock time plus this skew is steady time.
     pub skew: u64,
 }
 
@@ -105,7 +105,7 @@ impl fmt::Display for HistoryFile {
 }
 
 impl HistoryFile {
-    /// Returns until when it was complete when it was written last, ms since the Unix epoch.
+    /// Returns the time up to which the file has every event, ms since the Unix epoch.
     ///
     /// # Errors
     /// If the disk fails.
@@ -113,7 +113,7 @@ impl HistoryFile {
         known_until(&fs::metadata(&self.path)?)
     }
 
-    /// Calls `take` for each of its records, and returns whether others are damaged. If it was just removed, there are none.
+    /// Calls `take` for each intact record, and reports any damage. A file that was just removed counts as empty.
     ///
     /// # Errors
     /// If it cannot be read.
@@ -162,7 +162,7 @@ pub struct HistoryWriter {
     file: File,
     /// Where it is.
     path: PathBuf,
-    /// How many bytes the file had after its first record, with those that are not well, and has now.
+    /// The size of the file's opening restatement of open problems, and the file's current size, bytes.
     sizes: [u64; 2],
 }
 
@@ -250,11 +250,11 @@ impl HistoryWriter {
         Ok(())
     }
 
-    /// Notes that the history is complete until `now`, ms since the Unix epoch: as the time of the file, which costs no space.
+    /// Marks the history as complete until `now`, ms since the Unix epoch. The mark is the modification time, which needs no space.
     ///
     /// # Errors
-    /// If the disk fails, or the file is no longer in its place: what is written to it then is lost.
-    pub fn note(&self, now: u64) -> io::Result<()> {
+    /// If the disk fails, or if the file was moved or deleted, so that further records would be lost.
+    pub fn mark_complete(&self, now: u64) -> io::Result<()> {
         let id = |file: Metadata| (file.dev(), file.ino());
         if id(fs::metadata(&self.path)?) != id(self.file.metadata()?) {
             return Err(io::Error::other("another file has taken its place"));
@@ -275,5 +275,5 @@ fn open(path: &Path) -> io::Result<File> {
 }
 
 fn path(folder: &Path, begun: u64) -> PathBuf {
-    folder.join(format!("{begun}.{ENDING}"))
+    folder.join(format!("{begun}.{EXTENSION}"))
 }

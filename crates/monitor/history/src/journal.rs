@@ -20,9 +20,9 @@ const FILES: [&str; 2] = ["older.1", "newer.1"];
 /// What is lost with a damaged file of the roster.
 pub(super) const CONTENT: &str = "removed hosts, earlier labels or maintenance";
 
-/// What a span says of its targets.
+/// What a span records about its targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Book {
+pub(super) enum SpanKind {
     /// They were probed, and had these labels.
     Members,
     /// They were in maintenance.
@@ -32,7 +32,7 @@ pub(super) enum Book {
 /// Targets of one group, in a period.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Span {
-    pub book: Book,
+    pub kind: SpanKind,
     /// 0: since before there was a roster.
     pub since: u64,
     /// `u64::MAX` while it is open.
@@ -49,19 +49,19 @@ pub(super) enum JournalEntry {
     Ended(Vec<Span>),
     /// The spans that ended until then were dropped.
     Dropped(u64),
-    /// The spans that were open until then are lost with a damaged book, which now has this name.
+    /// The spans that were open until then are lost with their damaged file, which was renamed to `name`.
     SetAside {
         until: u64,
         name: String,
     },
 }
 
-/// What the journal has from a time on.
+/// The spans that ended after a given time.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     /// The oldest first.
     pub ended: Vec<Span>,
-    /// From when on no span was dropped.
+    /// The journal is complete from this time on. Older spans were dropped to save space.
     pub complete: u64,
     pub damage: Vec<Damage>,
 }

@@ -41,7 +41,7 @@ use self::{
     roster::Membership,
 };
 
-/// The name of its folder, in the one for all that outlives a restart.
+/// The name of the events folder, inside the storage folder.
 pub const FOLDER: &str = "events";
 
 /// Where the history is.
@@ -49,14 +49,14 @@ pub const FOLDER: &str = "events";
 pub struct HistoryFolder {
     /// The folder.
     pub path: PathBuf,
-    /// How many bytes its files may have.
+    /// The size limit of all event files together, bytes.
     pub most: u64,
 }
 
 /// What the writers of the history share with its readers.
 #[derive(Debug, Default)]
 pub struct HistoryBoard {
-    /// Of the last fleet in the roster.
+    /// When each target of the last recorded fleet joined it.
     membership: ArcSwap<Membership>,
     clock: HistoryClock,
     /// Whether this run has recorded its start.
@@ -75,14 +75,14 @@ fn is_unwell(state: State) -> bool {
     !matches!(state, State::Up | State::Pending)
 }
 
-/// How a history ends.
+/// The state in which the last run left the history.
 #[derive(Debug, Default)]
 pub struct HistoryEnd {
-    /// Who was not well, and in which state.
+    /// The targets and services that were neither up nor pending, with their states.
     pub unwell: HashMap<Subject, State>,
     /// The highest number of an event.
     last_id: u64,
-    /// When it ends in [steady time](clock), and the skew then.
+    /// The end of the history in [steady time](clock), and the skew at that time.
     time: u64,
     skew: u64,
     /// The latest time from which the clock was set back.
@@ -99,7 +99,7 @@ impl HistoryEnd {
         let Some((last, earlier)) = files.split_last() else {
             return Ok(end);
         };
-        // The last file begins with all that was not well then.
+        // Each file begins by restating all open problems, so the last file suffices.
         last.file.visit(|record| {
             if let Record::Event(event) = record {
                 end.last_id = end.last_id.max(event.id);
@@ -121,7 +121,7 @@ impl HistoryEnd {
         Ok(end)
     }
 
-    /// Has a monitor number and date its events after these, even if the clock has been set back. To be called before its first event.
+    /// Makes new event ids and times follow the recorded ones, even if the clock was set back. Call it before the first event.
     pub fn restore(&self, live: &Live) {
         live.events.continue_after(self.last_id);
         live.extensions
@@ -140,12 +140,12 @@ impl HistoryEnd {
 pub struct FoundEvents {
     /// Newest first.
     pub events: Vec<PastEvent>,
-    /// When the file was begun that has the last of them: older events are there, or in earlier files.
+    /// The start time of the file with the oldest of these events. Pass it as `newest_file` to get the next page.
     pub file: Option<u64>,
 }
 
-/// Finds the newest events of this time (ms since the Unix epoch) that are wanted, up to `most`. Files that were begun after
-/// `newest_file` are left out.
+/// Returns up to `most` wanted events in `time` (ms since the Unix epoch), newest first. It skips files that started after
+/// `newest_file`.
 ///
 /// # Errors
 /// If the disk fails.
@@ -168,10 +168,10 @@ pub fn find(
             let Record::Event(event) = record else {
                 continue;
             };
-            // What happened just when recording began can be there twice.
-            let is_known = found.events.last().is_some_and(|last| last.id == event.id);
-            let is_complete = event.id != 0 && !is_known;
-            if is_complete && time.contains(&event.time) && is_wanted(&event) {
+            // An event at the very start of recording can be stored twice.
+            let is_duplicate = found.events.last().is_some_and(|last| last.id == event.id);
+            let is_listed = event.id != 0 && !is_duplicate;
+            if is_listed && time.contains(&event.time) && is_wanted(&event) {
                 found.file = Some(file.begun);
                 found.events.push(event);
                 if found.events.len() == most {

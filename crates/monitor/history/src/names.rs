@@ -7,14 +7,14 @@ use probe_common::index::TargetIndex;
 
 /// Finds configured targets. Names mostly come in the order of the fleet, so it tries the next target before it searches.
 #[derive(Debug)]
-pub(super) struct Finder {
+pub(super) struct TargetFinder {
     pub fleet: Arc<Fleet>,
     next: u32,
-    /// Room for a name.
+    /// A reused buffer for formatting names.
     text: String,
 }
 
-impl Finder {
+impl TargetFinder {
     pub const fn new(fleet: Arc<Fleet>) -> Self {
         Self {
             fleet,
@@ -51,7 +51,7 @@ impl Finder {
 /// Numbers the targets of a report: a configured one has its number in the fleet, and removed ones follow.
 #[derive(Debug)]
 pub struct TargetNumbers {
-    finder: Finder,
+    finder: TargetFinder,
     removed: Vec<TargetId>,
     /// By group and name: the removed targets, and those with events.
     known: HashMap<Box<str>, HashMap<Box<str>, u32>>,
@@ -60,7 +60,7 @@ pub struct TargetNumbers {
 impl TargetNumbers {
     pub(super) fn new(fleet: Arc<Fleet>) -> Self {
         Self {
-            finder: Finder::new(fleet),
+            finder: TargetFinder::new(fleet),
             removed: Vec::new(),
             known: HashMap::new(),
         }
@@ -90,7 +90,7 @@ impl TargetNumbers {
         self.known.get(group)?.get(name).copied()
     }
 
-    /// Returns the numbers of those targets that have this name, in any group.
+    /// Returns the numbers of the removed or eventful targets with this name, in any group.
     pub(super) fn named(&self, name: &str) -> impl Iterator<Item = u32> {
         let groups = self.known.values();
         groups.filter_map(move |group| group.get(name).copied())

@@ -14,15 +14,15 @@ use serde::{Deserialize, Serialize};
 /// The cause with which a target of a discovery source is added. Reports depend on this text.
 pub(super) const DISCOVERED: &str = "added by discovery";
 
-/// Something that is recorded.
+/// One entry of an event file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// From now on every change is recorded. First come targets that are new since the last run, and then all targets and services
-    /// that are not well.
+    /// Recording starts or resumes. The next records list the targets that are new since the last run, and then all targets and
+    /// services that are neither up nor pending.
     Start {
-        /// When that was, ms since the Unix epoch.
+        /// When recording starts, ms since the Unix epoch.
         at: u64,
-        /// Until when changes were recorded before.
+        /// When the previous recording ended. The time from then until `at` is a gap.
         known_until: u64,
     },
     /// A change.
@@ -32,7 +32,7 @@ pub enum Record {
 /// A change of the verdict on a target or a service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastEvent {
-    /// Its number: later events have higher ones. 0: it was recorded before.
+    /// The event's id; later events have higher ids. 0 marks a restated state, which is not listed as an event.
     pub id: u64,
     /// When it happened, ms since the Unix epoch; in JSON as in RFC 3339.
     #[serde(with = "rfc3339")]
@@ -51,7 +51,7 @@ pub struct PastEvent {
     pub cause: Box<str>,
 }
 
-/// What stands between two zero bytes.
+/// A record with its checksum, as stored between two zero bytes.
 #[derive(Serialize, Deserialize)]
 struct RecordFrame<'a> {
     /// CRC-32 of the record.
@@ -60,7 +60,7 @@ struct RecordFrame<'a> {
 }
 
 impl PastEvent {
-    /// Creates it with this number, about a target or a service.
+    /// Creates an event. `change` holds the old and the new state.
     pub fn new(
         id: u64,
         time: u64,
@@ -85,7 +85,7 @@ impl PastEvent {
         }
     }
 
-    /// Returns whom it is about.
+    /// Returns the target or service that changed.
     pub fn subject(&self) -> Subject {
         let target = TargetId {
             group: (*self.group).into(),
@@ -110,7 +110,7 @@ impl PastEvent {
         self.group.is_empty()
     }
 
-    /// Returns whether people look for it later. That a new target is configured and answers is what everyone expects.
+    /// Returns whether the event is worth listing. The addition of a target and its first reply are not.
     pub fn is_news(&self) -> bool {
         let change = (self.from, self.to);
         self.is_maintenance()
@@ -136,7 +136,7 @@ impl Record {
     /// Returns its bytes on disk.
     ///
     /// # Errors
-    /// None that is known: memory has room.
+    /// If serialisation fails, which no known record causes.
     pub fn encode(&self) -> io::Result<Vec<u8>> {
         frame(&postcard::to_allocvec(self).map_err(|error| io::Error::other(error.to_string()))?)
     }
@@ -168,7 +168,7 @@ pub fn decode(bytes: &mut [u8]) -> (Vec<Record>, usize) {
     (records, damaged)
 }
 
-/// Calls `take` for each of them, and returns how many are damaged.
+/// Calls `take` for each intact record in `bytes`, and returns the number of damaged records.
 pub(super) fn visit(bytes: &mut [u8], mut take: impl FnMut(Record)) -> usize {
     let frames = bytes
         .split_inclusive_mut(|&byte| byte == 0)

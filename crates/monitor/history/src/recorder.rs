@@ -29,20 +29,20 @@ use tokio::{
 
 use super::{
     HistoryEnd, HistoryFolder, PastEvent,
-    clock::{STEP, Setting},
+    clock::{ClockSetting, STEP},
     files::{HistoryWriter, dated_files},
     is_unwell,
     record::{DISCOVERED, Record},
 };
 
-/// How often it is noted that the history is complete while nothing happens.
-pub(super) const NOTE_INTERVAL: Duration = Duration::from_secs(10);
+/// How often an idle recorder marks the history as complete.
+pub(super) const MARK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How often the recorder looks at the clock, and from which delay on the monitor was paused and has observed nothing.
+/// How often the recorder reads the clock. A tick that is late by `PAUSED` means that the process was suspended.
 const TICK: Duration = Duration::from_secs(1);
 const PAUSED: Duration = Duration::from_secs(5);
 
-/// How long it waits for the first fleet, and for a disk that failed.
+/// How often the recorder polls for the first fleet, and how often it retries a failed disk.
 const START_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -88,16 +88,16 @@ impl History {
             .spawn(move || {
                 threads::lower_priority();
                 runtime.block_on(recorder.run());
-                // Nobody may wait for it any more.
+                // `close` may have given up waiting.
                 let _ = end.send(());
             })?;
         Ok(Self { open, ended })
     }
 
-    /// Records what is left, and waits for that a moment.
+    /// Writes the remaining events, and waits up to a second for the disk.
     pub fn close(self) {
         drop(self.open);
-        // A disk that hangs does not keep the monitor from its end.
+        // A hung disk must not block the shutdown.
         let _ = self.ended.recv_timeout(CLOSE_TIMEOUT);
     }
 }
@@ -109,24 +109,24 @@ enum Next {
     /// The monitor has been paused since this time, and has observed nothing.
     Paused(u64),
     /// The clock was stepped.
-    Stepped(Setting),
+    Stepped(ClockSetting),
 }
 
 struct Recorder {
     live: Arc<Live>,
     /// The setting of the clock by which the file is written. A step takes effect only together with a [`Record::Start`].
-    setting: Setting,
+    setting: ClockSetting,
     folder: HistoryFolder,
     /// Until when all changes are on disk, Unix time.
     recorded: IntGauge,
-    /// Whether it is on disk which targets the last run did not have.
+    /// Whether the targets that are new since the last run have been recorded.
     are_new_recorded: bool,
     closed: watch::Receiver<()>,
 }
 
 impl Recorder {
     async fn run(mut self) {
-        // The events of the first fleet are over then. Recorded, they would make it look new after every restart.
+        // Skip the events that add the first fleet. They would make every target look new after each restart.
         while !self.live.observed.probers.is_ready() {
             if self.is_closed_within(START_INTERVAL).await {
                 return;
@@ -185,10 +185,10 @@ impl Recorder {
         loop {
             let now = self.setting.now();
             if writer.is_full() {
-                writer.note(now)?;
+                writer.mark_complete(now)?;
                 writer.begin(&self.begin(now, now, None)?, now + self.setting.skew)?;
             }
-            writer.note(now)?;
+            writer.mark_complete(now)?;
             self.recorded.set((now / 1_000) as i64);
             *is_logged = false;
             if self.closed.has_changed().is_err() {
@@ -205,8 +205,8 @@ impl Recorder {
         }
     }
 
-    /// Continues by a clock that was stepped. No event is lost.
-    fn follow_step(&mut self, new: Setting, writer: &mut HistoryWriter) -> io::Result<()> {
+    /// Switches to the new setting after a step of the wall clock, without losing an event.
+    fn follow_step(&mut self, new: ClockSetting, writer: &mut HistoryWriter) -> io::Result<()> {
         let (old, moment) = (
             std::mem::replace(&mut self.setting, new),
             clock::monotonic(),
@@ -218,14 +218,14 @@ impl Recorder {
         // Rounding must not look like a gap.
         let seamless = Some(at + new.skew - old.skew).filter(|time| time.abs_diff(before) < STEP);
         let before = seamless.unwrap_or(before);
-        writer.note(before)?;
+        writer.mark_complete(before)?;
         writer.begin(&self.begin(at, before, None)?, at + new.skew)
     }
 
     /// Waits for changes.
     async fn next(&mut self, events: &mut Receiver<Arc<Event>>) -> io::Result<Next> {
         let mut first = None;
-        for _ in 0..NOTE_INTERVAL.as_secs() / TICK.as_secs() {
+        for _ in 0..MARK_INTERVAL.as_secs() / TICK.as_secs() {
             let setting = self
                 .live
                 .extensions
@@ -257,7 +257,7 @@ impl Recorder {
                 Ok(event) if (event.from, event.to) == (Some(State::Pending), Some(State::Up)) => {}
                 Ok(event) => {
                     let (mut past, time) = (PastEvent::from(&*event), self.setting.wall(event.at));
-                    // It was dated on the other side of a step.
+                    // The clock was stepped between the event and now.
                     if past.time.abs_diff(time) >= STEP {
                         past.time = time;
                     }
@@ -275,7 +275,7 @@ impl Recorder {
         }
     }
 
-    /// Returns the record of an event. That of a new target says whether discovery has added it.
+    /// Encodes an event. If discovery added the target, the cause says so, because reports allow such targets time to boot.
     fn encode(&self, mut event: PastEvent) -> io::Result<Vec<u8>> {
         if (event.from, event.to, &event.service) == (None, Some(State::Pending), &None) {
             let fleet = self.live.fleet.load();
@@ -288,8 +288,8 @@ impl Recorder {
         Record::Event(event).encode()
     }
 
-    /// Returns the records with which recording continues `at` a time. `known_until` is when it ended, by the clock of that time. If
-    /// events were `lost` in between, that is since when, by the present clock.
+    /// Returns the records that resume recording `at` a time. `known_until` is when recording stopped, by the clock setting of that
+    /// time. If events were missed in between, `lost` is the same moment by the current setting.
     fn begin(&self, at: u64, known_until: u64, lost: Option<u64>) -> io::Result<Vec<u8>> {
         let mut records = Record::Start { at, known_until }.encode()?;
         let mut states = self.unwell();
@@ -302,17 +302,17 @@ impl Recorder {
             }
         }
         states.sort_by_key(|event| event.time);
-        // What happened in the gap is recorded now. There were at least as many events, whose numbers are free.
+        // Changes during the gap become listed events. They reuse the ids of the missed events, of which there were at least as many.
         let newest = self.live.events.sequence();
-        let told = states.iter_mut().rev();
-        let told = told.filter(|event| lost.is_some_and(|lost| event.time >= lost));
+        let in_gap = states.iter_mut().rev();
+        let in_gap = in_gap.filter(|event| lost.is_some_and(|lost| event.time >= lost));
         (0..=newest)
             .rev()
-            .zip(told)
+            .zip(in_gap)
             .for_each(|(id, event)| event.id = id);
         for event in self.new_targets(at).chain(states) {
             records.extend(self.encode(event)?);
-            // If more are down, the history has no room for it.
+            // A huge outage must not push all older events out of the history.
             if records.len() as u64 > self.folder.most / 4 {
                 break;
             }
@@ -320,8 +320,7 @@ impl Recorder {
         Ok(records)
     }
 
-    /// Returns the targets that the last run did not have, each as the event that it is configured since `at`, ms since the Unix
-    /// epoch. There are none once that is recorded.
+    /// Returns an "added" event at `at` for each target that is new since the last run, unless these are already recorded.
     fn new_targets(&self, at: u64) -> impl Iterator<Item = PastEvent> {
         let new = self
             .live
@@ -335,7 +334,7 @@ impl Recorder {
         })
     }
 
-    /// Returns all targets and services that are not well, each as the event that made it so.
+    /// Returns an event that restates the verdict of each target and service that is neither up nor pending.
     fn unwell(&self) -> Vec<PastEvent> {
         let snapshot = self.live.snapshot();
         let event = |subject: Subject, verdict: Verdict, cause: Cause| {
@@ -363,8 +362,8 @@ impl Recorder {
         targets.chain(services).collect()
     }
 
-    /// Returns who of these is well now, each as the event that made it so. Otherwise its outage would never end in the history.
-    /// They were not well until `known_until`, ms since the Unix epoch.
+    /// Returns a recovery event for each subject that was `unwell` at `known_until` and is up now. Without that event, the outage
+    /// would never end in the history.
     fn recovered(&self, unwell: HashMap<Subject, State>, known_until: u64) -> Vec<PastEvent> {
         let overview = self.live.overview();
         let recovered = unwell.into_iter().filter_map(|(subject, before)| {
@@ -380,8 +379,8 @@ impl Recorder {
     }
 }
 
-/// Returns those of the `unwell` whose list is unread, each as an event before `until` (ms since the Unix epoch): their outage
-/// goes on.
+/// Restates, just before `until`, the `unwell` subjects that are missing only because their discovery source is unread. Their
+/// outages continue.
 fn unlisted(unwell: &HashMap<Subject, State>, fleet: &Fleet, until: u64) -> Vec<PastEvent> {
     let events = unwell.iter().filter_map(|(subject, &state)| {
         let target = subject.target();

@@ -1,7 +1,7 @@
 //! Which targets the monitor had at which time, with their labels, and which were in maintenance. Events cannot tell that: a healthy
 //! target has none. Times are [steady](super::clock), in ms since the Unix epoch.
 //!
-//! Each of the two [`Book`]s has a file with its open spans, which is replaced. Spans that end are appended to the [journal](super::journal).
+//! Each [`SpanKind`] has a file with its open spans, which is replaced as a whole. Spans that end are appended to the [journal](super::journal).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,24 +26,24 @@ use tokio::time::sleep;
 
 use super::{
     HistoryFolder,
-    journal::{Book, CONTENT, Journal, JournalEntry, Span, append, encode, read_frames},
-    names::Finder,
+    journal::{CONTENT, Journal, JournalEntry, Span, SpanKind, append, encode, read_frames},
+    names::TargetFinder,
 };
 
-/// The name of its folder, beside that of the events.
+/// The name of the roster folder, beside the events folder.
 const FOLDER: &str = "roster";
 
-/// How often changes are looked for, and the pause after one as a multiple of the time that it took.
+/// How often the fleet is polled for changes. After a write, the task rests `PAUSE` times as long as the write took.
 const INTERVAL: Duration = Duration::from_millis(250);
 const PAUSE: u32 = 19;
 
 /// How long to wait for a disk that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The file of a book.
+/// The content of the file of open spans.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct OpenSpans {
-    /// When the book was begun.
+    /// When the file was first written.
     pub begun: u64,
     pub spans: Vec<Span>,
 }
@@ -52,7 +52,7 @@ pub(super) struct OpenSpans {
 #[derive(Debug, Default)]
 pub struct Membership {
     fleet: Weak<Fleet>,
-    /// When the book was begun.
+    /// When the roster was first written.
     pub(super) begun: u64,
     /// Runs of targets with the same time, each with the number of its first target.
     runs: Vec<(u32, u64)>,
@@ -63,7 +63,7 @@ impl Membership {
         std::ptr::eq(self.fleet.as_ptr(), Arc::as_ptr(fleet))
     }
 
-    /// Returns the latest of its times.
+    /// Returns when the last target joined.
     fn latest(&self) -> u64 {
         self.runs
             .iter()
@@ -104,25 +104,25 @@ impl Membership {
     }
 }
 
-/// A book that was brought up to date.
+/// The result of comparing the open spans with the current fleet.
 pub(super) struct Update {
     pub open: OpenSpans,
     pub ended: Vec<Span>,
-    /// Since when each target is in the book.
+    /// When the open span of each target began.
     pub membership: Membership,
     has_changed: bool,
 }
 
-/// What a book should say now.
+/// The targets that should have an open span now: all members, or those in maintenance.
 #[derive(Clone)]
-pub(super) struct Present {
+pub(super) struct Listing {
     pub fleet: Arc<Fleet>,
-    /// Set for [`Book::Maintenance`].
+    /// Set for [`SpanKind::Maintenance`].
     pub maintenance: Option<Arc<TargetsInMaintenance>>,
 }
 
-impl Present {
-    /// Returns that of each book.
+impl Listing {
+    /// Returns the listing of members and the listing of maintenance.
     pub fn of(fleet: &Arc<Fleet>, maintenance: &Arc<TargetsInMaintenance>) -> [Self; 2] {
         [None, Some(maintenance.clone())].map(|maintenance| Self {
             fleet: fleet.clone(),
@@ -130,11 +130,11 @@ impl Present {
         })
     }
 
-    const fn book(&self) -> Book {
+    const fn kind(&self) -> SpanKind {
         if self.maintenance.is_some() {
-            Book::Maintenance
+            SpanKind::Maintenance
         } else {
-            Book::Members
+            SpanKind::Members
         }
     }
 
@@ -155,7 +155,7 @@ impl Present {
         }
     }
 
-    /// Returns the group and the set of labels of a target, if it belongs in the book.
+    /// Returns the group and the set of labels of a target, if the target should have an open span.
     fn class(&self, index: TargetIndex) -> Option<(u32, u32)> {
         let target = self.fleet.target(index)?;
         let group = self.fleet.class_of(target).group;
@@ -176,7 +176,7 @@ impl Present {
             .unwrap_or_default()
     }
 
-    /// Brings a book up to date at `now`.
+    /// Ends the open spans that no longer hold at `now`, and opens the missing ones.
     pub fn update(&self, open: Option<OpenSpans>, now: u64) -> Update {
         let since = if open.is_none() && self.maintenance.is_none() {
             0
@@ -189,7 +189,7 @@ impl Present {
             spans: Vec::new(),
         });
         let (mut times, mut ended) = (vec![None; self.fleet.targets.len()], Vec::new());
-        let mut finder = Finder::new(self.fleet.clone());
+        let mut finder = TargetFinder::new(self.fleet.clone());
         for span in &mut open.spans {
             let (mut same_labels, mut left) = (BTreeSet::new(), String::new());
             for name in std::mem::take(&mut span.targets).lines() {
@@ -227,7 +227,7 @@ impl Present {
             };
             times[index.get()] = Some(since);
             let span = new.entry(class).or_insert_with(|| Span {
-                book: self.book(),
+                kind: self.kind(),
                 since,
                 until: u64::MAX,
                 group: self.fleet.group_of(target).name.to_string(),
@@ -240,10 +240,10 @@ impl Present {
         let has_changed = is_first || !new.is_empty() || !ended.is_empty();
         open.spans.extend(new.into_values());
         Update {
-            // No report asks for that of maintenance.
-            membership: match self.book() {
-                Book::Members => Membership::new(&self.fleet, open.begun, &times),
-                Book::Maintenance => Membership::default(),
+            // Reports need start times only for members.
+            membership: match self.kind() {
+                SpanKind::Members => Membership::new(&self.fleet, open.begun, &times),
+                SpanKind::Maintenance => Membership::default(),
             },
             open,
             ended,
@@ -251,7 +251,7 @@ impl Present {
         }
     }
 
-    /// Returns the targets that may belong in the book, in the order of the fleet.
+    /// Returns the targets that may need an open span, in the order of the fleet.
     fn candidates(&self) -> impl Iterator<Item = (TargetIndex, &Target)> {
         let indices: Vec<_> = self.maintenance.as_ref().map_or_else(
             || (0..self.fleet.targets.len() as u32).collect(),
@@ -267,7 +267,7 @@ impl Present {
         indices.filter_map(|index| Some((index, self.fleet.target(index)?)))
     }
 
-    /// Reads the file of its book; `None` if there is no usable one. A damaged one is added to `damage`.
+    /// Reads the open spans; `None` if their file is missing or damaged. A damaged file is added to `damage`.
     pub fn read(&self, folder: &Path, damage: &mut Vec<Damage>) -> io::Result<Option<OpenSpans>> {
         let file = self.file(folder);
         let Some(mut frames) = read_frames(&file)? else {
@@ -315,15 +315,15 @@ impl Present {
     }
 }
 
-/// Returns its folder, given that of the events.
+/// Returns the roster folder that belongs to an events folder.
 pub(super) fn folder(events: &Path) -> PathBuf {
     events.with_file_name(FOLDER)
 }
 
-/// Records every change of the fleet and of maintenance until it is dropped. The journal takes up to half as much as the events.
+/// Records every change of the fleet and of maintenance until the future is dropped. The journal may use half of the events' size limit.
 pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
-    let keep = async |book: usize| {
-        let (mut recorded, mut is_logged): (Option<Present>, _) = (None, false);
+    let keep = async |kind: usize| {
+        let (mut recorded, mut is_logged): (Option<Listing>, _) = (None, false);
         loop {
             sleep(INTERVAL).await;
             // Before the fleet is read, which may be empty until the monitor is ready.
@@ -332,7 +332,7 @@ pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
             }
             let (events, began) = (events.clone(), Instant::now());
             let fleet = live.fleet.load_full();
-            let present = Present::of(&fleet, &live.maintenance.targets(&fleet))[book].clone();
+            let present = Listing::of(&fleet, &live.maintenance.targets(&fleet))[kind].clone();
             if recorded
                 .as_ref()
                 .is_some_and(|before| before.is_same(&present))
@@ -361,7 +361,7 @@ pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
                 );
             }
             is_logged = written.is_err();
-            if let (Ok(membership), Book::Members) = (written, present.book()) {
+            if let (Ok(membership), SpanKind::Members) = (written, present.kind()) {
                 // If the events were deleted, the skew went with them, and hosts would not count until the clock has caught up.
                 live.extensions
                     .board::<crate::HistoryBoard>()
@@ -381,7 +381,7 @@ pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
             .await;
         }
     };
-    // This logs damage before a report depends on it. If the disk fails, the books cannot be written either, and that is logged.
+    // This logs damage before a report depends on it. If the disk fails, the open spans cannot be written either, and that is logged.
     let journal = folder(&events.path);
     let check = threads::run(move || {
         threads::lower_priority();

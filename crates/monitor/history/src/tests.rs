@@ -217,14 +217,17 @@ fn removed_history_is_noticed_and_a_new_one_starts() {
     for vanish in changes {
         let mut writer = open();
         writer.write(b"a record").unwrap();
-        writer.note(now()).unwrap();
+        writer.mark_complete(now()).unwrap();
         vanish(&path, &elsewhere).unwrap();
-        assert!(writer.note(now()).is_err());
+        assert!(writer.mark_complete(now()).is_err());
         let report = availability(&live(&["a"]), &path, 0..now());
         assert_eq!(report.unwrap_err().to_string(), "there is none");
         let next = open();
-        next.note(now()).unwrap();
-        assert!(writer.note(now()).is_err(), "it has a file of its own");
+        next.mark_complete(now()).unwrap();
+        assert!(
+            writer.mark_complete(now()).is_err(),
+            "it has a file of its own"
+        );
     }
 }
 

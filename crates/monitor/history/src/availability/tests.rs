@@ -148,7 +148,7 @@ fn record(seconds: &[Truth], folder: &Path) -> Live {
         }
         truth.show(&live);
         let snapshot = live.snapshot();
-        let [members, _] = Present::of(&snapshot.fleet, &snapshot.maintenance).map(|present| {
+        let [members, _] = Listing::of(&snapshot.fleet, &snapshot.maintenance).map(|present| {
             present
                 .record(&roster::folder(folder), 1 << 20, time)
                 .unwrap()
@@ -326,7 +326,7 @@ fn report_remembers_a_book_that_was_set_aside() {
     let live = record(&[Truth::default(); 6], &folder);
     let (roster, snapshot) = (roster::folder(&folder), live.snapshot());
     fs::write(roster.join("members.1"), "junk").unwrap();
-    let [members, _] = Present::of(&snapshot.fleet, &snapshot.maintenance);
+    let [members, _] = Listing::of(&snapshot.fleet, &snapshot.maintenance);
     members.record(&roster, 1 << 20, START + 3_000).unwrap();
     let damage = damage_since(&live, &folder, 0).unwrap_or_default();
     assert!(damage.contains("members.unusable is damaged"), "{damage}");

@@ -1,7 +1,7 @@
 //! Steps of the wall clock, while the monitor runs and between two runs. The recorder is real; its clock gets an error.
 
 use super::*;
-use crate::{roster, roster::Present};
+use crate::{roster, roster::Listing};
 
 const HOUR: i64 = 3_600_000;
 const YEAR: i64 = 365 * 24 * HOUR;
@@ -68,7 +68,7 @@ fn run(errors: &[i64], restarts: bool, folder: &Path) -> Arc<Live> {
         };
         let listed = if phase == 0 { &HOSTS[..3] } else { &HOSTS };
         let fleet = self::live(listed).fleet.load_full();
-        let [members, _] = Present::of(&fleet, &Arc::default());
+        let [members, _] = Listing::of(&fleet, &Arc::default());
         let now = live
             .extensions
             .board::<crate::HistoryBoard>()
