@@ -74,59 +74,75 @@ fn worked_examples_compile() {
     let copy = Copy::new(&root);
 
     copy.add_element(
-        "state/src/metrics/exposition/targets.rs",
+        "monitor/live/src/exposition/targets.rs",
         "PER_TARGET",
         metric,
     );
 
-    copy.add_element("config/src/lib.rs", "TOP_KEYS", "\"max_targets\",");
+    copy.add("monitor/config/src/top_keys.rs", "TopKeys:", "max_targets,");
     copy.add(
-        "config/src/lib.rs",
-        "duplicates::find_services(&groups.targets, &groups.classes, problems);",
+        "monitor/config/src/lib.rs",
+        "duplicates::find_services(&table.targets, &table.classes, problems);",
         key,
     );
 
-    copy.create("daemon/src/sources/leases.rs", source);
-    copy.add("daemon/src/sources.rs", "mod files;", "pub mod leases;");
-    let leases = "leases: tokio::sync::watch::Receiver<Vec<heartprobe_fleet::Target>>,";
-    copy.add("daemon/src/lib.rs", "pub struct Daemon {", leases);
-    let start = "leases: crate::sources::leases::follow(),";
-    copy.add("daemon/src/lib.rs", "let mut daemon = Self {", start);
-    copy.add("daemon/src/follow.rs", "tokio::select! {", changed);
-    let leases = "leases: self.leases.borrow().clone(),";
-    copy.add("daemon/src/changes.rs", "let job = Job {", leases);
-    let leases = "pub leases: Vec<heartprobe_fleet::Target>,";
-    copy.add("daemon/src/planner/job.rs", "pub struct Job {", leases);
+    copy.create("monitor/daemon/src/sources/leases.rs", source);
     copy.add(
-        "daemon/src/planner/job.rs",
+        "monitor/daemon/src/sources.rs",
+        "mod files;",
+        "pub mod leases;",
+    );
+    let leases = "leases: tokio::sync::watch::Receiver<Vec<heartprobe_fleet::Target>>,";
+    copy.add("monitor/daemon/src/lib.rs", "pub struct Daemon {", leases);
+    let start = "leases: crate::sources::leases::follow(),";
+    copy.add(
+        "monitor/daemon/src/lib.rs",
+        "let mut daemon = Self {",
+        start,
+    );
+    copy.add("monitor/daemon/src/follow.rs", "tokio::select! {", changed);
+    let leases = "leases: self.leases.borrow().clone(),";
+    copy.add(
+        "monitor/daemon/src/changes.rs",
+        "let inputs = PlanInputs {",
+        leases,
+    );
+    let leases = "pub leases: Vec<heartprobe_fleet::Target>,";
+    copy.add(
+        "monitor/daemon/src/planner/inputs.rs",
+        "pub struct PlanInputs {",
+        leases,
+    );
+    copy.add(
+        "monitor/daemon/src/planner/inputs.rs",
         "let share = self.share.as_deref();",
         extend,
     );
 
-    copy.create("agent/src/checks/unix.rs", check);
+    copy.create("host/agent/src/checks/unix.rs", check);
     copy.add(
-        "agent/src/checks.rs",
+        "host/agent/src/checks.rs",
         "mod tcp;",
         "mod unix; pub use unix::UnixCheck;",
     );
     copy.add(
-        "agent/src/checks.rs",
+        "host/agent/src/checks.rs",
         "pub enum Check {",
         "/// A socket.\nUnix(UnixCheck),",
     );
     let run = "Self::Unix(check) => Ok(check.run().await?),";
-    copy.add("agent/src/checks.rs", "match self {", run);
+    copy.add("host/agent/src/checks.rs", "match self {", run);
     let show = "Self::Unix(check) => write!(f, \"unix {}\", check.path.display()),";
-    copy.add("agent/src/checks.rs", "write!(f, \"tcp {check}\"),", show);
-    copy.add_element("agent/src/config/check.rs", "KINDS", "\"unix\",");
     copy.add(
-        "agent/src/config/check.rs",
-        "let read = match key.as_str() {",
-        read,
+        "host/agent/src/checks.rs",
+        "write!(f, \"tcp {check}\"),",
+        show,
     );
+    let kinds = "host/agent/src/config/check.rs";
+    copy.add(kinds, "const KINDS: &[(&str, Reader)] = &[", read);
     copy.add(
-        "agent/src/config/check.rs",
-        "use super::{filled, time};",
+        kinds,
+        "keys!(FileKeys: path, fresh);",
         "use crate::checks::UnixCheck;",
     );
 

@@ -209,7 +209,7 @@ fn unknown_keys_are_refused() {
         says("groups: [{name: a, intervall: 1s, targets: []}]\ninterval: 5s\nzzz: 1"),
         "hp.yml:1:20: groups[0].intervall: unknown key; did you mean interval?\n\
          hp.yml:2:1: interval: unknown key; interval belongs under defaults or under a group\n\
-         hp.yml:3:1: zzz: unknown key; the keys here are groups, keys, engine, probers, pumps, source_ports, source_port, dscp, xdp, interfaces, trace, services, cluster, metrics, defaults, actions, topology, incidents, mesh, jobs, maintenance, url_secret_file"
+         hp.yml:3:1: zzz: unknown key; the keys here are groups, keys, engine, probers, pumps, source_ports, source_port, dscp, xdp, interfaces, trace, services, cluster, metrics, defaults, topology, incidents, maintenance"
     );
 }
 
