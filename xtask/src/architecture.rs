@@ -44,4 +44,9 @@ impl Architecture {
             Self::Arm64 => "aarch64",
         }
     }
+
+    /// Returns its target for rustc.
+    pub fn target(self) -> String {
+        format!("{}-unknown-linux-gnu", self.machine())
+    }
 }

@@ -1,28 +1,21 @@
-//! A package for Debian and what descends from it.
+//! The packages for Debian and Ubuntu. cargo-deb builds them from `[package.metadata.deb]` in each program's `Cargo.toml`.
 
 use std::{
-    collections::BTreeSet,
-    fs::{self, OpenOptions},
-    io::Write as _,
+    fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
-use super::{Tree, VERSION, compress};
+use super::{
+    VERSION,
+    files::compress,
+    product::Product,
+    tools::CARGO_DEB,
+    tree::{MONITOR_CONFIG, Tree},
+};
 use crate::{architecture::Architecture, process};
-
-/// What dpkg reads and runs. The fields that are written here are not in it yet.
-const CONTROL: &str = "deploy/debian";
-
-/// The libraries that the daemon may need, by the beginning of their names, with their packages.
-const LIBRARIES: [(&str, &str); 4] = [
-    ("ld-linux", "libc6"),
-    ("libc.", "libc6"),
-    ("libm.", "libc6"),
-    ("libgcc_s.", "libgcc-s1"),
-];
 
 /// Packs the files. `revision` counts the packages of one version.
 pub fn package(
@@ -32,77 +25,67 @@ pub fn package(
     maintainer: &str,
     revision: u32,
 ) -> Result<PathBuf> {
-    let version = format!("{VERSION}-{revision}");
-    let architecture = architecture.name();
-    let changes = tree.place("usr/share/doc/heartprobe/changelog.Debian")?;
-    let date = answer(Command::new("date").arg("--rfc-email"))?;
+    let (name, version) = (tree.product.name(), format!("{VERSION}-{revision}"));
+    let changes = tree.document("changelog.Debian")?;
+    let date = process::answer(Command::new("date").arg("--rfc-email")).context("`date` fails")?;
     fs::write(
         &changes,
         format!(
-            "heartprobe ({version}) stable; urgency=medium\n\n  \
+            "{name} ({version}) stable; urgency=medium\n\n  \
              * See changelog.gz.\n\n -- {maintainer}  {date}\n"
         ),
     )?;
     compress(&changes)?;
+    if tree.product == Product::Full {
+        // `postinst` creates it, and says why.
+        fs::remove_file(tree.folder.join(MONITOR_CONFIG))?;
+    }
+    tree.make_readable()?;
 
-    let control = tree.folder.join("DEBIAN");
+    let file = tree.product.debian_package(architecture, revision);
+    let file = tree.folder.with_file_name(file);
+    let mut pack = CARGO_DEB.command(root)?;
+    // For another architecture, `dpkg-shlibdeps` asks for the builder's version of glibc, which would lock out Ubuntu 22.04.
+    if architecture != Architecture::native()? {
+        let mut read = Command::new("readelf");
+        read.args(["--version-info", "--wide"])
+            .arg(tree.folder.join("usr/bin").join(name));
+        if runs_with_glibc_2_34(&process::answer(&mut read).context("`readelf` fails")?) {
+            pack.args(["--variant", "cross"]);
+        }
+    }
     process::run(
-        Command::new("cp")
-            .arg("-r")
-            .args([&root.join(CONTROL), &control]),
+        pack
+            // Its warnings are about the tree: that cargo has not built it, and that it has the copyright file, too.
+            .arg("--quiet")
+            .args(["--no-build", "--no-strip", "--locked", "--package", name])
+            .args(["--deb-version", &version, "--maintainer", maintainer])
+            .args(["--target", &architecture.target(), "--output"])
+            .arg(&file),
     )?;
-    let mut fields = OpenOptions::new()
-        .append(true)
-        .open(control.join("control"))?;
-    writeln!(
-        fields,
-        "Version: {version}\nArchitecture: {architecture}\nMaintainer: {maintainer}\n\
-         Depends: {}, systemd | systemd-sysusers",
-        dependencies(&answer(
-            Command::new("readelf")
-                .env("LC_ALL", "C")
-                .args(["--dynamic", "--version-info", "--wide"])
-                .arg(tree.folder.join("usr/bin/heartprobe"))
-        )?)?
-    )?;
-    let file = tree
-        .output
-        .join(format!("heartprobe_{version}_{architecture}.deb"));
-    process::run(
-        Command::new("dpkg-deb")
-            .args(["--root-owner-group", "--build"])
-            .args([&tree.folder, &file]),
-    )?;
+    let mut read = Command::new("dpkg-deb");
+    let depends = process::answer(read.arg("--field").arg(&file).arg("Depends"));
+    check_dependencies(&depends.context("`dpkg-deb` cannot read the package")?)?;
     Ok(file)
 }
 
-/// Returns the packages that a program needs, from what `readelf` prints. `dpkg-shlibdeps` knows only installed libraries, and so
-/// none of another architecture.
-fn dependencies(printed: &str) -> Result<String> {
-    let after = |mark: &'static str| {
-        printed
-            .lines()
-            .filter_map(move |line| Some(line.split_once(mark)?.1))
-    };
-    let versions = after("Name: GLIBC_").filter_map(|rest| rest.split(' ').next());
-    let numbers = |version: &&str| -> Vec<u32> {
-        let numbers = version.split('.');
-        numbers.filter_map(|number| number.parse().ok()).collect()
-    };
-    let glibc = versions.max_by_key(numbers);
-    let glibc = glibc.context("the daemon needs no version of glibc")?;
-    let mut packages = BTreeSet::new();
-    for library in after("Shared library: [") {
-        let known = LIBRARIES.iter().find(|(name, _)| library.starts_with(name));
-        let (_, package) = known.with_context(|| format!("no package is known for [{library}"))?;
-        packages.insert(package.replace("libc6", &format!("libc6 (>= {glibc})")));
-    }
-    Ok(Vec::from_iter(packages).join(", "))
+/// Returns whether a program needs no newer symbols, from what `readelf` prints.
+fn runs_with_glibc_2_34(printed: &str) -> bool {
+    printed.split("GLIBC_2.").skip(1).all(|rest| {
+        let minor = rest.split(|c: char| !c.is_ascii_digit()).next();
+        minor.is_some_and(|minor| minor.parse().is_ok_and(|minor: u32| minor <= 34))
+    })
 }
 
-fn answer(command: &mut Command) -> Result<String> {
-    let program = command.get_program().to_string_lossy().into_owned();
-    process::answer(command).with_context(|| format!("`{program}` fails"))
+/// Fails unless the package asks for a version of glibc. cargo-deb goes on if `dpkg-shlibdeps` finds none.
+fn check_dependencies(depends: &str) -> Result<()> {
+    ensure!(
+        depends
+            .split(", ")
+            .any(|name| name.starts_with("libc6 (>=") || name.starts_with("libc6:")),
+        "the package depends on {depends:?}, and on no version of libc6: run `dpkg-shlibdeps` on the program to see why"
+    );
+    Ok(())
 }
 
 #[cfg(test)]
@@ -110,13 +93,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn package_needs_the_newest_glibc_that_the_daemon_calls() {
-        let printed = "0x1 (NEEDED)  Shared library: [libgcc_s.so.1]
-            0x1 (NEEDED)  Shared library: [libm.so.6]
-            0x1 (NEEDED)  Shared library: [libc.so.6]
-            0x0010:   Name: GLIBC_2.34  Flags: none  Version: 9
-            0x0020:   Name: GLIBC_2.9  Flags: none  Version: 3";
-        assert_eq!(dependencies(printed).unwrap(), "libc6 (>= 2.34), libgcc-s1");
-        assert!(dependencies(&printed.replace("libm.", "libssl.")).is_err());
+    fn newest_symbol_decides_the_version_of_glibc() {
+        let printed =
+            "Name: GLIBC_2.34  Flags: none\nName: GLIBC_2.9  Flags: none\nName: GLIBC_2.2.5";
+        assert!(runs_with_glibc_2_34(printed));
+        assert!(!runs_with_glibc_2_34(&printed.replace("2.9", "2.39")));
+    }
+
+    #[test]
+    fn package_needs_a_version_of_glibc() {
+        check_dependencies("libc6 (>= 2.34), systemd | systemd-sysusers").unwrap();
+        check_dependencies("libc6:arm64 (>= 2.39)").unwrap();
+        for depends in ["systemd | systemd-sysusers", "libc6-arm64-cross (>= 2.34)"] {
+            assert!(check_dependencies(depends).is_err(), "{depends}");
+        }
     }
 }

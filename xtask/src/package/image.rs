@@ -1,8 +1,9 @@
-//! The container image, as an archive in the OCI image layout. It is written here because the tools that need no engine drop the
+//! The container images, as archives in the OCI image layout. They are written here because the tools that need no engine drop the
 //! health check, which the OCI specification only reserves a field for. The `Containerfile` says the same, and a test compares them.
 
 use std::{
     fs,
+    os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -11,14 +12,16 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::{VERSION, compress, empty_folder, programs::Programs, tar};
+use super::{
+    VERSION,
+    files::{compress, empty_folder, tar},
+    product::Product,
+    programs::Programs,
+};
 use crate::process;
 
 /// The user and the group of the process, by the convention of images without a distribution.
 pub const USER: u32 = 65532;
-
-/// The folders that this user owns.
-const WRITABLE: [&str; 2] = ["var/lib/heartprobe", "run/heartprobe-agent"];
 
 /// The certificate authorities of Debian's package. The system's bundle also has those that the builder has added.
 const AUTHORITIES: &str = "/usr/share/ca-certificates/mozilla";
@@ -28,14 +31,18 @@ const BUNDLE: &str = "etc/ssl/certs/ca-certificates.crt";
 const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 
-/// Returns the name under which an engine loads the image.
-pub fn name() -> String {
-    format!("localhost/heartprobe:{VERSION}")
+/// Returns the folders that [`USER`] owns.
+fn writable(product: Product) -> &'static [&'static str] {
+    match product {
+        Product::Agent => &["run/heartprobe-agent"],
+        Product::Full => &["var/lib/heartprobe", "run/heartprobe-agent"],
+    }
 }
 
-/// Lays out the files of the image, apart from the user's folders.
+/// Lays out the files of an image, apart from the user's folders.
 pub fn lay_out(root: &Path, programs: &Programs, folder: &Path) -> Result<()> {
     empty_folder(folder)?;
+    let product = programs.product;
     for inner in [
         "etc/heartprobe",
         "etc/ssl/certs",
@@ -46,20 +53,24 @@ pub fn lay_out(root: &Path, programs: &Programs, folder: &Path) -> Result<()> {
     ] {
         fs::create_dir_all(folder.join(inner))?;
     }
-    let documents = folder.join("usr/share/doc/heartprobe");
+    let documents = folder.join("usr/share/doc").join(product.name());
     fs::create_dir_all(&documents)?;
     fs::copy(root.join("deploy/copyright"), documents.join("copyright"))?;
-    fs::copy(&programs.standalone, folder.join("usr/bin/heartprobe"))?;
-    fs::copy(
-        root.join("deploy/compose/config/heartprobe.yml"),
-        folder.join("etc/heartprobe/heartprobe.yml"),
-    )?;
+    let commands = folder.join("usr/bin");
+    fs::copy(&programs.standalone, commands.join(product.name()))?;
+    symlink(product.name(), commands.join(product.alias()))?;
     fs::write(folder.join(BUNDLE), authorities()?)?;
-    // For schedules and reports. `localtime` would be the builder's zone.
-    let mut copy = Command::new("cp");
-    copy.args(["-r", "/usr/share/zoneinfo"]);
-    process::run(copy.arg(folder.join("usr/share"))).context("the image needs tzdata")?;
-    let _ = fs::remove_file(folder.join("usr/share/zoneinfo/localtime"));
+    if product == Product::Full {
+        fs::copy(
+            root.join("deploy/compose/config/heartprobe.yml"),
+            folder.join("etc/heartprobe/heartprobe.yml"),
+        )?;
+        // For schedules and reports. `localtime` would be the builder's zone.
+        let mut copy = Command::new("cp");
+        copy.args(["-r", "/usr/share/zoneinfo"]);
+        process::run(copy.arg(folder.join("usr/share"))).context("the image needs tzdata")?;
+        let _ = fs::remove_file(folder.join("usr/share/zoneinfo/localtime"));
+    }
     let mut change = Command::new("chmod");
     process::run(change.args(["-R", "u=rwX,go=rX"]).arg(folder))?;
     process::run(Command::new("chmod").arg("1777").arg(folder.join("tmp")))
@@ -82,45 +93,51 @@ fn authorities() -> Result<Vec<u8>> {
     Ok(bundle)
 }
 
-/// Returns how an engine runs the image.
-fn settings() -> Value {
+/// Returns how an engine runs an image.
+fn settings(product: Product) -> Value {
     const SECOND: u64 = 1_000_000_000;
-    json!({
-        "User": format!("{USER}:{USER}"),
-        "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
-        "Entrypoint": ["/usr/bin/heartprobe"],
-        "Cmd": ["run", "--web.listen-address", ":9862"],
-        "ExposedPorts": {"4862/udp": {}, "4863/udp": {}, "9862/tcp": {}},
-        "Volumes": {"/var/lib/heartprobe": {}},
-        "Healthcheck": {
-            "Test": ["CMD", "/usr/bin/heartprobe", "health"],
-            "Interval": 10 * SECOND,
-            "Timeout": 5 * SECOND,
-        },
-        "Labels": {
-            "org.opencontainers.image.title": "heartprobe",
-            "org.opencontainers.image.licenses": "MIT OR Apache-2.0",
-        },
-    })
+    let mut settings = match product {
+        // No health check: the agent serves no page by default, and its heartbeats show the monitors whether it works.
+        Product::Agent => json!({"Cmd": ["agent"], "ExposedPorts": {"4862/udp": {}}}),
+        Product::Full => json!({
+            "Cmd": ["run", "--web.listen-address", ":9862"],
+            "ExposedPorts": {"4862/udp": {}, "4863/udp": {}, "9862/tcp": {}},
+            "Volumes": {"/var/lib/heartprobe": {}},
+            "Healthcheck": {
+                "Test": ["CMD", "/usr/bin/heartprobe", "health"],
+                "Interval": 10 * SECOND,
+                "Timeout": 5 * SECOND,
+            },
+        }),
+    };
+    settings["User"] = json!(format!("{USER}:{USER}"));
+    settings["Env"] = json!(["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]);
+    settings["Entrypoint"] = json!([format!("/usr/bin/{}", product.name())]);
+    settings["Labels"] = json!({
+        "org.opencontainers.image.title": product.name(),
+        "org.opencontainers.image.licenses": "MIT OR Apache-2.0",
+    });
+    settings
 }
 
 /// Writes one archive with an image for each architecture. Docker without containerd's store loads only the first.
-pub fn archive(root: &Path, all: &[Programs], output: &Path) -> Result<PathBuf> {
+pub fn archive(root: &Path, product: Product, all: &[Programs], output: &Path) -> Result<PathBuf> {
     let layout = Layout(output.join("image"));
     empty_folder(&layout.0)?;
     fs::create_dir_all(layout.0.join("blobs/sha256"))?;
     let (mut manifests, mut for_docker) = (Vec::new(), Vec::new());
-    for programs in all {
+    for programs in all.iter().filter(|built| built.product == product) {
         let platform = json!({"os": "linux", "architecture": programs.architecture.name()});
         let (layer, uncompressed) = layer(root, programs, output)?;
         let layer = layout.add("application/vnd.oci.image.layer.v1.tar+gzip", &layer)?;
         let mut config = platform.clone();
-        config["config"] = settings();
+        config["config"] = settings(product);
         config["rootfs"] = json!({"type": "layers", "diff_ids": [uncompressed]});
         let config = layout.add_json("application/vnd.oci.image.config.v1+json", &config)?;
         if for_docker.is_empty() {
             let (config, layer) = (Layout::path(&config), Layout::path(&layer));
-            for_docker.push(json!({"Config": config, "Layers": [layer], "RepoTags": [name()]}));
+            for_docker
+                .push(json!({"Config": config, "Layers": [layer], "RepoTags": [product.image()]}));
         }
         let manifest =
             json!({"schemaVersion": 2, "mediaType": MANIFEST, "config": config, "layers": [layer]});
@@ -130,8 +147,7 @@ pub fn archive(root: &Path, all: &[Programs], output: &Path) -> Result<PathBuf> 
     }
     let index = |manifests| json!({"schemaVersion": 2, "mediaType": INDEX, "manifests": manifests});
     let mut image = layout.add_json(INDEX, &index(manifests))?;
-    image["annotations"] =
-        json!({"io.containerd.image.name": name(), "org.opencontainers.image.ref.name": VERSION});
+    image["annotations"] = json!({"io.containerd.image.name": product.image(), "org.opencontainers.image.ref.name": VERSION});
     for (name, content) in [
         ("oci-layout", json!({"imageLayoutVersion": "1.0.0"})),
         ("index.json", index(vec![image])),
@@ -139,7 +155,7 @@ pub fn archive(root: &Path, all: &[Programs], output: &Path) -> Result<PathBuf> 
     ] {
         fs::write(layout.0.join(name), content.to_string())?;
     }
-    let file = output.join(format!("heartprobe-{VERSION}.oci.tar"));
+    let file = output.join(product.image_archive());
     let content = ["oci-layout", "index.json", "manifest.json", "blobs"];
     process::run(tar("--create", 0, &file, &layout.0).args(content))?;
     Ok(file)
@@ -149,7 +165,8 @@ pub fn archive(root: &Path, all: &[Programs], output: &Path) -> Result<PathBuf> 
 fn layer(root: &Path, programs: &Programs, output: &Path) -> Result<(Vec<u8>, String)> {
     let (folder, file) = (output.join("root"), output.join("layer.tar"));
     lay_out(root, programs, &folder)?;
-    for inner in WRITABLE {
+    let writable = writable(programs.product);
+    for inner in writable {
         fs::create_dir_all(folder.join(inner))?;
     }
     let mut change = Command::new("chmod");
@@ -164,10 +181,10 @@ fn layer(root: &Path, programs: &Programs, output: &Path) -> Result<(Vec<u8>, St
         tar.arg("--mtime=@0");
         tar
     };
-    let others = WRITABLE.map(|inner| format!("--exclude={inner}"));
+    let others = writable.iter().map(|inner| format!("--exclude={inner}"));
     let top = ["etc", "run", "tmp", "usr", "var"];
     process::run(archive("--create", 0).args(others).args(top))?;
-    process::run(archive("--append", USER).args(WRITABLE))?;
+    process::run(archive("--append", USER).args(writable))?;
     let uncompressed = digest(&fs::read(&file)?);
     compress(&file)?;
     let file = file.with_extension("tar.gz");

@@ -1,4 +1,4 @@
-//! The release build for one architecture. It is compiled once and linked twice: with the system's glibc, and statically.
+//! The release builds for one architecture. Each program is compiled once and linked twice: with the system's glibc, and statically.
 
 use std::{
     fs,
@@ -6,12 +6,17 @@ use std::{
     process::Command,
 };
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
+use super::product::Product;
 use crate::{architecture::Architecture, process, setup, toolchain::Toolchain};
 
-/// The daemon for one architecture, stripped.
+/// Every host carries the agent, so its stripped program must be smaller than this, in bytes. The static one also has glibc.
+const AGENT_SIZE_LIMIT: u64 = 8_000_000;
+
+/// One product for one architecture, stripped.
 pub struct Programs {
+    pub product: Product,
     pub architecture: Architecture,
     /// For the Debian package, so that it gets the system's resolver modules and security updates.
     pub dynamic: PathBuf,
@@ -53,7 +58,7 @@ impl Compiler {
                 &format!("libc6-dev-{}-cross", architecture.name()),
             ])?;
         }
-        let target = compiler.target();
+        let target = architecture.target();
         let library = ["--print", "target-libdir", "--target", &target];
         let library = process::answer(Command::new("rustc").args(library));
         if library.is_some_and(|folder| Path::new(&folder).is_dir()) {
@@ -69,12 +74,13 @@ impl Compiler {
         Ok(compiler)
     }
 
-    /// Builds both programs.
-    pub fn build(&self, root: &Path) -> Result<Programs> {
+    /// Builds the dynamic and the static program.
+    pub fn build(&self, root: &Path, product: Product) -> Result<Programs> {
         let folder = root.join("target/package/programs");
         fs::create_dir_all(&folder)?;
-        let name = self.architecture.name();
+        let name = format!("{}-{}", product.name(), self.architecture.name());
         let programs = Programs {
+            product,
             architecture: self.architecture,
             dynamic: folder.join(format!("{name}-dynamic")),
             standalone: folder.join(format!("{name}-static")),
@@ -85,16 +91,19 @@ impl Compiler {
             (&statically[..], &programs.standalone),
             (&[], &programs.dynamic),
         ] {
-            let (mut cargo, built) = self.cargo(root)?;
+            let (mut cargo, built) = self.cargo(root, product)?;
             process::run(cargo.args(flags))?;
             let mut strip = Command::new(self.tool("strip"));
             process::run(strip.arg("-o").args([program, &built]))?;
         }
+        if product == Product::Agent {
+            check_agent_size(fs::metadata(&programs.dynamic)?.len())?;
+        }
         Ok(programs)
     }
 
-    /// Returns the command that builds the daemon, and where it leaves it.
-    fn cargo(&self, root: &Path) -> Result<(Command, PathBuf)> {
+    /// Returns the command that builds a program, and where it leaves it.
+    fn cargo(&self, root: &Path, product: Product) -> Result<(Command, PathBuf)> {
         let mut cargo = if let Some(toolchain) = &self.from_source {
             let mut cargo = toolchain.cargo(root, "rustc")?;
             cargo.arg("-Zbuild-std");
@@ -112,22 +121,16 @@ impl Compiler {
         });
         cargo
             .current_dir(root)
-            .args(["--release", "--locked", "--bin", "heartprobe"])
-            .args(["--package", "heartprobe", "--target-dir"])
+            .args(["--release", "--locked", "--bin", product.name()])
+            .args(["--package", product.name(), "--target-dir"])
             .arg(&folder);
         if self.is_cross {
-            let target = self.target();
+            let target = self.architecture.target();
             let linker = format!("target.{target}.linker='{}'", self.tool("gcc"));
             cargo.args(["--target", &target, "--config", &linker]);
-            // It would only be stripped.
-            cargo.args(["--config", "profile.release.debug=false"]);
             folder.push(target);
         }
-        Ok((cargo, folder.join("release/heartprobe")))
-    }
-
-    fn target(&self) -> String {
-        format!("{}-unknown-linux-gnu", self.architecture.machine())
+        Ok((cargo, folder.join("release").join(product.name())))
     }
 
     /// Returns the name of a GNU tool for this architecture.
@@ -137,5 +140,50 @@ impl Compiler {
         } else {
             name.to_owned()
         }
+    }
+}
+
+fn check_agent_size(size: u64) -> Result<()> {
+    ensure!(
+        size < AGENT_SIZE_LIMIT,
+        "heartprobe-agent has {size} bytes when stripped, and must have fewer than {AGENT_SIZE_LIMIT}: \
+         look for a new dependency with `cargo tree --package heartprobe-agent`"
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn agent_of_8_mb_is_refused() {
+        check_agent_size(7_999_999).unwrap();
+        let error = check_agent_size(8_000_000).unwrap_err().to_string();
+        assert!(error.contains("has 8000000 bytes"), "{error}");
+    }
+
+    /// Returns the crates of the monitor and its features that a product needs.
+    fn monitor_crates(product: Product) -> Vec<String> {
+        let root = crate::root().unwrap();
+        let tree = process::answer(
+            process::cargo()
+                .current_dir(&root)
+                // With this setting, cargo would list the whole workspace.
+                .env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION")
+                .args(["tree", "--locked", "--edges", "normal,build"])
+                .args(["--prefix", "none", "--package", product.name()]),
+        );
+        let layers = ["monitor", "features"];
+        let layers = layers.map(|layer| format!("({}/crates/{layer}/", root.display()));
+        let is_in_layers = |line: &&str| layers.iter().any(|layer| line.contains(layer));
+        let tree = tree.expect("`cargo tree` works");
+        tree.lines().filter(is_in_layers).map(Into::into).collect()
+    }
+
+    #[test]
+    fn agent_needs_no_crate_of_the_monitor() {
+        assert!(!monitor_crates(Product::Full).is_empty());
+        assert_eq!(monitor_crates(Product::Agent), [""; 0]);
     }
 }

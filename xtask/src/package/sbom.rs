@@ -1,65 +1,43 @@
-//! The bill of materials: every crate in the daemon with its license, in the format of CycloneDX.
+//! The bills of materials: the crates of each program with their licenses, as cargo-cyclonedx lists them.
 
-use std::{collections::BTreeSet, path::Path};
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
 
-use anyhow::{Context as _, Result};
-use serde_json::{Value, json};
+use anyhow::Result;
 
-use super::VERSION;
+use super::{files::empty_folder, tools::CARGO_CYCLONEDX};
 use crate::process;
 
-/// The daemon, and the eBPF programs in it.
-const MANIFESTS: [&str; 2] = ["probe-user/Cargo.toml", "probe-ebpf/Cargo.toml"];
+/// The workspace of the programs, and that of the eBPF programs in them.
+const MANIFESTS: [&str; 2] = ["Cargo.toml", "probe-ebpf/Cargo.toml"];
 
-/// Returns the whole text.
-pub fn of(root: &Path) -> Result<String> {
-    let mut crates = BTreeSet::new();
+const FOLDER: &str = "target/package/sbom";
+
+/// Writes the bills of all programs.
+pub fn write(root: &Path) -> Result<()> {
+    empty_folder(&root.join(FOLDER))?;
     for manifest in MANIFESTS {
-        let tree = process::answer(
-            process::cargo()
-                .current_dir(root)
-                .args(["tree", "--locked", "--edges", "normal,no-proc-macro"])
-                .args(["--prefix", "none", "--no-dedupe", "--format", "{p}|{l}"])
-                .args(["--manifest-path", manifest]),
-        );
-        let tree = tree.with_context(|| format!("`cargo tree` fails for {manifest}"))?;
-        crates.extend(tree.lines().map(ToOwned::to_owned));
+        process::run(
+            CARGO_CYCLONEDX
+                .command(root)?
+                .args(["--manifest-path", manifest, "--describe", "binaries"])
+                .args(["--format", "json", "--spec-version", "1.5"])
+                .arg("--no-build-deps"),
+        )?;
     }
-    let components: Vec<_> = crates.iter().filter_map(|line| component(line)).collect();
-    let bill = json!({
-        "bomFormat": "CycloneDX",
-        "specVersion": "1.5",
-        "version": 1,
-        "metadata": {"component": {"type": "application", "name": "heartprobe", "version": VERSION}},
-        "components": components,
-    });
-    Ok(format!("{bill:#}\n"))
+    // The tool can only write beside each program's manifest.
+    process::run(
+        Command::new("find")
+            .current_dir(root)
+            .args([".", "-name", "target", "-prune", "-o"])
+            .args(["-name", "*_bin.cdx.json"])
+            .args(["-exec", "mv", "-t", FOLDER, "{}", "+"]),
+    )
 }
 
-/// Returns a crate as `cargo tree` prints it, such as `libc v0.2.186|MIT OR Apache-2.0`.
-fn component(line: &str) -> Option<Value> {
-    let (package, license) = line.split_once('|')?;
-    let mut words = package.split(' ');
-    let (name, version) = (words.next()?, words.next()?.strip_prefix('v')?);
-    Some(json!({
-        "type": "library",
-        "name": name,
-        "version": version,
-        "purl": format!("pkg:cargo/{name}@{version}"),
-        // Old crates write a slash, which is not valid any more.
-        "licenses": [{"expression": license.replace('/', " OR ")}],
-    }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cargo_tree_lines_become_components() {
-        let found = component("zerocopy v0.8.1|BSD-2-Clause/MIT").unwrap();
-        assert_eq!(found["purl"], "pkg:cargo/zerocopy@0.8.1");
-        assert_eq!(found["licenses"][0]["expression"], "BSD-2-Clause OR MIT");
-        assert_eq!(component(""), None);
-    }
+/// Returns where [`write`] leaves the bill of a program.
+pub fn of(root: &Path, program: &str) -> PathBuf {
+    root.join(FOLDER).join(format!("{program}_bin.cdx.json"))
 }

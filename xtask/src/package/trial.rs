@@ -18,7 +18,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::empty_folder;
+use super::files::empty_folder;
 use crate::setup;
 
 /// What the trials of containers run, as program and package.

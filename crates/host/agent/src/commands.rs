@@ -19,7 +19,8 @@ use crate::program::Program;
     name = "heartprobe-agent",
     version,
     max_term_width = 100,
-    arg_required_else_help = true
+    arg_required_else_help = true,
+    after_help = "The other commands, such as status and keygen, are in the package heartprobe, on the monitor."
 )]
 pub struct AgentCli {
     #[command(subcommand)]

@@ -35,7 +35,7 @@ defaults: {interval: 1s, late_after: 900ms}
 groups:
   - {name: test, services: [agent], targets: [{name: host, address: 198.18.0.2}]}
 END
-$ip netns exec host heartprobe agent --config.file agent.yml 2>agent.log &
+$ip netns exec host heartprobe-agent agent --config.file agent.yml 2>agent.log &
 agent=$!
 for _ in $(seq 120); do
   if grep 'the kernel answers pings' agent.log; then break; fi

@@ -14,7 +14,7 @@ use super::{
     container::{Bundle, Container},
     printed, until_it_prints, workplace,
 };
-use crate::package::{Release, VERSION, image::USER};
+use crate::package::{Product, Release, VERSION, image::USER};
 
 /// The least that a user sets.
 const VALUES: [&str; 4] = [
@@ -24,9 +24,9 @@ const VALUES: [&str; 4] = [
     "--set=monitor.config.groups[0].targets={127.0.0.1}",
 ];
 
-/// The other side of each condition in the templates.
+/// The other side of each condition in the templates. Without `agent.image`, as in values for 0.2.0, agents use `image`.
 const OTHERS: &str = "--set=monitor.replicas=3,monitor.hostNetwork=true,monitor.storage.className=fast,\
-    agent.hostAccess=true,agent.config.keys.previous=/etc/heartprobe-key/old-key";
+    agent.image=localhost/heartprobe-agent,agent.hostAccess=true,agent.config.keys.previous=/etc/heartprobe-key/old-key";
 
 /// The keys in the user's Secret.
 const KEYS: [&str; 3] = ["key", "cluster-key", "old-key"];
@@ -61,7 +61,10 @@ pub fn run(root: &Path, release: &Release, helm: &Path) -> Result<()> {
     }
     let rules = fs::read_to_string(root.join("deploy/prometheus/heartprobe.rules.yml"))?;
     let rules: Value = serde_saphyr::from_str(&rules)?;
-    for values in [VALUES.to_vec(), [&VALUES[..], &[OTHERS]].concat()] {
+    for (values, on_nodes) in [
+        (VALUES.to_vec(), Product::Full),
+        ([&VALUES[..], &[OTHERS]].concat(), Product::Agent),
+    ] {
         helm(&["lint", "--strict"], &values)?;
         let rendered = helm(&["template", "heartprobe"], &values)?;
         let objects = rendered.split("\n---\n").map(serde_saphyr::from_str);
@@ -77,7 +80,7 @@ pub fn run(root: &Path, release: &Release, helm: &Path) -> Result<()> {
 
         let folder = workplace(root, "chart")?;
         let monitor = objects.get("StatefulSet", "heartprobe")?;
-        let monitor = objects.start(monitor, release, &folder.join("monitor"))?;
+        let monitor = objects.start(monitor, release, Product::Full, &folder.join("monitor"))?;
         let mut ask = monitor.exec(&["heartprobe", "ask", "127.0.0.1"]);
         until_it_prints(&mut ask, "127.0.0.1: up")?;
         monitor.stop()?;
@@ -85,9 +88,11 @@ pub fn run(root: &Path, release: &Release, helm: &Path) -> Result<()> {
         ensure!(saved.is_file(), "the monitor cannot write to its volume");
 
         let agent = objects.get("DaemonSet", "heartprobe-agent")?;
-        let agent = objects.start(agent, release, &folder.join("agent"))?;
-        let ping = ["heartprobe", "ping", "--key", "/etc/heartprobe-key/key"];
-        until_it_prints(agent.exec(&ping).arg("127.0.0.1"), "127.0.0.1")?;
+        let agent = objects.start(agent, release, on_nodes, &folder.join("agent"))?;
+        let mut ping = agent.in_network(&release.native(Product::Full)?.standalone)?;
+        ping.args(["ping", "--key"])
+            .arg(folder.join("agent/key/key"));
+        until_it_prints(ping.arg("127.0.0.1"), "127.0.0.1")?;
         let leaked = folder.join("agent/key/cluster-key").exists();
         ensure!(!leaked, "the agent has the cluster's key");
     }
@@ -105,17 +110,31 @@ impl Objects {
     }
 
     /// Starts the container of the first pod of a set, with its arguments, its configuration and its keys.
-    fn start(&self, set: &Value, release: &Release, folder: &Path) -> Result<Container> {
+    fn start(
+        &self,
+        set: &Value,
+        release: &Release,
+        product: Product,
+        folder: &Path,
+    ) -> Result<Container> {
         let pod = &set["spec"]["template"]["spec"];
         let container = &pod["containers"][0];
-        let mut bundle = Bundle::unpack(release, folder)?;
+        let image = text(&container["image"]);
+        ensure!(
+            image == format!("localhost/{}", product.name()),
+            "{} runs {image}",
+            set["kind"]
+        );
+        let mut bundle = Bundle::unpack(release, product, folder)?;
         let arguments = container["args"]
             .to_string()
             .replace("$(POD)", "heartprobe-0");
         bundle.arguments(&serde_json::from_str(&arguments)?);
-        // What `fsGroup` does to a volume.
-        let storage = bundle.files().join("var/lib/heartprobe");
-        fs::set_permissions(storage, fs::Permissions::from_mode(0o2775))?;
+        if set["spec"]["volumeClaimTemplates"].is_array() {
+            // What `fsGroup` does to a volume.
+            let storage = bundle.files().join("var/lib/heartprobe");
+            fs::set_permissions(storage, fs::Permissions::from_mode(0o2775))?;
+        }
         for sysctl in list(&pod["securityContext"]["sysctls"]) {
             bundle.sysctl(text(&sysctl["name"]), &sysctl["value"]);
         }

@@ -6,12 +6,15 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use super::{container::Bundle, printed, until_it_prints, workplace};
-use crate::{package::Release, setup};
+use crate::{
+    package::{Product, Release},
+    setup,
+};
 
 /// Tries the file as `heartprobe extract` writes it.
 pub fn run(root: &Path, release: &Release, compose: &Path) -> Result<()> {
     let folder = workplace(root, "compose")?;
-    let mut extract = Command::new(&release.programs[0].standalone);
+    let mut extract = Command::new(&release.native(Product::Full)?.standalone);
     printed(extract.arg("extract").arg(folder.join("deploy")))?;
     let mut read = Command::new(compose);
     read.current_dir(folder.join("deploy/compose"));
@@ -40,7 +43,7 @@ pub fn run(root: &Path, release: &Release, compose: &Path) -> Result<()> {
     ensure!(checked.contains("1 rule files found"), "{checked}");
 
     let monitor = &services["monitor"];
-    let mut bundle = Bundle::unpack(release, &folder)?;
+    let mut bundle = Bundle::unpack(release, Product::Full, &folder)?;
     bundle.arguments(&monitor["command"]);
     for (source, target) in binds(monitor) {
         bundle.mount(source, target, "ro");

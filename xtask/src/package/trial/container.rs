@@ -1,4 +1,4 @@
-//! The image under an OCI runtime, as strict as the compose file and the chart: read-only and without capabilities. Its network has
+//! An image under an OCI runtime, as strict as the compose file and the chart: read-only and without capabilities. Its network has
 //! only loopback.
 
 use std::{
@@ -11,8 +11,8 @@ use std::{
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
-use super::printed;
-use crate::package::{Release, image::USER};
+use super::{printed, until_it_prints};
+use crate::package::{Product, Release, image::USER};
 
 /// An unpacked image that has not been started.
 pub struct Bundle {
@@ -22,10 +22,11 @@ pub struct Bundle {
 }
 
 impl Bundle {
-    /// Unpacks the image for this machine into a new folder.
-    pub fn unpack(release: &Release, folder: &Path) -> Result<Self> {
+    /// Unpacks an image for this machine into a new folder.
+    pub fn unpack(release: &Release, product: Product, folder: &Path) -> Result<Self> {
         fs::create_dir_all(folder)?;
-        let archive = format!("oci-archive:{}", release.file(".oci.tar")?.display());
+        let archive = release.file(&product.image_archive())?;
+        let archive = format!("oci-archive:{}", archive.display());
         let tool = |name, args: &[&str]| printed(Command::new(name).current_dir(folder).args(args));
         tool("skopeo", &["copy", &archive, "oci:layout:image"])?;
         tool("umoci", &["unpack", "--image", "layout:image", "bundle"])?;
@@ -45,7 +46,9 @@ impl Bundle {
         mounts.retain(|mount| !is_left_out(mount));
         let mut bundle = Self { folder, spec };
         // Engines begin a volume with what the image has there, and add a resolver.
-        bundle.mount(&bundle.files().join(&STORAGE[1..]), STORAGE, "rw");
+        if product == Product::Full {
+            bundle.mount(&bundle.files().join(&STORAGE[1..]), STORAGE, "rw");
+        }
         let resolver = bundle.folder.join("resolv.conf");
         fs::write(&resolver, "nameserver 127.0.0.1\n")?;
         bundle.mount(&resolver, "/etc/resolv.conf", "ro");
@@ -107,7 +110,7 @@ impl Bundle {
     }
 }
 
-/// The image's volume.
+/// The volume of the monitor's image.
 const STORAGE: &str = "/var/lib/heartprobe";
 
 /// The name of each container. Each has its own folder for the state of the runtime.
@@ -135,14 +138,26 @@ impl Container {
         printed(runc(&self.folder).args(["kill", NAME, signal])).map(drop)
     }
 
+    /// Returns the command that runs a program of this machine in the container's network.
+    pub fn in_network(&self, program: &Path) -> Result<Command> {
+        let mut command = Command::new("nsenter");
+        command
+            .args(["--net", "--target", &self.pid()?])
+            .arg(program);
+        Ok(command)
+    }
+
     /// Returns what `/proc` says about its first process.
     pub fn status(&self) -> Result<String> {
-        let state = printed(runc(&self.folder).args(["state", NAME]))?;
-        let state: Value = serde_json::from_str(&state)?;
-        Ok(fs::read_to_string(format!(
-            "/proc/{}/status",
-            state["pid"]
-        ))?)
+        Ok(fs::read_to_string(format!("/proc/{}/status", self.pid()?))?)
+    }
+
+    /// Returns the id of its first process, outside.
+    fn pid(&self) -> Result<String> {
+        let mut state = runc(&self.folder);
+        until_it_prints(state.args(["state", NAME]), "\"running\"")?;
+        let state: Value = serde_json::from_str(&printed(&mut state)?)?;
+        Ok(state["pid"].to_string())
     }
 
     /// Stops it as an engine does.

@@ -1,20 +1,22 @@
-//! `cargo install --git`: the last commit builds by itself, and the program needs no file of the sources.
+//! `cargo install --git`: the last commit builds by itself, and the programs need no file of the sources.
 
 use std::{fs, path::Path, process::Command};
 
 use anyhow::Result;
 
 use super::workplace;
-use crate::process;
+use crate::{package::Product, process};
 
-/// Installs the program and runs it.
+/// Installs both programs and runs them.
 pub fn run(root: &Path) -> Result<()> {
     let folder = workplace(root, "install")?;
     let mut install = process::cargo();
     install
         // Cargo reads no configuration of this repository there.
         .current_dir("/")
-        .args(["install", "--locked", "heartprobe", "--git"])
+        .args(["install", "--locked"])
+        .args(Product::ALL.map(Product::name))
+        .arg("--git")
         .arg(format!("file://{}", root.display()))
         .arg("--root")
         .arg(&folder)
@@ -22,8 +24,10 @@ pub fn run(root: &Path) -> Result<()> {
         .arg("--target-dir")
         .arg(root.join("target"));
     let mut crates = vec!["heartprobe".to_owned()];
-    for entry in fs::read_dir(root.join("crates"))? {
-        crates.push(format!("heartprobe-{}", entry?.file_name().display()));
+    for layer in fs::read_dir(root.join("crates"))? {
+        for entry in fs::read_dir(layer?.path())? {
+            crates.push(format!("heartprobe-{}", entry?.file_name().display()));
+        }
     }
     for name in crates {
         // Optimising them would take minutes, and prove no more.
@@ -32,8 +36,10 @@ pub fn run(root: &Path) -> Result<()> {
         ));
     }
     process::run(&mut install)?;
-    // Nobody shall take it for the optimised one, which the next release build puts back.
-    let _ = fs::remove_file(root.join("target/release/heartprobe"));
+    // Nobody shall take them for the optimised ones, which the next release build puts back.
+    for product in Product::ALL {
+        let _ = fs::remove_file(root.join("target/release").join(product.name()));
+    }
     process::run(
         Command::new("unshare")
             .args([
@@ -45,7 +51,7 @@ pub fn run(root: &Path) -> Result<()> {
                 "--mount-proc",
             ])
             .args(["sh", "-c", include_str!("install.sh"), "install.sh"])
-            .args([root, &folder.join("bin/heartprobe")])
+            .args([root, &folder.join("bin")])
             .args(crate::toolchain::cargo_home()),
     )
 }

@@ -1,12 +1,13 @@
-# install.sh SOURCES PROGRAM CARGO_HOME: runs the program in namespaces of its own, where no copy of the sources can be seen.
+# install.sh SOURCES PROGRAMS CARGO_HOME: runs the programs of a folder in namespaces of their own, where no copy of the sources can be seen.
 set -eu
-exec 3<"$2"
+exec 3<"$2/heartprobe" 4<"$2/heartprobe-agent"
 for folder in "$1" "$3" /tmp; do
   if [ -d "$folder" ]; then mount -t tmpfs tmpfs "$folder"; fi
 done
 cd /tmp
 cat <&3 >heartprobe
-chmod +x heartprobe
+cat <&4 >heartprobe-agent
+chmod +x heartprobe heartprobe-agent
 ip link set lo up
 
 # Waits until the monitor at a port serves a text at a path.
@@ -26,7 +27,7 @@ serves 9000 / '<title>'
 kill $!
 
 ./heartprobe init --config.file ./heartprobe.yml
-./heartprobe reflect --key key 2>reflect.log &
+./heartprobe-agent reflect --key key 2>reflect.log &
 ./heartprobe run --config.file heartprobe.yml --storage.path storage 2>run.log &
 serves 9862 /metrics '^heartprobe_target_up.* 1$'
 ./heartprobe health

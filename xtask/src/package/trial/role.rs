@@ -1,4 +1,4 @@
-//! The Ansible role, in a container with Debian 12 and its systemd. In the emulator, Ansible would take a quarter of an hour.
+//! Upgrades of the Debian packages, and the Ansible role, in a container with Debian 12 and its systemd. In the emulator, Ansible would take a quarter of an hour.
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
@@ -6,7 +6,10 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use super::{printed, systemd, workplace};
-use crate::{package::Release, process};
+use crate::{
+    package::{Product, Release},
+    process,
+};
 
 /// What dpkg and the sandboxes of units need. The kernel's parameters stay read-only.
 const CAPABILITIES: [&str; 12] = [
@@ -24,7 +27,7 @@ const CAPABILITIES: [&str; 12] = [
     "CAP_SYS_CHROOT",
 ];
 
-/// Boots a copy of the disk `$1` with the folder `trial`, and runs `role.sh` there.
+/// Boots a copy of the disk `$1` with the folder `trial`, and runs the script `$2` there.
 const BOOT: &str = r#"set -e
 mkdir disk new work rootfs
 mount -o ro,loop,noload "$1" disk
@@ -32,28 +35,42 @@ mount -t overlay overlay -o lowerdir=disk,upperdir=new,workdir=work rootfs
 cp -r trial rootfs/
 trap 'runc --root state delete --force debian' EXIT
 runc --root state run --detach debian </dev/null >boot.log 2>&1 || { cat boot.log; exit 1; }
-timeout 600 runc --root state exec --cwd /trial debian sh role.sh"#;
+for _ in $(seq 120); do
+  if runc --root state exec debian systemctl is-system-running --wait; then break; fi
+  sleep 0.5
+done
+timeout 600 runc --root state exec --cwd /trial debian sh "$2""#;
 
-/// Has the role install the package, and then the tarball.
+/// Upgrades, switches and purges the packages by hand, and then has the role install packages and tarballs.
 pub fn run(root: &Path, release: &Release) -> Result<()> {
+    boot(root, release, "packages.sh")?;
+    boot(root, release, "role.sh")
+}
+
+/// Runs a script on a new machine.
+fn boot(root: &Path, release: &Release, script: &str) -> Result<()> {
     let folder = workplace(root, "role")?;
     let files = folder.join("trial");
     fs::create_dir(&files)?;
-    fs::write(files.join("role.sh"), include_str!("role.sh"))?;
-    let architecture = release.programs[0].architecture;
-    printed(
-        Command::new("cp")
-            .arg("-r")
-            .arg(root.join("deploy/ansible"))
-            .arg(release.file(&format!("_{}.deb", architecture.name()))?)
-            .arg(release.file(&format!("{}.tar.gz", architecture.machine()))?)
-            .arg(&files),
-    )?;
+    let mut copy = Command::new("cp");
+    copy.current_dir(root.join("xtask/src/package/trial"))
+        .args(["-r", script, "0.2.0"])
+        .arg(root.join("deploy/ansible"));
+    for product in Product::ALL {
+        let architecture = release.native(product)?.architecture;
+        copy.arg(release.file(&product.debian_package(architecture, 1))?)
+            .arg(release.file(&product.tarball(architecture))?);
+    }
+    printed(copy.arg(&files))?;
+    // The scripts ping with it, because the agent's package has no `ping`.
+    let full = &release.native(Product::Full)?.standalone;
+    fs::copy(full, files.join("full"))?;
     configure(&folder)?;
     let mut boot = Command::new("unshare");
     boot.current_dir(&folder)
         .args(["--mount", "sh", "-c", BOOT, "boot"]);
-    process::run_within(boot.arg(systemd::disk(root)?), Duration::from_mins(11))
+    boot.arg(systemd::disk(root)?).arg(script);
+    process::run_within(&mut boot, Duration::from_mins(11))
 }
 
 /// Writes the runtime's configuration for a container that boots. Its network has only loopback.

@@ -11,7 +11,13 @@ play() {
 }
 
 answers() {
-  heartprobe ping --count 10 --key "$1" 127.0.0.1
+  ./full ping --count 10 --key "$1" 127.0.0.1
+}
+
+# Whether the agent's unit runs this program.
+runs() {
+  test "$(readlink -f /usr/bin/heartprobe)" = "/usr/bin/$1"
+  systemctl is-active heartprobe-agent
 }
 
 role_with_package() {
@@ -23,11 +29,23 @@ role_with_package() {
   if grep -f key played; then return 1; fi
   play ''
   grep 'changed=0' played
-  dpkg --purge heartprobe
+  runs heartprobe-agent
+}
+
+# A host with the whole program keeps it, until the role is told to switch.
+role_with_whole_package() {
+  dpkg --install heartprobe_*.deb
+  play ''
+  runs heartprobe
+  play 'heartprobe_agent_program: heartprobe-agent'
+  runs heartprobe-agent
+  answers key
+  dpkg --purge heartprobe heartprobe-agent
 }
 
 role_with_tarball() {
   play 'heartprobe_agent_format: tarball'
+  runs heartprobe-agent
   answers key
   # The first step of a key rotation reloads the agent, and nothing is unpacked again.
   process=$(systemctl show --property MainPID --value heartprobe-agent)
@@ -37,9 +55,6 @@ role_with_tarball() {
   test "$process" = "$(systemctl show --property MainPID --value heartprobe-agent)"
 }
 
-for _ in $(seq 120); do
-  if systemctl is-system-running --wait; then break; fi
-  sleep 0.5
-done
 role_with_package
+role_with_whole_package
 role_with_tarball

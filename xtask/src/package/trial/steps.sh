@@ -1,4 +1,4 @@
-# What the emulated machine does with the package, step by step. The monitor works in the machine's own network; a second one, `host`, has
+# What the emulated machine does with the packages, step by step. The monitor works in the machine's own network; a second one, `host`, has
 # what it probes.
 
 export SYSTEMD_COLORS=0 SYSTEMD_URLIFY=0
@@ -171,13 +171,23 @@ upgrade() {
   until_it shows 'heartprobe_target_state{.*target="host".* 1$'
 }
 
+switch_to_agent() {
+  # The agent's package has no `ping`.
+  cp /usr/bin/heartprobe full
+  systemctl stop heartprobe-reflect
+  dpkg --install heartprobe-agent_*.deb
+  if systemctl is-active heartprobe; then return 1; fi
+  systemctl is-active heartprobe-agent
+  until_it ./full ping --key /etc/heartprobe/key 198.18.0.2
+}
+
 look() {
-  systemctl --no-pager --full status heartprobe heartprobe-reflect
+  systemctl --no-pager --full status heartprobe-agent
   journalctl --no-pager --unit 'heartprobe*'
 }
 
 purge() {
-  dpkg --purge heartprobe
+  dpkg --purge heartprobe heartprobe-agent
   if getent passwd heartprobe; then return 1; fi
   rm -r /etc/systemd/system/heartprobe*.service.d
   left=$(find / -xdev -path /trial -prune -o -path /var/log -prune -o -name '*heartprobe*' -print)

@@ -1,4 +1,4 @@
-//! The package on an emulated machine with Debian 12 and its systemd: installed, run, upgraded and purged.
+//! The packages on an emulated machine with Debian 12 and its systemd: installed, run, upgraded, switched and purged.
 
 use std::{
     fs,
@@ -11,7 +11,7 @@ use anyhow::Result;
 
 use crate::{
     kernels::{DebianKernel, EMULATOR, Flavour, Machine, emulator},
-    package::{Release, Tree, debian, maintainer},
+    package::{Product, Release, Tree, debian, maintainer},
     process, setup,
 };
 
@@ -31,7 +31,7 @@ const MODULES: [&str; 4] = [
 ];
 
 /// The functions of `steps.sh`, in this order.
-const STEPS: [(&str, &str); 12] = [
+const STEPS: [(&str, &str); 13] = [
     ("boot", "boot"),
     ("install", "install"),
     ("sandbox", "sandbox"),
@@ -42,6 +42,7 @@ const STEPS: [(&str, &str); 12] = [
     ("watchdog", "watchdog"),
     ("reflector", "reflector"),
     ("upgrade", "upgrade"),
+    ("the agent's package", "switch_to_agent"),
     ("status and journal", "look"),
     ("purge", "purge"),
 ];
@@ -62,18 +63,18 @@ pub fn missing(root: &Path) -> Option<String> {
 /// Checks the Debian packages against Debian's policy.
 pub fn lint(release: &Release) -> Result<()> {
     for programs in &release.programs {
-        let package = release.file(&format!("_{}.deb", programs.architecture.name()))?;
+        let package = programs.product.debian_package(programs.architecture, 1);
         process::run(
             Command::new("lintian")
                 .args(["--fail-on", "error", "--allow-root"])
                 .args(["--suppress-tags", ABOUT_THE_BUILDER])
-                .arg(package),
+                .arg(release.file(&package)?),
         )?;
     }
     Ok(())
 }
 
-/// Tries the package for amd64.
+/// Tries the packages for amd64.
 pub fn run(root: &Path, release: &Release) -> Result<()> {
     let disk = disk(root)?;
     let kernel = DebianKernel::get(root, KERNEL, Flavour::Cloud)?;
@@ -81,10 +82,11 @@ pub fn run(root: &Path, release: &Release) -> Result<()> {
     machine
         .initramfs
         .file(Path::new("/steps.sh"), include_bytes!("steps.sh"));
-    let native = &release.programs[0];
-    let tree = Tree::new(root, &native.dynamic, &native.dynamic)?;
+    let native = release.native(Product::Full)?;
+    let tree = Tree::new(root, Product::Full, &native.dynamic, &native.dynamic)?;
     let upgrade = debian::package(root, &tree, native.architecture, &maintainer::find()?, 2)?;
-    for file in [release.file("-1_amd64.deb")?, &upgrade] {
+    let package = |product: Product| release.file(&product.debian_package(native.architecture, 1));
+    for file in [package(Product::Full)?, package(Product::Agent)?, &upgrade] {
         let name = file.file_name().unwrap_or_default();
         machine
             .initramfs
