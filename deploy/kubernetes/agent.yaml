@@ -38,11 +38,11 @@ spec:
       terminationGracePeriodSeconds: 5
       containers:
         - name: agent
-          image: REGISTRY/heartprobe:TAG
-          args: [agent, --config.file, /etc/heartprobe/agent.yml, --web.listen-address, "127.0.0.1:9863"]
+          image: REGISTRY/heartprobe-agent:TAG
+          args: [agent, --config.file, /etc/heartprobe/agent.yml, --web.listen-address, "127.0.0.1:9865"]
           # An agent that hangs is restarted. It does not depend on the monitors.
           livenessProbe:
-            httpGet: {host: 127.0.0.1, port: 9863, path: /metrics}
+            httpGet: {host: 127.0.0.1, port: 9865, path: /metrics}
           resources:
             requests: {cpu: 10m, memory: 16Mi}
             limits: {memory: 64Mi}

@@ -20,7 +20,7 @@ spec:
           readinessProbe:
             httpGet: {port: 8080, path: /ready}
         - name: node
-          # One with a shell: docker build --file Containerfile --build-arg BASE=debian:12-slim .
+          # The monitor's image, which has `ask`, with a shell: docker build --file Containerfile --build-arg BASE=debian:12-slim .
           image: REGISTRY/heartprobe:TAG
           # Process 1 ignores SIGTERM unless it has a handler, and would delay the pod's end by the whole grace period.
           command: [sh, -c, 'trap "exit 0" TERM; sleep infinity & wait']

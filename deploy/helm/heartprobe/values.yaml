@@ -1,6 +1,6 @@
 # docs/kubernetes.md describes the installation.
 
-# Required: the image that you have pushed, with its tag.
+# Required: the image heartprobe that you have pushed, with its tag.
 image: ""
 imagePullSecrets: []
 
@@ -29,6 +29,8 @@ monitor:
 
 agent:
   enabled: true
+  # The image heartprobe-agent that you have pushed, with its tag. Without it the agents use `image`, which is several times as large.
+  image: ""
   # agent.yml, see docs/agent.md. The chart adds `keys`, `monitors` and `socket`, where you set none.
   config:
     services:

@@ -60,7 +60,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: agent
-          image: {{ include "heartprobe.image" . }}
+          image: {{ if $agent.image }}{{ quote $agent.image }}{{ else }}{{ include "heartprobe.image" . }}{{ end }}
           args: [agent, --config.file=/etc/heartprobe/agent.yml, "--web.listen-address=127.0.0.1:9863"]
           # An agent that hangs is restarted. It does not depend on the monitors.
           livenessProbe:

@@ -23,7 +23,7 @@ use crate::{
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe agent --check                 what the checks find, and whether the monitors know this host
-  heartprobe agent --config.file ./agent.yml --web.listen-address 127.0.0.1:9863
+  heartprobe agent --config.file ./agent.yml --web.listen-address 127.0.0.1:9865
   heartprobe agent --xdp eth0              answer pings inside the kernel")]
 pub struct AgentArgs {
     /// The configuration, see docs/agent.md

@@ -32,3 +32,9 @@ argument_specs:
         description: By default the package on Debian and Ubuntu, and the tarball elsewhere.
         type: str
         choices: [deb, tarball]
+      heartprobe_agent_program:
+        description: >-
+          The program to install. With `auto`, a host keeps the one that it has. A new host gets `heartprobe-agent`, or `heartprobe` if
+          the folder has no `heartprobe-agent`, as for version 0.2.0.
+        type: str
+        choices: [auto, heartprobe-agent, heartprobe]

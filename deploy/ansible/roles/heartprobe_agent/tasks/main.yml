@@ -1,3 +1,9 @@
+- name: Look for an installed program
+  ansible.builtin.stat:
+    path: /usr/bin/heartprobe
+    get_checksum: false
+  register: heartprobe_agent_installed
+
 - name: Find the package
   ansible.builtin.assert:
     that: heartprobe_agent_found | length == 1

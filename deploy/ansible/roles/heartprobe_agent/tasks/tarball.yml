@@ -5,7 +5,7 @@
     remote_src: true
     dest: /
     extra_opts: [--strip-components=1, --no-overwrite-dir, --wildcards]
-    include: ["*/usr/bin/heartprobe", "*/usr/lib/systemd/system/*.service", "*/usr/lib/sysusers.d/heartprobe.conf"]
+    include: ["*/usr/bin/heartprobe*", "*/usr/lib/systemd/system/*.service", "*/usr/lib/sysusers.d/heartprobe.conf"]
   notify: Restart the agent
 
 - name: Create the user

@@ -1,7 +1,17 @@
-heartprobe_agent_names:
-  deb: "heartprobe_{{ heartprobe_agent_version }}-*_{{ ansible_facts.architecture | replace('x86_64', 'amd64') | replace('aarch64', 'arm64') }}.deb"
-  tarball: "heartprobe-{{ heartprobe_agent_version }}-{{ ansible_facts.architecture }}.tar.gz"
-heartprobe_agent_pattern: "{{ heartprobe_agent_packages }}/{{ heartprobe_agent_names[heartprobe_agent_format] }}"
+# What follows the program's name in a file name. A version begins with a digit, so that `heartprobe-*` does not match `heartprobe-agent-*`.
+heartprobe_agent_versions: "{{ '[0-9]*' if heartprobe_agent_version == '*' else heartprobe_agent_version }}"
+heartprobe_agent_endings:
+  deb: "_{{ heartprobe_agent_versions }}-*_{{ ansible_facts.architecture | replace('x86_64', 'amd64') | replace('aarch64', 'arm64') }}.deb"
+  tarball: "-{{ heartprobe_agent_versions }}-{{ ansible_facts.architecture }}.tar.gz"
+heartprobe_agent_ending: "{{ heartprobe_agent_endings[heartprobe_agent_format] }}"
+# Where heartprobe-agent is installed, /usr/bin/heartprobe is a link to it.
+heartprobe_agent_chosen: >-
+  {{ heartprobe_agent_program if heartprobe_agent_program != 'auto'
+  else 'heartprobe-agent' if heartprobe_agent_installed.stat.lnk_target | default('') | basename == 'heartprobe-agent'
+  else 'heartprobe' if heartprobe_agent_installed.stat.exists
+  else 'heartprobe-agent' if query('ansible.builtin.fileglob', heartprobe_agent_packages ~ '/heartprobe-agent' ~ heartprobe_agent_ending)
+  else 'heartprobe' }}
+heartprobe_agent_pattern: "{{ heartprobe_agent_packages }}/{{ heartprobe_agent_chosen }}{{ heartprobe_agent_ending }}"
 heartprobe_agent_found: "{{ query('ansible.builtin.fileglob', heartprobe_agent_pattern) }}"
 heartprobe_agent_copy: "/var/cache/heartprobe.{{ 'deb' if heartprobe_agent_format == 'deb' else 'tar.gz' }}"
 heartprobe_agent_base:
