@@ -8,6 +8,8 @@ use std::{
 
 use heartprobe_tests::daemon::{folder, heartprobe};
 
+use crate::agent_program::heartprobe_agent;
+
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
@@ -104,7 +106,11 @@ fn commands_in_pages_exist() {
     for (page, text) in pages() {
         for (_, line) in lines(&text).filter(|(is_code, _)| *is_code) {
             let line = line.split(" # ").next().unwrap_or(line);
-            for command in line.split("heartprobe ").skip(1) {
+            let commands = |program: &'static str| {
+                let commands = line.split(program).skip(1);
+                commands.map(move |command| (program, command))
+            };
+            for (program, command) in commands("heartprobe ").chain(commands("heartprobe-agent ")) {
                 let mut words = command.split([' ', '[', ']', '|', ';']);
                 let name = words.next().unwrap_or("");
                 let is_command = name.starts_with(|c: char| c.is_ascii_lowercase())
@@ -112,8 +118,12 @@ fn commands_in_pages_exist() {
                 if !is_command {
                     continue;
                 }
-                let help = helps.entry(name.to_owned()).or_insert_with(|| {
-                    let output = heartprobe().args([name, "--help"]).output().unwrap();
+                let help = helps.entry(format!("{program}{name}")).or_insert_with(|| {
+                    let mut program = match program {
+                        "heartprobe " => heartprobe(),
+                        _ => heartprobe_agent(),
+                    };
+                    let output = program.args([name, "--help"]).output().unwrap();
                     assert!(output.status.success(), "{}: {line}", page.display());
                     String::from_utf8(output.stdout).unwrap()
                 });

@@ -20,6 +20,8 @@ use heartprobe_tests::{
 };
 use tempfile::TempDir;
 
+use crate::agent_program::heartprobe_agent;
+
 /// Until a command prints what it should.
 const WITHIN: Duration = Duration::from_mins(2);
 
@@ -160,8 +162,15 @@ fn getting_started_leads_to_an_alert() {
     let [monitor, host] = [&net.monitor, &net.fleet].map(Machine::start);
     let blocks = blocks("docs/getting-started.md");
     assert!(blocks.len() > 5);
-    // The page has its reader repeat the first step there.
-    host.follow(&blocks[0], "");
+    // The page has its reader copy two files there.
+    let copies = host.folder.path().join("sources");
+    let unit = "heartprobe-agent.service";
+    symlink(
+        heartprobe_agent().get_program(),
+        copies.join("heartprobe-agent"),
+    )
+    .unwrap();
+    symlink(root().join("deploy").join(unit), copies.join(unit)).unwrap();
     let mut key = String::new();
     for block in blocks {
         match block.machine.as_str() {

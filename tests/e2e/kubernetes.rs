@@ -20,6 +20,8 @@ use heartprobe_tests::{
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use crate::agent_program::heartprobe_agent;
+
 /// Returns the objects of a manifest.
 fn objects(name: &str) -> Vec<Value> {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -102,7 +104,8 @@ fn manifests_run_the_agent_and_report_readiness() {
     fs::write(files.path().join("agent.yml"), config).expect("the folder is ours");
     fs::write(files.path().join("key"), "0".repeat(32)).expect("the folder is ours");
     kubelet(&net.fleet, 10248);
-    let mut command = heartprobe();
+    assert!(text(&container["image"]).contains("/heartprobe-agent:"));
+    let mut command = heartprobe_agent();
     for argument in texts(&container["args"]) {
         command.arg(argument.replace(etc, here));
     }

@@ -7,6 +7,7 @@ mod accessibility;
 mod af_xdp;
 mod agent;
 mod agent_monitor;
+mod agent_program;
 mod alerts;
 mod api;
 mod balancers;
