@@ -129,7 +129,7 @@ fn read_listen(field: &Field<'_>, advice: &str, action: &Field<'_>) -> Option<So
     field
         .required(advice)?
         .at(action.place)
-        .socket_address("127.0.0.1:9863")
+        .socket_address("127.0.0.1:9864")
 }
 
 fn read_haproxy(field: &Field<'_>) -> Option<Action> {

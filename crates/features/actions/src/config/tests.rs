@@ -74,8 +74,8 @@ fn every_mistake_is_reported() {
             "there is agent_check already",
         ),
         (
-            "name: a, agent_check: {listen: 9863}",
-            "such as 127.0.0.1:9863",
+            "name: a, agent_check: {listen: 9864}",
+            "such as 127.0.0.1:9864",
         ),
         (
             "name: a, dns: {listen: '127.0.0.1:9853', zone: 'a..b'}",
