@@ -89,7 +89,7 @@ impl Topic for JobBoard {
         let offset = message.clock_offset.saturating_mul(1_000);
         match message.carried().map(|JobMessage { jobs }| jobs) {
             Some(JobNews::Record(id, record)) => {
-                self.hear(&id, &record.shifted(offset.saturating_neg()))
+                self.hear(&id, &record.shifted(offset.saturating_neg()));
             }
             Some(JobNews::Coverage(coverage)) => self.hear_coverage(&coverage, offset),
             None => {}

@@ -102,6 +102,7 @@ macro_rules! settings {
 
         impl ProbeSettings {
             /// Reads the keys of a section; `rank` is how specific it is.
+            #[expect(clippy::redundant_closure_for_method_calls, reason = "a method is not generic over the lifetime of its type")]
             pub(super) fn read(section: &Field<'_>, rank: usize) -> Self {
                 let before = section.problems.len();
                 let mut settings = Self { $($key: Setting::UNSET,)* broken: false };

@@ -165,7 +165,7 @@ fn read_pumps(field: &Field<'_>) -> Vec<u32> {
     for item in field.items() {
         match item.number::<u32>() {
             Some(cpu @ CPUS..) => {
-                item.report(format!("invalid CPU {cpu}: lscpu --extended lists them"))
+                item.report(format!("invalid CPU {cpu}: lscpu --extended lists them"));
             }
             Some(cpu) if cpus.contains(&cpu) => item.report(format!("duplicate CPU {cpu}")),
             cpu => cpus.extend(cpu),

@@ -69,7 +69,7 @@ pub async fn start(
         has_judged: false,
     };
     Worker::start("incidents", Duration::MAX, move |stopped| {
-        driver.run(&stopped)
+        driver.run(&stopped);
     })
 }
 

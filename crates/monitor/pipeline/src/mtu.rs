@@ -192,7 +192,7 @@ impl Checks {
                 tracing::warn!(address = %to.ip(), size,
                     "cannot send a ping of {size} bytes to {}: {error}; its MTU is not checked. mtu must not exceed that of the monitor's own interface",
                     to.ip()
-                )
+                );
             }
             Err(_) => {}
         }

@@ -449,7 +449,7 @@ impl Publisher {
                 self.live.published.verdicts.set(index, verdict);
             }
             TargetOrService::Service(index) => {
-                self.live.published.service_verdicts.set(index, verdict)
+                self.live.published.service_verdicts.set(index, verdict);
             }
         }
     }

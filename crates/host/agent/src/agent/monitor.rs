@@ -223,7 +223,7 @@ impl MonitorLink {
                  own name with host:"
             ),
             why => {
-                tracing::warn!(monitor = %name, %service, "{name} refuses the beats of {service}: {}", why.name())
+                tracing::warn!(monitor = %name, %service, "{name} refuses the beats of {service}: {}", why.name());
             }
         }
     }

@@ -245,7 +245,7 @@ impl ServiceWatch {
         }
         match outcome {
             Ok(()) => {
-                tracing::info!(service = %name, "{name} works, sending beats ({})", watched.check)
+                tracing::info!(service = %name, "{name} works, sending beats ({})", watched.check);
             }
             Err(Failure::Broken(why)) if watched.reports_at_once => {
                 tracing::warn!(service = %name, "{name} does not work, reporting its failure: {why}");

@@ -348,7 +348,7 @@ impl Sender {
                     tracing::error!(monitor = %name, "{name} refused the beat: {why}");
                 }
                 Ok(()) if to.sent == 0 => {
-                    tracing::error!(monitor = %name, "no beat sent to {name}")
+                    tracing::error!(monitor = %name, "no beat sent to {name}");
                 }
                 Ok(()) if wants_ack && to.acked != to.sent => tracing::error!(
                     monitor = %name,
