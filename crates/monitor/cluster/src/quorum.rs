@@ -125,6 +125,11 @@ impl VoteCount {
         self.reached() + self.of(&[State::Critical, State::Dead])
     }
 
+    /// Returns how many monitors have voted anything but `pending`.
+    pub fn decided(self) -> u8 {
+        self.judged() + self.of(&[State::Unknown])
+    }
+
     /// Returns whether some monitors get answers from the target's host and others do not.
     pub fn differ(self) -> bool {
         (1..self.judged()).contains(&self.reached())

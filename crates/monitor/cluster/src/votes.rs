@@ -143,7 +143,8 @@ impl Votes {
     /// monitors that have been silent for too long do not count even before they are forgotten: after this monitor hung, all of
     /// them are old.
     ///
-    /// Where fewer than `needed` can tell, the last votes of those that have just gone stand in.
+    /// Where fewer than `needed` can tell, the last votes of those that have just gone stand in. An old `up` does so only until
+    /// enough observers have voted: they vote `unknown` on a host behind a dead parent, and that host must not be `up`.
     pub fn opinions(
         &self,
         subject: u64,
@@ -160,6 +161,7 @@ impl Votes {
             if now.since(*at) <= STAND_IN
                 && opinions.judged() < needed
                 && let Some(held) = last.on(subject)
+                && (!held.state.is_up() || opinions.decided() < needed)
             {
                 opinions.add_last(held);
             }
@@ -232,4 +234,45 @@ impl HeldVotes {
         self.share = share;
         is_new
     }
+}
+
+#[test]
+fn last_vote_of_a_lost_monitor_does_not_keep_a_host_behind_a_dead_parent_up() {
+    use super::quorum::{Quorum, VotingRules};
+
+    let rules = VotingRules {
+        monitors: 3,
+        observers: 2,
+        quorum: Quorum::Majority,
+    };
+    let (monitors, host, now) = ([1 << 8, 2 << 8, 3 << 8], 7, Moment(1));
+    let verdict = |successor: State| {
+        let mut votes = Votes::new(&monitors);
+        for (from, state) in [(1, State::Up), (2, successor)] {
+            let by = vec![Assignment {
+                observers: 3,
+                members: monitors.into(),
+            }];
+            let ballot = Ballot {
+                votes: vec![Vote {
+                    subject: host,
+                    state: Some(state.into()),
+                }],
+                is_complete: true,
+                share: AnnouncedShare {
+                    by,
+                    is_judged: true,
+                },
+            };
+            votes.receive(from, ballot, now);
+        }
+        votes.forget(1, now);
+        votes
+            .opinions(host, Some(State::Unknown.into()), 2, now)
+            .verdict(rules)
+    };
+    assert_eq!(
+        [State::Pending, State::Dead].map(verdict),
+        [State::Up, State::Unknown]
+    );
 }
