@@ -183,8 +183,9 @@ fn every_monitor_knows_the_whole_fleet() {
         assert_eq!(dead.count() as u64, DEAD.1, "{list}");
         let (_, all) = ask(&["targets", "--limit", "1000", "--output", "json"]);
         assert!(all.contains(r#""elsewhere":true"#), "{all}");
-        let (_, events) = ask(&["events"]);
-        assert!(events.contains("ask the other monitors"), "{events}");
+        let (_, events) = ask(&["events", "--state", "dead", "--csv"]);
+        let is_listed = |host| events.contains(&format!(",198.18.64.{host},"));
+        assert!((1..=DEAD.1).all(is_listed), "{events}");
 
         let scrape = monitor.scrape();
         let counted =

@@ -136,8 +136,8 @@ async fn follow(api: &ApiArgs, first: &str, next: &str) -> anyhow::Result<ExitCo
         };
         let events = page.events.into_iter().filter(|event| event.id > last);
         let events: Vec<_> = events.collect();
-        if let Some(newest) = events.first() {
-            last = newest.id;
+        if let Some(highest) = events.iter().map(|event| event.id).max() {
+            last = highest;
             if api.is_json() {
                 for event in events.iter().rev() {
                     stdout::line(serde_json::to_string(event)?)?;

@@ -11,7 +11,9 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_history::{Cohort, FleetHistory, Labels, TargetNumbers, TargetPeriod};
+use heartprobe_history::{
+    Cohort, FleetHistory, Labels, TargetNumbers, TargetPeriod, describe_shard,
+};
 use heartprobe_incidents::Incident;
 use heartprobe_live::{incidents::archive, snapshot::Live};
 use heartprobe_storage::damage::Damage;
@@ -48,11 +50,13 @@ impl Sum {
         targets: usize,
     ) {
         self.targets += targets;
+        let mut is_current = false;
         for period in periods {
             self.availability += period.availability.times(targets as u64);
-            if matches!(period.labels, Labels::Current(..)) {
-                self.current += targets as u64;
-            }
+            is_current |= matches!(period.labels, Labels::Current(..));
+        }
+        if is_current {
+            self.current += targets as u64;
         }
     }
 }
@@ -211,7 +215,7 @@ pub(super) fn make(
         let ahead = sum.current.saturating_mul(period.remaining);
         row(sum.availability, ahead, query.objective, &history)
     };
-    let configured = snapshot.fleet.groups.iter().filter(|group| {
+    let configured = history.numbers().fleet().groups.iter().filter(|group| {
         !group.gone
             && query
                 .group
@@ -242,7 +246,7 @@ pub(super) fn make(
     let archive = archive.transpose()?.unwrap_or_default();
     let damage = Damage::describe(history.damage().iter().chain(&archive));
     let missing: Vec<_> = [
-        live.describe_share(),
+        describe_shard(live, period.time.start),
         describe_gaps(&history, period),
         describe_repeats(&history, period),
         damage,

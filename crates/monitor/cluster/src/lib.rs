@@ -27,6 +27,7 @@ pub mod leader;
 mod maintenance;
 pub mod members;
 pub mod metrics;
+pub mod page_urls;
 pub mod quorum;
 mod report;
 mod sealed;

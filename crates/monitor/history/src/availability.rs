@@ -20,21 +20,19 @@ use probe_common::index::TargetIndex;
 
 use super::{
     clock::STEP,
-    cohorts::{Cohort, SpanIndex, TargetPeriod},
+    cohorts::{Cohort, SpanIndex, TargetPeriod, WholeFleet},
+    copies::{self, CopyFile},
     epochs::Epochs,
-    files::{DatedFile, dated_files},
+    files::{DatedFile, STALE, dated_files},
     journal::{Journal, Span, SpanKind},
     names::TargetNumbers,
     record::{DISCOVERED, PastEvent, Record},
-    recorder::MARK_INTERVAL,
     roster::{self, Listing, Membership},
+    splice::{Entry, Splice},
 };
 
 /// An outage that began up to this long before an incident counts for the incident, because the host was critical first, ms.
 const LEAD: u64 = 60_000;
-
-/// If the last file is older than this, recording has stopped, ms.
-const STALE: u64 = 3 * MARK_INTERVAL.as_millis() as u64;
 
 /// The states of every target that was configured during a window of time.
 #[derive(Debug)]
@@ -58,6 +56,7 @@ pub struct FleetHistory {
     /// When each current target joined. Before the roster began, only events tell which targets existed.
     members: Arc<Membership>,
     damage: Vec<Damage>,
+    whole: WholeFleet,
 }
 
 /// Returns the dead parent that the cause of an `unknown` verdict names. Events have their causes only as text.
@@ -76,7 +75,8 @@ fn is_cut_off(cause: &str) -> bool {
 }
 
 impl FleetHistory {
-    /// Reads the history in `folder` for a `window` at `now`, both by the wall clock.
+    /// Reads the history in `folder` for a `window` at `now`, both by the wall clock. It covers the whole fleet, which
+    /// [`TargetNumbers::fleet`] returns, even if the `snapshot` has only a shard.
     ///
     /// # Errors
     /// If the disk fails, or there is no history.
@@ -94,13 +94,14 @@ impl FleetHistory {
         // The recorder may not have followed the last step yet.
         let skew = Some(board.clock.read().skew).filter(|&skew| skew >= last.skew + STEP);
         let skew = skew.unwrap_or(last.skew);
+        let whole = WholeFleet::of(snapshot);
         let mut history = Self {
             now: now + skew,
             epochs: Epochs::default(),
             gaps: Vec::new(),
             recorded: TimeSet::default(),
             coverage: Coverage::default(),
-            numbers: TargetNumbers::new(snapshot.fleet.clone()),
+            numbers: TargetNumbers::new(whole.fleet.clone()),
             timelines: HashMap::new(),
             causes: Vec::new(),
             cause_numbers: HashMap::new(),
@@ -108,6 +109,7 @@ impl FleetHistory {
             spans: SpanIndex::default(),
             members: board.membership.load_full(),
             damage: Vec::new(),
+            whole,
         };
         // Start with the file that was current when the window began, or earlier if a target may still have been booting.
         let since = window.start.saturating_sub(BOOT_TIME);
@@ -115,15 +117,18 @@ impl FleetHistory {
             .iter()
             .take_while(|file| file.time.end < since)
             .count()..];
-        history.read_events(files, window.end)?;
+        let mut copies = copies::best(folder)?;
+        copies.retain(|(time, _)| time.end > since);
+        let mut splice = Splice::new(copies);
+        history.read_events(files, window.end, &mut splice)?;
         let known_until = last.file.known_until()? + last.skew;
         history.epochs.set_skew(known_until, skew);
         // Until this run has recorded its start, the history ends with the last run.
         if !has_begun || known_until + STALE < history.now {
-            history
-                .gaps
-                .push(known_until..history.now.max(known_until + 1));
+            splice.push_gap(known_until..history.now.max(known_until + 1));
         }
+        splice.finish();
+        history.take(&mut splice)?;
         let complete = history.read_roster(
             &roster::folder(folder),
             snapshot,
@@ -141,9 +146,13 @@ impl FleetHistory {
     }
 
     /// Damage counts in the files that begin before `until`, by the wall clock.
-    fn read_events(&mut self, files: &[DatedFile], until: u64) -> io::Result<()> {
-        self.gaps.push(0..files[0].file.begun);
-        let (mut is_first, mut follows_gap) = (true, true);
+    fn read_events(
+        &mut self,
+        files: &[DatedFile],
+        until: u64,
+        splice: &mut Splice<Arc<CopyFile>>,
+    ) -> io::Result<()> {
+        let (mut is_first, mut follows_gap, mut taken) = (true, true, Ok(()));
         // The modification time of the previous file, and the skew of the previous record.
         let (mut written, mut skew_before) = (None, files[0].skew);
         for &DatedFile {
@@ -156,32 +165,73 @@ impl FleetHistory {
             let damage = file.visit(|record| {
                 let (written, skew_before) =
                     (written.take(), std::mem::replace(&mut skew_before, skew));
+                let is_first = std::mem::take(&mut is_first);
                 match record {
                     Record::Start { at, known_until } => {
                         // If the file before ended much earlier, the files in between were deleted or set aside.
                         let written = written.filter(|&written| written + STALE < known_until);
-                        let gap = written.unwrap_or(known_until) + skew_before..at + skew;
-                        follows_gap = is_first || !gap.is_empty();
-                        if std::mem::take(&mut is_first) {
-                            self.gaps[0].end = gap.end;
-                        } else if follows_gap {
-                            self.gaps.push(gap);
+                        let start = if is_first {
+                            0
+                        } else {
+                            written.unwrap_or(known_until) + skew_before
+                        };
+                        follows_gap = is_first || start < at + skew;
+                        if follows_gap {
+                            splice.push_gap(start..at + skew);
                         }
                     }
-                    Record::Event(event) if event.service.is_none() && !event.is_maintenance() => {
-                        let time = event.time + skew;
-                        self.add(PastEvent { time, ..event }, follows_gap);
+                    Record::Event(mut event) => {
+                        if is_first {
+                            splice.push_gap(0..files[0].file.begun);
+                        }
+                        // A new file restates the states as if they had followed `pending`.
+                        if event.id == 0 && !follows_gap {
+                            event.from = event.from.map(|_| State::Up);
+                        }
+                        event.time += skew;
+                        splice.push_event(event);
                     }
-                    Record::Event(_) => {}
+                }
+                if taken.is_ok() {
+                    taken = self.take(splice);
                 }
             })?;
             self.damage.extend(damage.filter(|_| time.start < until));
             written = file.known_until().ok();
         }
+        if is_first {
+            splice.push_gap(0..files[0].file.begun);
+        }
+        taken
+    }
+
+    /// Takes in the entries of the spliced record that are ready.
+    fn take(&mut self, splice: &mut Splice<Arc<CopyFile>>) -> io::Result<()> {
+        for entry in splice.drain() {
+            match entry {
+                Entry::Gap(gap) => self.gaps.push(gap),
+                Entry::Event(event) => self.add(event),
+                Entry::Copy(time, file) => {
+                    let Some(excerpt) = file.read(&time)? else {
+                        self.gaps.push(time);
+                        continue;
+                    };
+                    for event in excerpt.events {
+                        let time = event.time + file.skew;
+                        self.add(PastEvent { time, ..event });
+                    }
+                    self.spans
+                        .add_copy(&time, excerpt.spans, file.skew, &mut self.numbers);
+                }
+            }
+        }
         Ok(())
     }
 
-    fn add(&mut self, event: PastEvent, follows_gap: bool) {
+    fn add(&mut self, event: PastEvent) {
+        if event.service.is_some() || event.is_maintenance() {
+            return;
+        }
         let is_cut_off = event.to == Some(State::Unknown) && is_cut_off(&event.cause);
         let to = if is_cut_off {
             Some(State::Dead)
@@ -198,18 +248,12 @@ impl FleetHistory {
                     self.causes.len() as u32 - 1
                 });
         }
-        // A new file repeats the states as if they had followed `pending`.
-        let from = if event.id == 0 && !follows_gap {
-            event.from.map(|_| State::Up)
-        } else {
-            event.from
-        };
         let number = self.numbers.of_event(&event.group, &event.target);
         let timeline = self.timelines.entry(number).or_default();
         timeline.change(
             StateChange {
                 at: event.time,
-                from,
+                from: event.from,
                 to,
                 cause,
             },
@@ -227,10 +271,12 @@ impl FleetHistory {
         snapshot: &Snapshot<'_>,
         since: u64,
     ) -> io::Result<u64> {
+        let fleet = self.whole.fleet.clone();
         // Read the open spans first: a span that ends meanwhile is then read twice, and not missed.
-        let [members, maintenance] = Listing::of(&snapshot.fleet, &snapshot.maintenance);
+        let [members, maintenance] =
+            Listing::of(&fleet, &snapshot.live.maintenance.targets(&fleet));
         let mut latest = Vec::new();
-        if !self.members.is_of(&snapshot.fleet) {
+        if !self.members.is_of(&fleet) {
             let members = members.update(members.read(folder, &mut self.damage)?, self.now);
             (self.members, latest) = (Arc::new(members.membership), members.ended);
         }
@@ -246,8 +292,9 @@ impl FleetHistory {
             let parents = dead_parent(cause)
                 .into_iter()
                 .flat_map(|name| self.numbers.named(name));
-            let spans = parents.flat_map(|parent| self.spans.of(parent, SpanKind::Maintenance));
-            spans.map(|span| span.since..span.until).collect()
+            parents
+                .flat_map(|parent| self.spans.maintenance(parent))
+                .collect()
         };
         self.planned = self.causes.iter().map(|cause| of_parent(cause)).collect();
         Ok(journal.complete)
@@ -256,7 +303,7 @@ impl FleetHistory {
     /// Returns until when the roster lists a target; `None`: it never does.
     fn member_until(&self, number: u32) -> Option<u64> {
         let current = self.numbers.fleet().target(TargetIndex(number));
-        let last = || Some(self.spans.of(number, SpanKind::Members).next()?.until);
+        let last = || self.spans.last_member_time(number);
         current.map(|_| u64::MAX).or_else(last)
     }
 
@@ -288,13 +335,9 @@ impl FleetHistory {
     fn timeline_of(&self, number: u32, state: State) -> (StateTimeline, TimeSet) {
         let mut timeline = self.timelines.get(&number).cloned().unwrap_or_default();
         timeline.end(state, self.now, &self.gaps);
-        let own = self.spans.of(number, SpanKind::Maintenance);
         let outages = timeline.outages();
         let planned = outages.flat_map(|(time, cause)| self.planned[cause as usize].within(time));
-        let maintenance = own
-            .map(|span| span.since..span.until)
-            .chain(planned)
-            .collect();
+        let maintenance = self.spans.maintenance(number).chain(planned).collect();
         (timeline, maintenance)
     }
 
@@ -356,11 +399,11 @@ impl FleetHistory {
         }
         let quiet = self
             .spans
-            .quiet_cohorts(&has_events, &self.members, snapshot);
+            .quiet_cohorts(&has_events, &self.members, &self.whole, snapshot);
         let state = |number| {
             let index = TargetIndex(number);
-            let target = snapshot.fleet.target(index);
-            target.map_or(State::Up, |_| snapshot.verdict(index).state())
+            let target = self.whole.fleet.target(index);
+            target.map_or(State::Up, |_| self.whole.state(index, snapshot))
         };
         let eventful = eventful
             .into_iter()

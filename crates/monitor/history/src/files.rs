@@ -24,6 +24,12 @@ const EXTENSION: &str = "events";
 /// How many files the history has when it is full.
 const FILES: u64 = 16;
 
+/// How often an idle recorder marks the history as complete.
+pub(super) const MARK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// If a file was not marked for this long, recording has stopped, ms.
+pub(super) const STALE: u64 = 3 * MARK_INTERVAL.as_millis() as u64;
+
 /// A file of the history.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HistoryFile {

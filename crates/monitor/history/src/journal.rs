@@ -74,18 +74,20 @@ pub(super) fn encode(content: &impl Serialize) -> io::Result<Vec<u8>> {
     frame(&packed.finish()?)
 }
 
+/// Returns the content of one [encoded](encode) entry, unless it is damaged.
+pub(super) fn decode<T: DeserializeOwned>(frame: &mut [u8]) -> Option<T> {
+    let mut content = Vec::new();
+    DeflateDecoder::new(unframe(frame)?)
+        .read_to_end(&mut content)
+        .ok()?;
+    postcard::from_bytes(&content).ok()
+}
+
 /// Returns the entries of a file, with `None` for each that is damaged; `None` if there is no such file.
 pub(super) fn read_frames<T: DeserializeOwned>(file: &Path) -> io::Result<Option<Vec<Option<T>>>> {
     let mut bytes = match fs::read(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         bytes => bytes?,
-    };
-    let decode = |frame: &mut [u8]| {
-        let mut content = Vec::new();
-        DeflateDecoder::new(unframe(frame)?)
-            .read_to_end(&mut content)
-            .ok()?;
-        postcard::from_bytes(&content).ok()
     };
     // One zero can precede an entry. More of them are a block that the disk has lost.
     let mut follows_zero = false;

@@ -1,43 +1,59 @@
 //! The history of all changes of state. A separate thread records every change on disk. While the disk is full or hangs, changes
 //! are lost, and nothing waits for it.
+//!
+//! In a cluster, each monitor records the whole fleet. For periods of which a peer has a better record, it stores a copy of that
+//! record. [`find`] and [`FleetHistory`] read the monitor's own record with these copies spliced in.
 
 #![forbid(unsafe_code)]
 
 mod availability;
+mod catch_up;
 mod clock;
 mod cohorts;
+mod copies;
 mod epochs;
 mod files;
 mod journal;
 mod names;
+mod parents;
+mod ranks;
 pub mod record;
 mod recorder;
 mod roster;
+mod search;
+mod splice;
 
 use std::{
     collections::HashMap,
     io,
-    ops::Range,
     path::{Path, PathBuf},
-    sync::atomic::AtomicBool,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_live::{events::Subject, snapshot::Live};
+use heartprobe_live::{events::Subject, incidents::report::rfc3339, snapshot::Live};
+use heartprobe_time::time_set::TimeSet;
 use heartprobe_verdicts::verdict::State;
 
 pub use self::{
     availability::FleetHistory,
+    catch_up::HistoryTopic,
     cohorts::{Cohort, Labels, TargetPeriod},
+    copies::add_copied_incidents,
     names::TargetNumbers,
+    parents::dead_parent,
     record::PastEvent,
     recorder::History,
     roster::keep_roster,
+    search::{FoundEvents, find, merge},
 };
 use self::{
     clock::HistoryClock,
-    files::{DatedFile, HistoryFile, dated_files},
-    record::Record,
+    files::dated_files,
+    record::{Record, is_unwell},
     roster::Membership,
 };
 
@@ -61,6 +77,12 @@ pub struct HistoryBoard {
     clock: HistoryClock,
     /// Whether this run has recorded its start.
     has_begun: AtomicBool,
+    /// When the last run stopped recording, ms since the Unix epoch; 0 if there was none.
+    last_run_end: AtomicU64,
+    /// The wall-clock time for which copies from other monitors replace this monitor's own record.
+    copied: ArcSwap<TimeSet>,
+    /// Before this time, an older version recorded only its own shard.
+    whole_since: AtomicU64,
 }
 
 impl HistoryBoard {
@@ -69,10 +91,26 @@ impl HistoryBoard {
     pub fn is_in_order_since(&self, time: u64) -> bool {
         self.clock.read().repeats_until <= time
     }
+
+    /// Returns the time (ms since the Unix epoch) for which copies from other monitors replace this monitor's own events.
+    pub fn copied(&self) -> Arc<TimeSet> {
+        self.copied.load_full()
+    }
 }
 
-fn is_unwell(state: State) -> bool {
-    !matches!(state, State::Up | State::Pending)
+/// Says which part of the history from `since` on (ms since the Unix epoch) covers only one shard; `None` if no part does.
+pub fn describe_shard(live: &Live, since: u64) -> Option<String> {
+    let whole_since = live
+        .extensions
+        .board::<HistoryBoard>()
+        .whole_since
+        .load(Relaxed);
+    (live.shared.get().is_some() && since < whole_since).then(|| {
+        format!(
+            "before {}, this monitor recorded only its own shard; ask the other monitors for the rest, with --url",
+            rfc3339(whole_since)
+        )
+    })
 }
 
 /// The state in which the last run left the history.
@@ -123,70 +161,12 @@ impl HistoryEnd {
 
     /// Makes new event ids and times follow the recorded ones, even if the clock was set back. Call it before the first event.
     pub fn restore(&self, live: &Live) {
-        live.events.continue_after(self.last_id);
-        live.extensions
-            .board::<crate::HistoryBoard>()
-            .clock
-            .continue_from(self.time, self.skew);
-        live.extensions
-            .board::<crate::HistoryBoard>()
-            .clock
-            .note_repeat(self.repeats_until);
+        live.whole_events().continue_after(self.last_id);
+        let board = live.extensions.board::<HistoryBoard>();
+        board.clock.continue_from(self.time, self.skew);
+        board.clock.note_repeat(self.repeats_until);
+        board.last_run_end.store(self.time - self.skew, Relaxed);
     }
-}
-
-/// Events of the past.
-#[derive(Debug, Default)]
-pub struct FoundEvents {
-    /// Newest first.
-    pub events: Vec<PastEvent>,
-    /// The start time of the file with the oldest of these events. Pass it as `newest_file` to get the next page.
-    pub file: Option<u64>,
-}
-
-/// Returns up to `most` wanted events in `time` (ms since the Unix epoch), newest first. It skips files that started after
-/// `newest_file`.
-///
-/// # Errors
-/// If the disk fails.
-pub fn find(
-    folder: &Path,
-    newest_file: u64,
-    time: Range<u64>,
-    most: usize,
-    is_wanted: impl Fn(&PastEvent) -> bool,
-) -> io::Result<FoundEvents> {
-    let mut found = FoundEvents::default();
-    let files = dated_files(folder)?;
-    let may_have = |dated: &&DatedFile| {
-        dated.file.begun <= newest_file
-            && dated.time.start < time.end
-            && dated.time.end >= time.start
-    };
-    for DatedFile { file, .. } in files.iter().rev().filter(may_have) {
-        for record in read(file)?.into_iter().rev() {
-            let Record::Event(event) = record else {
-                continue;
-            };
-            // An event at the very start of recording can be stored twice.
-            let is_duplicate = found.events.last().is_some_and(|last| last.id == event.id);
-            let is_listed = event.id != 0 && !is_duplicate;
-            if is_listed && time.contains(&event.time) && is_wanted(&event) {
-                found.file = Some(file.begun);
-                found.events.push(event);
-                if found.events.len() == most {
-                    return Ok(found);
-                }
-            }
-        }
-    }
-    Ok(found)
-}
-
-fn read(file: &HistoryFile) -> io::Result<Vec<Record>> {
-    let mut records = Vec::new();
-    file.visit(|record| records.push(record))?;
-    Ok(records)
 }
 
 #[cfg(test)]

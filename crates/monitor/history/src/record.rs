@@ -14,6 +14,21 @@ use serde::{Deserialize, Serialize};
 /// The cause with which a target of a discovery source is added. Reports depend on this text.
 pub(super) const DISCOVERED: &str = "added by discovery";
 
+/// The id of a copied event is about its time in ms multiplied by this. A monitor's own ids start at the time in µs, so they are
+/// higher, and clients that follow new events by id never mistake a copy for one.
+const COPY_ID_FACTOR: u64 = 500;
+
+/// Returns whether the event with this id and time was copied from another monitor.
+pub fn is_copy(id: u64, time: u64) -> bool {
+    // A burst of events pushes the ids beyond the exact multiple.
+    id.checked_div(time)
+        .is_some_and(|factor| (COPY_ID_FACTOR..COPY_ID_FACTOR + 100).contains(&factor))
+}
+
+pub(super) fn is_unwell(state: State) -> bool {
+    !matches!(state, State::Up | State::Pending)
+}
+
 /// One entry of an event file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
@@ -98,6 +113,15 @@ impl PastEvent {
                 service: (**service).into(),
             }),
         }
+    }
+
+    /// Returns whether it was copied from another monitor. Ids give the order only among copies, and among the other events.
+    pub fn is_copy(&self) -> bool {
+        is_copy(self.id, self.time)
+    }
+
+    pub(super) const fn id_as_copy(&self) -> u64 {
+        self.time.saturating_mul(COPY_ID_FACTOR)
     }
 
     /// Returns when it happened.

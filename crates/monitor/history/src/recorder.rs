@@ -2,6 +2,7 @@
 
 use std::{
     collections::HashMap,
+    convert::Infallible,
     io,
     sync::{Arc, atomic::Ordering::Relaxed, mpsc},
     thread,
@@ -11,12 +12,12 @@ use std::{
 use heartprobe_fleet::{Fleet, Origin, ServiceId};
 use heartprobe_live::{
     events::{Event, Subject},
+    overview::SubjectReading,
     snapshot::Live,
-    verdicts::Verdict,
 };
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_os::{clock, threads};
-use heartprobe_verdicts::{cause::Cause, verdict::State};
+use heartprobe_verdicts::verdict::State;
 use prometheus::IntGauge;
 use tokio::{
     runtime,
@@ -29,14 +30,12 @@ use tokio::{
 
 use super::{
     HistoryEnd, HistoryFolder, PastEvent,
+    catch_up::{self, HistoryTopic},
     clock::{ClockSetting, STEP},
-    files::{HistoryWriter, dated_files},
-    is_unwell,
-    record::{DISCOVERED, Record},
+    files::{HistoryWriter, MARK_INTERVAL, dated_files},
+    parents::UnexplainedHosts,
+    record::{DISCOVERED, Record, is_unwell},
 };
-
-/// How often an idle recorder marks the history as complete.
-pub(super) const MARK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often the recorder reads the clock. A tick that is late by `PAUSED` means that the process was suspended.
 const TICK: Duration = Duration::from_secs(1);
@@ -52,12 +51,13 @@ const BATCH: usize = 1 << 20;
 /// How long the end of the monitor waits for the last changes.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The thread that records changes.
+/// The threads that record changes, and that catch up from other monitors.
 #[derive(Debug)]
 pub struct History {
-    /// Dropped to end the thread.
+    /// Dropped to end the threads.
     open: watch::Sender<()>,
-    ended: mpsc::Receiver<()>,
+    /// Disconnects when both have ended.
+    ended: mpsc::Receiver<Infallible>,
 }
 
 impl History {
@@ -75,7 +75,21 @@ impl History {
             .build()?;
         let (open, closed) = watch::channel(());
         let (end, ended) = mpsc::channel();
+        let topic = live.extensions.board::<HistoryTopic>();
+        if topic.peers().is_some() {
+            let (live, folder, closed, end) =
+                (live.clone(), folder.clone(), closed.clone(), end.clone());
+            thread::Builder::new()
+                .name("catch-up".into())
+                .spawn(move || {
+                    threads::lower_priority();
+                    catch_up::run(&live, folder, &closed);
+                    drop(end);
+                })?;
+        }
         let recorder = Recorder {
+            topic,
+            unexplained: UnexplainedHosts::default(),
             setting: live.extensions.board::<crate::HistoryBoard>().clock.read(),
             live,
             folder,
@@ -88,8 +102,7 @@ impl History {
             .spawn(move || {
                 threads::lower_priority();
                 runtime.block_on(recorder.run());
-                // `close` may have given up waiting.
-                let _ = end.send(());
+                drop(end);
             })?;
         Ok(Self { open, ended })
     }
@@ -122,6 +135,9 @@ struct Recorder {
     /// Whether the targets that are new since the last run have been recorded.
     are_new_recorded: bool,
     closed: watch::Receiver<()>,
+    topic: Arc<HistoryTopic>,
+    /// Empty outside of a cluster.
+    unexplained: UnexplainedHosts,
 }
 
 impl Recorder {
@@ -134,7 +150,10 @@ impl Recorder {
         }
         let mut is_logged = false;
         while let Err(error) = self.record(&mut is_logged).await {
-            if !std::mem::replace(&mut is_logged, true) {
+            // In a large sharded fleet, the first votes after each start are such a burst.
+            if error.kind() == io::ErrorKind::WouldBlock && self.topic.peers().is_some() {
+                tracing::info!(%error, "recording pauses; the gap is filled from a peer that kept up");
+            } else if !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!(
                     "events are not recorded in {}: {error}; the history will have a gap. Choose another folder with --storage.path",
                     self.folder.path.display()
@@ -153,7 +172,7 @@ impl Recorder {
     /// Records changes until the history is closed.
     async fn record(&mut self, is_logged: &mut bool) -> io::Result<()> {
         let (folder, clock) = (
-            &self.folder,
+            self.folder.clone(),
             &self.live.extensions.board::<crate::HistoryBoard>().clock,
         );
         let (mut writer, known_until) =
@@ -162,7 +181,7 @@ impl Recorder {
             .last()
             .map_or(0, |last| last.skew);
         self.setting = clock.continue_from(known_until + skew, skew);
-        let mut events = self.live.events.subscribe();
+        let mut events = self.live.whole_events().subscribe();
         let now = self.setting.now();
         let lost = (known_until + skew)
             .saturating_sub(self.setting.skew)
@@ -237,6 +256,9 @@ impl Recorder {
             }
             self.setting = setting;
             let before = setting.now();
+            if let Some(peers) = self.topic.peers() {
+                peers.sample(before, self.live.whole_fleet().unread.is_empty());
+            }
             let is_woken = tokio::select! {
                 event = events.recv() => first.replace(event.map_err(|_| too_many())?).is_none(),
                 _ = self.closed.changed() => true,
@@ -245,7 +267,7 @@ impl Recorder {
             if setting.now() > before + (TICK + PAUSED).as_millis() as u64 {
                 return Ok(Next::Paused(before));
             }
-            if is_woken {
+            if is_woken || self.unexplained.is_due(before) {
                 break;
             }
         }
@@ -264,6 +286,9 @@ impl Recorder {
                     records.extend(self.encode(past)?);
                 }
                 Err(TryRecvError::Empty | TryRecvError::Closed) => {
+                    if self.unexplained.is_due(self.setting.now()) {
+                        records.extend(self.explain()?);
+                    }
                     return Ok(Next::Records(records));
                 }
                 Err(TryRecvError::Lagged(_)) => return Err(too_many()),
@@ -275,10 +300,22 @@ impl Recorder {
         }
     }
 
+    /// Returns the records of the hosts that have turned out to be behind a dead parent.
+    fn explain(&mut self) -> io::Result<Vec<u8>> {
+        let mut records = Vec::new();
+        for event in self.unexplained.explain(&self.live, self.setting.now()) {
+            records.extend(Record::Event(event).encode()?);
+        }
+        Ok(records)
+    }
+
     /// Encodes an event. If discovery added the target, the cause says so, because reports allow such targets time to boot.
-    fn encode(&self, mut event: PastEvent) -> io::Result<Vec<u8>> {
+    fn encode(&mut self, mut event: PastEvent) -> io::Result<Vec<u8>> {
+        if self.topic.peers().is_some() {
+            self.unexplained.follow(&event, &self.live.whole_fleet());
+        }
         if (event.from, event.to, &event.service) == (None, Some(State::Pending), &None) {
-            let fleet = self.live.fleet.load();
+            let fleet = self.live.whole_fleet();
             let target = fleet.find(event.subject().target());
             let target = target.and_then(|index| fleet.target(index));
             if target.is_some_and(|target| target.origin == Origin::Listed) {
@@ -290,10 +327,10 @@ impl Recorder {
 
     /// Returns the records that resume recording `at` a time. `known_until` is when recording stopped, by the clock setting of that
     /// time. If events were missed in between, `lost` is the same moment by the current setting.
-    fn begin(&self, at: u64, known_until: u64, lost: Option<u64>) -> io::Result<Vec<u8>> {
+    fn begin(&mut self, at: u64, known_until: u64, lost: Option<u64>) -> io::Result<Vec<u8>> {
         let mut records = Record::Start { at, known_until }.encode()?;
         let mut states = self.unwell();
-        let fleet = self.live.fleet.load_full();
+        let fleet = self.live.whole_fleet();
         if lost.is_some() || !fleet.unread.is_empty() {
             let unwell = HistoryEnd::read(&self.folder.path)?.unwell;
             states.extend(unlisted(&unwell, &fleet, lost.unwrap_or(at)));
@@ -303,31 +340,34 @@ impl Recorder {
         }
         states.sort_by_key(|event| event.time);
         // Changes during the gap become listed events. They reuse the ids of the missed events, of which there were at least as many.
-        let newest = self.live.events.sequence();
+        let newest = self.live.whole_events().sequence();
         let in_gap = states.iter_mut().rev();
         let in_gap = in_gap.filter(|event| lost.is_some_and(|lost| event.time >= lost));
         (0..=newest)
             .rev()
             .zip(in_gap)
             .for_each(|(id, event)| event.id = id);
-        for event in self.new_targets(at).chain(states) {
+        let new_targets: Vec<_> = self.new_targets(at).collect();
+        for event in new_targets.into_iter().chain(states) {
             records.extend(self.encode(event)?);
             // A huge outage must not push all older events out of the history.
             if records.len() as u64 > self.folder.most / 4 {
-                break;
+                return Ok(records);
             }
         }
+        records.extend(self.explain()?);
         Ok(records)
     }
 
-    /// Returns an "added" event at `at` for each target that is new since the last run, unless these are already recorded.
+    /// Returns an "added" event at `at` for each target that is new since the last run, unless these are already recorded. The
+    /// last run knew only its shard, so with shards the peers' record has these events instead.
     fn new_targets(&self, at: u64) -> impl Iterator<Item = PastEvent> {
         let new = self
             .live
             .last_run
             .new_targets
             .get()
-            .filter(|_| !self.are_new_recorded);
+            .filter(|_| !self.are_new_recorded && self.live.shared.get().is_none());
         new.into_iter().flatten().map(move |id| {
             let subject = Subject::Target(id.clone());
             PastEvent::new(0, at, &subject, [None, Some(State::Pending)], String::new())
@@ -336,28 +376,30 @@ impl Recorder {
 
     /// Returns an event that restates the verdict of each target and service that is neither up nor pending.
     fn unwell(&self) -> Vec<PastEvent> {
-        let snapshot = self.live.snapshot();
-        let event = |subject: Subject, verdict: Verdict, cause: Cause| {
-            let time = self.setting.wall(verdict.since());
-            let change = [Some(State::Pending), Some(verdict.state())];
-            PastEvent::new(0, time, &subject, change, cause.to_string())
+        let overview = self.live.overview();
+        let fleet = &overview.fleet;
+        let event = |subject: Subject, reading: SubjectReading<'_>| {
+            let time = self.setting.wall(reading.verdict.since());
+            let change = [Some(State::Pending), Some(reading.verdict.state())];
+            PastEvent::new(0, time, &subject, change, reading.cause.to_string())
         };
-        let targets = snapshot
-            .readings(None)
-            .filter(|reading| is_unwell(reading.verdict.state()));
-        let targets = targets.map(|reading| {
-            let id = snapshot.fleet.id_of(reading.target);
-            event(Subject::Target(id), reading.verdict, reading.cause())
-        });
-        let services = snapshot
+        let targets = overview
+            .not_up()
+            .into_iter()
+            .filter_map(|index| overview.target(index));
+        let targets = targets
+            .filter(|reading| is_unwell(reading.verdict.state()))
+            .map(|reading| event(Subject::Target(fleet.id_of(reading.target)), reading));
+        let services = fleet
             .services()
-            .filter(|reading| is_unwell(reading.verdict.state()));
-        let services = services.map(|reading| {
+            .filter(|&(number, _)| is_unwell(overview.service_verdict(number).state()));
+        let services = services.filter_map(|(number, service)| {
+            let reading = overview.service(number)?;
             let id = ServiceId {
-                target: snapshot.fleet.id_of(reading.target),
-                service: reading.service.name.clone(),
+                target: fleet.id_of(reading.target),
+                service: service.name.clone(),
             };
-            event(Subject::Service(id), reading.verdict, reading.cause())
+            Some(event(Subject::Service(id), reading))
         });
         targets.chain(services).collect()
     }
@@ -393,5 +435,8 @@ fn unlisted(unwell: &HashMap<Subject, State>, fleet: &Fleet, until: u64) -> Vec<
 }
 
 fn too_many() -> io::Error {
-    io::Error::other("more changes at once than the disk takes")
+    io::Error::new(
+        io::ErrorKind::WouldBlock,
+        "more changes at once than the disk takes",
+    )
 }

@@ -64,7 +64,7 @@ impl Membership {
     }
 
     /// Returns when the last target joined.
-    fn latest(&self) -> u64 {
+    pub(super) fn latest(&self) -> u64 {
         self.runs
             .iter()
             .fold(self.begun, |latest, &(_, since)| latest.max(since))
@@ -331,7 +331,7 @@ pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
                 continue;
             }
             let (events, began) = (events.clone(), Instant::now());
-            let fleet = live.fleet.load_full();
+            let fleet = live.whole_fleet();
             let present = Listing::of(&fleet, &live.maintenance.targets(&fleet))[kind].clone();
             if recorded
                 .as_ref()

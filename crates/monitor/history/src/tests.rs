@@ -1,6 +1,7 @@
 use std::{
     fs::{self, File},
     io::Write as _,
+    ops::Range,
     sync::{Arc, atomic::Ordering::Relaxed},
     thread,
     time::{Duration, Instant, SystemTime},

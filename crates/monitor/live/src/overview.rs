@@ -81,15 +81,6 @@ impl Live {
         }
     }
 
-    /// Returns a notice that the history covers only this monitor's shard, or `None` if the monitor observes the whole fleet.
-    pub fn describe_share(&self) -> Option<String> {
-        let (own, all) = (self.fleet.load().len(), self.whole_fleet().len());
-        self.shared.get().filter(|_| own < all)?;
-        Some(format!(
-            "this monitor has the history of {own} of {all} hosts; ask the other monitors for the rest, with --url"
-        ))
-    }
-
     /// Returns every change of a verdict in the whole fleet.
     pub fn whole_events(&self) -> &Events {
         self.shared

@@ -229,6 +229,11 @@ impl Monitor {
         storage: Option<&Path>,
         locale: Locale,
     ) -> anyhow::Result<()> {
+        let pages = self
+            .live
+            .extensions
+            .board::<heartprobe_cluster::page_urls::PageUrls>();
+        pages.set_own(&locale.url);
         let cluster = self.cluster.as_ref().map(|(view, _)| view.clone());
         let started = incidents::start(
             self.live.clone(),

@@ -9,6 +9,7 @@ mod last_run;
 mod maintenance;
 mod number;
 mod shared;
+mod shared_cause;
 
 use std::{
     collections::HashMap,
@@ -386,6 +387,7 @@ impl Publisher {
         self.offset = clock::offset();
         let number = TargetOrService::Target(reading.index);
         let states = [Some(State::Dead); 2];
+        self.publish_shared_path_end(number, &cause);
         self.publish_event(&self.fleet, number, states, cause, clock::monotonic());
     }
 

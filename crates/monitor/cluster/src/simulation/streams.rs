@@ -18,6 +18,11 @@ pub(super) struct Stream {
 }
 
 impl ClusterWorld {
+    /// Returns whether a monitor counts the votes of another one, or of itself.
+    pub fn hears(&self, monitor: usize, other: usize) -> bool {
+        monitor == other || self.streams[other][monitor].is_some()
+    }
+
     /// Carries votes from one monitor to another.
     pub(super) fn carry(&mut self, from: usize, to: usize) {
         let (now, latency) = (self.now, self.draw(LATENCY));

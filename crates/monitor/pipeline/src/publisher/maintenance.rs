@@ -86,7 +86,7 @@ fn only_in<'a>(
 }
 
 fn publish(live: &Live, window: &MaintenanceWindow, text: &str) {
-    live.events.publish(Event {
+    let event = Event {
         sequence: 0,
         at: clock::monotonic(),
         time: clock::realtime(),
@@ -100,5 +100,9 @@ fn publish(live: &Live, window: &MaintenanceWindow, text: &str) {
         to: None,
         cause: Cause::Maintenance(text.into()),
         is_flapping: false,
-    });
+    };
+    if let Some(shared) = live.shared.get() {
+        shared.events.publish(event.clone());
+    }
+    live.events.publish(event);
 }

@@ -225,7 +225,7 @@ impl Publisher {
         states: [Option<State>; 2],
         verdict: Verdict,
     ) {
-        let cause = number.cause(verdict, &judged.fleet, &judged.service_verdicts);
+        let cause = self.shared_cause(judged, number, states[1].map(|_| verdict));
         let event = self.event(&judged.fleet, number, states, cause, verdict.since());
         if let (Some(event), Some(shared)) = (event, self.live.shared.get()) {
             shared.events.publish(event);

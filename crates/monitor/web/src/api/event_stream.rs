@@ -116,8 +116,8 @@ struct EventStream {
 impl EventStream {
     /// Begins after the event `known`, or with the next one.
     fn new(live: Arc<Live>, filter: EventFilter, known: Option<u64>) -> Self {
-        let events = live.events.subscribe();
-        let newest = live.events.sequence();
+        let events = live.whole_events().subscribe();
+        let newest = live.whole_events().sequence();
         let known = known.unwrap_or(newest);
         let (first, last, missed) = match missed(&live, known) {
             Some(missed) => (position(known), known, missed),
@@ -146,7 +146,7 @@ impl EventStream {
                     Ok(Err(RecvError::Lagged(_))) => {
                         // The client reads all states again: older events would only confuse it.
                         self.events = self.events.resubscribe();
-                        self.last = self.live.events.sequence();
+                        self.last = self.live.whole_events().sequence();
                         return Some(lagged(self.last));
                     }
                     Ok(Err(RecvError::Closed)) => return None,
@@ -169,10 +169,10 @@ impl EventStream {
 
 /// Returns the events after this one, or `None` if some of them are no longer kept.
 fn missed(live: &Live, known: u64) -> Option<VecDeque<Arc<Event>>> {
-    if known == live.events.sequence() {
+    if known == live.whole_events().sequence() {
         return Some(VecDeque::new());
     }
-    let mut recent = live.events.recent();
+    let mut recent = live.whole_events().recent();
     let next = recent.binary_search_by_key(&known.checked_add(1)?, |event| event.sequence);
     Some(recent.split_off(next.ok()?).into())
 }

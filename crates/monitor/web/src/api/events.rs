@@ -37,7 +37,7 @@ pub struct EventPage {
     pub events: Vec<PastEvent>,
     /// Where the next page begins, for `after`; `null`: this is the last one.
     pub next: Option<String>,
-    /// Why events of other targets are missing; `null`: none are.
+    /// Says from when on the events cover the whole fleet, if an older version recorded only its shard; otherwise `null`.
     #[serde(default)]
     pub missing: Option<String>,
 }
@@ -76,18 +76,40 @@ struct EventCursor {
     id: u64,
     /// In this file of the history, see [`history::find`], or in memory.
     file: Option<u64>,
+    /// The time of that event, if some events are copies from other monitors: their ids do not compare with the monitor's own.
+    time: Option<u64>,
+}
+
+impl EventCursor {
+    /// Returns the time of its event, if that is a copy.
+    fn time_of_copy(self) -> Option<u64> {
+        self.time
+            .filter(|&time| history::record::is_copy(self.id, time))
+    }
+
+    /// Returns whether an event belongs on this page or a later one.
+    fn has(self, event: &PastEvent) -> bool {
+        match self.time {
+            Some(time) if event.is_copy() != self.time_of_copy().is_some() => event.time < time,
+            _ => event.id < self.id,
+        }
+    }
 }
 
 impl TryFrom<String> for EventCursor {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
+        let (text, time) = match text.split_once('_') {
+            Some((text, time)) => (text, time.parse().map(Some)),
+            None => (&*text, Ok(None)),
+        };
         let (id, file) = match text.split_once('-') {
             Some((id, file)) => (id.parse(), file.parse().map(Some)),
             None => (text.parse(), Ok(None)),
         };
-        match (id, file) {
-            (Ok(id), Ok(file)) => Ok(Self { id, file }),
+        match (id, file, time) {
+            (Ok(id), Ok(file), Ok(time)) => Ok(Self { id, file, time }),
             _ => Err("expected next of the answer before"),
         }
     }
@@ -96,7 +118,8 @@ impl TryFrom<String> for EventCursor {
 impl fmt::Display for EventCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.id)?;
-        self.file.map_or(Ok(()), |file| write!(f, "-{file}"))
+        self.file.map_or(Ok(()), |file| write!(f, "-{file}"))?;
+        self.time.map_or(Ok(()), |time| write!(f, "_{time}"))
     }
 }
 
@@ -109,7 +132,8 @@ async fn list_events(
     Shared(shared): Shared<Arc<WebState>>,
     Query(query): Query<PastQuery>,
 ) -> Response {
-    let missing = shared.web.exporter.live.describe_share();
+    let since = query.since.map_or(0, |since| since.0);
+    let missing = history::describe_shard(&shared.web.exporter.live, since);
     if query.format == AnswerFormat::Json {
         let PageSize(limit) = query.limit.unwrap_or_default();
         // While the disk fails, those in memory are better than none.
@@ -165,6 +189,9 @@ async fn find(
 ) -> (Vec<PastEvent>, Result<Option<EventCursor>, Problem>) {
     let since = query.since.map_or(0, |since| since.0);
     let until = query.until.map_or(u64::MAX, |until| until.0);
+    // Newer copies need not be read again. The minute allows for events that were recorded out of order.
+    let last_copy = query.after.and_then(EventCursor::time_of_copy);
+    let until = last_copy.map_or(until, |time| until.min(time.saturating_add(60_000)));
     let filter = EventFilter {
         group: query.group,
         target: query.target,
@@ -173,30 +200,32 @@ async fn find(
     };
     let is_wanted = move |event: &PastEvent| {
         (since..until).contains(&event.time)
-            && query.after.is_none_or(|after| event.id < after.id)
+            && query.after.is_none_or(|after| after.has(event))
             && event.is_news()
             && filter.has(event)
     };
     let live = &shared.web.exporter.live;
-    let recent = live.events.recent();
+    let board = live.extensions.board::<history::HistoryBoard>();
+    let (recent, copied) = (live.whole_events().recent(), board.copied());
     let oldest = recent.first().map_or(u64::MAX, |event| event.sequence);
-    let is_in_memory = recent.first().is_some_and(|event| {
-        event.time / 1_000_000 < since
-            && live
-                .extensions
-                .board::<heartprobe_history::HistoryBoard>()
-                .is_in_order_since(since)
-    });
+    let is_in_memory = recent
+        .first()
+        .is_some_and(|event| event.time / 1_000_000 < since && board.is_in_order_since(since));
     let recent = recent.iter().rev().map(|event| PastEvent::from(&**event));
+    let recent = recent.filter(|event| copied.length_within(&(event.time..event.time + 1)) == 0);
     let mut events: Vec<_> = recent.filter(&is_wanted).take(limit + 1).collect();
+    // Copies are only on disk, and can be newer than events in memory.
+    let page_start = events.get(limit).map_or(since, |event| event.time);
+    let has_copies = copied.length_within(&(page_start..until)) > 0;
     let mut file = None;
-    if let missing @ 1.. = limit + 1 - events.len()
-        && !is_in_memory
+    if let missing @ 1.. = limit + 1 - if has_copies { 0 } else { events.len() }
+        && (has_copies || !is_in_memory)
         && shared.web.history.is_some()
     {
         let newest_file = query.after.and_then(|after| after.file);
         let newest_file = newest_file.unwrap_or(u64::MAX);
-        let is_older = move |event: &PastEvent| event.id < oldest && is_wanted(event);
+        let is_older =
+            move |event: &PastEvent| (event.id < oldest || event.is_copy()) && is_wanted(event);
         let find = move |folder: &Path| {
             history::find(folder, newest_file, since..until, missing, is_older)
         };
@@ -204,14 +233,18 @@ async fn find(
             Ok(found) => found,
             Err(problem) => return (events, Err(problem)),
         };
-        file = found.file;
-        events.extend(found.events);
+        file = found.file.filter(|_| !has_copies);
+        events = history::merge(events, found.events);
     }
     let has_more = events.len() > limit;
     events.truncate(limit);
     let next = events
         .last()
         .filter(|_| has_more)
-        .map(|&PastEvent { id, .. }| EventCursor { id, file });
+        .map(|&PastEvent { id, time, .. }| EventCursor {
+            id,
+            file,
+            time: (copied.length_within(&(0..u64::MAX)) > 0).then_some(time),
+        });
     (events, Ok(next))
 }

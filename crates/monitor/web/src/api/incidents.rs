@@ -163,7 +163,12 @@ async fn older(
     let is_older = move |incident: &Incident| {
         is_wanted(incident) && current.find(&incident.headline.id).is_none()
     };
-    read_history(shared, move |_| archive::find(&folder, most, is_older)).await
+    read_history(shared, move |events| {
+        let mut found = archive::find(&folder, most, &is_older)?;
+        heartprobe_history::add_copied_incidents(events, &mut found, most, &is_older)?;
+        Ok(found)
+    })
+    .await
 }
 
 /// Returns the wanted incidents, at least `enough` if there are so many. None is wanted that ended before `since`.

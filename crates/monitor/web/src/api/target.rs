@@ -121,12 +121,7 @@ async fn get_target(
         let detail = format!("there is no target {:?} in group {:?}", id.target, id.group);
         Problem(StatusCode::NOT_FOUND, detail)
     })?;
-    let events = if detail.summary.elsewhere {
-        live.whole_events()
-    } else {
-        &live.events
-    };
-    let events = events.recent();
+    let events = live.whole_events().recent();
     let events = events
         .iter()
         .rev()

@@ -1,0 +1,99 @@
+//! Tells the other monitors where this monitor's web page is, so that their pages can link to it.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+};
+
+use heartprobe_live::maintenance::Maintenance;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Membership,
+    topic::{Announcer, Topic, TopicMessage, carry},
+};
+
+/// The URL of each monitor's web page. It is a board of the live state.
+#[derive(Debug, Default)]
+pub struct PageUrls {
+    own: OnceLock<String>,
+    names: OnceLock<Vec<Arc<str>>>,
+    peers: Mutex<HashMap<Arc<str>, String>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Carried {
+    page_url: String,
+}
+
+/// Returns whether a URL can lead from a browser to another machine's page.
+fn is_linkable(url: &str) -> bool {
+    let host = url
+        .strip_prefix("http://")
+        .or_else(|| url.strip_prefix("https://"));
+    host.is_some_and(|host| {
+        !["127.", "[::1]", "localhost"]
+            .iter()
+            .any(|local| host.starts_with(local))
+    })
+}
+
+impl PageUrls {
+    /// Sets this monitor's URL. Only the first call counts.
+    pub fn set_own(&self, url: &str) {
+        self.own.get_or_init(|| url.to_owned());
+    }
+
+    /// Returns the URL of another monitor; `None` if it has an older version, or serves its page only on loopback.
+    pub fn of(&self, monitor: &str) -> Option<String> {
+        self.peers()
+            .get(monitor)
+            .filter(|url| is_linkable(url))
+            .cloned()
+    }
+
+    fn peers(&self) -> MutexGuard<'_, HashMap<Arc<str>, String>> {
+        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Sends the URL once on a stream, as soon as it is set.
+struct UrlAnnouncer<'a>(Option<&'a OnceLock<String>>);
+
+impl Announcer for UrlAnnouncer<'_> {
+    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+        let Some(page_url) = self.0.and_then(OnceLock::get).cloned() else {
+            return Vec::new();
+        };
+        self.0 = None;
+        vec![carry(maintenance, &Carried { page_url })]
+    }
+}
+
+impl Topic for PageUrls {
+    fn join(&self, membership: &Membership) {
+        let names = membership.members.iter().map(|member| member.name.clone());
+        self.names.get_or_init(|| names.collect());
+    }
+
+    fn announcer(&self, _to: usize) -> Box<dyn Announcer + '_> {
+        Box::new(UrlAnnouncer(Some(&self.own)))
+    }
+
+    fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
+        if let (Some(names), Some(Carried { page_url })) = (self.names.get(), message.carried()) {
+            self.peers().insert(names[message.from].clone(), page_url);
+        }
+        Ok(false)
+    }
+}
+
+#[test]
+fn only_web_addresses_of_other_machines_are_linked() {
+    let urls = [
+        "https://mon-1/heartprobe",
+        "http://127.0.0.1:9862",
+        "mon-1:9862",
+    ];
+    assert_eq!(urls.map(is_linkable), [true, false, false]);
+}

@@ -1,0 +1,109 @@
+//! Finds out which `unknown` hosts of a cluster are behind a dead parent, because reports count these as down.
+//!
+//! A vote does not say why it is `unknown`, and a host's observers need not observe its parents. So only the verdicts on the whole
+//! fleet give every monitor the same answer.
+
+use std::{collections::HashMap, sync::Arc};
+
+use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_live::{events::Subject, snapshot::Live};
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+use probe_common::index::TargetIndex;
+
+use super::record::PastEvent;
+
+/// If a parent is found dead within this time after its host became `unknown`, the host was cut off all along, ms.
+const BACKDATED: u64 = 60_000;
+
+/// The shortest time between two checks of all unexplained hosts, ms. With many hosts, the rate of lookups is the limit.
+const CHECK_INTERVAL: u64 = 500;
+const CHECKS_PER_MS: u64 = 100;
+
+/// Returns the name of a dead target that cuts a host off; `None` unless all of the host's parents are dead or cut off themselves.
+pub fn dead_parent(
+    fleet: &Fleet,
+    host: TargetIndex,
+    state: &dyn Fn(TargetIndex) -> State,
+) -> Option<Arc<str>> {
+    let mut first = None;
+    for &parent in fleet.parents(fleet.target(host)?.class) {
+        let parent = parent?;
+        let dead = match state(parent) {
+            State::Dead => fleet.id_of(fleet.target(parent)?).target,
+            State::Unknown => dead_parent(fleet, parent, state)?,
+            _ => return None,
+        };
+        first.get_or_insert(dead);
+    }
+    first
+}
+
+/// The `unknown` hosts that have parents but no dead one yet, each with the time at which it became `unknown`.
+#[derive(Debug, Default)]
+pub(super) struct UnexplainedHosts {
+    hosts: HashMap<TargetId, u64>,
+    next_check: u64,
+}
+
+impl UnexplainedHosts {
+    pub fn follow(&mut self, event: &PastEvent, fleet: &Fleet) {
+        let is_unexplained =
+            event.to == Some(State::Unknown) && !event.cause.contains(", which is dead");
+        if !is_unexplained && self.hosts.is_empty() {
+            return;
+        }
+        let Subject::Target(id) = event.subject() else {
+            return;
+        };
+        let has_parents = || {
+            let target = fleet.find(&id).and_then(|index| fleet.target(index));
+            target.is_some_and(|target| !fleet.parents(target.class).is_empty())
+        };
+        if is_unexplained && has_parents() {
+            self.hosts.insert(id, event.time);
+        } else {
+            self.hosts.remove(&id);
+        }
+    }
+
+    /// Returns whether it is time to [explain](Self::explain) at `now`.
+    pub fn is_due(&self, now: u64) -> bool {
+        // The second bound holds after the clock was set back.
+        !self.hosts.is_empty() && (now >= self.next_check || now + BACKDATED < self.next_check)
+    }
+
+    /// Restates the hosts that have turned out by `now` to be behind a dead parent, with that cause.
+    pub fn explain(&mut self, live: &Live, now: u64) -> Vec<PastEvent> {
+        let mut events = Vec::new();
+        if self.hosts.is_empty() {
+            return events;
+        }
+        self.next_check = now + (self.hosts.len() as u64 / CHECKS_PER_MS).max(CHECK_INTERVAL);
+        let overview = live.overview();
+        let state = |index| overview.verdict(index).state();
+        self.hosts.retain(|id, &mut since| {
+            // Its event of recovery may not have been recorded, as when it was `pending` in between.
+            let Some(host) = overview
+                .fleet
+                .find(id)
+                .filter(|&host| state(host) == State::Unknown)
+            else {
+                return false;
+            };
+            let Some(parent) = dead_parent(&overview.fleet, host, &state) else {
+                return true;
+            };
+            let time = if now < since + BACKDATED { since } else { now };
+            let (subject, cause) = (Subject::Target(id.clone()), Cause::Behind(parent));
+            events.push(PastEvent::new(
+                0,
+                time,
+                &subject,
+                [Some(State::Unknown); 2],
+                cause.to_string(),
+            ));
+            false
+        });
+        events
+    }
+}

@@ -1,0 +1,130 @@
+//! Finds past events, in the monitor's own files and in the [copies](super::copies) from other monitors.
+
+use std::{io, ops::Range, path::Path, sync::Arc};
+
+use heartprobe_time::time_set::{TimeSet, overlap};
+
+use super::{
+    copies::{self, CopyFile},
+    files::{DatedFile, dated_files},
+    ranks::Runs,
+    record::{PastEvent, Record},
+};
+
+/// Events of the past.
+#[derive(Debug, Default)]
+pub struct FoundEvents {
+    /// Newest first.
+    pub events: Vec<PastEvent>,
+    /// Pass this as `newest_file` to get the next page: no older event is in a file that started later. `None` without events.
+    pub file: Option<u64>,
+}
+
+/// Returns up to `most` wanted events in `time` (ms since the Unix epoch), newest first. It skips files that started after
+/// `newest_file`.
+///
+/// # Errors
+/// If the disk fails.
+pub fn find(
+    folder: &Path,
+    newest_file: u64,
+    mut time: Range<u64>,
+    most: usize,
+    is_wanted: impl Fn(&PastEvent) -> bool,
+) -> io::Result<FoundEvents> {
+    let copies = copies::best(folder)?;
+    let hidden = copies.iter().map(|(time, _)| time.clone()).collect();
+    let own = find_own(folder, newest_file, &time, &hidden, most, &is_wanted)?;
+    if let Some(oldest) = own.events.last().filter(|_| own.events.len() == most) {
+        time.start = oldest.time;
+    }
+    let copied = find_copied(&copies, &time, most, &is_wanted)?;
+    if copied.is_empty() {
+        return Ok(own);
+    }
+    let mut events = merge(own.events, copied);
+    events.truncate(most);
+    Ok(FoundEvents {
+        events,
+        file: Some(newest_file),
+    })
+}
+
+/// Merges two lists of events that are each newest first, and keeps the order within each list.
+pub fn merge(newer: Vec<PastEvent>, other: Vec<PastEvent>) -> Vec<PastEvent> {
+    let (mut merged, mut other) = (Vec::new(), other.into_iter().peekable());
+    for event in newer {
+        while let Some(copy) = other.next_if(|next| next.is_copy() && next.time > event.time) {
+            merged.push(copy);
+        }
+        merged.push(event);
+    }
+    merged.extend(other);
+    merged
+}
+
+/// `hidden` is the steady time for which copies replace the monitor's own events.
+fn find_own(
+    folder: &Path,
+    newest_file: u64,
+    time: &Range<u64>,
+    hidden: &TimeSet,
+    most: usize,
+    is_wanted: &dyn Fn(&PastEvent) -> bool,
+) -> io::Result<FoundEvents> {
+    let mut found = FoundEvents::default();
+    let files = dated_files(folder)?;
+    let may_have = |dated: &&DatedFile| {
+        dated.file.begun <= newest_file
+            && dated.time.start < time.end
+            && dated.time.end >= time.start
+    };
+    for DatedFile { file, skew, .. } in files.iter().rev().filter(may_have) {
+        let mut records = Vec::new();
+        file.visit(|record| records.push(record))?;
+        for record in records.into_iter().rev() {
+            let Record::Event(event) = record else {
+                continue;
+            };
+            // An event at the very start of recording can be stored twice.
+            let is_duplicate = found.events.last().is_some_and(|last| last.id == event.id);
+            let steady = event.time + skew;
+            let is_hidden = hidden.length_within(&(steady..steady + 1)) > 0;
+            let is_listed = event.id != 0 && !is_duplicate && !is_hidden;
+            if is_listed && time.contains(&event.time) && is_wanted(&event) {
+                found.file = Some(file.begun);
+                found.events.push(event);
+                if found.events.len() == most {
+                    return Ok(found);
+                }
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn find_copied(
+    copies: &Runs<Arc<CopyFile>>,
+    time: &Range<u64>,
+    most: usize,
+    is_wanted: &dyn Fn(&PastEvent) -> bool,
+) -> io::Result<Vec<PastEvent>> {
+    let mut found = Vec::new();
+    for (steady, file) in copies.iter().rev() {
+        if found.len() < most && !overlap(&file.time, time).is_empty() {
+            let events = file
+                .read(steady)?
+                .into_iter()
+                .flat_map(|excerpt| excerpt.events);
+            let listed = events
+                .rev()
+                .filter(|event| event.id != 0 && time.contains(&event.time));
+            found.extend(
+                listed
+                    .filter(|event| is_wanted(event))
+                    .take(most - found.len()),
+            );
+        }
+    }
+    Ok(found)
+}

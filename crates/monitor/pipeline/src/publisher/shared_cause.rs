@@ -1,0 +1,58 @@
+//! The causes of events about the whole fleet, which the history keeps. A verdict alone has no room for names and paths.
+
+use heartprobe_history::dead_parent;
+use heartprobe_live::{shared_fleet::JudgedFleet, verdicts::Verdict};
+use heartprobe_os::clock;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+
+use super::{Number, Publisher};
+
+impl Publisher {
+    /// Returns the cause of a new verdict in the whole fleet. Without a verdict, the target or service was removed.
+    pub(super) fn shared_cause(
+        &self,
+        judged: &JudgedFleet,
+        number: Number,
+        verdict: Option<Verdict>,
+    ) -> Cause {
+        let Some(verdict) = verdict else {
+            return Cause::Removed;
+        };
+        let (fleet, state) = (&judged.fleet, verdict.state());
+        let cause = number.cause(verdict, fleet, &judged.service_verdicts);
+        let Number::Target(index) = number else {
+            return cause;
+        };
+        if matches!(state, State::Up | State::Pending) {
+            return cause;
+        }
+        if state == State::Unknown
+            && let Some(parent) =
+                dead_parent(fleet, index, &|parent| judged.verdicts.get(parent).state())
+        {
+            return Cause::Behind(parent);
+        }
+        let row = fleet
+            .target(index)
+            .and_then(|target| self.cluster.as_ref()?.find(fleet.key_of(target)));
+        match row.map(|row| Number::of_row(row, &self.live)) {
+            Some(Number::Target(own)) => self.live.published.causes.complete(own, cause),
+            _ => cause,
+        }
+    }
+
+    /// Publishes for the whole fleet where the path to one of this monitor's dead targets ends.
+    pub(super) fn publish_shared_path_end(&self, number: Number, cause: &Cause) {
+        if let Some(shared) = self.live.shared.get()
+            && let Some(event) = self.event(
+                &self.fleet,
+                number,
+                [Some(State::Dead); 2],
+                cause.clone(),
+                clock::monotonic(),
+            )
+        {
+            shared.events.publish(event);
+        }
+    }
+}
