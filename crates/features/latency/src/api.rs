@@ -1,5 +1,6 @@
 //! The history of delay and loss of a host, a group or a zone, as JSON or CSV.
 
+mod shard;
 mod subject;
 
 use std::{fmt::Write as _, io, ops::Range, path::Path, sync::Arc, time::SystemTime};
@@ -25,7 +26,10 @@ use heartprobe_web::{
 };
 use serde::{Deserialize, Serialize};
 
-use self::subject::Subject;
+use self::{
+    shard::{Observer, Shard},
+    subject::Subject,
+};
 use crate::{
     DamagedFiles, PERCENTILES, Point, Summary, TIERS, Tier,
     board::{LatencyBoard, note_damage},
@@ -87,6 +91,10 @@ struct LatencyReport {
     scope: Option<String>,
     /// Why nothing is recorded for it; `null`: something is.
     missing: Option<String>,
+    /// The part of a group or zone that the steps and the availability cover; `null`: all of it.
+    shard: Option<Shard>,
+    /// The monitors that observe a host that this monitor does not.
+    observers: Vec<Observer>,
     /// Which damaged files affect the steps or the availability; `null`: none.
     damage: Option<String>,
     /// When the time began.
@@ -199,6 +207,8 @@ async fn get_latency(
             .as_ref()
             .map(|series| series.name().to_owned()),
         missing: subject.missing.clone(),
+        shard: subject.shard,
+        observers: shard::observers(&shared, subject.elsewhere.as_ref()).await,
         damage: None,
         since: rfc3339(times.start * 1_000),
         until: rfc3339(times.end * 1_000),

@@ -9,7 +9,7 @@ use heartprobe_live::{overview::Overview, snapshot::Live};
 use heartprobe_os::threads;
 use heartprobe_web::api::selection::{TargetMatcher, check_work, find_group};
 
-use super::LatencyQuery;
+use super::{LatencyQuery, shard::Shard};
 use crate::board::{LatencyBoard, Series};
 
 /// A host, a group or a zone.
@@ -18,6 +18,9 @@ pub(super) struct Subject {
     pub series: Option<Series>,
     /// Why it is not recorded.
     pub missing: Option<String>,
+    pub shard: Option<Shard>,
+    /// The host, if only other monitors observe it.
+    pub elsewhere: Option<TargetId>,
     host: Option<TargetId>,
     /// The labels that all its hosts have. `group` counts as one.
     labels: BTreeMap<String, String>,
@@ -64,6 +67,9 @@ impl Subject {
         {
             subject.missing = Some("this monitor records no history of delay and loss".to_owned());
         }
+        if subject.host.is_none() && subject.series.is_some() {
+            subject.shard = Shard::of(&overview, &subject.labels);
+        }
         Ok(subject)
     }
 
@@ -97,6 +103,10 @@ impl Subject {
         Self {
             series: Some(Series::host(&id)),
             missing: missing.map(str::to_owned),
+            shard: None,
+            elsewhere: found
+                .filter(|&(index, _)| overview.reading(index).is_none())
+                .map(|_| id.clone()),
             host: Some(id),
             labels,
         }

@@ -3,7 +3,7 @@
 import { go } from './address.js';
 import { Problem, ask } from './api.js';
 import { plot } from './smoke-plot.js';
-import { duration, element } from './text.js';
+import { duration, element, number } from './text.js';
 
 /** The ranges that are offered. */
 const RANGES = { '1h': 'hour', '3h': '3 hours', '24h': 'day', '7d': 'week', '30d': 'month', '365d': 'year' };
@@ -53,7 +53,7 @@ export async function askSmoke({ group, target, label, since, until }) {
  * @returns {string}
  */
 export function smokeSignature(smoke) {
-    return JSON.stringify([smoke?.parameters, smoke?.report?.steps.at(-1), smoke?.report?.incidents, smoke?.problem, innerWidth]);
+    return JSON.stringify([smoke?.parameters, smoke?.report?.steps.at(-1), smoke?.report?.incidents, smoke?.report?.shard, smoke?.report?.observers, smoke?.problem, innerWidth]);
 }
 
 /**
@@ -68,7 +68,7 @@ export function smokeSection(smoke, width) {
         return element('div', { hidden: true });
     }
     const title = element('h2', {}, report && !parameters.target ? `Delay and loss of ${report.scope}` : 'Delay and loss');
-    const section = (...children) => element('section', { className: 'smoke' }, ...children);
+    const section = (...children) => element('section', { className: 'smoke' }, ...children, ...shardNotes(report, parameters));
     if (report?.missing && !report.availability.some((period) => period.observed_seconds > 0)) {
         return section(title, element('p', { className: 'note' }, `No graph: ${report.missing}.`));
     }
@@ -79,6 +79,23 @@ export function smokeSection(smoke, width) {
     const zoom = (since, until) => go(withRange(since.toISOString(), until.toISOString()));
     const damage = report.damage ? [element('p', { className: 'note' }, `${report.damage}.`)] : [];
     return section(head, plot(report, width, zoom), availability(report.availability), ...damage);
+}
+
+/**
+ * Returns the notes for a sharded cluster: which part of a group or zone the graph shows, and which monitors have a host's graph.
+ * @param {{ shard?: { hosts: number, of: number }, observers: { monitor: string, url: ?string }[] } | undefined} report
+ * @param {View} view
+ * @returns {HTMLElement[]}
+ */
+function shardNotes(report, { group, target }) {
+    const note = (...children) => [element('p', { className: 'note' }, ...children)];
+    if (report?.shard) {
+        const { hosts, of } = report.shard;
+        return note(`This monitor probes ${number(hosts)} of these ${number(of)} hosts. The graph and its availability cover only that part.`);
+    }
+    const path = ['targets', group, target].map(encodeURIComponent).join('/');
+    const links = (report?.observers ?? []).map(({ monitor, url }) => (url ? element('a', { href: `${url}/${path}` }, monitor) : monitor));
+    return links.length ? note('See its graph on ', ...links.flatMap((link) => [' or ', link]).slice(1), '.') : [];
 }
 
 /**
