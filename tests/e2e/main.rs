@@ -56,6 +56,7 @@ mod mesh;
 mod names;
 mod notifications;
 mod old_monitor;
+mod one_history;
 mod operations;
 mod outages;
 mod page;
