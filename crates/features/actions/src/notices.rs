@@ -38,7 +38,10 @@ pub fn incident_event(
 ) -> ActionEvent {
     let state = match report.kind {
         _ if action == ActionPhase::End => State::Up,
-        IncidentKind::Down | IncidentKind::Job | IncidentKind::Partition => State::Dead,
+        IncidentKind::Down
+        | IncidentKind::Job
+        | IncidentKind::Partition
+        | IncidentKind::Cluster => State::Dead,
         IncidentKind::Zombie | IncidentKind::Service => State::Zombie,
         IncidentKind::Slow => State::Overloaded,
         IncidentKind::Loss

@@ -26,11 +26,13 @@ pub enum IncidentKind {
     Job,
     /// Zones cannot reach each other. No host has this symptom.
     Partition,
+    /// Another cluster no longer writes to the archive. No host has this symptom.
+    Cluster,
 }
 
 impl IncidentKind {
     /// All kinds, the worst first.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Down,
         Self::Zombie,
         Self::Service,
@@ -41,6 +43,7 @@ impl IncidentKind {
         Self::Disputed,
         Self::Job,
         Self::Partition,
+        Self::Cluster,
     ];
 
     /// Returns the value of the `kind` label.
@@ -56,6 +59,7 @@ impl IncidentKind {
             Self::Disputed => "disputed",
             Self::Job => "job",
             Self::Partition => "partition",
+            Self::Cluster => "cluster",
         }
     }
 
@@ -67,9 +71,12 @@ impl IncidentKind {
     /// Returns its severity unless the configuration sets another.
     pub const fn default_severity(self) -> Severity {
         match self {
-            Self::Down | Self::Zombie | Self::Service | Self::Job | Self::Partition => {
-                Severity::Critical
-            }
+            Self::Down
+            | Self::Zombie
+            | Self::Service
+            | Self::Job
+            | Self::Partition
+            | Self::Cluster => Severity::Critical,
             Self::Loss | Self::Mtu | Self::Flapping | Self::Slow | Self::Disputed => {
                 Severity::Warning
             }

@@ -29,6 +29,8 @@ pub enum IncidentScope {
     Job(String),
     /// Paths between hosts.
     Mesh(MeshScope),
+    /// Another cluster, by its name in the archive.
+    Cluster(String),
 }
 
 impl IncidentScope {
@@ -41,14 +43,17 @@ impl IncidentScope {
     }
 
     /// Returns the scope of a [`Finding`](crate::Finding) with this kind and id.
-    pub(crate) const fn of_finding(_kind: IncidentKind, id: String) -> Self {
-        Self::Job(id)
+    pub(crate) const fn of_finding(kind: IncidentKind, id: String) -> Self {
+        match kind {
+            IncidentKind::Cluster => Self::Cluster(id),
+            _ => Self::Job(id),
+        }
     }
 
     /// Returns the id of its finding, if a feature has reported it.
     pub fn finding(&self) -> Option<&str> {
         match self {
-            Self::Job(id) => Some(id),
+            Self::Job(id) | Self::Cluster(id) => Some(id),
             _ => None,
         }
     }
@@ -81,6 +86,7 @@ impl fmt::Display for IncidentScope {
             Self::Network(prefix) => write!(f, "network={prefix}"),
             Self::Gateway(address) => write!(f, "gateway={address}"),
             Self::Job(job) => write!(f, "job={job}"),
+            Self::Cluster(name) => write!(f, "cluster={name}"),
             Self::Fleet => f.write_str("fleet"),
             Self::Other => f.write_str("other"),
         }

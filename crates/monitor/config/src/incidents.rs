@@ -89,10 +89,10 @@ fn read_topology(field: &Field<'_>) -> Vec<String> {
 
 fn read_rule(field: &Field<'_>, groups: &[Group]) -> Option<SeverityRule> {
     let keys = RuleKeys::read(field)?;
-    // A job has a severity of its own.
+    // Jobs and silent clusters have severities of their own.
     let kinds = IncidentKind::ALL
         .into_iter()
-        .filter(|&kind| kind != IncidentKind::Job)
+        .filter(|&kind| !matches!(kind, IncidentKind::Job | IncidentKind::Cluster))
         .map(|kind| (kind.name(), kind));
     let severity = keys.severity.required("write critical, warning or info");
     Some(SeverityRule {
