@@ -213,7 +213,11 @@ pub(super) fn make(
     } = sums;
     let row = |sum: Sum| {
         let ahead = sum.current.saturating_mul(period.remaining);
-        row(sum.availability, ahead, query.objective, &history)
+        let cause = sum.availability.cause;
+        AvailabilityReport {
+            cause: cause.map(|cause| history.cause(cause).to_owned()),
+            ..AvailabilityReport::new(sum.availability, ahead, query.objective)
+        }
     };
     let configured = history.numbers().fleet().groups.iter().filter(|group| {
         !group.gone
@@ -284,35 +288,6 @@ pub(super) fn make(
         .map(|(one, targets)| (row(one), targets));
     let targets = targets.collect();
     Ok((report, target_rows(targets, history.into_numbers())))
-}
-
-/// Turns a sum into a row. The error budget also covers `ahead`, the host time that remains in the period, ms.
-fn row(
-    of: Availability,
-    ahead: u64,
-    objective: Option<f64>,
-    history: &FleetHistory,
-) -> AvailabilityReport {
-    let seconds = |ms: u64| ms as f64 / 1_000.0;
-    let budget = objective.map(|percent| {
-        (100.0 - percent) / 100.0 * seconds((of.up + of.down).saturating_add(ahead))
-    });
-    let budget = budget.filter(|&budget| budget > 0.0);
-    AvailabilityReport {
-        availability: of.share(),
-        outages: of.outages,
-        up_seconds: seconds(of.up),
-        down_seconds: seconds(of.down),
-        unknown_seconds: seconds(of.unknown),
-        mean_outage_seconds: of.mean_outage().map(seconds),
-        longest_outage_seconds: seconds(of.longest),
-        cause: of.cause.map(|cause| history.cause(cause).to_owned()),
-        maintenance_seconds: seconds(of.maintenance),
-        unobserved_seconds: seconds(of.unobserved),
-        observed: of.observed(),
-        budget_left: budget.map(|budget| 1.0 - seconds(of.down) / budget),
-        budget_left_seconds: budget.map(|budget| ((budget - seconds(of.down)) * 1e3).round() / 1e3),
-    }
 }
 
 /// Describes the time that counts twice because the clock was set back; `None` if there is none.

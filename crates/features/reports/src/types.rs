@@ -2,6 +2,7 @@
 
 use heartprobe_fleet::TargetId;
 use heartprobe_live::incidents::report::IncidentReport;
+use heartprobe_verdicts::availability::Availability;
 use serde::{Deserialize, Serialize};
 
 /// What became of a window of time.
@@ -117,4 +118,31 @@ pub struct AvailabilityReport {
     /// The same as time, s.
     #[serde(default)]
     pub budget_left_seconds: Option<f64>,
+}
+
+impl AvailabilityReport {
+    /// Creates it without a cause. The budget also covers the time that is `ahead` in the period, ms.
+    pub fn new(of: Availability, ahead: u64, objective: Option<f64>) -> Self {
+        let seconds = |ms: u64| ms as f64 / 1_000.0;
+        let budget = objective.map(|percent| {
+            (100.0 - percent) / 100.0 * seconds((of.up + of.down).saturating_add(ahead))
+        });
+        let budget = budget.filter(|&budget| budget > 0.0);
+        Self {
+            availability: of.share(),
+            outages: of.outages,
+            up_seconds: seconds(of.up),
+            down_seconds: seconds(of.down),
+            unknown_seconds: seconds(of.unknown),
+            mean_outage_seconds: of.mean_outage().map(seconds),
+            longest_outage_seconds: seconds(of.longest),
+            cause: None,
+            maintenance_seconds: seconds(of.maintenance),
+            unobserved_seconds: seconds(of.unobserved),
+            observed: of.observed(),
+            budget_left: budget.map(|budget| 1.0 - seconds(of.down) / budget),
+            budget_left_seconds: budget
+                .map(|budget| ((budget - seconds(of.down)) * 1e3).round() / 1e3),
+        }
+    }
 }

@@ -1,6 +1,8 @@
 //! How available targets were, from the events and the [roster](super::roster). Times are in ms since the Unix epoch, and
 //! [steady](super::clock) unless they are said to be by the wall clock.
 
+pub(super) mod outages;
+
 use std::{
     collections::{BTreeMap, HashMap},
     io,

@@ -55,6 +55,8 @@ pub struct IncidentBoard {
     pub network: ArcSwap<Network>,
     /// The folder of the [`archive`], if there is one.
     pub folder: OnceLock<PathBuf>,
+    /// The address of the monitor's page, with which the links of incidents begin.
+    pub page_url: OnceLock<String>,
     current: watch::Sender<Arc<Incidents>>,
     scrapes: AtomicU64,
     heard: Mutex<HashMap<String, (Headline, Moment)>>,

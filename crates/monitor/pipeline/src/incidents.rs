@@ -52,6 +52,7 @@ pub async fn start(
     let has_state = saved.is_some();
     let (saved, paths) = saved.map(|saved| (saved.incidents, saved.paths)).unzip();
     let ids = ended.iter().map(|incident| incident.headline.id.clone());
+    live.incidents.page_url.get_or_init(|| locale.url.clone());
     let tracker = Tracker::new(locale, saved, ids.collect());
     live.incidents.publish(tracker.open(), ended);
     let storage = folder

@@ -1,0 +1,63 @@
+//! The single outages of a target, by the same rules as its availability.
+
+use std::ops::Range;
+
+use heartprobe_time::time_set::TimeSet;
+use heartprobe_verdicts::{availability::Coverage, verdict::State};
+
+use super::FleetHistory;
+
+/// A time in which a target was down and never up. Gaps of the history and `unknown` verdicts do not interrupt it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PastOutage<'a> {
+    /// From the first to the last moment at which the target was seen down, ms since the Unix epoch by the wall clock. An outage that
+    /// began before the files that were read begins with them.
+    pub time: Range<u64>,
+    /// Whether the target has not been up since.
+    pub is_open: bool,
+    /// The cause of its longest part.
+    pub cause: &'a str,
+    /// Whether it began during maintenance.
+    pub is_planned: bool,
+    /// How much of it counts as downtime, ms.
+    pub downtime: u64,
+}
+
+impl FleetHistory {
+    /// Returns the outages of a target in the files that were read, the oldest first.
+    pub fn outages(&self, number: u32) -> Vec<PastOutage<'_>> {
+        if !self.timelines.contains_key(&number) {
+            return Vec::new();
+        }
+        let (timeline, maintenance) = self.timeline_of(number, State::Up);
+        let coverage = Coverage {
+            observed: self.recorded.clone(),
+            unobserved: TimeSet::default(),
+        };
+        let was_up = |from: u64, to: u64| {
+            from < to
+                && timeline
+                    .count(&(from..to), &coverage, &TimeSet::default(), 0)
+                    .up
+                    > 0
+        };
+        let parts: Vec<_> = timeline.outages().collect();
+        let last_end = parts.last().map(|(time, _)| time.end);
+        let outages = parts.chunk_by(|(before, _), (after, _)| !was_up(before.end, after.start));
+        let outages = outages.filter_map(|parts| {
+            let (start, end) = (parts.first()?.0.start, parts.last()?.0.end);
+            let (_, cause) = parts.iter().max_by_key(|(time, _)| time.end - time.start)?;
+            let down: TimeSet = parts.iter().map(|(time, _)| time.clone()).collect();
+            let wall: Vec<_> = self.epochs.wall_times(&down).within(0..u64::MAX).collect();
+            let unplanned = maintenance.gaps_within(start..end);
+            Some(PastOutage {
+                time: wall.first()?.start..wall.last()?.end,
+                is_open: Some(end) == last_end && !was_up(end, self.now),
+                cause: self.cause(*cause),
+                is_planned: maintenance.length_within(&(start..start + 1)) > 0,
+                downtime: unplanned.map(|time| down.length_within(&time)).sum(),
+            })
+        });
+        outages.collect()
+    }
+}
