@@ -12,6 +12,7 @@ pub fn all() -> Features {
         Box::<heartprobe_mesh::MeshFeature>::default(),
         Box::<heartprobe_jobs::Jobs>::default(),
         Box::<heartprobe_reports::Reports>::default(),
+        Box::<heartprobe_archive::Archive>::default(),
         Box::<heartprobe_latency::Latency>::default(),
         Box::<heartprobe_actions::Actions>::default(),
     ])

@@ -1,5 +1,6 @@
 //! `heartprobe incidents`.
 
+mod clusters;
 mod detail;
 
 use std::{fmt, process::ExitCode};
@@ -27,7 +28,7 @@ use super::api::{ApiArgs, query};
   heartprobe incidents --since 2026-01-01 --until 2026-02-01 --kind down")]
 pub struct IncidentsArgs {
     /// Show this incident with its first step, timeline and hosts
-    #[arg(conflicts_with_all = ["since", "until", "group", "kind", "limit"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(conflicts_with_all = ["since", "until", "group", "kind", "limit", "all_clusters"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     id: Option<String>,
     /// Also show those that ended after this time: 12h for twelve hours ago, 2026-01-31 or '2026-01-31 03:00' in local time, or as
     /// in RFC 3339
@@ -45,6 +46,9 @@ pub struct IncidentsArgs {
     /// Show at most this many: the open ones, then the last to end
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
+    /// Show those of every cluster of the archive, see docs/archive.md
+    #[arg(long)]
+    all_clusters: bool,
     #[command(flatten)]
     api: ApiArgs,
 }
@@ -83,6 +87,10 @@ impl IncidentsArgs {
             ("kind", self.kind),
             ("limit", Some(self.limit.to_string())),
         ];
+        if self.all_clusters {
+            let path = format!("archive/incidents?{}", query(filters));
+            return self.api.get(&path, |page| (clusters::text(page), true));
+        }
         self.api.get(&format!("incidents?{}", query(filters)), show)
     }
 }
@@ -94,36 +102,42 @@ fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
     }
     let mut incidents: Vec<_> = page.incidents.iter().collect();
     incidents.sort_by_key(|incident| &incident.since);
-    let head = [
-        "when", "severity", "kind", "scope", "affected", "id", "cause",
+    let rows = incidents.into_iter().map(|incident| row(incident, now));
+    let rows: Vec<_> = [HEAD.map(str::to_owned)].into_iter().chain(rows).collect();
+    table(&rows, page.next.is_some())
+}
+
+/// The columns of a [`row`].
+const HEAD: [&str; 7] = [
+    "when", "severity", "kind", "scope", "affected", "id", "cause",
+];
+
+fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 7] {
+    [
+        period(incident, now),
+        incident.severity.name().to_owned(),
+        incident.kind.name().to_owned(),
+        incident.scope.clone(),
+        match (incident.kind, &incident.until) {
+            (IncidentKind::Job, _) if !incident.scope.starts_with("job=*/") => "1 job".to_owned(),
+            (IncidentKind::Cluster, _) => "1 cluster".to_owned(),
+            (_, Some(_)) => hosts(incident.peak),
+            (_, None) => hosts(incident.affected),
+        },
+        incident.id.clone(),
+        incident.cause.clone(),
     ]
-    .map(str::to_owned);
-    let rows = incidents.into_iter().map(|incident| {
-        [
-            period(incident, now),
-            incident.severity.name().to_owned(),
-            incident.kind.name().to_owned(),
-            incident.scope.clone(),
-            match (incident.kind, &incident.until) {
-                (IncidentKind::Job, _) if !incident.scope.starts_with("job=*/") => {
-                    "1 job".to_owned()
-                }
-                (_, Some(_)) => hosts(incident.peak),
-                (_, None) => hosts(incident.affected),
-            },
-            incident.id.clone(),
-            incident.cause.clone(),
-        ]
-    });
-    let rows: Vec<_> = [head].into_iter().chain(rows).collect();
-    let more = if page.next.is_some() {
+}
+
+fn table<const N: usize>(rows: &[[String; N]], has_more: bool) -> String {
+    let more = if has_more {
         "there are more; --limit shows up to 1000\n"
     } else {
         ""
     };
     format!(
         "{}{more}",
-        fmt::from_fn(|f| write_table(f, &rows, Alignment::Left))
+        fmt::from_fn(|f| write_table(f, rows, Alignment::Left))
     )
 }
 

@@ -64,6 +64,10 @@ pub struct ReportArgs {
     #[arg(long, conflicts_with = "output")]
     csv: bool,
 
+    /// Report every cluster of the archive, in whole days of UTC and without single targets, see docs/archive.md
+    #[arg(long, conflicts_with_all = ["time_zone", "label", "limit"])]
+    all_clusters: bool,
+
     #[command(flatten)]
     api: ApiArgs,
 }
@@ -71,8 +75,13 @@ pub struct ReportArgs {
 impl ReportArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
+        let (path, zone) = if self.all_clusters {
+            ("archive/report", Some("UTC"))
+        } else {
+            ("report", self.time_zone.as_deref())
+        };
         let time = |name: &str, time: Option<String>| {
-            time.map(|time| in_zone(&time, self.time_zone.as_deref()))
+            time.map(|time| in_zone(&time, zone))
                 .transpose()
                 .map_err(|error| anyhow::anyhow!("--{name}: {error}"))
         };
@@ -89,7 +98,8 @@ impl ReportArgs {
             (
                 "time_zone",
                 self.time_zone
-                    .or_else(|| self.month.as_ref().and_then(|_| calendar::local_zone())),
+                    .or_else(|| self.month.as_ref().and_then(|_| calendar::local_zone()))
+                    .filter(|_| !self.all_clusters),
             ),
             ("month", self.month),
             ("group", self.group),
@@ -101,7 +111,7 @@ impl ReportArgs {
             ("objective", self.objective),
             ("limit", self.limit.map(|limit| limit.to_string())),
         ];
-        let path = format!("report?{}", query(filters));
+        let path = format!("{path}?{}", query(filters));
         if self.csv {
             let convert =
                 async |api: &ApiClient| print_as_csv(api, &path, self.limit.is_none()).await;
@@ -268,7 +278,8 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
             .map(|one| row([&one.id.group, &one.id.target], &one.availability)),
     );
     write_table(f, &rows, Alignment::Left)?;
-    if report.targets.len() < report.target_count {
+    // The archive has no rows for targets.
+    if (1..report.target_count).contains(&report.targets.len()) {
         writeln!(
             f,
             "these are {} of {} targets; --csv prints all",

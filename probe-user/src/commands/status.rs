@@ -1,5 +1,6 @@
 //! `heartprobe status`.
 
+mod clusters;
 mod headlines;
 
 use std::{collections::BTreeMap, env, fmt, process::ExitCode};
@@ -48,6 +49,10 @@ pub struct StatusArgs {
     #[arg(long, conflicts_with = "output")]
     nagios: bool,
 
+    /// Show every cluster of the archive, see docs/archive.md
+    #[arg(long, conflicts_with_all = ["group", "label", "nagios"])]
+    all_clusters: bool,
+
     #[command(flatten)]
     api: ApiArgs,
 }
@@ -64,6 +69,9 @@ enum PluginStatus {
 impl StatusArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
+        if self.all_clusters {
+            return clusters::run(&self.api);
+        }
         let selected = options([
             ("--group", self.group.clone()),
             ("--label", self.label.clone()),
@@ -107,7 +115,8 @@ impl PluginStatus {
         let has_incident = |severity| {
             fleet.incidents.iter().any(|one| {
                 let is_path = one.mesh.is_some() || one.kind == IncidentKind::Partition;
-                (one.kind == IncidentKind::Job || is_path && one.until.is_none())
+                let is_remote = is_path || one.kind == IncidentKind::Cluster;
+                (one.kind == IncidentKind::Job || is_remote && one.until.is_none())
                     && one.severity == severity
             })
         };
@@ -299,7 +308,8 @@ fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = Stri
         }
     };
     let failures = fleet.mass_failures.iter().cloned();
-    failures.chain(lists).chain(notes)
+    let archive = clusters::archive_problem(fleet);
+    failures.chain(lists).chain(notes).chain(archive)
 }
 
 #[cfg(test)]

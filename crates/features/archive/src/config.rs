@@ -1,0 +1,280 @@
+//! The key `archive`.
+
+use std::{fmt, net::IpAddr, ops::RangeInclusive, path::PathBuf, sync::Arc, time::Duration};
+
+use heartprobe_config::section::{Section, SectionSettings, TopLevel};
+use heartprobe_fleet::Fleet;
+use heartprobe_http::{
+    TlsOptions,
+    client_config::{TLS_KEYS, read_tls},
+};
+use heartprobe_values::duration::show;
+use heartprobe_yaml::{
+    Node, duration,
+    problem::{Path, Problems},
+    secret,
+    section::{get, mapping, text},
+};
+use tokio_postgres::config::{Config, Host, SslMode};
+
+const KEYS: [&str; 6] = [
+    "url",
+    "cluster",
+    "password_file",
+    "tls_config",
+    "retention",
+    "silent_after",
+];
+
+const RETENTION: Duration = Duration::from_hours(365 * 24);
+const RETENTIONS: RangeInclusive<Duration> =
+    Duration::from_hours(48)..=Duration::from_hours(36_500 * 24);
+
+const SILENT_AFTER: Duration = Duration::from_mins(2);
+const SILENCES: RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_hours(24);
+
+const EXPECTED_URL: &str = "expected postgres://USER@HOST:PORT/DATABASE";
+
+/// The archive of a configuration; `None`: there is none.
+#[derive(Debug, Default)]
+pub(crate) struct ArchiveSection(pub Option<Arc<ArchiveSettings>>);
+
+#[derive(Debug, PartialEq)]
+pub(crate) struct ArchiveSettings {
+    /// Without the password.
+    pub server: Config,
+    pub cluster: String,
+    pub password_file: Option<PathBuf>,
+    pub tls: TlsOptions,
+    /// How long ended outages and incidents are kept.
+    pub retention: Duration,
+    /// After how long without a heartbeat the other clusters call this one silent.
+    pub silent_after: Duration,
+}
+
+impl ArchiveSettings {
+    /// Returns the time between two heartbeats.
+    pub fn interval(&self) -> Duration {
+        (self.silent_after / 6).min(Duration::from_secs(10))
+    }
+
+    pub fn has_tls(&self) -> bool {
+        self.server.get_ssl_mode() != SslMode::Disable
+    }
+}
+
+impl SectionSettings for ArchiveSection {
+    fn describe(&self, _fleet: &Fleet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|archive| {
+            let tls = if archive.has_tls() { "with" } else { "without" };
+            let days = archive.retention.as_secs() / 86_400;
+            writeln!(
+                f,
+                "archive: as cluster {}, {tls} TLS, with a heartbeat every {}; outages are kept for {days} days",
+                archive.cluster,
+                show(archive.interval()),
+            )
+        })
+    }
+}
+
+pub(crate) const SECTION: Section = Section {
+    keys: &["archive"],
+    nested_keys: || KEYS.to_vec(),
+    replaces_groups: None,
+    read: |file, problems| {
+        let settings = get(file.entries, "archive").and_then(|node| read(node, file, problems));
+        Arc::new(ArchiveSection(settings.map(Arc::new)))
+    },
+};
+
+fn read(section: &Node, file: &TopLevel<'_>, problems: &mut Problems) -> Option<ArchiveSettings> {
+    let path = Path::Top.key("archive");
+    let entries = mapping(section, &path, &KEYS, problems)?;
+    let mut required = |key, advice: &str| {
+        let Some(node) = get(entries, key) else {
+            problems.add(section.place, path.key(key), format!("missing; {advice}"));
+            return None;
+        };
+        Some((node.place, text(node, &path.key(key), problems)?))
+    };
+    let url = required("url", EXPECTED_URL);
+    let cluster = required(
+        "cluster",
+        "write a name that no other cluster has, such as fra",
+    );
+    let server = url.and_then(|(place, url)| {
+        let server = parse_url(url, get(entries, "tls_config").is_some());
+        server
+            .map_err(|what| problems.add(place, path.key("url"), what))
+            .ok()
+    });
+    if let Some((place, name)) = cluster.filter(|(_, name)| !is_cluster_name(name)) {
+        let what = format!(
+            "invalid name {name:?}: expected 1 to 63 letters, digits, dots, hyphens and underscores"
+        );
+        problems.add(place, path.key("cluster"), what);
+    }
+    let password_file = get(entries, "password_file").and_then(|node| {
+        let path = path.key("password_file");
+        secret::read(node, &path, file.folder, problems)?;
+        secret::file(node, &path, file.folder, problems)
+    });
+    let tls = get(entries, "tls_config").and_then(|node| {
+        let path = path.key("tls_config");
+        let entries = mapping(node, &path, &TLS_KEYS, problems)?;
+        let tls = read_tls(node, entries, &path, file.folder, problems)?;
+        if let Err(error) = tls.verifier().and_then(|verifier| tls.config(verifier)) {
+            problems.add(node.place, path, format!("{error:#}"));
+        }
+        Some(tls)
+    });
+    let mut time =
+        |key, range| duration::read_in(get(entries, key)?, &path.key(key), &range, problems);
+    Some(ArchiveSettings {
+        retention: time("retention", RETENTIONS).unwrap_or(RETENTION),
+        silent_after: time("silent_after", SILENCES).unwrap_or(SILENT_AFTER),
+        server: server?,
+        cluster: cluster?.1.to_owned(),
+        password_file,
+        tls: tls.unwrap_or_default(),
+    })
+}
+
+fn is_cluster_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    (1..=63).contains(&name.len()) && name.bytes().all(is_allowed)
+}
+
+/// Reads the URL of the database. Errors do not repeat it, since it may contain a password.
+fn parse_url(url: &str, has_tls_config: bool) -> Result<Config, String> {
+    if !url.starts_with("postgres://") && !url.starts_with("postgresql://") {
+        return Err(format!("invalid URL: {EXPECTED_URL}"));
+    }
+    if ["prefer", "allow", "verify-ca"]
+        .iter()
+        .any(|mode| url.contains(&format!("sslmode={mode}")))
+    {
+        return Err(
+            "this sslmode is not supported: expected verify-full, require or disable".to_owned(),
+        );
+    }
+    // The certificate is verified in both modes, and the library knows only one of the names.
+    let url = url.replace("sslmode=verify-full", "sslmode=require");
+    let mut server: Config = url.parse().map_err(|error| {
+        let cause = std::error::Error::source(&error)
+            .map_or_else(String::new, |cause| format!(" ({cause})"));
+        format!("invalid URL{cause}: {EXPECTED_URL}")
+    })?;
+    if server.get_password().is_some() {
+        return Err(
+            "the URL contains a password; put it into a file, and name that in password_file"
+                .to_owned(),
+        );
+    }
+    if server.get_hosts().is_empty() || server.get_user().is_none() {
+        return Err(format!(
+            "the URL lacks the user or the host: {EXPECTED_URL}"
+        ));
+    }
+    let is_local = |host: &Host| match host {
+        Host::Tcp(name) => {
+            name == "localhost"
+                || name
+                    .parse()
+                    .is_ok_and(|address: IpAddr| address.is_loopback())
+        }
+        Host::Unix(_) => true,
+    };
+    let is_remote = !server.get_hosts().iter().all(is_local) || !server.get_hostaddrs().is_empty();
+    let mode = match server.get_ssl_mode() {
+        SslMode::Disable if has_tls_config => {
+            return Err("sslmode=disable contradicts tls_config; remove one of them".to_owned());
+        }
+        // The library's default would fall back to plain text.
+        SslMode::Prefer if is_remote || has_tls_config => SslMode::Require,
+        SslMode::Prefer => SslMode::Disable,
+        mode => mode,
+    };
+    server.ssl_mode(mode);
+    if server.get_application_name().is_none() {
+        server.application_name("heartprobe");
+    }
+    // So that the next host of the URL gets its turn.
+    if server.get_connect_timeout().is_none() {
+        server.connect_timeout(Duration::from_secs(3));
+    }
+    Ok(server)
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_config::testing;
+
+    use super::*;
+
+    fn read(section: &str) -> Result<Arc<ArchiveSection>, String> {
+        let text = format!("groups: [{{name: a, targets: [192.0.2.1]}}]\narchive: {{{section}}}");
+        testing::read(&text, &[SECTION]).map(|config| config.features.get())
+    }
+
+    #[test]
+    fn only_a_local_database_is_reached_without_tls_by_default() {
+        for (url, more, has_tls) in [
+            ("db.example.org/hp", "", true),
+            ("127.0.0.1,db.example.org/hp", "", true),
+            ("db.example.org/hp?sslmode=disable", "", false),
+            ("[::1]/hp", "", false),
+            ("%2Frun%2Fpostgresql/hp", "", false),
+            ("localhost/hp?sslmode=verify-full", "", true),
+            (
+                "localhost/hp",
+                "tls_config: {insecure_skip_verify: true}",
+                true,
+            ),
+        ] {
+            let section =
+                read(&format!("url: 'postgres://hp@{url}', cluster: fra, {more}")).unwrap();
+            assert_eq!(section.0.as_ref().unwrap().has_tls(), has_tls, "{url}");
+        }
+    }
+
+    #[test]
+    fn errors_name_the_key_and_never_the_password() {
+        for (section, said) in [
+            ("cluster: fra", "archive.url: missing"),
+            ("url: 'postgres://hp@db/hp'", "archive.cluster: missing"),
+            (
+                "url: 'postgres://hp@db', cluster: 'a b'",
+                "archive.cluster: invalid name",
+            ),
+            ("url: 'mysql://hp:sesame@db'", "archive.url: invalid URL"),
+            (
+                "url: 'postgres://hp:sesame@db'",
+                "name that in password_file",
+            ),
+            (
+                "url: 'postgres://hp:sesame@db:port'",
+                "archive.url: invalid URL",
+            ),
+            ("url: 'postgres://db/hp'", "lacks the user"),
+            (
+                "url: 'postgres://hp@db?sslmode=prefer'",
+                "sslmode is not supported",
+            ),
+            (
+                "url: 'postgres://hp@db?sslmode=disable', tls_config: {}",
+                "contradicts",
+            ),
+            (
+                "password_file: sesame",
+                "archive.password_file: there is no such file",
+            ),
+            ("tls_config: {ca_file: none.pem}", "archive.tls_config: "),
+            ("retention: 1h", "archive.retention: 1h is out of range"),
+        ] {
+            let error = read(section).unwrap_err();
+            assert!(error.contains(said) && !error.contains("sesame"), "{error}");
+        }
+    }
+}

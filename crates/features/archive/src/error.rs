@@ -1,0 +1,73 @@
+//! Why the archive cannot be read or written.
+
+use std::{error::Error as _, io, iter, time::Duration};
+
+use heartprobe_values::duration::show;
+use tokio_postgres::error::SqlState;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ArchiveError {
+    #[error("{}", describe(.0))]
+    Database(#[from] tokio_postgres::Error),
+    #[error("the database did not answer within {}; check its load and the network", show(*.0))]
+    Timeout(Duration),
+    #[error("the database runs PostgreSQL {0}; upgrade it to 15 or later")]
+    OldServer(u32),
+    #[error(
+        "another monitor writes as cluster {0}; if this lasts longer than a minute, give each cluster its own archive.cluster"
+    )]
+    NameInUse(String),
+    #[error("the clocks of this monitor and the database differ by {}; set them by NTP", show(*.0))]
+    Clock(Duration),
+    #[error("cannot read the password or a certificate: {0:#}")]
+    Credentials(anyhow::Error),
+    #[error("cannot read the local history: {0}")]
+    History(#[from] io::Error),
+    #[error("unexpected content in the database: {0}")]
+    Content(#[from] serde_json::Error),
+}
+
+impl ArchiveError {
+    /// Returns whether the database lacks the tables, which the first leader creates.
+    pub fn is_without_schema(&self) -> bool {
+        matches!(self, Self::Database(error) if lacks_schema(error))
+    }
+}
+
+fn lacks_schema(error: &tokio_postgres::Error) -> bool {
+    matches!(
+        error.code(),
+        Some(&SqlState::UNDEFINED_TABLE | &SqlState::INVALID_SCHEMA_NAME)
+    )
+}
+
+/// Returns the cause of an error, and what to do.
+fn describe(error: &tokio_postgres::Error) -> String {
+    if lacks_schema(error) {
+        return "no cluster has written to the database yet; see the log of the leader".to_owned();
+    }
+    if let Some(refusal) = error.as_db_error() {
+        let advice = match *refusal.code() {
+            SqlState::INVALID_PASSWORD => "; check archive.password_file",
+            SqlState::READ_ONLY_SQL_TRANSACTION => {
+                "; archive.url must lead to a primary that accepts writes"
+            }
+            SqlState::DISK_FULL => "; free disk space there, or lower archive.retention",
+            SqlState::INSUFFICIENT_PRIVILEGE => "; the user of archive.url must own the database",
+            SqlState::TOO_MANY_CONNECTIONS => "; raise max_connections",
+            _ => "",
+        };
+        return format!("the database refuses: {}{advice}", refusal.message());
+    }
+    let causes = iter::successors(error.source(), |cause| (*cause).source());
+    let text = causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"));
+    // The library does not export the kinds of its errors.
+    let advice = if text.contains("TLS") {
+        "check archive.tls_config, or add ?sslmode=disable to archive.url"
+    } else if text.contains("password missing") {
+        "set archive.password_file"
+    } else {
+        "check that the database of archive.url runs"
+    };
+    format!("{text}; {advice}")
+}

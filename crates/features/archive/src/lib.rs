@@ -1,0 +1,28 @@
+//! The archive: one history of many clusters in PostgreSQL. `docs/archive.md` describes it.
+//!
+//! The leader of each cluster writes its counts, incidents, outages and daily sums. The local history is the queue, and the database
+//! holds the cursor, so nothing piles up in memory while the database is away. Every monitor reads which clusters are silent, and
+//! answers questions about all clusters. All of this runs on a thread of its own.
+
+#![forbid(unsafe_code)]
+
+mod api;
+mod board;
+mod config;
+mod database;
+mod error;
+mod feature;
+mod heartbeat;
+mod schema;
+mod tls;
+mod types;
+mod upload;
+mod worker;
+
+pub use self::{
+    feature::Archive,
+    types::{
+        ArchivedIncident, ArchivedIncidents, ClusterList, ClusterState, ClusterSummary, HostCounts,
+        IncidentLine,
+    },
+};

@@ -1,0 +1,32 @@
+//! Creates and migrates the tables and views.
+
+use crate::{database::Database, error::ArchiveError};
+
+/// Step `n` leads from version `n` to the next. A released step never changes, and a new one only adds: clusters are upgraded one by
+/// one, so older monitors go on writing to a newer schema.
+const MIGRATIONS: [&str; 1] = [include_str!("sql/schema-1.sql")];
+
+/// The leaders of several clusters may start at once.
+const BEGIN: &str = "BEGIN; SELECT pg_advisory_xact_lock(hashtextextended('heartprobe schema', 0))";
+
+/// Brings the schema up to date in one transaction. After an error the connection must be dropped.
+pub(crate) async fn migrate(database: &Database) -> Result<(), ArchiveError> {
+    database.run_script(BEGIN).await?;
+    let exists = "SELECT (to_regclass('heartprobe_data.migrations') IS NOT NULL)::text";
+    let mut current = 0;
+    if database.ask(exists, &[]).await? {
+        current = database
+            .ask(
+                "SELECT max(version)::text FROM heartprobe_data.migrations",
+                &[],
+            )
+            .await?;
+    }
+    for (version, migration) in (1_u32..).zip(MIGRATIONS).skip(current) {
+        database.run_script(migration).await?;
+        let record = "INSERT INTO heartprobe_data.migrations VALUES ($1::int, now())";
+        database.run(record, &[&version.to_string()]).await?;
+        tracing::info!(version, "migrating the schema of the archive");
+    }
+    database.run_script("COMMIT").await
+}
