@@ -36,6 +36,8 @@ services:
     image: grafana/grafana:12.1.0
     restart: unless-stopped
     ports: ["127.0.0.1:3000:3000"]
+    environment:
+      HEARTPROBE_READER_PASSWORD: ${HEARTPROBE_READER_PASSWORD:-}
     volumes:
       - ./datasource.yml:/etc/grafana/provisioning/datasources/heartprobe.yml:ro
       - ../grafana/dashboards:/etc/grafana/provisioning/dashboards:ro
@@ -43,7 +45,21 @@ services:
       - ../grafana/alerting:/etc/grafana/provisioning/alerting:ro
       - grafana:/var/lib/grafana
 
+  # Only with --profile archive, and with the three passwords in .env: docs/archive.md
+  postgres:
+    image: postgres:17
+    profiles: [archive]
+    restart: unless-stopped
+    environment:
+      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:-}
+      HEARTPROBE_WRITER_PASSWORD: ${HEARTPROBE_WRITER_PASSWORD:-}
+      HEARTPROBE_READER_PASSWORD: ${HEARTPROBE_READER_PASSWORD:-}
+    volumes:
+      - ../postgres/setup.sql:/docker-entrypoint-initdb.d/heartprobe.sql:ro
+      - postgres:/var/lib/postgresql/data
+
 volumes:
   monitor:
+  postgres:
   prometheus:
   grafana:

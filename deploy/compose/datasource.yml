@@ -7,3 +7,11 @@ datasources:
     url: http://prometheus:9090
     isDefault: true
     jsonData: {httpMethod: POST, timeInterval: 15s}
+  # It answers only with the profile archive.
+  - name: heartprobe-archive
+    type: postgres
+    url: postgres:5432
+    user: heartprobe_reader
+    jsonData: {database: heartprobe, sslmode: disable, postgresVersion: 1500}
+    secureJsonData:
+      password: $HEARTPROBE_READER_PASSWORD

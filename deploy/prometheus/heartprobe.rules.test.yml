@@ -107,6 +107,15 @@ tests:
               description: 'A job failed, did not start or runs too long. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
+  - name: HeartprobeClusterSilent
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="cluster", severity="critical", id="a1", since="02:20 UTC", url="http://a:9862/incidents/a1", scope="cluster=ams", total="1", cause="cluster ams has not written to the archive since 2026-01-31 02:20 UTC"}', values: '1x4 0x4'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobeClusterSilent"}', value: 1}]}
+      - {expr: *firing, eval_time: 3m}
+
   - name: HeartprobePartition
     interval: 30s
     input_series:
@@ -448,6 +457,17 @@ tests:
         exp_samples: &HeartprobeMonitorStorageFailing [{labels: '{alertname="HeartprobeMonitorStorageFailing"}', value: 1}]
       - {expr: *firing, eval_time: 16m, exp_samples: *HeartprobeMonitorStorageFailing}
       - {expr: *firing, eval_time: 20m}
+
+  - name: HeartprobeArchiveDelayed
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x10000'}
+      # The database is away for the first ten minutes.
+      - {series: 'heartprobe_archive_delay_seconds{instance="a", job="heartprobe"}', values: '0+30x20 10x40'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - {expr: *firing, eval_time: 8m, exp_samples: [{labels: '{alertname="HeartprobeArchiveDelayed"}', value: 1}]}
+      - {expr: *firing, eval_time: 18m}
 
   - name: HeartprobeMonitorNoQuorum
     interval: 30s

@@ -60,6 +60,14 @@ groups:
           description: 'Hosts answer the monitor, but do not reach each other. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
+      - alert: HeartprobeClusterSilent
+        expr: |
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="cluster"}[1d])) > 0
+        annotations:
+          summary: '{{ $labels.cause }}'
+          description: 'The monitors of another cluster are dead, or do not reach the archive. {{ $labels.url }}'
+          runbook_url: '{{ $labels.url }}'
+
       - alert: HeartprobeGroupLoss
         expr: |
           max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d]))
@@ -275,6 +283,17 @@ groups:
           summary: A monitor cannot write to its disk.
           description: 'The monitor {{ $labels.instance }} cannot record events. After a restart it may have forgotten verdicts, maintenance and actions.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorstoragefailing
+
+      - alert: HeartprobeArchiveDelayed
+        expr: |
+          heartprobe_archive_delay_seconds > 300
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The archive is behind.
+          description: 'The monitor {{ $labels.instance }} does not reach the database, or its cluster cannot write to it. Views of all clusters are out of date.'
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobearchivedelayed
 
       - alert: HeartprobeMonitorNoQuorum
         expr: |

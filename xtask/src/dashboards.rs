@@ -1,6 +1,7 @@
 //! `cargo xtask dashboards`: the files that Grafana reads, made of the panels below and of Prometheus' rules.
 
 mod agents;
+mod archive;
 mod fleet;
 mod group;
 mod mesh;
@@ -69,6 +70,10 @@ fn files(root: &Path) -> Result<Vec<(String, Value)>> {
             )
         })
         .collect();
+    files.push((
+        "dashboards/heartprobe/archive.json".to_owned(),
+        archive::dashboard(),
+    ));
     files.push((
         "alerting/heartprobe.json".to_owned(),
         rules::for_grafana(root)?,

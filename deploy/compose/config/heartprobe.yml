@@ -4,6 +4,9 @@
 # For agents, put the fleet's key beside this file, readable by user 65532.
 #keys: {current: key}
 
+# With the profile archive, put HEARTPROBE_WRITER_PASSWORD into a file likewise.
+#archive: {url: "postgres://heartprobe@postgres/heartprobe?sslmode=disable", cluster: main, password_file: archive-password}
+
 groups:
   - name: hosts
     probe: icmp

@@ -355,7 +355,8 @@ impl Panel {
         self
     }
 
-    fn default(mut self, key: &str, value: impl Into<Value>) -> Self {
+    /// Sets a default of its fields.
+    pub fn default(mut self, key: &str, value: impl Into<Value>) -> Self {
         self.json["fieldConfig"]["defaults"][key] = value.into();
         self
     }

@@ -4,7 +4,7 @@ use std::{fmt::Write as _, fs, path::Path, process::Command};
 
 use anyhow::Result;
 
-use super::dashboards;
+use super::{archive, dashboards};
 use crate::{npm, process};
 
 const PACKAGES: [&str; 2] = ["@grafana/schema@13.2.3", "typescript@7.0.2"];
@@ -18,12 +18,11 @@ pub fn check(root: &Path) -> Result<Option<&'static str>> {
         return Ok(Some("the types of Grafana cannot be fetched"));
     };
     let mut text = include_str!("types.ts").to_owned();
-    for dashboard in dashboards() {
-        let name = dashboard.name();
+    let all = dashboards().map(|dashboard| (dashboard.name(), dashboard.json()));
+    for (name, json) in all.into_iter().chain([("archive", archive::dashboard())]) {
         writeln!(
             text,
-            "export const {name} = {:#} satisfies Dashboard & Panels;",
-            dashboard.json()
+            "export const {name} = {json:#} satisfies Dashboard & Panels;"
         )?;
     }
     fs::write(folder.join("dashboards.ts"), text)?;
