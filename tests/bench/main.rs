@@ -6,6 +6,7 @@ mod against;
 mod agent;
 mod aims;
 mod api;
+mod archive;
 mod bare;
 mod beats;
 mod connections;
@@ -57,7 +58,7 @@ struct Plan {
     reliability: bool,
 }
 
-const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|connections|outage|incidents|history|report|rtt|scrape|beats|flood|agent|mesh|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|connections|outage|incidents|history|report|archive|rtt|scrape|beats|flood|agent|mesh|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability";
 
@@ -161,13 +162,14 @@ fn progress(what: &str, targets: u32) {
 type Part = (&'static str, bool, fn(&Plan, Baseline));
 
 /// The parts that add nothing to the plot, in the order in which they run.
-const PARTS: [Part; 17] = [
+const PARTS: [Part; 18] = [
     ("probers", true, |plan, _| probers::run(plan)),
     ("connections", true, |plan, _| connections::run(plan)),
     ("outage", false, |plan, _| outage::run(plan)),
     ("incidents", true, |plan, _| incidents::run(plan)),
     ("report", true, |_, _| report::run()),
     ("history", true, |_, _| history::run()),
+    ("archive", true, |_, _| archive::run()),
     ("rtt", false, |plan, _| rtt::run(plan)),
     ("scrape", false, |plan, _| scrape::run(plan)),
     ("beats", false, beats::run),

@@ -10,6 +10,7 @@ mod agent_monitor;
 mod agent_program;
 mod alerts;
 mod api;
+mod archive;
 mod balancers;
 mod beat;
 mod catching_up;

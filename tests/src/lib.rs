@@ -30,6 +30,7 @@ pub mod metrics;
 pub mod net;
 pub mod packet;
 pub mod peer;
+pub mod postgres;
 pub mod privilege;
 pub mod process;
 pub mod prometheus;

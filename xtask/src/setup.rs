@@ -3,6 +3,8 @@
 //! Each step looks first and does nothing where all is there. What cannot be installed is named at the end, with what to do;
 //! only in CI is that a failure, for everywhere else the tests that can run shall run.
 
+mod postgres;
+
 use std::{
     env,
     ffi::OsStr,
@@ -174,6 +176,7 @@ pub fn run(root: &Path, full: bool) -> Result<()> {
     for service in SERVICES {
         note(&mut missing, service.package, service.take_out(root));
     }
+    note(&mut missing, "postgresql", postgres::ensure(root));
     note(&mut missing, "qemu-system-common", emulator_files(root));
     let axe = npm::install(root, "axe", &[AXE]).map(|_| "there".to_owned());
     note(&mut missing, "axe-core", axe);
