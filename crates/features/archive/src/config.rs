@@ -2,29 +2,12 @@
 
 use std::{fmt, net::IpAddr, ops::RangeInclusive, path::PathBuf, sync::Arc, time::Duration};
 
-use heartprobe_config::section::{Section, SectionSettings, TopLevel};
+use heartprobe_config::section::{Section, SectionSettings};
 use heartprobe_fleet::Fleet;
-use heartprobe_http::{
-    TlsOptions,
-    client_config::{TLS_KEYS, read_tls},
-};
+use heartprobe_http::{TlsOptions, client_config::read_tls_config};
 use heartprobe_values::duration::show;
-use heartprobe_yaml::{
-    Node, duration,
-    problem::{Path, Problems},
-    secret,
-    section::{get, mapping, text},
-};
+use heartprobe_yaml::{Field, keys};
 use tokio_postgres::config::{Config, Host, SslMode};
-
-const KEYS: [&str; 6] = [
-    "url",
-    "cluster",
-    "password_file",
-    "tls_config",
-    "retention",
-    "silent_after",
-];
 
 const RETENTION: Duration = Duration::from_hours(365 * 24);
 const RETENTIONS: RangeInclusive<Duration> =
@@ -78,65 +61,50 @@ impl SectionSettings for ArchiveSection {
     }
 }
 
+keys!(TopKeys: archive);
+keys!(ArchiveKeys: url, cluster, password_file, tls_config, retention, silent_after);
+
 pub(crate) const SECTION: Section = Section {
-    keys: &["archive"],
-    nested_keys: || KEYS.to_vec(),
+    keys: TopKeys::NAMES,
     replaces_groups: None,
     read: |file, problems| {
-        let settings = get(file.entries, "archive").and_then(|node| read(node, file, problems));
+        let settings = read(&TopKeys::of(&file.field(problems)).archive);
         Arc::new(ArchiveSection(settings.map(Arc::new)))
     },
 };
 
-fn read(section: &Node, file: &TopLevel<'_>, problems: &mut Problems) -> Option<ArchiveSettings> {
-    let path = Path::Top.key("archive");
-    let entries = mapping(section, &path, &KEYS, problems)?;
-    let mut required = |key, advice: &str| {
-        let Some(node) = get(entries, key) else {
-            problems.add(section.place, path.key(key), format!("missing; {advice}"));
-            return None;
-        };
-        Some((node.place, text(node, &path.key(key), problems)?))
-    };
-    let url = required("url", EXPECTED_URL);
-    let cluster = required(
-        "cluster",
-        "write a name that no other cluster has, such as fra",
-    );
-    let server = url.and_then(|(place, url)| {
-        let server = parse_url(url, get(entries, "tls_config").is_some());
-        server
-            .map_err(|what| problems.add(place, path.key("url"), what))
-            .ok()
-    });
-    if let Some((place, name)) = cluster.filter(|(_, name)| !is_cluster_name(name)) {
-        let what = format!(
+fn read(field: &Field<'_>) -> Option<ArchiveSettings> {
+    let keys = ArchiveKeys::read(field)?;
+    keys.url.required(EXPECTED_URL);
+    let server = keys
+        .url
+        .parse(|url| parse_url(url, keys.tls_config.is_given()));
+    keys.cluster
+        .required("write a name that no other cluster has, such as fra");
+    let cluster = keys.cluster.text();
+    if let Some(name) = cluster.filter(|name| !is_cluster_name(name)) {
+        keys.cluster.report(format!(
             "invalid name {name:?}: expected 1 to 63 letters, digits, dots, hyphens and underscores"
-        );
-        problems.add(place, path.key("cluster"), what);
+        ));
     }
-    let password_file = get(entries, "password_file").and_then(|node| {
-        let path = path.key("password_file");
-        secret::read(node, &path, file.folder, problems)?;
-        secret::file(node, &path, file.folder, problems)
-    });
-    let tls = get(entries, "tls_config").and_then(|node| {
-        let path = path.key("tls_config");
-        let entries = mapping(node, &path, &TLS_KEYS, problems)?;
-        let tls = read_tls(node, entries, &path, file.folder, problems)?;
-        if let Err(error) = tls.verifier().and_then(|verifier| tls.config(verifier)) {
-            problems.add(node.place, path, format!("{error:#}"));
-        }
-        Some(tls)
-    });
-    let mut time =
-        |key, range| duration::read_in(get(entries, key)?, &path.key(key), &range, problems);
+    let tls = read_tls_config(&keys.tls_config);
+    if let Some(tls) = &tls
+        && let Err(error) = tls.verifier().and_then(|verifier| tls.config(verifier))
+    {
+        keys.tls_config.report(format!("{error:#}"));
+    }
     Some(ArchiveSettings {
-        retention: time("retention", RETENTIONS).unwrap_or(RETENTION),
-        silent_after: time("silent_after", SILENCES).unwrap_or(SILENT_AFTER),
+        password_file: keys
+            .password_file
+            .secret()
+            .and_then(|_| keys.password_file.file()),
+        retention: keys.retention.duration(&RETENTIONS).unwrap_or(RETENTION),
+        silent_after: keys
+            .silent_after
+            .duration(&SILENCES)
+            .unwrap_or(SILENT_AFTER),
         server: server?,
-        cluster: cluster?.1.to_owned(),
-        password_file,
+        cluster: cluster?.to_owned(),
         tls: tls.unwrap_or_default(),
     })
 }
