@@ -119,9 +119,13 @@ impl Compiler {
         } else {
             "target"
         });
+        let profile = match product {
+            Product::Agent => "agent",
+            Product::Full => "release",
+        };
         cargo
             .current_dir(root)
-            .args(["--release", "--locked", "--bin", product.name()])
+            .args(["--profile", profile, "--locked", "--bin", product.name()])
             .args(["--package", product.name(), "--target-dir"])
             .arg(&folder);
         if self.is_cross {
@@ -130,7 +134,7 @@ impl Compiler {
             cargo.args(["--target", &target, "--config", &linker]);
             folder.push(target);
         }
-        Ok((cargo, folder.join("release").join(product.name())))
+        Ok((cargo, folder.join(profile).join(product.name())))
     }
 
     /// Returns the name of a GNU tool for this architecture.
