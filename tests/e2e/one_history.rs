@@ -20,7 +20,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 /// For shards to move, and for the history to be ranked and copied, on a busy machine.
-const WITHIN: Duration = Duration::from_secs(120);
+const WITHIN: Duration = Duration::from_mins(2);
 
 const DEFAULTS: &str = "engine: socket\nxdp: off\nincidents: {resolve_after: 2s}\n\
     defaults: {interval: 1s, timeout: 900ms, late_after: 900ms, witnesses: off, flapping: off}\n";
@@ -169,7 +169,9 @@ fn monitors_agree_on_the_past_after_a_partition_and_a_lost_disk() {
 
     // Only two monitors observe each of these hosts.
     let failed = [host(1, 2), host(3, 3), host(4, 4)];
-    failed.iter().for_each(|host| fleet.kill(host));
+    for host in &failed {
+        fleet.kill(host);
+    }
     for (number, monitor) in monitors.iter().enumerate() {
         until_down(monitor, 4);
         let deaths = ask(
@@ -182,7 +184,9 @@ fn monitors_agree_on_the_past_after_a_partition_and_a_lost_disk() {
             "{deaths}"
         );
     }
-    failed.iter().for_each(|host| fleet.revive(host));
+    for host in &failed {
+        fleet.revive(host);
+    }
     until_down(&monitors[0], 1);
 
     // The site has a router, and two racks with a switch and eight hosts each.
@@ -202,7 +206,9 @@ fn monitors_agree_on_the_past_after_a_partition_and_a_lost_disk() {
     poll(WITHIN, has_ended).unwrap();
     fleet.revive(FRA);
     cluster.set_reachable(3, true);
-    monitors.iter().for_each(|monitor| until_down(monitor, 1));
+    for monitor in &monitors {
+        until_down(monitor, 1);
+    }
     let window = format!("--since {since} --until {}", now());
     let past = until_agreed(&cluster, &monitors, &window);
     assert!(past.sites[1].starts_with("\"fra\" 19 0.0 1.0"), "{past:#?}");

@@ -106,10 +106,10 @@ impl ArchiveBoard {
         match error {
             _ if !is_news => {}
             Some(error) => {
-                tracing::warn!(cluster = %status.cluster, "the archive is delayed: {error}")
+                tracing::warn!(cluster = %status.cluster, "the archive is delayed: {error}");
             }
             None if status.error().is_none() => {
-                tracing::info!(cluster = %status.cluster, "the archive works again")
+                tracing::info!(cluster = %status.cluster, "the archive works again");
             }
             None => {}
         }

@@ -5,14 +5,14 @@ use heartprobe_live::{shared_fleet::JudgedFleet, verdicts::Verdict};
 use heartprobe_os::clock;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 
-use super::{Number, Publisher};
+use super::{Publisher, TargetOrService};
 
 impl Publisher {
     /// Returns the cause of a new verdict in the whole fleet. Without a verdict, the target or service was removed.
     pub(super) fn shared_cause(
         &self,
         judged: &JudgedFleet,
-        number: Number,
+        number: TargetOrService,
         verdict: Option<Verdict>,
     ) -> Cause {
         let Some(verdict) = verdict else {
@@ -20,7 +20,7 @@ impl Publisher {
         };
         let (fleet, state) = (&judged.fleet, verdict.state());
         let cause = number.cause(verdict, fleet, &judged.service_verdicts);
-        let Number::Target(index) = number else {
+        let TargetOrService::Target(index) = number else {
             return cause;
         };
         if matches!(state, State::Up | State::Pending) {
@@ -35,14 +35,14 @@ impl Publisher {
         let row = fleet
             .target(index)
             .and_then(|target| self.cluster.as_ref()?.find(fleet.key_of(target)));
-        match row.map(|row| Number::of_row(row, &self.live)) {
-            Some(Number::Target(own)) => self.live.published.causes.complete(own, cause),
+        match row.map(|row| TargetOrService::of_row(row, &self.live)) {
+            Some(TargetOrService::Target(own)) => self.live.published.causes.complete(own, cause),
             _ => cause,
         }
     }
 
     /// Publishes for the whole fleet where the path to one of this monitor's dead targets ends.
-    pub(super) fn publish_shared_path_end(&self, number: Number, cause: &Cause) {
+    pub(super) fn publish_shared_path_end(&self, number: TargetOrService, cause: &Cause) {
         if let Some(shared) = self.live.shared.get()
             && let Some(event) = self.event(
                 &self.fleet,
