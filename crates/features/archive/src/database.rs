@@ -57,7 +57,7 @@ impl Database {
         let (settings, limit) = (settings.clone(), limits.answer);
         let credentials = threads::run(move || read_credentials(&settings)).await?;
         let (server, tls) = credentials.map_err(ArchiveError::Credentials)?;
-        let connected = timeout(limit, server.connect(tls)).await;
+        let connected = timeout(limit, Box::pin(server.connect(tls))).await;
         let (client, connection) = connected.map_err(|_| ArchiveError::Timeout(limit))??;
         let database = Self {
             client,
