@@ -2,19 +2,20 @@
 
 use std::{
     thread,
-    time::{Duration, Instant},
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 
 use heartprobe_tests::{
-    daemon::{Daemon, heartprobe},
+    daemon::{Daemon, folder, heartprobe},
     memory::Memory,
-    net::Namespace,
+    net::{Namespace, Net},
     postgres::Postgres,
     privilege,
     process::poll,
 };
 
 use crate::{
+    Plan,
     aims::Aims,
     fleet::Fleet,
     histogram::Histogram,
@@ -23,8 +24,9 @@ use crate::{
 };
 
 const CONFIG: &str = "\
+engine: socket
 metrics: {detail: groups}
-defaults: {probe: icmp, interval: 5s, timeout: 900ms}
+defaults: {probe: icmp, interval: 10s, timeout: 900ms}
 groups:
 - {name: lost, targets: [10.0.0.0/16, 10.1.0.0/17, 10.1.128.0/21]}
 - {name: spared, targets: [10.8.0.0/18]}
@@ -37,7 +39,7 @@ const SPARED: u64 = 16_382;
 const WITHIN: Duration = Duration::from_mins(10);
 
 /// Measures and prints.
-pub fn run() {
+pub fn run(plan: &Plan) {
     if let Err(missing) = privilege::check(&["postgres"]) {
         eprintln!("the archive is not measured: {missing}");
         return;
@@ -46,8 +48,20 @@ pub fn run() {
     let fleet = Fleet::without_reflector();
     let net = &fleet.net;
     let mut database = Postgres::start(&net.monitor, "127.0.0.1");
+    // `--quick` omits the largest fleets, and here all but one day of outages.
+    let days = if plan.sizes.contains(&crate::fleet::MOST) {
+        30
+    } else {
+        1
+    };
+    measure_answers(net, &database, days);
+    measure_outage(net, &mut database);
+}
+
+/// Fills the database with a month of sums and so many days of outages, and asks a monitor about it.
+fn measure_answers(net: &Net, database: &Postgres<'_>, days: u32) {
     let section = database.section("real", "");
-    let daemon = Daemon::run(
+    let _daemon = Daemon::run(
         &net.monitor,
         &format!("groups: [{{name: spared, probe: icmp, targets: [10.8.0.1]}}]\n{section}"),
     );
@@ -56,8 +70,8 @@ pub fn run() {
             .read("SELECT state FROM heartprobe.clusters")
             .is_ok_and(|state| state == "current")
     });
-    database.change(include_str!("archive.sql"));
-    print_sizes(&database);
+    database.change(&include_str!("archive.sql").replace(":days", &days.to_string()));
+    print_sizes(database, days);
     let mut aims = Vec::new();
     for (command, limit) in [
         ("status --all-clusters", 1.0),
@@ -70,15 +84,31 @@ pub fn run() {
             took < limit,
         ));
     }
-    drop(daemon);
+    println!("{}", Aims(aims));
+}
 
-    let daemon = Daemon::run(&net.monitor, &format!("{CONFIG}{section}"));
+fn measure_outage(net: &Net, database: &mut Postgres<'_>) {
+    let (config, mut aims) = (
+        CONFIG.to_owned() + &database.section("real", ""),
+        Vec::new(),
+    );
+    let daemon = Daemon::run_measured(heartprobe(), true, folder(), &net.monitor, &config);
     let count = |state| {
         daemon
             .scrape()
             .sum("heartprobe_targets", &[("state", state)])
     };
     let lag = || Histogram::of(&daemon.scrape(), "heartprobe_ping_lag_seconds");
+    // So many changes at once can leave a gap in the history, and an outage that lies wholly within a gap is never recorded.
+    let until_recorded = || {
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        until(|| {
+            daemon
+                .scrape()
+                .count("heartprobe_events_recorded_timestamp_seconds", &[])
+                > Some(now)
+        });
+    };
     let fail = || {
         net.fleet.ip("route add blackhole 10.0.0.0/15 table local");
         until(|| count("dead") + count("unknown") >= LOST);
@@ -86,6 +116,7 @@ pub fn run() {
     let recover = || {
         net.fleet.ip("route del blackhole 10.0.0.0/15 table local");
         until(|| count("up") == LOST + SPARED);
+        until_recorded();
     };
     let until_rows = |database: &Postgres<'_>, rows: u64| {
         let sql = "SELECT count(*) FROM heartprobe.outages WHERE cluster = 'real' AND group_name = 'lost'";
@@ -100,7 +131,7 @@ pub fn run() {
     until(|| count("up") == LOST + SPARED);
     fail();
     let (judged, before) = (Instant::now(), lag());
-    until_rows(&database, LOST);
+    until_rows(database, LOST);
     let (took, busy) = (judged.elapsed(), lag().since(&before));
     aims.push((
         format!("an outage of {LOST} hosts is archived within a minute of the verdicts"),
@@ -126,6 +157,7 @@ pub fn run() {
     recover();
     let first = memory();
     fail();
+    until_recorded();
     recover();
     let second = memory();
     aims.push((
@@ -138,7 +170,7 @@ pub fn run() {
         second < 1.1 * first,
     ));
     database.run(&[]);
-    let rows = until_rows(&database, 2 * LOST);
+    let rows = until_rows(database, 2 * LOST);
     aims.push((
         "both outages are stored once".into(),
         format!("{rows} rows"),
@@ -169,9 +201,9 @@ fn ask(namespace: &Namespace, command: &str) -> f64 {
     took
 }
 
-fn print_sizes(database: &Postgres<'_>) {
+fn print_sizes(database: &Postgres<'_>, days: u32) {
     let mut rows = table::new(&["table", "rows", "bytes a row, with indexes", "a year"]);
-    for (name, days) in [("outages", 30.0), ("incidents", 1.0), ("sums", 31.0)] {
+    for (name, days) in [("outages", days.into()), ("incidents", 1.0), ("sums", 31.0)] {
         let [count, bytes] = [
             format!("SELECT count(*) FROM heartprobe_data.{name}"),
             format!("SELECT pg_total_relation_size('heartprobe_data.{name}')"),

@@ -9,7 +9,7 @@ SELECT 'c' || c, 'group' || host % 4, 'host-' || host || '.c' || c,
     ('{"site": "c' || c || '-s' || host % 10 || '", "rack": "r' || host / 40 || '"}')::jsonb,
     started, CASE WHEN n > 20 THEN started + interval '20 s' END, false, '3 missed in a row'
 FROM generate_series(100, 199) c, (
-    SELECT n, (n::bigint * 618033 + 7) % 1000003 AS host, now() - n * interval '21.6 s' AS started FROM generate_series(120000, 1, -1) n OFFSET 0
+    SELECT n, (n::bigint * 618033 + 7) % 1000003 AS host, now() - n * interval '21.6 s' AS started FROM generate_series(4000 * :days, 1, -1) n OFFSET 0
 ) outage;
 
 -- At worst each outage is an incident of its own. Those of the last day stand for all.

@@ -169,7 +169,7 @@ const PARTS: [Part; 18] = [
     ("incidents", true, |plan, _| incidents::run(plan)),
     ("report", true, |_, _| report::run()),
     ("history", true, |_, _| history::run()),
-    ("archive", true, |_, _| archive::run()),
+    ("archive", true, |plan, _| archive::run(plan)),
     ("rtt", false, |plan, _| rtt::run(plan)),
     ("scrape", false, |plan, _| scrape::run(plan)),
     ("beats", false, beats::run),

@@ -176,24 +176,7 @@ fn each_outage_is_archived_once_whatever_fails() {
     let incidents = "SELECT scope FROM heartprobe.incidents WHERE ended IS NOT NULL ORDER BY 1";
     until_rows(&database, incidents, "rack=r00 rack=r01 rack=r02", &daemon);
 
-    // The sums are those of the monitor's own report.
-    let [own, archived] =
-        ["report", "archive/report"].map(|path| json(&daemon, &format!("{path}?by=rack")));
-    for rack in ["r00", "r01", "r02", "r03"] {
-        let [own, archived] = [&own, &archived].map(|report| {
-            let zone = list(&report["zones"])
-                .find(|zone| zone["zone"] == rack)
-                .unwrap();
-            [
-                "targets",
-                "outages",
-                "down_seconds",
-                "longest_outage_seconds",
-            ]
-            .map(|key| &zone[key])
-        });
-        assert_eq!(own, archived, "{rack}");
-    }
+    sums_are_those_of_the_own_report(&daemon);
     assert!(printed(&net.monitor, "report --all-clusters --by site --csv").contains(",x'); --\\,"));
     dashboard_has_data(&database);
     assert!(
@@ -220,28 +203,7 @@ fn each_outage_is_archived_once_whatever_fails() {
         &daemon,
     );
 
-    // Old rows expire, and their sums remain.
-    database.change(
-        "UPDATE heartprobe_data.outages SET started = started - interval '2 years', ended = ended - interval '2 years'
-            WHERE labels ->> 'rack' = 'r00';
-         UPDATE heartprobe_data.incidents SET ended = ended - interval '2 years' WHERE report ->> 'scope' = 'rack=r00';
-         UPDATE heartprobe_data.sums SET since = since - interval '2 years' WHERE value = 'r00' AND outages > 0",
-    );
-    until_rows(
-        &database,
-        OUTAGES,
-        "fra|r01|5|0 fra|r02|5|0 fra|r05|1|0",
-        &daemon,
-    );
-    until_rows(
-        &database,
-        "SELECT count(*) FROM heartprobe.incidents WHERE scope = 'rack=r00'",
-        "0",
-        &daemon,
-    );
-    let old =
-        "SELECT sum(outages) FROM heartprobe.daily_availability WHERE day < current_date - 365";
-    assert_eq!(database.read(old).unwrap(), "5");
+    old_rows_expire_and_sums_remain(&database, &daemon);
 }
 
 /// Runs every query of the dashboard as the read-only role, with what Grafana puts in place of its variables and macros.
@@ -296,24 +258,15 @@ fn clusters_see_each_other_and_notice_a_silent_one() {
 
     // The leader dies in the middle of an outage.
     fleet.kill(&rack(0));
-    until_rows(
-        &database,
-        OUTAGES,
-        "ams|r00|5|5 ams|r05|1|1 fra|r00|5|5 fra|r05|1|1",
-        &fra[0],
-    );
+    let during = "ams|r00|5|5 ams|r05|1|1 fra|r00|5|5 fra|r05|1|1";
+    until_rows(&database, OUTAGES, during, &fra[0]);
     let leader = json(&fra[0], "cluster")["leader"].as_str().unwrap()[4..]
         .parse()
         .unwrap();
     drop(fra.remove(leader));
     let here = cluster.namespace(usize::from(leader == 0));
     fleet.revive(&rack(0));
-    until_rows(
-        &database,
-        OUTAGES,
-        "ams|r00|5|0 ams|r05|1|1 fra|r00|5|0 fra|r05|1|1",
-        &fra[0],
-    );
+    until_rows(&database, OUTAGES, &during.replace("5|5", "5|0"), &fra[0]);
     for monitor in fra.iter().chain([&ams]) {
         until_open(monitor, &[STANDING]);
     }
@@ -375,13 +328,60 @@ fn clusters_see_each_other_and_notice_a_silent_one() {
         assert!(
             printed(here, "report --all-clusters").contains("clusters that are stale: ams (until ")
         );
-        let browser = Browser::start(here);
-        browser.open(&format!("http://{}/clusters", Daemon::web()));
-        browser.until(
-            "document.querySelector('#page').innerText.includes('1 of 2 clusters are current')",
-        );
-        browser.until("!document.querySelector('[data-page=clusters]').hidden");
-        browser.until("document.querySelectorAll('#page a[href*=\"/incidents/\"]').length === 2");
+        page_shows_both_clusters(here);
     });
     until_open(&fra[0], &[STANDING]);
+}
+
+fn sums_are_those_of_the_own_report(daemon: &Daemon<'_>) {
+    let [own, archived] =
+        ["report", "archive/report"].map(|path| json(daemon, &format!("{path}?by=rack")));
+    for rack in ["r00", "r01", "r02", "r03"] {
+        let [own, archived] = [&own, &archived].map(|report| {
+            let zone = list(&report["zones"])
+                .find(|zone| zone["zone"] == rack)
+                .unwrap();
+            [
+                "targets",
+                "outages",
+                "down_seconds",
+                "longest_outage_seconds",
+            ]
+            .map(|key| &zone[key])
+        });
+        assert_eq!(own, archived, "{rack}");
+    }
+}
+
+fn old_rows_expire_and_sums_remain(database: &Postgres<'_>, daemon: &Daemon<'_>) {
+    database.change(
+        "UPDATE heartprobe_data.outages SET started = started - interval '2 years', ended = ended - interval '2 years'
+            WHERE labels ->> 'rack' = 'r00';
+         UPDATE heartprobe_data.incidents SET ended = ended - interval '2 years' WHERE report ->> 'scope' = 'rack=r00';
+         UPDATE heartprobe_data.sums SET since = since - interval '2 years' WHERE value = 'r00' AND outages > 0",
+    );
+    until_rows(
+        database,
+        OUTAGES,
+        "fra|r01|5|0 fra|r02|5|0 fra|r05|1|0",
+        daemon,
+    );
+    until_rows(
+        database,
+        "SELECT count(*) FROM heartprobe.incidents WHERE scope = 'rack=r00'",
+        "0",
+        daemon,
+    );
+    let old =
+        "SELECT sum(outages) FROM heartprobe.daily_availability WHERE day < current_date - 365";
+    assert_eq!(database.read(old).unwrap(), "5");
+}
+
+fn page_shows_both_clusters(here: &Namespace) {
+    let browser = Browser::start(here);
+    browser.open(&format!("http://{}/clusters", Daemon::web()));
+    browser
+        .until("document.querySelector('#page').innerText.includes('1 of 2 clusters are current')");
+    browser.until("!document.querySelector('[data-page=clusters]').hidden");
+    browser.until("document.querySelectorAll('#page a[href*=\"/incidents/\"]').length === 2");
 }
