@@ -18,9 +18,8 @@ use crate::{
     Plan,
     aims::Aims,
     fleet::Fleet,
-    histogram::Histogram,
     progress,
-    table::{self, median, megabytes, time},
+    table::{self, bound, median, megabytes, time},
 };
 
 const CONFIG: &str = "\
@@ -98,7 +97,7 @@ fn measure_outage(net: &Net, database: &mut Postgres<'_>) {
             .scrape()
             .sum("heartprobe_targets", &[("state", state)])
     };
-    let lag = || Histogram::of(&daemon.scrape(), "heartprobe_ping_lag_seconds");
+    let lag = || daemon.counts().lag;
     // So many changes at once can leave a gap in the history, and an outage that lies wholly within a gap is never recorded.
     let until_recorded = || {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
@@ -148,10 +147,10 @@ fn measure_outage(net: &Net, database: &mut Postgres<'_>) {
         "the upload delays no ping".into(),
         format!(
             "lag at p99 {}, without the database {}",
-            busy.quantile(0.99),
-            idle.quantile(0.99)
+            bound(busy.quantile(0.99)),
+            bound(idle.quantile(0.99))
         ),
-        busy.share_above(0.002) <= idle.share_above(0.002) + 0.01,
+        busy.fraction_above(0.002) <= idle.fraction_above(0.002) + 0.01,
     ));
     let memory = || Memory::of(daemon.id()).map_or(f64::NAN, |memory| memory.own);
     recover();
