@@ -84,18 +84,17 @@ fn returned_leader_sends_nothing_stale_and_lists_what_it_missed() {
     until_sent("end", ALIVE);
 
     cluster.set_reachable(first as u8, true);
-    let is_listed = || {
+    // Until its own incident has ended, the returned monitor shows the time at which it saw the recovery itself.
+    let has_caught_up = || {
         let [own, theirs] = [returned, stayed].map(outages);
         let has = |outage: &[Value; 3]| own.iter().any(|own| own[..2] == outage[..2]);
-        (theirs.iter().all(has) && own.iter().all(|own| own[2].is_string())).then_some(own)
+        let recovery = |target: &str| {
+            let scope = format!("target=test/{target}");
+            own.iter().find(|outage| outage[1] == scope)?[2].as_str()
+        };
+        (theirs.iter().all(has) && recovery(HOST)? < recovery(ALIVE)?).then_some(())
     };
-    let listed = poll(WITHIN, is_listed).unwrap_or_else(|| panic!("{}", logs()));
-    let recovery = |target: &str| {
-        let scope = format!("target=test/{target}");
-        let outage = listed.iter().find(|outage| outage[1] == scope);
-        outage.unwrap()[2].as_str().unwrap()
-    };
-    assert!(recovery(HOST) < recovery(ALIVE), "{listed:?}");
+    poll(WITHIN, has_caught_up).unwrap_or_else(|| panic!("{:?}\n{}", outages(returned), logs()));
 
     // Anything stale would come before this message.
     poll(WITHIN, || leads(returned).then_some(())).unwrap_or_else(|| panic!("{}", logs()));
