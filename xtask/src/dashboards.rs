@@ -8,6 +8,7 @@ mod mesh;
 mod model;
 mod monitor;
 mod panel;
+mod query;
 mod target;
 #[cfg(test)]
 mod tests;

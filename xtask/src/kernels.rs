@@ -21,7 +21,6 @@ use anyhow::{Context as _, Result, bail};
 use self::{cards::Cards, programs::GuestPrograms, table::KernelTable};
 pub use self::{
     debian::{DebianKernel, Flavour},
-    emulator::EMULATOR,
     machine::Machine,
 };
 use crate::setup;
@@ -152,7 +151,10 @@ pub fn download(root: &Path) -> Result<()> {
 
 /// Returns why no kernel can be emulated here.
 pub fn missing(root: &Path) -> Option<String> {
-    setup::missing(root, &["apt-get", "busybox", EMULATOR, "ip", "strip"])
+    setup::missing(
+        root,
+        &["apt-get", "busybox", setup::EMULATOR, "ip", "strip"],
+    )
 }
 
 /// Boots all kernels at the same time; returns for each its release and what `work` returns.

@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 
 use anyhow::{Context as _, Result};
 
-use crate::{process, setup::programs};
+use crate::process;
 
 /// Sends the API what its description allows, and what it forbids.
 pub const SCHEMATHESIS: PythonTool = PythonTool {
@@ -25,10 +25,10 @@ pub struct PythonTool {
 
 impl PythonTool {
     /// Installs it where this version is not there.
-    pub fn ensure(&self, root: &Path) -> Result<String> {
+    pub fn ensure(&self, root: &Path, programs: &Path) -> Result<String> {
         let Self { name, version, .. } = self;
         let folder = format!("{name}-{version}");
-        let program = programs(root).join(name);
+        let program = programs.join(name);
         let installed = Path::new("..").join(&folder).join("bin").join(name);
         if program.is_file() && fs::read_link(&program).is_ok_and(|link| link == installed) {
             return Ok(format!("{version}, there"));
@@ -54,7 +54,7 @@ impl PythonTool {
                 .arg(format!("{name}=={version}"))
                 .args(self.others),
         )?;
-        fs::create_dir_all(programs(root))?;
+        fs::create_dir_all(programs)?;
         if program.is_symlink() {
             fs::remove_file(&program)?;
         }

@@ -17,11 +17,13 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 
 use crate::{
-    kernels::EMULATOR,
     npm, process,
     python::SCHEMATHESIS,
     toolchain::{self, Toolchain},
 };
+
+/// The emulator's program.
+pub const EMULATOR: &str = "qemu-system-x86_64";
 
 /// Debian's compiler with the sources of its `core`: for where rustup has no nightly with rust-src.
 pub const EBPF_PACKAGES: [&str; 5] = [
@@ -172,7 +174,11 @@ pub fn run(root: &Path, full: bool) -> Result<()> {
     if full {
         note(&mut missing, CARGO_DENY.name, CARGO_DENY.ensure());
     }
-    note(&mut missing, SCHEMATHESIS.name, SCHEMATHESIS.ensure(root));
+    note(
+        &mut missing,
+        SCHEMATHESIS.name,
+        SCHEMATHESIS.ensure(root, &programs(root)),
+    );
     for service in SERVICES {
         note(&mut missing, service.package, service.take_out(root));
     }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::model::{datasource, of_monitors};
+use super::query::{datasource, of_monitors};
 
 /// The states of hosts and services: number, name and colour.
 const STATES: [(u8, &str, &str); 7] = [

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use serde_json::Value;
 
-use super::{dashboards, model::of_monitors};
+use super::{dashboards, query::of_monitors};
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {
     value[key]

@@ -7,10 +7,11 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-use crate::{apt::PrivateApt, process, setup};
-
-/// The emulator's program.
-pub const EMULATOR: &str = "qemu-system-x86_64";
+use crate::{
+    apt::PrivateApt,
+    process,
+    setup::{self, EMULATOR},
+};
 
 /// Returns the path of the emulator.
 ///

@@ -10,7 +10,7 @@ use std::{
 use anyhow::Result;
 
 use crate::{
-    kernels::{DebianKernel, EMULATOR, Flavour, Machine, emulator},
+    kernels::{DebianKernel, Flavour, Machine, emulator},
     package::{Product, Release, Tree, debian, maintainer},
     process, setup,
 };
@@ -56,7 +56,13 @@ const LIMIT: Duration = Duration::from_mins(10);
 
 /// Returns why it cannot run here.
 pub fn missing(root: &Path) -> Option<String> {
-    let programs = ["busybox", EMULATOR, "lintian", "mmdebstrap", "mke2fs"];
+    let programs = [
+        "busybox",
+        crate::setup::EMULATOR,
+        "lintian",
+        "mmdebstrap",
+        "mke2fs",
+    ];
     setup::missing(root, &programs)
 }
 
