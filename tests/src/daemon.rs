@@ -26,11 +26,8 @@ use crate::{
     process::{Process, eventually, poll},
 };
 
-/// Until the daemon stands: programs loaded, sockets open, page served.
-const START: Duration = Duration::from_secs(20);
-
-/// The same for a build that is measured: it may have a million targets, in an emulator.
-const SLOW_START: Duration = Duration::from_mins(1);
+/// Until the daemon stands: programs loaded, sockets open, page served. It may have a million targets, or run in an emulator.
+const START: Duration = Duration::from_mins(1);
 
 /// The user `nobody`.
 const NOBODY: u32 = 65534;
@@ -126,7 +123,7 @@ impl<'net> Daemon<'net> {
         namespace: &'net Namespace,
         config: &str,
     ) -> Self {
-        Self::start(namespace, folder, config, program, has_storage).ready_within(SLOW_START)
+        Self::start(namespace, folder, config, program, has_storage).until_ready()
     }
 
     /// Ends it by this signal, and starts it again with the same files.
@@ -207,12 +204,8 @@ impl<'net> Daemon<'net> {
         }
     }
 
-    fn until_ready(self) -> Self {
-        self.ready_within(START)
-    }
-
-    fn ready_within(mut self, time: Duration) -> Self {
-        let ready = eventually(time, || {
+    fn until_ready(mut self) -> Self {
+        let ready = eventually(START, || {
             self.process.ended().is_some() || monitor::is_ready(self.namespace.shared())
         });
         assert!(
