@@ -21,7 +21,7 @@ pub enum CalendarError {
         "unknown time zone {0:?}: expected one such as Europe/Berlin, UTC or +01:00; names need the package tzdata"
     )]
     UnknownZone(String),
-    /// The text is no month.
+    /// The text is not a valid month.
     #[error("invalid month {0:?}: expected one such as 2026-11")]
     InvalidMonth(String),
     /// The cron expression is invalid for this reason.
@@ -113,7 +113,7 @@ pub fn format(time: u64, zone: &TimeZone, format: &str) -> String {
 /// Returns the beginning and the end of a month such as `2026-11`.
 ///
 /// # Errors
-/// If the text is no month.
+/// If the text is not a valid month.
 pub fn month(text: &str, zone: &TimeZone) -> Result<Range<u64>, CalendarError> {
     let bounds = || {
         let first: Date = format!("{text}-01").parse().ok()?;

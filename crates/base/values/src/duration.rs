@@ -9,7 +9,7 @@ const UNITS: [&str; 10] = [
     "ms", "s", "m", "h", "us", "sec", "min", "seconds", "minutes", "hours",
 ];
 
-/// Why a text is no duration. The first field of each variant is the text.
+/// Why a text is not a valid duration. The first field of each variant is the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
     /// `M` could mean minutes or months.

@@ -16,7 +16,7 @@ const EXAMPLES: &str = "2026-01-31, 2026-01-31 03:00 or, as in RFC 3339, 2026-01
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// Why a text is no moment.
+/// Why a text is not a valid moment.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MomentError {
     /// The text is neither a date nor a duration.

@@ -7,7 +7,7 @@ const UNITS: [(&str, u64); 4] = [
     ("TB", 1 << 40),
 ];
 
-/// A text that is no size.
+/// A text that is not a valid size.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid size {0:?}: expected one like 100MB or 2GB")]
 pub struct SizeError(String);

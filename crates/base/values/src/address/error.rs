@@ -22,7 +22,7 @@ pub enum AddressError {
     /// This text in brackets is no IPv6 address.
     #[error("invalid IPv6 address {0:?}; only IPv6 addresses have brackets")]
     NeedlessBrackets(String),
-    /// The host in brackets is followed by this text, which is no port.
+    /// The host in brackets is followed by this text, which is not a valid port.
     #[error("unexpected {1:?} after the bracket; write a port as [{0}]:4862")]
     AfterBracket(String, String),
     /// This port is invalid.
