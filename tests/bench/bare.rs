@@ -35,17 +35,39 @@ const TARGETS: u32 = 4096;
 
 /// Measures a loop over an AF_XDP socket, and one over a packet socket.
 pub fn lines(fleet: &Fleet, window: Duration) -> Vec<Line> {
-    let monitor = &fleet.net.monitor;
-    // Its XDP program verifies the pongs, and drops them as stale.
+    let _receiver = receiver(fleet);
+    let socket = Frames::open_to_send(&fleet.net.monitor);
+    let send = |batch: &[Vec<u8>]| socket.send_all(batch);
+    vec![
+        af_xdp(fleet, window),
+        measure("bare loop, packet socket", window, &frames(fleet), send),
+    ]
+}
+
+/// Measures a loop over an AF_XDP socket, while a monitor receives the pongs.
+pub fn af_xdp_with_receiver(fleet: &Fleet, window: Duration) -> Line {
+    let _receiver = receiver(fleet);
+    af_xdp(fleet, window)
+}
+
+/// Starts a monitor whose XDP program verifies the pongs, and drops them as stale.
+fn receiver(fleet: &Fleet) -> Daemon<'_> {
     let idle = Fleet::config(1, Engine::Socket, Duration::from_mins(1), "groups");
-    let _receiver = Daemon::run(monitor, &format!("source_port: {PING_PORT}\n{idle}"));
-    let frames = frames(fleet);
+    Daemon::run(
+        &fleet.net.monitor,
+        &format!("source_port: {PING_PORT}\n{idle}"),
+    )
+}
+
+/// Measures a loop over an AF_XDP socket.
+pub fn af_xdp(fleet: &Fleet, window: Duration) -> Line {
+    let monitor = &fleet.net.monitor;
     let shown = monitor.ip(&format!("-oneline link show dev {WIRE}"));
     let index = shown.split(':').next().and_then(|index| index.parse().ok());
     let index = InterfaceIndex(index.expect("ip prints the index first"));
     let socket = monitor.enter(|| XdpSocket::open(index, 0));
     let mut socket = socket.expect("the queue is free");
-    let af_xdp = measure("bare loop, AF_XDP", window, &frames, |batch| {
+    measure("bare loop, AF_XDP", window, &frames(fleet), |batch| {
         for frame in batch {
             socket.queue(|to| {
                 to[..frame.len()].copy_from_slice(frame);
@@ -54,13 +76,7 @@ pub fn lines(fleet: &Fleet, window: Duration) -> Vec<Line> {
         }
         // An error leaves no frames in the ring of a veth that is up.
         socket.flush().map_or(0, |()| batch.len())
-    });
-    let socket = Frames::open_to_send(monitor);
-    let send = |batch: &[Vec<u8>]| socket.send_all(batch);
-    vec![
-        af_xdp,
-        measure("bare loop, packet socket", window, &frames, send),
-    ]
+    })
 }
 
 fn frames(fleet: &Fleet) -> Vec<Vec<u8>> {

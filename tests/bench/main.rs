@@ -14,7 +14,6 @@ mod cost;
 mod fleet;
 mod flood;
 mod history;
-mod incidents;
 mod kinds;
 mod line;
 mod mesh;
@@ -24,6 +23,7 @@ mod page;
 mod peers;
 mod plot;
 mod probers;
+mod production;
 mod rate;
 mod reliability;
 mod report;
@@ -58,7 +58,7 @@ struct Plan {
     reliability: bool,
 }
 
-const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only rate|probers|peers|connections|outage|incidents|history|report|archive|rtt|scrape|beats|flood|agent|mesh|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only production|rate|probers|peers|connections|outage|history|report|archive|rtt|scrape|beats|flood|agent|mesh|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability";
 
@@ -163,10 +163,10 @@ type Part = (&'static str, bool, fn(&Plan, Baseline));
 
 /// The parts that add nothing to the plot, in the order in which they run.
 const PARTS: [Part; 18] = [
+    ("production", true, |plan, _| production::run(plan)),
     ("probers", true, |plan, _| probers::run(plan)),
     ("connections", true, |plan, _| connections::run(plan)),
     ("outage", false, |plan, _| outage::run(plan)),
-    ("incidents", true, |plan, _| incidents::run(plan)),
     ("report", true, |_, _| report::run()),
     ("history", true, |_, _| history::run()),
     ("archive", true, |plan, _| archive::run(plan)),

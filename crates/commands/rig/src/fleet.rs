@@ -2,12 +2,20 @@
 
 use std::{
     fmt::Write as _,
-    fs, io,
+    fs::{self, File},
+    io::{self, Write as _},
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
 };
 
 use heartprobe_net::namespace::Namespace;
 use ipnet::{Ipv4Subnets, Ipv6Subnets};
+use rustix::{
+    fs::{Mode, OFlags, openat},
+    mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen},
+};
+
+/// How long frames wait for the fleet while others arrive, ns: a usual `rx-usecs`.
+const MODERATION_NS: u32 = 50_000;
 
 /// The name of the interface that leads a monitor to the fleet.
 pub const WIRE: &str = "hp0";
@@ -30,6 +38,33 @@ pub fn connect(
     ))?;
     near.ip(&format!("link set {WIRE} up"))?;
     far.ip(&format!("link set {interface} up")).map(drop)
+}
+
+/// Has an interface of this thread's namespace process its frames in batches, as interrupt moderation does on a NIC. Otherwise the
+/// fleet's answer to each single frame would cost the monitor's CPU as much as the ping.
+pub fn moderate(interface: &str) -> io::Result<()> {
+    // The sysfs that is mounted shows another namespace. This one is mounted nowhere.
+    let context = fsopen("sysfs", FsOpenFlags::FSOPEN_CLOEXEC)?;
+    fsconfig_create(&context)?;
+    let sysfs = fsmount(
+        context,
+        FsMountFlags::FSMOUNT_CLOEXEC,
+        MountAttrFlags::empty(),
+    )?;
+    for (setting, value) in [
+        ("gro_flush_timeout", MODERATION_NS),
+        ("napi_defer_hard_irqs", 1),
+    ] {
+        let path = format!("class/net/{interface}/{setting}");
+        let file = openat(
+            &sysfs,
+            path,
+            OFlags::WRONLY | OFlags::CLOEXEC,
+            Mode::empty(),
+        )?;
+        File::from(file).write_all(value.to_string().as_bytes())?;
+    }
+    Ok(())
 }
 
 /// Sets a parameter of a namespace's network stack, such as `net/ipv4/ip_forward`.

@@ -1,30 +1,22 @@
 //! The simulated fleet: its addresses, its connections to the monitors, and their configuration.
 
 use std::{
-    fs::File,
-    io::{self, Write as _},
+    io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket},
 };
 
 use heartprobe_net::{namespace::Namespace, network::enable_gro};
 use heartprobe_rig::{
-    fleet::{WIRE, connect, groups, sysctl, targets},
+    fleet::{WIRE, connect, groups, moderate, sysctl, targets},
     monitor,
     usage::cores,
 };
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use rustix::{
-    fs::{Mode, OFlags, openat},
-    mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen},
-};
 
 /// Returns the name of the fleet's interface that leads to the monitor with this number.
 pub fn wire(monitor: usize) -> String {
     format!("hp{monitor}")
 }
-
-/// How long frames wait for the fleet while others arrive, ns: a usual `rx-usecs`.
-const MODERATION_NS: u32 = 50_000;
 
 /// Number of addresses in 198.18.0.0/15, which is reserved for such measurements (RFC 2544).
 const BENCHMARKING: u32 = 1 << 17;
@@ -139,33 +131,6 @@ impl SimulatedFleet {
         let top: String = top.iter().flat_map(|line| [line, "\n"]).collect();
         top + &groups(&targets(self.prefix.addr(), self.hosts))
     }
-}
-
-/// Has an interface of this thread's namespace process its frames in batches, as interrupt moderation does on a NIC. Otherwise the
-/// fleet's answer to each single frame would cost the monitor's CPU as much as the ping.
-fn moderate(interface: &str) -> io::Result<()> {
-    // The sysfs that is mounted shows another namespace. This one is mounted nowhere.
-    let context = fsopen("sysfs", FsOpenFlags::FSOPEN_CLOEXEC)?;
-    fsconfig_create(&context)?;
-    let sysfs = fsmount(
-        context,
-        FsMountFlags::FSMOUNT_CLOEXEC,
-        MountAttrFlags::empty(),
-    )?;
-    for (setting, value) in [
-        ("gro_flush_timeout", MODERATION_NS),
-        ("napi_defer_hard_irqs", 1),
-    ] {
-        let path = format!("class/net/{interface}/{setting}");
-        let file = openat(
-            &sysfs,
-            path,
-            OFlags::WRONLY | OFlags::CLOEXEC,
-            Mode::empty(),
-        )?;
-        File::from(file).write_all(value.to_string().as_bytes())?;
-    }
-    Ok(())
 }
 
 /// Makes the kernel resolve the gateway, as on any machine that has used its network.

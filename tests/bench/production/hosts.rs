@@ -1,0 +1,148 @@
+//! Answers for the fleet. The XDP program of `heartprobe simulate` plays the healthy, dead and lossy hosts. It leaves the slow
+//! and the rebooting hosts to a socket.
+
+use std::{
+    collections::VecDeque,
+    net::{IpAddr, SocketAddr},
+    num::NonZeroU16,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    thread,
+    time::{Duration, Instant},
+};
+
+use heartprobe_fleet::mix;
+use heartprobe_kernel::simulate::SimulateKernel;
+use heartprobe_net::udp::{Inbox, Outbox, Socket, SocketOptions};
+use heartprobe_tests::net::{Net, WIRE};
+use probe_common::{
+    address::Address,
+    maps::Reflector,
+    simulation::{HostRole, Simulation, stride},
+    wire::{HEALTH_UNKNOWN, Packet, REFLECTOR_PORT},
+};
+
+use super::inventory::{FIRST_ADDRESS, Inventory, SITE_ADDRESSES};
+
+/// The delay of a slow host, between the default `late_after` and timeout.
+const DELAY: Duration = Duration::from_millis(400);
+
+/// One host in a hundred reboots once in this period, which is two a second in a million hosts.
+const REBOOT_PERIOD: Duration = Duration::from_secs(5_000);
+const REBOOT: Duration = Duration::from_secs(40);
+
+/// The pause between two reads of the socket.
+const PAUSE: Duration = Duration::from_millis(10);
+
+const BATCH: usize = 64;
+
+/// The simulated hosts.
+pub struct Hosts {
+    kernel: SimulateKernel,
+    simulation: Simulation,
+}
+
+fn reflector() -> Reflector {
+    Reflector {
+        health: HEALTH_UNKNOWN,
+        port: NonZeroU16::new(REFLECTOR_PORT),
+        ..Reflector::default()
+    }
+}
+
+impl Hosts {
+    /// Attaches the XDP program. All hosts are dead at first.
+    pub fn attach(net: &Net, inventory: Inventory) -> Self {
+        let mut kernel = SimulateKernel::load().expect("the program loads");
+        kernel.set_reflector(&reflector()).expect("it has the map");
+        let attached = net.fleet.enter(|| kernel.attach(WIRE));
+        attached.expect("a veth takes XDP programs");
+        // As a NIC does by interrupt moderation.
+        let _ = net.fleet.enter(|| heartprobe_rig::fleet::moderate(WIRE));
+        let hosts = inventory.sites() * SITE_ADDRESSES;
+        let simulation = Simulation {
+            first: IpAddr::from(FIRST_ADDRESS).into(),
+            hosts,
+            faulty: [hosts, 0, 0, 0, 0],
+            loss_ppm: 100_000,
+            stride: stride(1, hosts),
+            ..Simulation::default()
+        };
+        kernel.set(&simulation).expect("it has the map");
+        Self { kernel, simulation }
+    }
+
+    /// Lets all hosts answer, or with `has_faults` all but the usual fractions.
+    pub fn start(&mut self, has_faults: bool) {
+        // Dead, flapping, lossy, late, in an outage. Half of the late hosts are slow, and the others reboot.
+        let permille = if has_faults {
+            [23, 0, 10, 20, 0]
+        } else {
+            [0; 5]
+        };
+        self.simulation.faulty = permille.map(|permille| self.simulation.hosts / 1_000 * permille);
+        self.kernel.set(&self.simulation).expect("it has the map");
+    }
+
+    /// Silences the first site. The simulation then begins behind it, with a seed that keeps the role of every other host.
+    pub fn kill_first_site(&mut self, net: &Net) {
+        net.fleet.ip(&format!(
+            "route add blackhole {FIRST_ADDRESS}/15 table local"
+        ));
+        let simulation = &mut self.simulation;
+        let shift = u64::from(SITE_ADDRESSES) * u64::from(simulation.stride);
+        simulation.first = simulation.address(SITE_ADDRESSES);
+        simulation.seed = (simulation.seed + shift) % u64::from(simulation.hosts);
+        self.kernel.set(simulation).expect("it has the map");
+    }
+
+    /// Returns whether the host with this address answers every ping at once.
+    pub fn is_healthy(&self, address: IpAddr) -> bool {
+        let number = self.simulation.number(Address::from(address));
+        number.is_some_and(|number| self.simulation.role(number) == HostRole::Well)
+    }
+}
+
+/// Answers for the slow and the rebooting hosts until `stop` is set.
+pub fn answer_late_hosts(net: &Net, stop: &AtomicBool) {
+    let options = SocketOptions {
+        receive_buffer: 8 << 20,
+        send_buffer: 8 << 20,
+        local_address: true,
+        rejections: false,
+    };
+    let any = SocketAddr::from(([0; 4], REFLECTOR_PORT));
+    let socket = net.fleet.enter(|| Socket::bind(any, &options));
+    let socket = socket.expect("the namespace is ours");
+    let (mut inbox, mut outbox): (Inbox, Outbox) = (Inbox::new(BATCH), Outbox::new());
+    let (start, mut delayed) = (Instant::now(), VecDeque::new());
+    while !stop.load(Relaxed) {
+        thread::sleep(PAUSE);
+        let mut due = Vec::new();
+        while socket.receive(&mut inbox).is_ok_and(|count| count > 0) {
+            for ping in inbox.datagrams() {
+                let packet = Packet::from_bytes(ping.bytes).ok();
+                let pong = packet.and_then(|packet| reflector().answer(&packet, 0, 0).ok());
+                let (Some(IpAddr::V4(host)), Some(pong)) = (ping.local, pong) else {
+                    continue;
+                };
+                let (pong, lot) = ((ping.source, ping.local, pong), mix(host.to_bits().into()));
+                let reboot = Duration::from_millis(lot % REBOOT_PERIOD.as_millis() as u64);
+                if lot >> 63 == 0 {
+                    delayed.push_back((Instant::now() + DELAY, pong));
+                } else if !(reboot..reboot + REBOOT).contains(&start.elapsed()) {
+                    due.push(pong);
+                }
+            }
+        }
+        let now = Instant::now();
+        while let Some((_, pong)) = delayed.pop_front_if(|(at, _)| *at <= now) {
+            due.push(pong);
+        }
+        for batch in due.chunks(BATCH) {
+            for (to, from, pong) in batch {
+                outbox.push(*to, *from, pong.to_bytes());
+            }
+            socket.flush(&mut outbox);
+        }
+    }
+}
