@@ -1,66 +1,11 @@
 //! The rules by which a beat is judged: one source for the XDP program and for the daemon's sockets.
 
+pub use crate::beat_fate::BeatFate;
 use crate::{
     row::Row,
     siphash::Key,
     wire::{Kind, Message, Packet},
 };
-
-/// What became of a beat. The discriminant is its place in [`BeatFates`].
-#[repr(u32)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BeatFate {
-    /// It counts.
-    Ok = 0,
-    /// It had come before.
-    Duplicate = 1,
-    /// Too far behind the newest one, or of a sender that had ended before another began.
-    Stale = 2,
-    /// Wrong tag.
-    Forged = 3,
-    /// Not a beat at all: wrong length, magic or kind, or without an epoch.
-    Malformed = 4,
-    /// Of a service that this monitor does not know.
-    Stranger = 5,
-    /// Of a second sender that beats under the same name, while the session of another one is open.
-    Rival = 6,
-}
-
-impl BeatFate {
-    /// Every fate, in the order of [`BeatFates`].
-    pub const ALL: [Self; 7] = [
-        Self::Ok,
-        Self::Duplicate,
-        Self::Stale,
-        Self::Forged,
-        Self::Malformed,
-        Self::Stranger,
-        Self::Rival,
-    ];
-
-    /// Returns the value of the `fate` label.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Ok => "ok",
-            Self::Duplicate => "duplicate",
-            Self::Stale => "stale",
-            Self::Forged => "forged",
-            Self::Malformed => "malformed",
-            Self::Stranger => "stranger",
-            Self::Rival => "rival",
-        }
-    }
-
-    /// Returns the fate with this number.
-    pub fn from_number(number: u32) -> Option<Self> {
-        Self::ALL.get(number as usize).copied()
-    }
-
-    /// Returns whether the monitor has recorded the beat, now or before: then its sender may be told so.
-    pub const fn is_recorded(self) -> bool {
-        matches!(self, Self::Ok | Self::Duplicate)
-    }
-}
 
 /// How many beats met each [`BeatFate`]: `[fate as usize]`.
 pub type BeatFates = [u64; BeatFate::ALL.len()];

@@ -3,13 +3,8 @@
 //! Words are summed as they are in memory: the sum does not care for byte order (RFC 1071 §2 B), so a checksum of this
 //! module is stored as it is.
 
-use crate::{address::Address, wire::LEN};
-
-/// Bytes of a UDP header.
-pub const UDP_HEADER: usize = 8;
-
-/// Bytes of a UDP datagram that holds one message.
-pub const DATAGRAM: u16 = (UDP_HEADER + LEN) as u16;
+use crate::address::Address;
+pub use crate::sizes::{DATAGRAM, UDP_HEADER};
 
 /// UDP's number among the protocols of IP.
 pub const UDP: u8 = 17;

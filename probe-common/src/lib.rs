@@ -16,6 +16,7 @@
 pub mod address;
 pub mod batch;
 pub mod beat;
+mod beat_fate;
 pub mod checksum;
 pub mod clock;
 pub mod headers;
@@ -31,6 +32,7 @@ pub mod reflect;
 pub mod row;
 pub mod simulation;
 pub mod siphash;
+mod sizes;
 pub mod stamp;
 pub mod wire;
 pub mod witness;

@@ -9,7 +9,7 @@ use crate::{
     index::InterfaceIndex,
     ports::Ports,
     siphash::Key,
-    stamp::STAMP_DATAGRAM,
+    sizes::STAMP_DATAGRAM,
 };
 
 /// What became of a pong. The discriminant is its place in [`Fates`].

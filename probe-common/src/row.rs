@@ -196,7 +196,10 @@ impl Row {
     pub fn open(&self) -> u32 {
         let seq = self.sent().wrapping_add(1);
         self.answered.fetch_and(!bit(seq), Relaxed);
-        self.late.fetch_and(!bit(seq), Relaxed);
+        // Few pongs are late, and an atomic change costs far more than a read.
+        if self.late.load(Relaxed) & bit(seq) != 0 {
+            self.late.fetch_and(!bit(seq), Relaxed);
+        }
         self.sent.store(seq, Relaxed);
         seq
     }

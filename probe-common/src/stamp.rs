@@ -13,22 +13,17 @@
 mod reflector;
 
 pub use self::reflector::SHORTEST_REQUEST;
+pub use crate::sizes::{STAMP, STAMP_DATAGRAM};
 use crate::{
-    checksum::{Sum, UDP_HEADER},
+    checksum::Sum,
     maps::{Fate, Settings},
     row::Row,
     siphash::Key,
     wire::{HEALTH_UNKNOWN, Kind, Message, Packet},
 };
 
-/// Bytes of a message of STAMP, in both directions.
-pub const STAMP: usize = 44;
-
 /// The shortest answer that returns sequence number and timestamp, bytes. Reflectors of TWAMP Light send 38, 41 or more.
 pub const SHORTEST_ANSWER: usize = 36;
-
-/// Bytes of a UDP datagram that holds a message.
-pub const STAMP_DATAGRAM: u16 = (UDP_HEADER + STAMP) as u16;
 
 /// The UDP port of reflectors.
 pub const STAMP_PORT: u16 = 862;

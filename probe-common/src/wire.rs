@@ -4,14 +4,12 @@
 //! A [`Packet`] is the bytes as they stand on the wire, kept as eight words: decoding, encoding and
 //! signing are then shifts on words, which both the host and the BPF verifier do well.
 
+pub use crate::sizes::LEN;
 use crate::{
-    beat::BeatFate,
+    beat_fate::BeatFate,
     checksum::Sum,
     siphash::{Key, siphash24},
 };
-
-/// Length of every message in bytes.
-pub const LEN: usize = 64;
 
 /// The first four bytes of every message: `HBT1`.
 pub const MAGIC: u32 = u32::from_be_bytes(*b"HBT1");
