@@ -46,7 +46,10 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), AddressError> {
     if text.is_empty() {
         return Err(AddressError::Empty);
     }
-    if let Some((_, rest)) = text.split_once("://") {
+    // A search for one character is far cheaper, and lists have a million entries.
+    if text.contains('/')
+        && let Some((_, rest)) = text.split_once("://")
+    {
         let host = rest.split(['/', '?', '#']).next().unwrap_or(rest);
         // The user information can contain a password or a token, which the message must not repeat.
         let host = host.rsplit('@').next().unwrap_or(host);

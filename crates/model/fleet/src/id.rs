@@ -1,11 +1,11 @@
 //! The names of targets and services outside the prober. Numbers never leave the process, because a reload may reuse them.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, net::IpAddr, sync::Arc};
 
 use probe_common::siphash::identity;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{Fleet, Service, Target};
+use super::{Fleet, Label, Service, Target};
 
 /// A target, by its labels `group` and `target`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -32,12 +32,27 @@ pub struct ServiceId {
 impl TargetId {
     /// Returns the key that identifies the target on all monitors of a cluster.
     pub fn key(&self) -> u64 {
-        key(&self.group, &self.target)
+        key(&self.group, Label::Written(&self.target))
     }
 }
 
-fn key(group: &str, target: impl fmt::Display) -> u64 {
-    identity(&format!("{group}\0{target}"))
+/// Each new fleet needs the keys of all its targets, and `Display` would take most of that time.
+fn key(group: &str, target: Label<'_>) -> u64 {
+    let mut text = String::with_capacity(group.len() + 64);
+    text.push_str(group);
+    text.push('\0');
+    match target {
+        Label::Written(name) => text.push_str(name),
+        Label::Ip(IpAddr::V4(ip)) => {
+            for octet in ip.octets() {
+                text.push_str(itoa::Buffer::new().format(octet));
+                text.push('.');
+            }
+            text.pop();
+        }
+        Label::Ip(_) | Label::Socket(_) => text.push_str(&target.to_string()),
+    }
+    identity(&text)
 }
 
 /// Reads a text. Serde supports [`Arc`] only with a feature that nothing else needs.

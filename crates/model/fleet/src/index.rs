@@ -1,10 +1,11 @@
 //! Finds targets by their ids, and services by their target.
 
 use std::{
-    hash::{DefaultHasher, Hash, Hasher},
+    hash::{BuildHasher as _, Hash},
     sync::OnceLock,
 };
 
+use foldhash::quality::FixedState;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::{Fleet, Group, Service, TargetId, parents::ParentsOfClasses};
@@ -22,6 +23,17 @@ impl Numbers {
         Self(pairs)
     }
 
+    /// Returns the numbers that share their key with a lower number, in order.
+    pub(super) fn repeated(&self) -> Vec<u32> {
+        let pairs = self
+            .0
+            .windows(2)
+            .filter(|pairs| pairs[0] >> 32 == pairs[1] >> 32);
+        let mut numbers: Vec<_> = pairs.map(|pairs| pairs[1] as u32).collect();
+        numbers.sort_unstable();
+        numbers
+    }
+
     /// Returns the numbers with this key, in order.
     pub(super) fn get(&self, key: u32) -> impl Iterator<Item = u32> {
         let key = u64::from(key);
@@ -35,9 +47,7 @@ impl Numbers {
 
 /// Returns a key for a value of any type.
 pub(super) fn hash(of: &impl Hash) -> u32 {
-    let mut hasher = DefaultHasher::new();
-    of.hash(&mut hasher);
-    (hasher.finish() >> 32) as u32
+    (FixedState::default().hash_one(of) >> 32) as u32
 }
 
 /// The index of a fleet, created on first use. A copy of the fleet creates its own, since it may change.

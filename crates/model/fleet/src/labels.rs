@@ -1,6 +1,8 @@
 //! Labels of single targets. Each set is stored once, however many targets have it.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
+
+use foldhash::HashMap;
 
 /// Names and values, in the order of their source.
 pub type LabelSet = Arc<[(Arc<str>, Arc<str>)]>;
@@ -10,6 +12,8 @@ pub type LabelSet = Arc<[(Arc<str>, Arc<str>)]>;
 pub struct LabelSets {
     sets: Vec<LabelSet>,
     numbers: HashMap<LabelSet, u32>,
+    /// The last answer. The targets of one item of a list share their set.
+    last: Option<(LabelSet, u32)>,
 }
 
 impl LabelSets {
@@ -18,16 +22,27 @@ impl LabelSets {
         if set.is_empty() {
             return 0;
         }
-        *self.numbers.entry(set.clone()).or_insert_with(|| {
+        if let Some((last, number)) = &self.last
+            && Arc::ptr_eq(last, set)
+        {
+            return *number;
+        }
+        let number = *self.numbers.entry(set.clone()).or_insert_with(|| {
             self.sets.push(set.clone());
             self.sets.len() as u32
-        })
+        });
+        self.last = Some((set.clone(), number));
+        number
     }
 
     /// Starts with the sets of a fleet, which keep their numbers.
     pub fn from(sets: Vec<LabelSet>) -> Self {
         let numbers = sets.iter().cloned().zip(1..).collect();
-        Self { sets, numbers }
+        Self {
+            sets,
+            numbers,
+            last: None,
+        }
     }
 
     /// Returns all sets, for [`Fleet::labels`](super::Fleet::labels).

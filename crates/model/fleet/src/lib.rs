@@ -274,12 +274,14 @@ impl Class {
 
 impl Fleet {
     /// Returns all targets with their numbers.
+    #[inline]
     pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &Target)> {
         let targets = (0..).map(TargetIndex).zip(&self.targets);
         targets.filter_map(|(index, target)| Some((index, target.as_ref()?)))
     }
 
     /// Returns a target, if there is one with this number.
+    #[inline]
     pub fn target(&self, index: TargetIndex) -> Option<&Target> {
         self.targets.get(index.get())?.as_ref()
     }
@@ -343,11 +345,13 @@ impl Fleet {
     }
 
     /// Returns the group of a target.
+    #[inline]
     pub fn group_of(&self, target: &Target) -> &Group {
         &self.groups[self.class_of(target).group as usize]
     }
 
     /// Returns the labels that a target has in addition to those of its group.
+    #[inline]
     pub fn labels_of(&self, target: &Target) -> &[(Arc<str>, Arc<str>)] {
         self.label_set(target).map_or(&[], |set| set)
     }
@@ -359,12 +363,14 @@ impl Fleet {
     }
 
     /// Returns a target's own labels as a shared set; `None` if it has none.
+    #[inline]
     pub fn label_set(&self, target: &Target) -> Option<&LabelSet> {
         let index = (target.labels as usize).checked_sub(1)?;
         self.labels.get(index)
     }
 
     /// Returns the class of a target.
+    #[inline]
     pub fn class_of(&self, target: &Target) -> &Class {
         &self.classes[target.class.get()]
     }

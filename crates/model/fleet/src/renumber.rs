@@ -101,7 +101,8 @@ impl Fleet {
         let numbers = Numbers::new(keys);
         let mut repeated = Vec::new();
         let mut problems = Vec::new();
-        for (index, target) in fleet.iter() {
+        let candidates = numbers.repeated().into_iter().map(TargetIndex);
+        for (index, target) in candidates.filter_map(|index| Some((index, fleet.target(index)?))) {
             let who = fleet.identity(target);
             let alike = numbers.get(hash(&who)).map(TargetIndex);
             let earlier = alike.take_while(|&other| other < index);

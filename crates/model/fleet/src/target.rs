@@ -67,6 +67,7 @@ pub struct Alias {
 
 impl Name {
     /// Returns its text; `None` if it is an address.
+    #[inline]
     pub fn text(&self) -> Option<&str> {
         match self {
             Self::Address => None,
@@ -138,6 +139,7 @@ impl Target {
     }
 
     /// Returns the value of the `target` label.
+    #[inline]
     pub fn label(&self) -> Label<'_> {
         match (self.name.text(), self.address) {
             (Some(name), _) => Label::Written(name),

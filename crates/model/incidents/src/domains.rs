@@ -1,11 +1,8 @@
 //! The failure domains of a fleet: every label value, parent, network and gateway, with its number of hosts.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    net::IpAddr,
-    sync::Arc,
-};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
+use foldhash::{HashMap, HashMapExt as _};
 use heartprobe_fleet::{Fleet, Target};
 use ipnet::IpNet;
 use probe_common::index::{ClassIndex, TargetIndex};
@@ -31,7 +28,14 @@ pub(crate) struct DomainInfo {
     pub parent: Option<TargetIndex>,
 }
 
-/// An index of one fleet. Hosts share classes, label sets and subnets, so their domains are stored once for each of these.
+/// Hosts that are in the same domains.
+#[derive(Debug, Default)]
+pub(crate) struct Cohort {
+    pub domains: Box<[Domain]>,
+    pub hosts: u32,
+}
+
+/// An index of one fleet. It has far fewer cohorts than hosts, so questions about the whole fleet read those.
 #[derive(Debug)]
 pub struct Domains {
     fleet: Arc<Fleet>,
@@ -39,10 +43,10 @@ pub struct Domains {
     pub(crate) hosts: u32,
     numbers: HashMap<IncidentScope, Domain>,
     of_class: Vec<Vec<Domain>>,
-    of_label_set: Vec<Box<[Domain]>>,
-    of_subnet: Vec<Vec<Domain>>,
+    /// The first one is empty, and stands for free indexes.
+    pub(crate) cohorts: Vec<Cohort>,
     /// By target.
-    subnets: Vec<u32>,
+    cohort_of: Vec<u32>,
     of_parent: HashMap<TargetIndex, Domain>,
 }
 
@@ -54,6 +58,12 @@ pub(crate) enum Extent {
     Empty,
 }
 
+/// Returns the network of an address at a level of [`PREFIXES`].
+fn network(ip: IpAddr, level: usize) -> IpNet {
+    let length = PREFIXES[usize::from(ip.is_ipv6())][level];
+    IpNet::new(ip, length).map_or(ip.into(), |network| network.trunc())
+}
+
 impl Domains {
     /// Indexes a fleet. `gateway` returns the next hop to an address.
     pub fn new(fleet: &Arc<Fleet>, gateway: impl Fn(IpAddr) -> Option<IpAddr>) -> Self {
@@ -63,21 +73,18 @@ impl Domains {
             hosts: 0,
             numbers: HashMap::new(),
             of_class: Vec::new(),
-            of_label_set: Vec::new(),
-            of_subnet: Vec::new(),
-            subnets: vec![0; fleet.targets.len()],
+            cohorts: vec![Cohort::default()],
+            cohort_of: vec![0; fleet.targets.len()],
             of_parent: HashMap::new(),
         };
-        domains.index_labels(fleet);
+        let of_label_set = domains.index_labels(fleet);
         domains.index_classes(fleet);
-        domains.index_subnets(fleet, gateway);
-        let mut sizes = vec![0; domains.all.len()];
-        for (host, _) in fleet.iter() {
-            domains.of(host).for_each(|domain| sizes[domain] += 1);
-            domains.hosts += 1;
-        }
-        for (domain, size) in domains.all.iter_mut().zip(sizes) {
-            domain.size = size;
+        domains.index_hosts(fleet, &of_label_set, &gateway);
+        for cohort in &domains.cohorts {
+            domains.hosts += cohort.hosts;
+            for &domain in &cohort.domains {
+                domains.all[domain].size += cohort.hosts;
+            }
         }
         domains
     }
@@ -98,7 +105,8 @@ impl Domains {
         })
     }
 
-    fn index_labels(&mut self, fleet: &Fleet) {
+    /// Returns the domains of each set of labels.
+    fn index_labels(&mut self, fleet: &Fleet) -> Vec<Box<[Domain]>> {
         let mut hosts = vec![0_u32; fleet.labels.len() + 1];
         for (_, target) in fleet.iter() {
             hosts[target.labels as usize] += 1;
@@ -118,7 +126,7 @@ impl Domains {
                 labels.entry((name, value)).or_default().0 += hosts;
             }
         }
-        self.of_label_set.push(Box::default());
+        let mut of_label_set = vec![Box::default()];
         for set in &fleet.labels {
             let domains = set.iter().filter_map(|(name, value)| {
                 let (hosts, domain) = labels.get_mut(&(&**name, &**value))?;
@@ -126,9 +134,9 @@ impl Domains {
                     *domain.get_or_insert_with(|| self.number(IncidentScope::label(name, value)))
                 })
             });
-            let domains = domains.collect();
-            self.of_label_set.push(domains);
+            of_label_set.push(domains.collect());
         }
+        of_label_set
     }
 
     fn index_classes(&mut self, fleet: &Fleet) {
@@ -162,45 +170,76 @@ impl Domains {
         }
     }
 
-    fn index_subnets(&mut self, fleet: &Fleet, gateway: impl Fn(IpAddr) -> Option<IpAddr>) {
-        let network = |ip: IpAddr, level: usize| {
-            let length = PREFIXES[usize::from(ip.is_ipv6())][level];
-            IpNet::new(ip, length).map_or(ip.into(), |network| network.trunc())
-        };
-        // Targets without an address.
-        self.of_subnet.push(Vec::new());
-        let mut numbers = HashMap::new();
+    fn index_hosts(
+        &mut self,
+        fleet: &Fleet,
+        of_label_set: &[Box<[Domain]>],
+        gateway: &dyn Fn(IpAddr) -> Option<IpAddr>,
+    ) {
+        let (mut of_subnet, mut numbers) = (HashMap::new(), HashMap::new());
+        let (mut previous, mut cohort) = (None, 0);
         for (host, target) in fleet.iter() {
-            let Some(ip) = target.address.map(|at| at.ip()) else {
-                continue;
-            };
-            let next_hop = gateway(ip);
-            let subnet = *numbers
-                .entry((network(ip, 0), next_hop))
-                .or_insert_with(|| {
-                    let networks =
-                        [0, 1].map(|level| IncidentScope::Network(network(ip, level).to_string()));
-                    let scopes = networks
-                        .into_iter()
-                        .chain(next_hop.map(IncidentScope::Gateway));
-                    let domains = scopes.map(|scope| self.number(scope)).collect();
-                    self.of_subnet.push(domains);
-                    self.of_subnet.len() as u32 - 1
+            let ip = target.address.map(|at| at.ip());
+            let subnet = ip.map(|ip| (network(ip, 0), gateway(ip)));
+            let parent = self.as_parent(host);
+            // Neighbours usually belong to one cohort.
+            let traits = Some((target.class, target.labels, subnet, parent));
+            if std::mem::replace(&mut previous, traits) != traits {
+                let of_subnet: &Vec<_> = of_subnet.entry(subnet).or_insert_with(|| {
+                    let scopes = subnet.into_iter().flat_map(|(narrow, next_hop)| {
+                        let networks = [narrow, network(narrow.addr(), 1)];
+                        let networks =
+                            networks.map(|network| IncidentScope::Network(network.to_string()));
+                        networks
+                            .into_iter()
+                            .chain(next_hop.map(IncidentScope::Gateway))
+                    });
+                    scopes.map(|scope| self.number(scope)).collect()
                 });
-            self.subnets[host.get()] = subnet;
+                let domains = [
+                    &self.of_class[target.class.get()][..],
+                    &of_label_set[target.labels as usize],
+                    of_subnet,
+                    parent.as_slice(),
+                ];
+                cohort = *numbers
+                    .entry(domains.concat())
+                    .or_insert_with_key(|domains| {
+                        self.cohorts.push(Cohort {
+                            domains: domains[..].into(),
+                            hosts: 0,
+                        });
+                        self.cohorts.len() - 1
+                    });
+            }
+            self.cohorts[cohort].hosts += 1;
+            self.cohort_of[host.get()] = cohort as u32;
         }
     }
 
+    /// Returns the number of a host's cohort.
+    pub(crate) fn cohort(&self, host: TargetIndex) -> usize {
+        self.cohort_of
+            .get(host.get())
+            .map_or(0, |&cohort| cohort as usize)
+    }
+
     /// Returns the domains of a host.
-    pub(crate) fn of(&self, host: TargetIndex) -> impl Iterator<Item = Domain> {
-        let shared = self.fleet.target(host).into_iter().flat_map(move |target| {
-            let class = self.of_class[target.class.get()].iter();
-            let labels = &self.of_label_set[target.labels as usize];
-            class
-                .chain(labels)
-                .chain(&self.of_subnet[self.subnets[host.get()] as usize])
-        });
-        shared.copied().chain(self.as_parent(host))
+    pub(crate) fn of(&self, host: TargetIndex) -> &[Domain] {
+        &self.cohorts[self.cohort(host)].domains
+    }
+
+    /// Returns the hosts whose domains are `wanted`, in ascending order.
+    pub(crate) fn hosts_in(&self, wanted: &dyn Fn(&[Domain]) -> bool) -> Vec<TargetIndex> {
+        let is_wanted = |cohort: &Cohort| cohort.hosts > 0 && wanted(&cohort.domains);
+        let is_wanted: Vec<_> = self.cohorts.iter().map(is_wanted).collect();
+        let mut hosts = Vec::new();
+        for (host, &cohort) in self.cohort_of.iter().enumerate() {
+            if is_wanted[cohort as usize] {
+                hosts.push(TargetIndex(host as u32));
+            }
+        }
+        hosts
     }
 
     /// Returns the domain behind a host, if it is a parent.
@@ -236,10 +275,10 @@ impl Domains {
         let mut common: Vec<_> = hosts
             .iter()
             .take(1)
-            .flat_map(|&host| self.of(host))
+            .flat_map(|&host| self.of(host).iter().copied())
             .collect();
         for &host in hosts {
-            common.retain(|&domain| self.of(host).any(|own| own == domain));
+            common.retain(|domain| self.of(host).contains(domain));
         }
         let common = common.into_iter().map(|domain| &self.all[domain]);
         let ranked = common
@@ -285,9 +324,7 @@ impl Domains {
     pub(crate) fn contains(&self, extent: &Extent, host: TargetIndex) -> bool {
         match extent {
             Extent::Host(only) => *only == host,
-            Extent::Domains(domains) => domains
-                .iter()
-                .all(|&domain| self.of(host).any(|own| own == domain)),
+            Extent::Domains(domains) => domains.iter().all(|domain| self.of(host).contains(domain)),
             Extent::Empty => false,
         }
     }
@@ -305,18 +342,22 @@ impl Domains {
         };
         let hosts: Vec<&Target> = match extent {
             Extent::Host(host) => fleet.target(*host).into_iter().collect(),
-            Extent::Domains(_) => fleet
-                .iter()
-                .filter(|(host, _)| self.contains(extent, *host))
-                .map(|(_, target)| target)
-                .collect(),
+            Extent::Domains(domains) => {
+                let hosts = self.hosts_in(&|own| domains.iter().all(|domain| own.contains(domain)));
+                hosts
+                    .into_iter()
+                    .filter_map(|host| fleet.target(host))
+                    .collect()
+            }
             Extent::Empty => Vec::new(),
         };
         let mut shared = hosts
             .first()
             .map(|first| labels_of(first))
             .unwrap_or_default();
-        for target in &hosts {
+        for same in hosts.chunk_by(|one, next| (one.class, one.labels) == (next.class, next.labels))
+        {
+            let target = same[0];
             shared.retain(|label| match &*label.0 {
                 "group" => fleet.group_of(target).name == label.1,
                 _ => fleet.all_labels_of(target).any(|own| own == label),

@@ -90,8 +90,14 @@ struct Candidate {
 impl Tally {
     /// Adds the pings of a host, or removes them with -1.
     fn count(&mut self, pings: u64, sign: i32) {
-        for (age, lost) in self.lost.iter_mut().enumerate() {
-            *lost = lost.saturating_add_signed(sign * (pings >> age & 1) as i32);
+        let mut recent = pings & ((1 << RECENT) - 1);
+        if recent == 0 {
+            return;
+        }
+        while recent != 0 {
+            let lost = &mut self.lost[recent.trailing_zeros() as usize];
+            *lost = lost.saturating_add_signed(sign);
+            recent &= recent - 1;
         }
         for (span, losing) in SPANS.iter().zip(&mut self.losing) {
             *losing =
@@ -124,6 +130,54 @@ impl Tally {
     }
 }
 
+/// The tallies of the domains in which enough hosts have lost pings.
+struct Tallies {
+    /// In ascending order.
+    all: Vec<(Domain, Tally)>,
+    /// By domain: its position in `all`, or a higher number.
+    positions: Vec<usize>,
+}
+
+impl Tallies {
+    fn new(domains: &Domains, losing: &[LostPings]) -> Self {
+        let mut hosts = vec![0; domains.all.len()];
+        for &(host, _) in losing.iter().filter(|(_, pings)| has_recent_loss(*pings)) {
+            for &domain in domains.of(host) {
+                hosts[domain] += 1;
+            }
+        }
+        let (mut all, mut positions) = (Vec::new(), vec![usize::MAX; hosts.len()]);
+        for domain in (0..hosts.len()).filter(|&domain| hosts[domain] >= LEAST_HOSTS) {
+            positions[domain] = all.len();
+            all.push((
+                domain,
+                Tally {
+                    hosts: domains.all[domain].size,
+                    ..Tally::default()
+                },
+            ));
+        }
+        for &(host, pings) in losing {
+            for &domain in domains.of(host) {
+                if let Some((_, tally)) = all.get_mut(positions[domain]) {
+                    tally.count(pings, 1);
+                }
+            }
+        }
+        Self { all, positions }
+    }
+
+    /// Removes a host with these domains and these pings.
+    fn remove(&mut self, domains: &[Domain], pings: u64) {
+        for &domain in domains {
+            if let Some((_, tally)) = self.all.get_mut(self.positions[domain]) {
+                tally.count(pings, -1);
+                tally.hosts = tally.hosts.saturating_sub(1);
+            }
+        }
+    }
+}
+
 /// Finds the scopes that lose pings, and remembers them: they recover only at half the threshold.
 #[derive(Debug, Default)]
 pub struct LossFinder {
@@ -150,32 +204,14 @@ impl LossFinder {
         threshold: u8,
     ) -> Vec<Vec<TargetIndex>> {
         let threshold = f64::from(threshold) / 100.0;
-        let mut tallies: BTreeMap<Domain, Tally> = BTreeMap::new();
-        for &(host, pings) in losing {
-            for domain in domains.of(host) {
-                let new = || Tally {
-                    hosts: domains.all[domain].size,
-                    ..Tally::default()
-                };
-                tallies.entry(domain).or_insert_with(new).count(pings, 1);
-            }
-        }
-        tallies.retain(|_, tally| tally.losing[SPANS.len() - 1] >= LEAST_HOSTS);
-        let remove = |tallies: &mut BTreeMap<Domain, Tally>, host, pings| {
-            for domain in domains.of(host) {
-                if let Some(tally) = tallies.get_mut(&domain) {
-                    tally.count(pings, -1);
-                    tally.hosts = tally.hosts.saturating_sub(1);
-                }
-            }
-        };
+        let mut tallies = Tallies::new(domains, losing);
         for &host in excluded {
-            remove(&mut tallies, host, 0);
+            tallies.remove(domains.of(host), 0);
         }
 
         let known = std::mem::take(&mut self.known);
         let penalty = (domains.all.len() as f64).ln() + PENALTY;
-        let candidate = |(&domain, tally): (&Domain, &Tally)| {
+        let candidate = |&(domain, ref tally): &(Domain, Tally)| {
             if known.contains(&domains.all[domain].scope) {
                 return tally.candidate(domain, threshold / 2.0, threshold / 2.0);
             }
@@ -189,17 +225,20 @@ impl LossFinder {
             members: BTreeMap::new(),
         };
         let mut found = Vec::new();
+        if !tallies.all.iter().any(|tally| candidate(tally).is_some()) {
+            return found;
+        }
         let losing: BTreeMap<_, _> = losing.iter().copied().collect();
         let mut done: BTreeSet<_> = excluded.iter().copied().collect();
         for _ in 0..MOST_SCOPES {
-            let candidates: Vec<_> = tallies.iter().filter_map(candidate).collect();
+            let candidates: Vec<_> = tallies.all.iter().filter_map(candidate).collect();
             let is_losing = |host| losing.contains_key(&host) && !done.contains(&host);
             let Some((best, mut hosts)) = choice.take(&candidates, is_losing) else {
                 break;
             };
             hosts.retain(|&host| done.insert(host));
             for &host in &hosts {
-                remove(&mut tallies, host, losing.get(&host).copied().unwrap_or(0));
+                tallies.remove(domains.of(host), losing.get(&host).copied().unwrap_or(0));
             }
             found.push(hosts);
             self.known.insert(domains.all[best].scope.clone());
@@ -262,7 +301,7 @@ impl ScopeChoice<'_> {
     ) -> Option<Domain> {
         let domains = self.domains;
         candidates.iter().map(|one| one.domain).find(|&domain| {
-            let is_outside = |host| domains.of(host).all(|own| own != domain);
+            let is_outside = |host| !domains.of(host).contains(&domain);
             let members = self.members[&wider].iter();
             let mut outside = members.filter(|&&host| is_losing(host) && is_outside(host));
             self.known.contains(&domains.all[domain].scope)
@@ -277,8 +316,8 @@ fn members_of(domains: &Domains, candidates: &[Candidate]) -> BTreeMap<Domain, V
         .iter()
         .map(|one| (one.domain, Vec::new()))
         .collect();
-    for (host, _) in domains.fleet().iter() {
-        for domain in domains.of(host) {
+    for host in domains.hosts_in(&|own| own.iter().any(|domain| members.contains_key(domain))) {
+        for &domain in domains.of(host) {
             members
                 .entry(domain)
                 .and_modify(|hosts: &mut Vec<_>| hosts.push(host));

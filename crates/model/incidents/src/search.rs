@@ -3,8 +3,9 @@
 //! A candidate has n hosts, k of them bad, and the rest of the fleet has N and K. Its gain is how much more likely that is with two
 //! failure rates than with one. The best candidate is taken if its gain beats a penalty, its hosts are removed, and the search repeats.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
+use foldhash::{HashMap, HashMapExt as _};
 use probe_common::index::TargetIndex;
 
 use crate::{Domains, IncidentScope, domains::Domain};
@@ -93,14 +94,16 @@ struct Search<'a> {
     domains: &'a Domains,
     question: &'a Question<'a>,
     /// The bad hosts that are left, with their domains.
-    bad: BTreeMap<TargetIndex, Vec<Domain>>,
+    bad: BTreeMap<TargetIndex, &'a [Domain]>,
     /// By domain: its bad hosts, and all its hosts, without the explained ones.
     counts: Vec<[u32; 2]>,
     /// The domains that had a bad host at the start.
     candidates: Vec<Domain>,
     hosts: u32,
-    /// By target.
-    is_explained: Vec<bool>,
+    /// A bit for each target.
+    is_explained: Vec<u64>,
+    /// By cohort: its explained hosts.
+    explained: Vec<u32>,
     /// For each label that was an anchor: how many hosts it shares with each other domain.
     pair_sizes: HashMap<Domain, HashMap<Domain, u32>>,
 }
@@ -116,10 +119,7 @@ pub(crate) fn likelihood(k: u32, n: u32) -> f64 {
 
 impl<'a> Search<'a> {
     fn new(domains: &'a Domains, question: &'a Question<'a>) -> Self {
-        let bad = question
-            .bad
-            .iter()
-            .map(|&host| (host, domains.of(host).collect()));
+        let bad = question.bad.iter().map(|&host| (host, domains.of(host)));
         let mut search = Self {
             domains,
             question,
@@ -127,10 +127,11 @@ impl<'a> Search<'a> {
             counts: domains.all.iter().map(|domain| [0, domain.size]).collect(),
             candidates: Vec::new(),
             hosts: domains.hosts,
-            is_explained: vec![false; domains.fleet().targets.len()],
+            is_explained: vec![0; domains.fleet().targets.len().div_ceil(64)],
+            explained: vec![0; domains.cohorts.len()],
             pair_sizes: HashMap::new(),
         };
-        for &domain in search.bad.values().flatten() {
+        for &domain in search.bad.values().copied().flatten() {
             search.counts[domain][0] += 1;
         }
         for &host in question.explained {
@@ -145,31 +146,55 @@ impl<'a> Search<'a> {
                 IncidentScope::Labels(_) | IncidentScope::Network(_)
             );
             let is_down = |parent: TargetIndex| {
-                search.bad.contains_key(&parent) || search.is_explained[parent.get()]
+                search.bad.contains_key(&parent) || search.is_explained(parent)
             };
-            search.counts[domain][0] > 0
-                && (is_plain || !question.is_plain)
-                && info.parent.is_none_or(is_down)
+            (is_plain || !question.is_plain) && info.parent.is_none_or(is_down)
         };
-        search.candidates = (0..domains.all.len()).filter(is_candidate).collect();
+        let with_bad = (0..domains.all.len()).filter(|&domain| search.counts[domain][0] > 0);
+        search.candidates = with_bad.filter(is_candidate).collect();
         search
+    }
+
+    fn is_explained(&self, host: TargetIndex) -> bool {
+        self.is_explained[host.get() / 64] >> (host.0 % 64) & 1 == 1
+    }
+
+    /// Returns each domain of these hosts with their number in it, in ascending order.
+    fn count(&self, hosts: &[&[Domain]]) -> Vec<(Domain, u32)> {
+        let (mut counts, mut found) = (vec![0; self.counts.len()], Vec::new());
+        // Neighbours usually belong to one cohort.
+        for same in hosts.chunk_by(|one, next| std::ptr::eq(*one, *next)) {
+            for &domain in same[0] {
+                if counts[domain] == 0 {
+                    found.push(domain);
+                }
+                counts[domain] += same.len() as u32;
+            }
+        }
+        found.sort_unstable();
+        found
+            .into_iter()
+            .map(|domain| (domain, counts[domain]))
+            .collect()
     }
 
     /// Removes a host from all counts.
     fn explain(&mut self, host: TargetIndex) {
-        if std::mem::replace(&mut self.is_explained[host.get()], true) {
+        if self.is_explained(host) {
             return;
         }
+        self.is_explained[host.get() / 64] |= 1 << (host.0 % 64);
         let was_bad = self.bad.remove(&host).is_some();
         self.hosts -= 1;
-        for domain in self.domains.of(host) {
+        self.explained[self.domains.cohort(host)] += 1;
+        for &domain in self.domains.of(host) {
             let [bad, size] = &mut self.counts[domain];
             *bad -= u32::from(was_bad);
             *size -= 1;
             if let Some(sizes) = self.pair_sizes.get_mut(&domain) {
-                self.domains
-                    .of(host)
-                    .for_each(|other| *sizes.entry(other).or_insert(1) -= 1);
+                for &other in self.domains.of(host) {
+                    *sizes.entry(other).or_insert(1) -= 1;
+                }
             }
         }
     }
@@ -281,25 +306,22 @@ impl<'a> Search<'a> {
         let domains = self.domains;
         self.pair_sizes.entry(anchor).or_insert_with(|| {
             let mut sizes = HashMap::new();
-            for (host, _) in domains.fleet().iter() {
-                if !self.is_explained[host.get()] && domains.of(host).any(|own| own == anchor) {
-                    domains
-                        .of(host)
-                        .for_each(|other| *sizes.entry(other).or_default() += 1);
+            for (cohort, explained) in domains.cohorts.iter().zip(&self.explained) {
+                if cohort.domains.contains(&anchor) {
+                    for &other in &cohort.domains {
+                        *sizes.entry(other).or_default() += cohort.hosts - explained;
+                    }
                 }
             }
             sizes
         });
-        let mut bad: BTreeMap<Domain, u32> = BTreeMap::new();
-        for &other in self
+        let anchored = self
             .bad
             .values()
-            .filter(|own| own.contains(&anchor))
-            .flatten()
-        {
-            *bad.entry(other).or_default() += 1;
-        }
-        let others = bad
+            .copied()
+            .filter(|own| own.contains(&anchor));
+        let others = self
+            .count(&anchored.collect::<Vec<_>>())
             .into_iter()
             .filter(|&(other, _)| other != anchor && self.is_label(other));
         others
@@ -337,22 +359,20 @@ impl<'a> Search<'a> {
         let mut left: Vec<_> = self
             .bad
             .values()
+            .copied()
             .filter(|own| whole.contains(own))
             .collect();
         let mut parts: Vec<Candidate> = Vec::new();
         while whole.bad < whole.size && parts.len() < MOST_PARTS {
-            let mut inside: BTreeMap<Domain, u32> = BTreeMap::new();
-            for &domain in left.iter().copied().flatten() {
-                *inside.entry(domain).or_default() += 1;
-            }
-            inside.retain(|domain, bad| {
+            let mut inside = self.count(&left);
+            inside.retain(|(domain, bad)| {
                 *bad >= LEAST_BAD
                     && 10 * *bad >= 9 * self.counts[*domain][1]
                     && self.candidates.binary_search(domain).is_ok()
             });
-            let most = inside.values().copied().max();
-            let largest = inside.iter().filter(|(_, bad)| Some(**bad) == most);
-            let Some((&domain, &bad)) = largest.min_by_key(|(domain, _)| self.preference(**domain))
+            let most = inside.iter().map(|&(_, bad)| bad).max();
+            let largest = inside.iter().filter(|(_, bad)| Some(*bad) == most);
+            let Some(&(domain, bad)) = largest.min_by_key(|(domain, _)| self.preference(*domain))
             else {
                 break;
             };

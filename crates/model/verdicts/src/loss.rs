@@ -47,6 +47,7 @@ pub struct LossHistory(pub u64);
 impl LossHistory {
     /// Appends `lost` lost pings, followed by an answered one if `is_answered`. That flag is false if only a retry got the reply.
     #[must_use]
+    #[inline]
     pub fn after(self, lost: u32, is_answered: bool, policy: LossPolicy) -> Self {
         let lost = lost.min(WINDOW);
         let pings = (self.pings() << lost | ((1 << lost) - 1)) << u32::from(is_answered);
@@ -67,6 +68,7 @@ impl LossHistory {
     }
 
     /// Returns a bit for each ping, which is set if it was lost. The newest is the lowest.
+    #[inline]
     pub fn pings(self) -> u64 {
         self.0 & ((1 << self.known()) - 1)
     }
@@ -82,6 +84,7 @@ impl LossHistory {
         interval * (self.pings().count_ones() * BEATS_EACH).min(MOST_BEATS)
     }
 
+    #[inline]
     fn known(self) -> u32 {
         (self.0 & !LOSSY).max(1).ilog2().min(WINDOW)
     }

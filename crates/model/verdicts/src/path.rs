@@ -24,6 +24,7 @@ impl Default for PathHistory {
 impl PathHistory {
     /// Returns the history with one more outcome.
     #[must_use]
+    #[inline]
     pub fn with(self, lost: bool) -> Self {
         let full = self.0 & 1 << 31;
         Self(self.0 << 1 | u32::from(lost) | full)
@@ -35,6 +36,7 @@ impl PathHistory {
     }
 
     /// Returns the history with these bits, see [`PathHistory::to_bits`].
+    #[inline]
     pub fn from_bits(bits: u32) -> Self {
         Self(bits.max(1))
     }
@@ -43,6 +45,12 @@ impl PathHistory {
     pub fn loss(self) -> Option<f64> {
         let known = self.known();
         (known > 0).then(|| f64::from(self.lost()) / f64::from(known))
+    }
+
+    /// Returns whether any of its pings was lost.
+    #[inline]
+    pub const fn has_loss(self) -> bool {
+        !self.0.is_power_of_two()
     }
 
     /// Returns how many outcomes it has.
@@ -59,6 +67,9 @@ impl PathHistory {
 /// Returns the number and the loss fraction of the path that loses significantly more than all others together, by the pooled
 /// two-proportion z-test.
 pub fn worst(paths: &[PathHistory]) -> Option<(usize, f64)> {
+    if !paths.iter().any(|path| path.has_loss()) {
+        return None;
+    }
     let share = |lost: u32, known: u32| f64::from(lost) / f64::from(known);
     let compared = paths.iter().enumerate();
     let compared = compared.filter(|(_, path)| path.known() >= MIN_OUTCOMES);

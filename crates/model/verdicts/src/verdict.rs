@@ -61,6 +61,7 @@ impl State {
     ];
 
     /// Returns the state with this number; `Pending` if there is none.
+    #[inline]
     pub const fn from_number(number: u8) -> Self {
         match number {
             1 => Self::Up,
@@ -156,6 +157,7 @@ impl Default for Overload {
 impl Overload {
     /// Returns whether a host with this health is overloaded, see [`probe_common::wire::Message::health`]. Unknown values are no
     /// load.
+    #[inline]
     pub fn shows(self, health: u32) -> bool {
         self.cause(health).is_some()
     }
@@ -204,6 +206,7 @@ pub struct PingState {
 impl PingState {
     /// Returns the ping state after one more ping.
     #[must_use]
+    #[inline]
     pub fn after(self, outcome: Outcome, policy: Policy) -> Self {
         let Self {
             state,
@@ -264,6 +267,7 @@ impl PingState {
         }
     }
 
+    #[inline]
     fn judged(self, policy: Policy) -> Self {
         let was_dead = self.state == State::Dead;
         let slow_after = if was_dead {
@@ -316,6 +320,7 @@ impl PingState {
     }
 
     /// Returns the ping state of a word, see [`PingState::to_bits`].
+    #[inline]
     pub const fn from_bits(bits: u64) -> Self {
         Self {
             state: State::from_number(bits as u8),

@@ -11,6 +11,7 @@ pub mod events;
 pub mod exposition;
 pub mod extension;
 pub mod flapping;
+pub mod fleet_cache;
 pub mod incidents;
 pub mod leadership;
 pub mod maintenance;

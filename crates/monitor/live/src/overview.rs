@@ -91,6 +91,7 @@ impl Live {
 
 impl Overview<'_> {
     /// Returns the verdict on a target.
+    #[inline]
     pub fn verdict(&self, target: TargetIndex) -> Verdict {
         match &self.shared {
             None => self.own.verdict(target),
@@ -127,16 +128,20 @@ impl Overview<'_> {
         services.find(|reading| reading.service.name == service.name)
     }
 
-    /// Returns the targets that are neither up nor pending. It reads only the verdicts: a millisecond for a million.
+    /// Returns the targets that are neither up nor pending, in ascending order.
     pub fn not_up(&self) -> Vec<TargetIndex> {
+        let mut targets = self.other_than_up();
+        targets.retain(|&index| !matches!(self.verdict(index).state(), State::Up | State::Pending));
+        targets
+    }
+
+    /// Returns the indexes that are not up, in ascending order, without reading the others. Free indexes are among them.
+    pub fn other_than_up(&self) -> Vec<TargetIndex> {
         let verdicts = match &self.shared {
             None => &self.own.live.published.verdicts,
             Some((judged, _)) => &judged.verdicts,
         };
-        let targets = (0..self.fleet.targets.len() as u32).map(TargetIndex);
-        targets
-            .filter(|&index| !matches!(verdicts.get(index).state(), State::Up | State::Pending))
-            .collect()
+        verdicts.other_than_up(self.fleet.targets.len())
     }
 
     /// Returns whether a target is `unknown` because all of its parents are dead, or are behind dead ones themselves.
@@ -180,7 +185,7 @@ impl Overview<'_> {
     /// Returns the targets that this monitor finds lossy, in ascending order.
     pub fn lossy_targets(&self) -> Vec<TargetIndex> {
         let states = &self.own.live.observed.target_states;
-        let own = (0..self.own.fleet.targets.len() as u32).map(TargetIndex);
+        let own = states.troubled(self.own.fleet.targets.len()).into_iter();
         let lossy = own.filter(|&index| {
             states.loss(index).is_lossy()
                 && self
@@ -221,8 +226,19 @@ impl Overview<'_> {
 
     /// Counts targets by state.
     pub fn targets_by_state(&self) -> CountsByState {
-        let targets = self.fleet.iter();
-        self.count(targets.map(|(index, _)| (index, self.verdict(index))))
+        let sizes = self.own.live.group_sizes.get(&self.fleet, || {
+            let mut sizes = vec![0; self.fleet.groups.len()];
+            for (_, target) in self.fleet.iter() {
+                sizes[self.fleet.class_of(target).group as usize] += 1;
+            }
+            sizes
+        });
+        let others = self.other_than_up().into_iter();
+        let mut counts = self.count(others.map(|index| (index, self.verdict(index))));
+        for (counts, size) in counts.iter_mut().zip(sizes.iter()) {
+            counts[State::Up as usize] += size - counts.iter().sum::<u64>();
+        }
+        counts
     }
 
     /// Counts the targets in maintenance by state.

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Class, Detail, Probe, Service, Target, TargetId};
 use heartprobe_rows::{
-    Observed, histograms::RttHistogram, path_quality::MtuStatus, paths::WorstPath,
+    Observed, histograms::RttHistogram, marks::union, path_quality::MtuStatus, paths::WorstPath,
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
@@ -145,7 +145,15 @@ impl Snapshot<'_> {
             Detail::All => None,
             Detail::Groups => Some(Vec::new()),
             Detail::Exceptions => {
-                let exceptions = self.readings(None).filter(is_exception);
+                let (live, len) = (self.live, self.fleet.targets.len());
+                let flapping: Vec<_> = self.flapping.iter().map(|row| TargetIndex(row.0)).collect();
+                let candidates = union(&[
+                    &live.published.verdicts.other_than_up(len),
+                    &live.observed.target_states.troubled(len),
+                    &live.observed.paths.with_loss(len),
+                    &flapping,
+                ]);
+                let exceptions = self.readings(Some(&candidates)).filter(is_exception);
                 Some(exceptions.map(|reading| reading.index).collect())
             }
         }
@@ -199,6 +207,7 @@ impl<'a> ServiceReading<'a> {
 
 impl<'a> TargetReading<'a> {
     /// Reads a target; `None` if there is none with this number.
+    #[inline]
     pub(super) fn new(snapshot: &'a Snapshot<'a>, index: TargetIndex) -> Option<Self> {
         let (table, verdicts) = (
             &snapshot.live.observed.table,

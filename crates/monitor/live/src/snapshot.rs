@@ -23,6 +23,7 @@ use crate::{
     events::Events,
     extension::Extensions,
     flapping::Flapping,
+    fleet_cache::FleetCache,
     incidents::IncidentBoard,
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
@@ -58,6 +59,8 @@ pub struct Live {
     pub shared: OnceLock<SharedFleet>,
     /// What features add.
     pub extensions: Extensions,
+    /// The number of targets in each group of the whole fleet.
+    pub(crate) group_sizes: FleetCache<Vec<u64>>,
 }
 
 /// What the publisher has concluded. Only it writes here, once the state of the last run is restored.
@@ -135,6 +138,7 @@ impl Live {
             events: Events::default(),
             shared: OnceLock::new(),
             extensions: Extensions::default(),
+            group_sizes: FleetCache::default(),
         }
     }
 
@@ -183,6 +187,7 @@ impl Snapshot<'_> {
     }
 
     /// Returns the verdict on a target.
+    #[inline]
     pub fn verdict(&self, target: TargetIndex) -> Verdict {
         self.live.published.verdicts.get(target)
     }

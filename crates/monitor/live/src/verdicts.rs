@@ -10,9 +10,10 @@ use std::{
     },
 };
 
-use heartprobe_rows::zeroed::Zeroed;
+use heartprobe_rows::{marks::Marks, zeroed::Zeroed};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
+use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 const MILLISECOND: u64 = 1_000_000;
@@ -29,11 +30,13 @@ impl Verdict {
     }
 
     /// Returns the state.
+    #[inline]
     pub const fn state(self) -> State {
         State::from_number((self.0 & 7) as u8)
     }
 
     /// Returns when the state began, to the millisecond.
+    #[inline]
     pub const fn since(self) -> Moment {
         Moment((self.0 >> (3 + Cause::BITS)) * MILLISECOND)
     }
@@ -67,6 +70,8 @@ impl fmt::Debug for Verdict {
 #[derive(Debug)]
 pub struct Verdicts<I> {
     words: Zeroed<AtomicU64>,
+    /// The indexes whose verdict is `up`.
+    up: Marks,
     by: PhantomData<I>,
 }
 
@@ -78,25 +83,36 @@ where
     pub fn new(count: usize) -> Self {
         Self {
             words: Zeroed::new(count),
+            up: Marks::new(count),
             by: PhantomData,
         }
     }
 
     /// Returns the verdict at an index.
+    #[inline]
     pub fn get(&self, index: I) -> Verdict {
         Verdict(self.words[index].load(Relaxed))
     }
 
     /// Stores a new verdict. For the publisher alone.
     pub fn set(&self, index: I, verdict: Verdict) {
-        self.words[index].store(verdict.0, Relaxed);
+        let word = &self.words[index];
+        word.store(verdict.0, Relaxed);
+        if let Some(position) = self.words.element_offset(word) {
+            self.up.set(position, verdict.state() == State::Up);
+        }
+    }
+}
+
+impl Verdicts<TargetIndex> {
+    /// Returns the indexes below `len` whose verdict is not `up`, in ascending order. Free indexes are among them.
+    pub fn other_than_up(&self, len: usize) -> Vec<TargetIndex> {
+        self.up.unmarked(len)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use probe_common::index::TargetIndex;
-
     use super::*;
 
     #[test]
@@ -117,5 +133,8 @@ mod tests {
             );
         }
         assert_eq!(verdicts.get(first).state(), State::Pending);
+        assert_eq!(verdicts.other_than_up(2), [first, second]);
+        verdicts.set(second, Verdict::new(State::Up, &Cause::Answers, years));
+        assert_eq!(verdicts.other_than_up(2), [first]);
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! It reads the verdicts and not the events, of which a large outage has more than any reader is guaranteed to get.
 
+mod changes;
 mod gray;
 mod saved_paths;
 mod storage;
@@ -21,7 +22,7 @@ use heartprobe_live::{incidents::archive, snapshot::Live};
 use heartprobe_metrics::{MonitorMetrics, Unfit};
 use heartprobe_os::{clock, threads};
 
-use self::{gray::GrayFailures, storage::IncidentStorage, view::LiveView};
+use self::{changes::ChangeFinder, gray::GrayFailures, storage::IncidentStorage, view::LiveView};
 use crate::cluster::ClusterView;
 
 /// The time between two steps while verdicts change, and while none does.
@@ -30,6 +31,10 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// During a large outage that does not change, the pause is so many times as long as a step.
 const IDLE_PAUSE: u32 = 19;
+
+/// How often the tracker reads all hosts that are not well, whatever has changed. A verdict that changes twice during a step could
+/// otherwise stay misread.
+const FULL_READ_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Publishes the incidents of the last run, and starts the thread.
 pub async fn start(
@@ -66,6 +71,8 @@ pub async fn start(
         tracker,
         storage,
         gray,
+        finder: ChangeFinder::default(),
+        last_full_read: Instant::now(),
         started: Instant::now(),
         has_judged: false,
     };
@@ -81,6 +88,8 @@ struct IncidentDriver {
     tracker: Tracker,
     storage: Option<IncidentStorage>,
     gray: GrayFailures,
+    finder: ChangeFinder,
+    last_full_read: Instant,
     started: Instant,
     has_judged: bool,
 }
@@ -138,13 +147,23 @@ impl IncidentDriver {
         }
         let (overview, settings) = (self.live.overview(), board.settings.load_full());
         self.gray.refresh(&self.live, &overview, &settings, time);
-        let view = LiveView::new(
+        let changed = self.gray.take_changed();
+        let mut view = LiveView::new(
             overview,
             &self.live,
             &self.gray,
             time,
             self.started.elapsed(),
         );
+        if self.last_full_read.elapsed() >= FULL_READ_INTERVAL {
+            (self.finder, self.last_full_read) = (ChangeFinder::default(), Instant::now());
+        }
+        if role == Role::Unable {
+            // The tracker reads nothing now, so it must read everything afterwards.
+            self.finder = ChangeFinder::default();
+        } else {
+            view.find_changes(&mut self.finder, &changed);
+        }
         let mut changes = self.tracker.step(&Step {
             view: &view,
             settings: &settings,

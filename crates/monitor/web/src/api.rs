@@ -7,6 +7,7 @@ mod event_stream;
 pub mod events;
 pub mod groups;
 pub mod incidents;
+mod layout;
 pub mod maintenance;
 mod monitor;
 pub mod parameters;

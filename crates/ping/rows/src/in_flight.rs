@@ -51,6 +51,7 @@ pub struct PingsInFlight {
 
 impl PingsInFlight {
     /// Adds a ping that ends `timeout` (ns) after it was sent.
+    #[inline]
     pub fn push(&mut self, timeout: u64, flight: PingInFlight) {
         let at = self
             .queues
@@ -64,10 +65,26 @@ impl PingsInFlight {
     }
 
     /// Removes and returns the next ping whose timeout has ended at `now`.
+    #[inline]
     pub fn pop_ended(&mut self, now: Moment) -> Option<PingInFlight> {
         self.queues
             .iter_mut()
             .find_map(|(timeout, queue)| queue.pop_front_if(|flight| flight.at + *timeout <= now))
+    }
+
+    /// Returns when the first `wanted` ping ends, among those that end by `until`.
+    pub fn first_end(
+        &self,
+        until: Moment,
+        wanted: impl Fn(PingInFlight) -> bool,
+    ) -> Option<Moment> {
+        let first = |(timeout, queue): &(u64, VecDeque<PingInFlight>)| {
+            let mut ending = queue
+                .iter()
+                .take_while(|flight| flight.at + *timeout <= until);
+            Some(ending.find(|flight| wanted(**flight))?.at + *timeout)
+        };
+        self.queues.iter().filter_map(first).min()
     }
 
     /// Returns when the next ping ends.

@@ -7,6 +7,7 @@ pub mod engine;
 mod findings;
 pub mod histograms;
 pub mod in_flight;
+pub mod marks;
 mod observed;
 pub mod outages;
 pub mod path_quality;

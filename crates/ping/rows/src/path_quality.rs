@@ -2,10 +2,13 @@
 
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed};
 
-use heartprobe_verdicts::baseline::RttBaseline;
+use heartprobe_verdicts::baseline::{RttBaseline, Slowness};
 use probe_common::index::TargetIndex;
 
-use super::zeroed::Zeroed;
+use super::{
+    marks::{Marks, union},
+    zeroed::Zeroed,
+};
 
 /// What the large pings of a target have shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +36,9 @@ impl MtuStatus {
 pub struct PathQuality {
     baselines: Zeroed<AtomicU64>,
     mtus: Zeroed<AtomicU16>,
+    /// The targets that are slower than usual, and those whose large pings fail.
+    slow: Marks,
+    limited: Marks,
 }
 
 impl PathQuality {
@@ -41,10 +47,18 @@ impl PathQuality {
         Self {
             baselines: Zeroed::new(targets),
             mtus: Zeroed::new(targets),
+            slow: Marks::new(targets),
+            limited: Marks::new(targets),
         }
     }
 
+    /// Returns the targets below `len` that are slower than usual, or whose large pings fail.
+    pub fn degraded(&self, len: usize) -> Vec<TargetIndex> {
+        union(&[&self.slow.marked(len), &self.limited.marked(len)])
+    }
+
     /// Returns what was learnt from a target's round-trip times.
+    #[inline]
     pub fn baseline(&self, target: TargetIndex) -> RttBaseline {
         RttBaseline::from_bits(self.baselines[target].load(Relaxed))
     }
@@ -58,9 +72,14 @@ impl PathQuality {
             Relaxed,
             Relaxed,
         );
+        self.slow.set(
+            target.get(),
+            self.baseline(target).slowness() != Slowness::Usual,
+        );
     }
 
     /// Returns what a target's large pings have shown.
+    #[inline]
     pub fn mtu(&self, target: TargetIndex) -> MtuStatus {
         match self.mtus[target].load(Relaxed) {
             0 => MtuStatus::Fine,
@@ -77,11 +96,13 @@ impl PathQuality {
             MtuStatus::Limited(size) => size,
         };
         self.mtus[target].store(word, Relaxed);
+        self.limited.set(target.get(), status != MtuStatus::Fine);
     }
 
     /// Forgets a target, because its number may be reused.
     pub fn clear(&self, target: TargetIndex) {
         self.baselines[target].store(0, Relaxed);
+        self.slow.set(target.get(), false);
         self.set_mtu(target, MtuStatus::Fine);
     }
 }

@@ -5,13 +5,15 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use heartprobe_verdicts::path::{PathHistory, worst};
 use probe_common::{index::TargetIndex, ports::MOST_PATHS};
 
-use super::zeroed::Zeroed;
+use super::{marks::Marks, zeroed::Zeroed};
 
 /// A history for each path of each target.
 #[derive(Debug)]
 pub struct Paths {
-    paths: usize,
+    per_target: usize,
     histories: Zeroed<AtomicU32>,
+    /// The targets with a lost ping in any history.
+    with_loss: Marks,
 }
 
 /// The path of a target that loses more than the others.
@@ -29,12 +31,14 @@ impl Paths {
         let paths = usize::from(paths).clamp(1, MOST_PATHS.into());
         let kept = if paths == 1 { 0 } else { targets * paths };
         Self {
-            paths,
+            per_target: paths,
             histories: Zeroed::new(kept),
+            with_loss: Marks::new(targets),
         }
     }
 
     /// Records that a ping by a path was answered. Only for the prober.
+    #[inline]
     pub fn record_answer(&self, target: TargetIndex, path: u32) {
         self.record(target, path, false);
     }
@@ -44,11 +48,28 @@ impl Paths {
         self.record(target, path, true);
     }
 
+    #[inline]
     fn record(&self, target: TargetIndex, path: u32, lost: bool) {
         if let Some(history) = self.of(target).get(path as usize) {
-            let next = PathHistory::from_bits(history.load(Relaxed)).with(lost);
+            let before = PathHistory::from_bits(history.load(Relaxed));
+            let next = before.with(lost);
             history.store(next.to_bits(), Relaxed);
+            if next.has_loss() != before.has_loss() {
+                self.update_mark(target);
+            }
         }
+    }
+
+    fn update_mark(&self, target: TargetIndex) {
+        let mut histories = self.of(target).iter();
+        let has_loss =
+            histories.any(|history| PathHistory::from_bits(history.load(Relaxed)).has_loss());
+        self.with_loss.set(target.get(), has_loss);
+    }
+
+    /// Returns the targets below `len` that have lost a ping on any path. No other target has a [worst](Self::worst) path.
+    pub fn with_loss(&self, len: usize) -> Vec<TargetIndex> {
+        self.with_loss.marked(len)
     }
 
     /// Forgets a target, because its number may be reused. Only for the prober.
@@ -56,6 +77,7 @@ impl Paths {
         for history in self.of(target) {
             history.store(0, Relaxed);
         }
+        self.update_mark(target);
     }
 
     /// Returns the path of a target that loses significantly more than the others, if there is one.
@@ -76,10 +98,11 @@ impl Paths {
         histories.map(|history| PathHistory::from_bits(history.load(Relaxed)).loss())
     }
 
+    #[inline]
     fn of(&self, target: TargetIndex) -> &[AtomicU32] {
-        let first = target.get() * self.paths;
+        let first = target.get() * self.per_target;
         self.histories
-            .get(first..first + self.paths)
+            .get(first..first + self.per_target)
             .unwrap_or_default()
     }
 }

@@ -68,12 +68,14 @@ impl RecentPings {
         }
     }
 
+    #[inline]
     fn ring(&self, target: TargetIndex) -> Option<&PingRing> {
         let ring = self.rings.get(target.get());
         ring.filter(|_| !self.is_off.load(Relaxed))
     }
 
     /// Adds a ping with its round-trip time, ns; `None`: it was missed. Only for the prober.
+    #[inline]
     pub fn add(&self, target: TargetIndex, rtt_ns: Option<u32>) {
         if let Some(ring) = self.ring(target) {
             let next = usize::from(ring.next.load(Relaxed));

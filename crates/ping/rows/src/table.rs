@@ -59,11 +59,13 @@ impl Table {
     }
 
     /// Returns the rows: first those of targets, then those of services.
+    #[inline]
     pub fn rows(&self) -> &[Row] {
         &self.rows[..self.len]
     }
 
     /// Returns the clocks of the targets' hosts.
+    #[inline]
     pub fn clocks(&self) -> &[HostClock] {
         &self.clocks[..self.len]
     }

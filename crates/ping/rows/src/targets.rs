@@ -10,7 +10,7 @@ use probe_common::{index::TargetIndex, row::Row};
 use serde::{Deserialize, Serialize};
 use zerocopy::FromZeros;
 
-use super::zeroed::Zeroed;
+use super::{marks::Marks, zeroed::Zeroed};
 
 /// This monitor's opinion of a target, from pings and beats. The publisher combines the opinions of all monitors into the verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,6 +34,7 @@ impl Opinion {
         (self.state as u64) << 4 | beats
     }
 
+    #[inline]
     const fn from_bits(bits: u64) -> Self {
         Self {
             state: State::from_number((bits >> 4 & 7) as u8),
@@ -47,7 +48,11 @@ impl Opinion {
 
 /// The state of all targets.
 #[derive(Debug)]
-pub struct TargetStates(Zeroed<TargetEntry>);
+pub struct TargetStates {
+    entries: Zeroed<TargetEntry>,
+    /// See [`Self::troubled`].
+    troubled: Marks,
+}
 
 #[derive(Debug, FromZeros)]
 struct TargetEntry {
@@ -84,31 +89,38 @@ pub struct TargetCounts {
 impl TargetStates {
     /// Creates it for `targets` targets, all pending.
     pub fn new(targets: u32) -> Self {
-        Self(Zeroed::new(targets as usize))
+        Self {
+            entries: Zeroed::new(targets as usize),
+            troubled: Marks::new(targets as usize),
+        }
     }
 
     /// Returns how many targets it can hold.
     pub fn capacity(&self) -> u32 {
-        self.0.len() as u32
+        self.entries.len() as u32
     }
 
     /// Returns the state of a target by pings.
+    #[inline]
     pub fn get(&self, target: TargetIndex) -> PingState {
         PingState::from_bits(self.word(target) & !Opinion::BITS)
     }
 
     /// Returns the opinion of a target.
+    #[inline]
     pub fn opinion(&self, target: TargetIndex) -> Opinion {
         Opinion::from_bits(self.word(target))
     }
 
+    #[inline]
     fn word(&self, target: TargetIndex) -> u64 {
-        self.0[target].ping_state.load(Relaxed)
+        self.entries[target].ping_state.load(Relaxed)
     }
 
     /// Returns how many pings of a target have left.
+    #[inline]
     pub fn pings(&self, target: TargetIndex) -> u32 {
-        self.0[target].pings.load(Relaxed)
+        self.entries[target].pings.load(Relaxed)
     }
 
     /// Returns what is counted of a target.
@@ -118,14 +130,14 @@ impl TargetStates {
             pongs: rows[target].received(),
             late: self.late(target),
             boots: self.boots(target),
-            boot: self.0[target].boot.load(Relaxed),
+            boot: self.entries[target].boot.load(Relaxed),
         }
     }
 
     /// Continues the counts of an earlier run. To be called before the target is probed.
     pub fn set_counts(&self, rows: &[Row], target: TargetIndex, counts: TargetCounts) {
         rows[target].set_received(counts.pongs);
-        let entry = &self.0[target];
+        let entry = &self.entries[target];
         for (count, earlier) in [
             (&entry.pings, counts.pings),
             (&entry.late, counts.late),
@@ -137,40 +149,59 @@ impl TargetStates {
     }
 
     /// Returns how many pongs of a target were late.
+    #[inline]
     pub fn late(&self, target: TargetIndex) -> u32 {
-        self.0[target].late.load(Relaxed)
+        self.entries[target].late.load(Relaxed)
     }
 
     /// Returns how often the host of a target has restarted.
+    #[inline]
     pub fn boots(&self, target: TargetIndex) -> u32 {
-        self.0[target].boots.load(Relaxed)
+        self.entries[target].boots.load(Relaxed)
     }
 
     /// Stores the ping state and the opinion of a target. Only for the prober.
     pub fn set(&self, target: TargetIndex, ping_state: PingState, opinion: Opinion) {
         let word = ping_state.to_bits() | opinion.to_bits();
-        self.0[target].ping_state.store(word, Relaxed);
+        self.entries[target].ping_state.store(word, Relaxed);
+        self.update_mark(target);
+    }
+
+    /// Returns the targets below `len` that miss pings, have lost some recently, or that this monitor finds dead or unknown.
+    pub fn troubled(&self, len: usize) -> Vec<TargetIndex> {
+        self.troubled.marked(len)
+    }
+
+    fn update_mark(&self, target: TargetIndex) {
+        let is_troubled = self.get(target).missed > 0
+            || self.loss(target).pings() != 0
+            || matches!(self.opinion(target).state, State::Dead | State::Unknown);
+        self.troubled.set(target.get(), is_troubled);
     }
 
     /// Returns which of a target's last pings were lost.
+    #[inline]
     pub fn loss(&self, target: TargetIndex) -> LossHistory {
-        LossHistory(self.0[target].loss.load(Relaxed))
+        LossHistory(self.entries[target].loss.load(Relaxed))
     }
 
     /// Continues the loss history of an earlier run.
     pub fn restore_loss(&self, target: TargetIndex, history: LossHistory) {
-        self.0[target].loss.store(history.0, Relaxed);
+        self.entries[target].loss.store(history.0, Relaxed);
+        self.update_mark(target);
     }
 
     /// Returns how many of a target's pings were answered and lost, modulo 2^16.
+    #[inline]
     pub fn tally(&self, target: TargetIndex) -> [u16; 2] {
-        self.0[target]
+        self.entries[target]
             .tally
             .each_ref()
             .map(|count| count.load(Relaxed))
     }
 
     /// Adds pings to the loss history, see [`LossHistory::after`]. Only for the prober.
+    #[inline]
     pub fn record_loss(
         &self,
         target: TargetIndex,
@@ -178,29 +209,35 @@ impl TargetStates {
         is_answered: bool,
         policy: LossPolicy,
     ) {
-        let entry = &self.0[target];
-        entry.loss.store(
-            self.loss(target).after(lost, is_answered, policy).0,
-            Relaxed,
-        );
+        let entry = &self.entries[target];
+        let before = self.loss(target);
+        let after = before.after(lost, is_answered, policy);
+        // The history of a healthy target does not change.
+        if after != before {
+            entry.loss.store(after.0, Relaxed);
+            self.update_mark(target);
+        }
         for (count, more) in entry.tally.iter().zip([is_answered.into(), lost as u16]) {
             count.store(count.load(Relaxed).wrapping_add(more), Relaxed);
         }
     }
 
     /// Counts a ping that left. Only for the prober.
+    #[inline]
     pub fn count_ping(&self, target: TargetIndex) {
-        self.0[target].pings.fetch_add(1, Relaxed);
+        let pings = &self.entries[target].pings;
+        pings.store(pings.load(Relaxed).wrapping_add(1), Relaxed);
     }
 
     /// Counts a late pong. Only for the prober.
     pub fn count_late(&self, target: TargetIndex) {
-        self.0[target].late.fetch_add(1, Relaxed);
+        self.entries[target].late.fetch_add(1, Relaxed);
     }
 
     /// Notes the boot (0 = not known) that a pong reported. Only for the prober.
+    #[inline]
     pub fn see_boot(&self, target: TargetIndex, boot: u32) {
-        let entry = &self.0[target];
+        let entry = &self.entries[target];
         let before = entry.boot.load(Relaxed);
         if boot == 0 || boot == before {
             return;
@@ -213,7 +250,7 @@ impl TargetStates {
 
     /// Forgets a target, because its number may be reused. Only for the prober.
     pub fn clear(&self, target: TargetIndex) {
-        let entry = &self.0[target];
+        let entry = &self.entries[target];
         entry
             .ping_state
             .store(PingState::default().to_bits(), Relaxed);
@@ -233,6 +270,7 @@ impl TargetStates {
         for word in [pings, late, boot, boots] {
             word.store(0, Relaxed);
         }
+        self.update_mark(target);
     }
 }
 

@@ -54,6 +54,7 @@ impl<T> Zeroed<T> {
 impl<T> Deref for Zeroed<T> {
     type Target = [T];
 
+    #[inline]
     fn deref(&self) -> &[T] {
         // SAFETY: the mapping is aligned to a page, holds `len` valid entries, and lives as long as `self`.
         unsafe { std::slice::from_raw_parts(self.memory.as_ptr().cast(), self.len) }

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use heartprobe_fleet::{Fleet, Origin};
 
 use super::{
-    fleet::{fleet, rack},
+    fleet::{fleet, rack, site},
     messy::{DAY, MINUTE, Trial, fleet_with_web, web},
     world::World,
 };
@@ -54,6 +54,17 @@ fn stale_inventory_is_one_ticket_and_hides_no_death() {
             ["fleet: 91 of 3,000 hosts down, never answered"]
         );
     }
+}
+
+#[test]
+fn site_with_more_stale_hosts_than_others_does_not_page() {
+    let mut trial = Trial::new(&discovered(&fleet(3_000, false)));
+    trial.kill(site(1).step_by(13).chain([5, 2_005]), 0);
+    assert_eq!(trial.run_until(DAY).pages(), [""; 0]);
+    assert_eq!(
+        trial.messages(Severity::Warning),
+        ["fleet: 79 of 3,000 hosts down, never answered"]
+    );
 }
 
 #[test]

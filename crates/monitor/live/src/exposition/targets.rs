@@ -3,9 +3,14 @@
 use std::io;
 
 use heartprobe_fleet::Detail;
-use heartprobe_rows::histograms::TARGET_RTT_BOUNDS_NS;
+use heartprobe_rows::{histograms::TARGET_RTT_BOUNDS_NS, marks::union};
+use probe_common::index::TargetIndex;
 
-use super::{SampleValue, bounds, further_labels, text::Text, up_to_target};
+use super::{
+    SampleValue, bounds, further_labels,
+    text::{self, Text},
+    up_to_target,
+};
 use crate::{readings::TargetReading, snapshot::Snapshot};
 
 /// A family with one sample for each target.
@@ -22,6 +27,10 @@ pub const SERIES_PER_TARGET: usize = PER_TARGET.len();
 
 /// Series of a target's own histogram, with its sum, count and last bucket.
 pub const SERIES_PER_HISTOGRAM: usize = TARGET_RTT_BOUNDS_NS.len() + 3;
+
+/// With `detail: exceptions`, at most this many targets get all families. When a site dies, Prometheus would otherwise create a
+/// million series within one scrape, and page late.
+pub(super) const MOST_COMPLETE: usize = 5_000;
 
 const PER_TARGET: [PerTarget; 14] = [
     PerTarget {
@@ -201,9 +210,24 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
     };
     let sparse = snapshot.readings(detailed.as_deref()).filter(has_sparse);
     let sparse: Vec<_> = sparse.map(|reading| reading.index).collect();
-    let usual = PER_TARGET
-        .iter()
-        .map(|family| (family, detailed.as_deref()));
+    let complete = detailed
+        .as_deref()
+        .map(|exceptions| most_telling(snapshot, exceptions));
+    let lossy = snapshot
+        .readings(Some(&sparse))
+        .filter(TargetReading::is_lossy);
+    let lossy: Vec<_> = lossy.map(|reading| reading.index).collect();
+    let lossy = complete
+        .as_deref()
+        .map(|complete| union(&[complete, &lossy]));
+    let usual = PER_TARGET.iter().map(|family| {
+        let targets = match family.name {
+            "heartprobe_target_up" | "heartprobe_target_state" => &detailed,
+            "heartprobe_target_lossy" => &lossy,
+            _ => &complete,
+        };
+        (family, targets.as_deref())
+    });
     let sparse = SPARSE.iter().map(|family| (family, Some(&*sparse)));
     let has_certificates = snapshot.fleet.detail != Detail::Groups
         && snapshot
@@ -212,6 +236,7 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
             .iter()
             .any(|class| class.http.is_some());
     let certificates = (&CERTIFICATE, (!has_certificates).then_some(&[][..]));
+    let (mut last_set, mut last_labels) = (None, Vec::new());
     for (family, targets) in usual.chain(sparse).chain([certificates]) {
         text.family(family.name, family.kind, family.help);
         let before = up_to_target(family.name, groups);
@@ -222,13 +247,27 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
             let group = reading.class.group as usize;
             text.push(&before[group]);
             text.target(reading.target.label());
-            text.push(&after[group]);
-            text.labels(snapshot.fleet.labels_of(reading.target));
+            // Neighbours usually share their labels.
+            let set = Some((group, reading.target.labels));
+            if std::mem::replace(&mut last_set, set) != set {
+                last_labels.clone_from(&after[group]);
+                text::end_labels(&mut last_labels, snapshot.fleet.labels_of(reading.target));
+            }
+            text.push(&last_labels);
             text.value(&value);
             text.end()?;
         }
     }
     Ok(())
+}
+
+/// Returns the exceptions that get all families. Hosts that answer come first, because the other values of a silent host stand still.
+fn most_telling(snapshot: &Snapshot<'_>, exceptions: &[TargetIndex]) -> Vec<TargetIndex> {
+    let is_up = |target: &TargetIndex| snapshot.verdict(*target).state().is_up();
+    let (mut chosen, silent): (Vec<_>, Vec<_>) = exceptions.iter().copied().partition(is_up);
+    chosen.extend(silent);
+    chosen.truncate(MOST_COMPLETE);
+    union(&[&chosen])
 }
 
 pub(super) fn write_histograms(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {

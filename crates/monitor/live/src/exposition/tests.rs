@@ -1,14 +1,14 @@
 use std::{collections::HashMap, sync::Arc};
 
-use heartprobe_fleet::{Detail, Fleet};
+use heartprobe_fleet::{Detail, Fleet, Name, Target};
 use heartprobe_rows::table::Table;
 use heartprobe_time::Moment;
 use heartprobe_values as parse;
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::{index::TargetIndex, maps::Fate};
 
 use super::*;
-use crate::{snapshot::Live, testing::*};
+use crate::{snapshot::Live, testing::*, verdicts::Verdict};
 
 #[test]
 fn sample_scrape() {
@@ -227,5 +227,50 @@ fn empty_fleet_has_metrics() {
     assert_eq!(
         families["heartprobe_pongs_total"].series.len(),
         Fate::ALL.len()
+    );
+}
+
+#[test]
+fn large_outage_has_few_series_for_each_host() {
+    let count = targets::MOST_COMPLETE + 100;
+    let target = |number: usize| {
+        Some(Target {
+            name: Name::Given(format!("h{number}").into()),
+            ..Target::default()
+        })
+    };
+    let fleet = Fleet {
+        detail: Detail::Exceptions,
+        ..Fleet::of_group("web", (0..count).map(target).collect())
+    };
+    let live = Live::new(Table::in_memory(count as u32).unwrap().into(), count, 1);
+    live.fleet.store(fleet.into());
+    let slow = TargetIndex(count as u32 - 1);
+    for index in (0..count as u32).map(TargetIndex) {
+        let state = if index == slow {
+            State::Overloaded
+        } else {
+            State::Dead
+        };
+        live.published
+            .verdicts
+            .set(index, Verdict::new(state, &Cause::Missed(3), Moment(0)));
+    }
+    let text = text(&Exporter {
+        live: live.into(),
+        ..sample()
+    });
+    let series = |family: &str| {
+        text.lines()
+            .filter(|line| line.starts_with(family))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(series("heartprobe_target_up{").len(), count);
+    assert_eq!(series("heartprobe_target_state{").len(), count);
+    let pings = series("heartprobe_target_pings_total{");
+    assert_eq!(pings.len(), targets::MOST_COMPLETE);
+    assert!(
+        pings.last().unwrap().contains(&format!("\"h{}\"", slow.0)),
+        "it answers"
     );
 }

@@ -57,7 +57,7 @@ impl<'a> Text<'a> {
     /// Adds the part of a line before its value.
     pub fn series<const N: usize>(&mut self, name: &str, labels: [(&str, &str); N]) {
         self.push(&series(name, labels));
-        self.push(b"} ");
+        self.push(if labels.is_empty() { b" " } else { b"} " });
     }
 
     /// Adds a part of a line as it is.
@@ -95,11 +95,7 @@ impl<'a> Text<'a> {
     /// Adds the last labels of a line.
     #[inline]
     pub fn labels(&mut self, labels: &[(Arc<str>, Arc<str>)]) {
-        for (name, value) in labels {
-            self.push(b",");
-            label(&mut self.buffer, name, value);
-        }
-        self.push(b"} ");
+        end_labels(&mut self.buffer, labels);
     }
 
     /// Writes the same as `Display`, several times faster: otherwise it would take most of the time of a large scrape.
@@ -162,6 +158,15 @@ fn start_line(name: &str, labels: &[(&str, &str)]) -> Vec<u8> {
     line
 }
 
+/// Appends the last labels of a line.
+pub fn end_labels(line: &mut Vec<u8>, labels: &[(Arc<str>, Arc<str>)]) {
+    for (name, value) in labels {
+        line.push(b',');
+        label(line, name, value);
+    }
+    line.extend_from_slice(b"} ");
+}
+
 /// Appends `name="value"`.
 pub fn label(line: &mut Vec<u8>, name: &str, value: &str) {
     line.extend_from_slice(name.as_bytes());
@@ -172,6 +177,12 @@ pub fn label(line: &mut Vec<u8>, name: &str, value: &str) {
 
 /// Appends the value of a label. Backslash, quote and line feed are escaped.
 fn escape(line: &mut Vec<u8>, value: &str) {
+    if !value
+        .bytes()
+        .any(|byte| matches!(byte, b'\\' | b'"' | b'\n'))
+    {
+        return line.extend_from_slice(value.as_bytes());
+    }
     for &byte in value.as_bytes() {
         match byte {
             b'\\' => line.extend_from_slice(b"\\\\"),

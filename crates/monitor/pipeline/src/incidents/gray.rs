@@ -1,11 +1,11 @@
 //! Finds gray failures, which change no verdict: loss, round-trip times far above the usual ones, and MTU black holes.
 
 use std::{
-    collections::HashMap,
     sync::Arc,
     time::{Duration, Instant},
 };
 
+use foldhash::HashMap;
 use heartprobe_fleet::Fleet;
 use heartprobe_incidents::{
     HostCondition, IncidentKind, IncidentSettings, Measurement, Symptom,
@@ -13,7 +13,7 @@ use heartprobe_incidents::{
 };
 use heartprobe_live::{overview::Overview, readings::TargetReading, snapshot::Live};
 use heartprobe_os::clock;
-use heartprobe_rows::path_quality::MtuStatus;
+use heartprobe_rows::{marks::union, path_quality::MtuStatus};
 use heartprobe_verdicts::{
     baseline::{RttBaseline, Slowness},
     verdict::State,
@@ -40,6 +40,11 @@ pub struct GrayFailures {
     /// The paths of the last run whose targets are not in the fleet yet.
     earlier: SavedPaths,
     fleet: Arc<Fleet>,
+    own_fleet: Arc<Fleet>,
+    /// The hosts of these fleets that this monitor does not ping; `None` until they are needed.
+    not_pinged: Option<Vec<TargetIndex>>,
+    /// The hosts whose condition has changed since the last [`Self::take_changed`].
+    changed: Vec<TargetIndex>,
     next_search: Option<Instant>,
     last_sample: Option<Instant>,
 }
@@ -82,12 +87,14 @@ impl GrayFailures {
         time: u64,
     ) {
         let began = Instant::now();
-        if self.next_search.is_some_and(|next| began < next)
-            && Arc::ptr_eq(&self.fleet, &overview.fleet)
-        {
+        let is_same_fleet = Arc::ptr_eq(&self.fleet, &overview.fleet)
+            && Arc::ptr_eq(&self.own_fleet, &overview.own.fleet);
+        if !is_same_fleet {
+            (self.fleet, self.own_fleet) = (overview.fleet.clone(), overview.own.fleet.clone());
+            self.not_pinged = None;
+        } else if self.next_search.is_some_and(|next| began < next) {
             return;
         }
-        self.fleet = overview.fleet.clone();
         self.earlier.restore(live, &overview.own.fleet, time);
         let is_sample_due = self
             .last_sample
@@ -96,9 +103,32 @@ impl GrayFailures {
             self.last_sample = Some(began);
             sample_round_trips(live, overview, settings);
         }
+        let before = std::mem::take(&mut self.conditions);
         self.search(live, overview, settings, time);
+        self.note_changes(before);
         self.next_search =
             Some(began + (began.elapsed() * PAUSE).clamp(SHORTEST_PAUSE, LONGEST_PAUSE));
+    }
+
+    /// Returns the hosts whose condition has changed since the last call.
+    pub fn take_changed(&mut self) -> Vec<TargetIndex> {
+        std::mem::take(&mut self.changed)
+    }
+
+    /// Compares the conditions with those of the last search. A symptom that lasts keeps its time, and so is no change.
+    fn note_changes(&mut self, mut before: HashMap<TargetIndex, HostCondition>) {
+        for (&host, condition) in &mut self.conditions {
+            match (before.remove(&host), condition) {
+                (Some(HostCondition::Symptom(old)), HostCondition::Symptom(new))
+                    if old.kind == new.kind =>
+                {
+                    *new = old;
+                }
+                (Some(old), new) if old == *new => {}
+                _ => self.changed.push(host),
+            }
+        }
+        self.changed.extend(before.into_keys());
     }
 
     fn search(
@@ -116,10 +146,11 @@ impl GrayFailures {
                 since: time,
             })
         };
-        self.conditions.clear();
         self.lossy_scopes.clear();
         let mut losing = Vec::new();
-        for index in (0..own.fleet.targets.len() as u32).map(TargetIndex) {
+        let len = own.fleet.targets.len();
+        let troubled = observed.target_states.troubled(len);
+        for index in union(&[&troubled, &observed.quality.degraded(len)]) {
             let history = observed.target_states.loss(index);
             let slowness = observed.quality.baseline(index).slowness();
             let has_loss = history.is_lossy() || loss::has_recent_loss(history.pings());
@@ -152,12 +183,11 @@ impl GrayFailures {
         }
         if self.finder.is_needed(losing.len()) {
             let domains = live.incidents.domains(&overview.fleet);
-            self.lossy_scopes = self.finder.find(
-                &domains,
-                &losing,
-                &without_evidence(overview),
-                settings.loss_threshold,
-            );
+            let not_pinged = self.not_pinged.get_or_insert_with(|| not_pinged(overview));
+            let excluded = union(&[not_pinged, &without_evidence(overview, &troubled)]);
+            self.lossy_scopes =
+                self.finder
+                    .find(&domains, &losing, &excluded, settings.loss_threshold);
             let found = self.lossy_scopes.iter().flatten();
             self.conditions
                 .extend(found.map(|&host| (host, symptom(IncidentKind::Loss))));
@@ -173,15 +203,31 @@ fn is_evidence(reading: &TargetReading<'_>) -> bool {
         && reading.maintenance().is_none()
 }
 
-/// Returns the hosts of the whole fleet whose pings say nothing, or that only other monitors observe.
-fn without_evidence(overview: &Overview<'_>) -> Vec<TargetIndex> {
-    let mut has_evidence = vec![false; overview.fleet.targets.len()];
-    let own = overview.own.readings(None).filter(is_evidence);
-    for host in own.filter_map(|reading| overview.in_whole(reading.index)) {
-        has_evidence[host.get()] = true;
+/// Returns the hosts of the whole fleet whose pings say nothing, among the `troubled` ones and those in maintenance.
+fn without_evidence(overview: &Overview<'_>, troubled: &[TargetIndex]) -> Vec<TargetIndex> {
+    let own = &overview.own;
+    let silent = own
+        .readings(Some(troubled))
+        .filter(|reading| !is_evidence(reading));
+    let hosts = silent
+        .map(|reading| reading.index)
+        .chain(own.maintenance.keys().copied());
+    hosts.filter_map(|host| overview.in_whole(host)).collect()
+}
+
+/// Returns the hosts of the whole fleet that get no pings, or that only other monitors observe.
+fn not_pinged(overview: &Overview<'_>) -> Vec<TargetIndex> {
+    let own = &overview.own.fleet;
+    if !overview.is_shared() && own.classes.iter().all(|class| class.pinged) {
+        return Vec::new();
+    }
+    let mut is_pinged = vec![false; overview.fleet.targets.len()];
+    let pinged = own.iter().filter(|(_, target)| own.class_of(target).pinged);
+    for host in pinged.filter_map(|(host, _)| overview.in_whole(host)) {
+        is_pinged[host.get()] = true;
     }
     let hosts = overview.fleet.iter().map(|(host, _)| host);
-    hosts.filter(|host| !has_evidence[host.get()]).collect()
+    hosts.filter(|host| !is_pinged[host.get()]).collect()
 }
 
 fn sample_round_trips(live: &Live, overview: &Overview<'_>, settings: &IncidentSettings) {

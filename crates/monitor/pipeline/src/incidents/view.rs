@@ -14,7 +14,10 @@ use heartprobe_live::{overview::Overview, snapshot::Live, verdicts::Verdict};
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::TargetIndex;
 
-use super::gray::{self, GrayFailures};
+use super::{
+    changes::ChangeFinder,
+    gray::{self, GrayFailures},
+};
 
 /// Added to the detection time before a host that stays `critical` counts as kept alive by other evidence.
 const SLACK: Duration = Duration::from_secs(3);
@@ -32,6 +35,8 @@ pub struct LiveView<'a> {
     gray: &'a GrayFailures,
     flapping: HashSet<TargetIndex>,
     disputed: HashSet<TargetIndex>,
+    /// See [`FleetView::changed`].
+    changed: Option<Vec<TargetIndex>>,
     /// Ms since the Unix epoch.
     time: u64,
     /// A restored verdict is older than that, but was not confirmed meanwhile.
@@ -58,12 +63,18 @@ impl<'a> LiveView<'a> {
         Self {
             flapping: overview.flapping_targets(),
             disputed: overview.disputed_targets(),
+            changed: None,
             overview,
             live,
             gray,
             time,
             uptime,
         }
+    }
+
+    /// Finds the hosts that have changed since the last view. The gray failures of `others` have.
+    pub fn find_changes(&mut self, finder: &mut ChangeFinder, others: &[TargetIndex]) {
+        self.changed = finder.find(&self.overview, [&self.flapping, &self.disputed], others);
     }
 
     fn symptom(&self, kind: IncidentKind, verdict: Option<Verdict>) -> Symptom {
@@ -208,6 +219,10 @@ impl FleetView for LiveView<'_> {
                 .chain(self.gray.conditions.keys()),
         );
         unwell
+    }
+
+    fn changed(&self) -> Option<Vec<TargetIndex>> {
+        self.changed.clone()
     }
 
     fn new_hosts(&self) -> Option<Vec<TargetIndex>> {

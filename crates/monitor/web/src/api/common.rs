@@ -14,10 +14,9 @@ use heartprobe_incidents::{
 };
 use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_live::snapshot::Live;
-use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
-use super::{answer, parameters::StateList};
+use super::{answer, parameters::StateList, selection::TargetMatcher};
 use crate::WebState;
 
 /// The most properties in an answer.
@@ -68,15 +67,14 @@ async fn get_common(
 fn read(live: &Live, states: &StateList) -> CommonReport {
     let overview = live.overview();
     // Why those in maintenance are down is known.
-    let is_wanted = |index: &TargetIndex| {
-        states.contains(overview.verdict(*index).state())
-            && !overview.maintenance.contains_key(index)
+    let matcher = TargetMatcher {
+        states: Some(states),
+        maintenance: Some(false),
+        ..TargetMatcher::default()
     };
-    let bad: Vec<_> = overview
-        .fleet
-        .iter()
-        .map(|(index, _)| index)
-        .filter(is_wanted)
+    let bad = matcher.filter(&overview, matcher.candidates(&overview));
+    let bad: Vec<_> = bad
+        .filter(|&index| states.contains(overview.verdict(index).state()))
         .collect();
     let question = Question {
         bad: &bad,

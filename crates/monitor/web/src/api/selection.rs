@@ -7,6 +7,8 @@ use heartprobe_fleet::{Fleet, Target, matchers::LabelMatchers};
 use heartprobe_http::problem::Problem;
 use heartprobe_live::overview::Overview;
 use heartprobe_os::threads;
+use heartprobe_rows::marks::union;
+use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 use regex::{Regex, RegexBuilder};
 use serde::Deserialize;
@@ -31,6 +33,19 @@ pub struct TargetMatcher<'a> {
 }
 
 impl TargetMatcher<'_> {
+    /// Returns at least the wanted targets, in ascending order. Unless targets that are up are wanted, it skips them.
+    pub fn candidates<'b>(
+        &self,
+        overview: &'b Overview<'_>,
+    ) -> Box<dyn Iterator<Item = (TargetIndex, &'b Target)> + 'b> {
+        let Some(states) = self.states.filter(|states| !states.contains(State::Up)) else {
+            return Box::new(overview.fleet.iter());
+        };
+        let lossy = states.has_lossy.then(|| overview.lossy_targets());
+        let indexes = union(&[&overview.other_than_up(), &lossy.unwrap_or_default()]).into_iter();
+        Box::new(indexes.filter_map(|index| Some((index, overview.fleet.target(index)?))))
+    }
+
     /// Returns the wanted ones of these targets. It ends early if the client has left; call [`Self::check`] afterwards.
     pub fn filter<'b>(
         &self,

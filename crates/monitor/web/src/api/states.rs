@@ -14,11 +14,12 @@ use axum::{
     routing::get,
 };
 use heartprobe_http::problem::Problem;
-use heartprobe_live::{overview::Overview, snapshot::Live};
+use heartprobe_live::{fleet_cache::FleetCache, overview::Overview, snapshot::Live};
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
+use super::layout::{self, Part};
 use crate::{WebState, representation::Representation};
 
 /// How long an answer also serves others, so that a hundred open pages cost no more than a few. The page asks later than this
@@ -34,7 +35,15 @@ const BEHIND: u8 = 7;
 
 /// The last answers, each with when it was written.
 #[derive(Default)]
-pub struct LastStates(Mutex<HashMap<StatesKind, (Instant, Arc<Representation>)>>);
+pub struct LastStates {
+    answers: Mutex<HashMap<StatesKind, (Instant, Arc<Representation>)>>,
+    groups: FleetCache<Vec<Part>>,
+    /// By the labels that make a zone.
+    pub(super) zones: FleetCache<Mutex<HashMap<Vec<String>, Zones>>>,
+}
+
+/// The zones of a fleet, each with the values of its labels.
+pub(super) type Zones = Vec<(Vec<String>, Part)>;
 
 /// What an answer depends on, apart from the fleet.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -87,8 +96,17 @@ pub fn state(character: u8) -> State {
     }
 }
 
-/// Returns the character for a target. With `behind`, one behind a dead parent has its own.
-pub(super) fn character(overview: &Overview<'_>, index: TargetIndex, behind: bool) -> char {
+/// Returns the character of each index of the fleet. With `behind`, a target behind a dead parent has its own.
+pub(super) fn characters(overview: &Overview<'_>, behind: bool) -> String {
+    let mut all = vec![USUAL + State::Up as u8; overview.fleet.targets.len()];
+    let unusual = overview.other_than_up().into_iter();
+    for index in unusual.chain(overview.maintenance.keys().copied()) {
+        all[index.get()] = character(overview, index, behind);
+    }
+    String::from_utf8(all).expect("digits and letters")
+}
+
+fn character(overview: &Overview<'_>, index: TargetIndex, behind: bool) -> u8 {
     let first = if overview.maintenance.contains_key(&index) {
         MAINTENANCE
     } else {
@@ -96,9 +114,9 @@ pub(super) fn character(overview: &Overview<'_>, index: TargetIndex, behind: boo
     };
     let state = overview.verdict(index).state();
     if behind && state == State::Unknown && overview.is_behind_dead_parent(index) {
-        return (first + BEHIND).into();
+        return first + BEHIND;
     }
-    (first + state as u8).into()
+    first + state as u8
 }
 
 pub(super) fn router() -> Router<Arc<WebState>> {
@@ -115,9 +133,9 @@ async fn get_states(
         levels: None,
         behind,
     };
-    let states = shared
-        .states
-        .get(kind, || read(&shared.web.exporter.live, behind))?;
+    let states = shared.states.get(kind, || {
+        read(&shared.web.exporter.live, &shared.states, behind)
+    })?;
     Ok(states.answer(&headers))
 }
 
@@ -128,7 +146,7 @@ impl LastStates {
         kind: StatesKind,
         read: impl FnOnce() -> T,
     ) -> Result<Arc<Representation>, Problem> {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
         last.retain(|_, (at, _)| at.elapsed() < SHARED_FOR);
         if let Some((_, states)) = last.get(&kind) {
             return Ok(states.clone());
@@ -148,13 +166,14 @@ impl LastStates {
     }
 }
 
-fn read(live: &Live, behind: bool) -> FleetStates {
+fn read(live: &Live, last: &LastStates, behind: bool) -> FleetStates {
     let overview = live.overview();
     let fleet = &overview.fleet;
-    let mut states = vec![String::new(); fleet.groups.len()];
-    for (index, target) in fleet.iter() {
-        states[fleet.class_of(target).group as usize].push(character(&overview, index, behind));
-    }
+    let (parts, all) = (
+        last.groups.get(fleet, || layout::by_group(fleet)),
+        characters(&overview, behind),
+    );
+    let states = parts.iter().map(|part| part.pick(&all));
     let known_dead = overview.count_by_group(overview.known_dead().map(|(index, _)| index));
     let groups = fleet.groups.iter().zip(states).zip(known_dead);
     let groups = groups.filter(|((group, _), _)| !group.gone);

@@ -346,7 +346,7 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
     let skip = filter.skip.0 as usize;
     // In an order of its own, a page begins after so many targets; otherwise after the one with this number.
     let first = after.filter(|_| filter.order.is_none());
-    let targets = overview.fleet.iter();
+    let targets = matcher.candidates(overview);
     let targets = targets.filter(|(index, _)| first.is_none_or(|first| index.0 > first));
     let wanted = matcher.filter(overview, targets);
     let (mut found, next) = if let Some(order) = filter.order {

@@ -1,6 +1,6 @@
 //! The state of every target, arranged by the labels of `topology`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::{
     Router,
@@ -10,10 +10,12 @@ use axum::{
     routing::get,
 };
 use heartprobe_http::problem::Problem;
-use heartprobe_live::snapshot::Live;
 use serde::{Deserialize, Serialize};
 
-use super::states::{StatesKind, character};
+use super::{
+    layout,
+    states::{StatesKind, characters},
+};
 use crate::WebState;
 
 /// How targets are arranged.
@@ -68,30 +70,21 @@ async fn get_zones(
         levels: Some(levels.len()),
         behind,
     };
-    let states = shared.states.get(kind, || read(live, levels, behind))?;
+    let states = shared.states.get(kind, || read(&shared, levels, behind))?;
     Ok(states.answer(&headers))
 }
 
-fn read(live: &Live, levels: Vec<String>, behind: bool) -> ZoneStates {
-    let overview = live.overview();
-    let fleet = &overview.fleet;
-    let (mut zones, mut values) = (BTreeMap::<Vec<&str>, String>::new(), Vec::new());
-    for (index, target) in fleet.iter() {
-        values.clear();
-        values.extend(
-            levels
-                .iter()
-                .map(|level| fleet.label_of(target, level).unwrap_or_default()),
-        );
-        let state = character(&overview, index, behind);
-        match zones.get_mut(&values) {
-            Some(states) => states.push(state),
-            None => drop(zones.insert(values.clone(), state.into())),
-        }
-    }
-    let zones = zones.into_iter().map(|(values, states)| Zone {
-        values: values.into_iter().map(str::to_owned).collect(),
-        states,
+fn read(shared: &WebState, levels: Vec<String>, behind: bool) -> ZoneStates {
+    let overview = shared.web.exporter.live.overview();
+    let (fleet, all) = (&overview.fleet, characters(&overview, behind));
+    let layouts = shared.states.zones.get(fleet, Mutex::default);
+    let mut layouts = layouts.lock().unwrap_or_else(PoisonError::into_inner);
+    let zones = layouts
+        .entry(levels.clone())
+        .or_insert_with(|| layout::by_labels(fleet, &levels));
+    let zones = zones.iter().map(|(values, part)| Zone {
+        values: values.clone(),
+        states: part.pick(&all),
     });
     ZoneStates {
         zones: zones.collect(),

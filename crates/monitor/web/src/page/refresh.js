@@ -5,6 +5,9 @@ const STREAM = new URL('api/v1/events/stream', document.baseURI);
 /** Time until the monitor is asked again, ms: after a change, usually, while it reports changes, and in the background. */
 const WAIT = { changed: 300, usual: 2_000, followed: 5_000, hidden: 15_000 };
 
+/** On a large fleet something changes all the time. The page then rests so many times as long as its last look took. */
+const REST = 6;
+
 /**
  * Calls `load` again and again, and `show` with what it returns, or with `null` when it fails. `isSteady` tells whether only events
  * change what is shown. Returns a function that loads at once: of several calls at a time, only the last one shows something.
@@ -13,9 +16,11 @@ export function refresh(load, show, isSteady) {
     let timer = null;
     let turn = 0;
     let hasChanged = false;
+    let restUntil = 0;
+    const afterChange = () => Math.max(WAIT.changed, Math.min(restUntil - performance.now(), WAIT.usual));
     const wait = () => {
         if (hasChanged) {
-            return WAIT.changed;
+            return afterChange();
         }
         if (document.hidden) {
             return WAIT.hidden;
@@ -28,8 +33,10 @@ export function refresh(load, show, isSteady) {
         hasChanged = false;
         turn += 1;
         const thisTurn = turn;
+        const began = performance.now();
         const answer = await load().catch(() => null);
         if (turn === thisTurn) {
+            restUntil = performance.now() + REST * (performance.now() - began);
             timer = setTimeout(look, wait());
             show(answer);
         }
@@ -38,7 +45,7 @@ export function refresh(load, show, isSteady) {
         // If a look is under way, the next one comes soon after it.
         if (timer && !hasChanged) {
             clearTimeout(timer);
-            timer = setTimeout(look, WAIT.changed);
+            timer = setTimeout(look, afterChange());
         }
         hasChanged = true;
     });

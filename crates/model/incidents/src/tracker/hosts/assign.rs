@@ -8,6 +8,7 @@ use probe_common::index::TargetIndex;
 use super::{Hosts, WAVE, class_of, detection_time, interval_of, sort, waiting::Topic};
 use crate::{
     Domains, Headline, IncidentKind, IncidentScope, Pattern, Severity,
+    domains::Extent,
     search::{Finding, Question, search},
     tracker::{
         Step,
@@ -43,6 +44,12 @@ impl<'a> Assignment<'a> {
     pub fn within(&self, headline: &Headline, hosts: &[TargetIndex]) -> Vec<TargetIndex> {
         let domains = self.domains();
         let extent = domains.extent(&headline.scope);
+        let hosts = match extent {
+            Extent::Host(only) => hosts
+                .binary_search(&only)
+                .map_or(&[][..], |at| &hosts[at..=at]),
+            _ => hosts,
+        };
         let is_within = |host: &TargetIndex| {
             (headline.scope.is_unbounded() || domains.contains(&extent, *host))
                 && (headline.pattern.ticket().is_some()
@@ -146,7 +153,7 @@ impl<'a> Assignment<'a> {
 
     /// Adds hosts to the outages that clearly include them, without a wait.
     fn join_certain(&mut self, topic: &Topic) {
-        let (clock, waiting) = (self.ledger.clock, self.waiting(topic));
+        let (clock, mut waiting) = (self.ledger.clock, self.waiting(topic));
         let longest = waiting
             .iter()
             .map(|&host| self.batch_time(topic, host))
@@ -156,12 +163,29 @@ impl<'a> Assignment<'a> {
             open.members.len() > 1 && open.headline().scope != IncidentScope::Other
                 || open.is_live(clock, longest)
         };
+        // While a site falls silent, the work for each unrelated incident must not grow with the hosts that wait.
+        let mut parents = None;
         for at in self.outages(topic, is_relevant) {
-            let (open, waiting) = (&self.ledger.open[at], self.waiting(topic));
+            let (open, domains) = (&self.ledger.open[at], self.domains());
+            let is_parent = |host: &TargetIndex| domains.as_parent(*host).is_some();
+            let parents = parents.get_or_insert_with(|| {
+                waiting
+                    .iter()
+                    .copied()
+                    .filter(is_parent)
+                    .collect::<Vec<_>>()
+            });
+            let has_parent = open.incident.evidence.parent.is_some()
+                || open.hosts().any(|(host, _)| is_parent(&host));
             let mut hosts = self.certain_members(topic, open, &waiting);
-            hosts.extend(self.relatives(open, &waiting));
+            hosts.extend(self.relatives(open, if has_parent { &waiting } else { parents }));
             sort(&mut hosts);
             self.join(at, &hosts);
+            if !hosts.is_empty() {
+                for list in [&mut waiting, parents] {
+                    list.retain(|host| hosts.binary_search(host).is_err());
+                }
+            }
         }
         if topic.kind == IncidentKind::Zombie {
             self.join_rejected(topic);

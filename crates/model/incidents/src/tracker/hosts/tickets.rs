@@ -18,6 +18,10 @@ use crate::{Headline, IncidentScope, Pattern, Severity, search::Finding};
 /// Up to this many configured hosts that never answered get an incident each, because they are probably typos.
 const MOST_TYPOS: usize = 2;
 
+/// A scope pages if at least one in so many of its hosts has never answered. In a large fleet even a site with 3 % of stale
+/// entries differs significantly from one with 2 %, but that is no outage.
+const LEAST_STALE_FRACTION: u32 = 5;
+
 impl Assignment<'_> {
     /// Moves the hosts that restart in turn into the ticket of their group. It runs before and after [`Self::merge_simultaneous`].
     pub fn join_restarts(
@@ -143,7 +147,17 @@ impl Assignment<'_> {
 
     /// Assigns hosts that have never answered: a scope pages, a few in a written configuration alert by name, and the rest is a ticket.
     pub fn explain_unanswered(&mut self, topic: &Topic, bad: &[TargetIndex], due: &[TargetIndex]) {
-        let (findings, singles) = self.find(topic, bad);
+        let (mut findings, mut singles) = self.find(topic, bad);
+        let is_scattered = |finding: &mut Finding| {
+            LEAST_STALE_FRACTION * (finding.hosts.len() as u32) < finding.size
+                && self.dead_parent(topic, &finding.hosts).is_none()
+        };
+        singles.extend(
+            findings
+                .extract_if(.., is_scattered)
+                .flat_map(|finding| finding.hosts),
+        );
+        sort(&mut singles);
         for finding in findings
             .iter()
             .filter(|finding| has_any(&finding.hosts, due))

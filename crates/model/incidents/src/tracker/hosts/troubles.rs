@@ -1,7 +1,8 @@
 //! The hosts that are not well, and since when.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
+use foldhash::HashMap;
 use probe_common::index::TargetIndex;
 
 use crate::{

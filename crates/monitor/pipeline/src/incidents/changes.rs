@@ -1,0 +1,127 @@
+//! Finds the hosts whose condition may have changed between two steps, so that the tracker need not read standing failures again.
+
+use std::{collections::HashSet, sync::Arc};
+
+use heartprobe_fleet::Fleet;
+use heartprobe_live::{maintenance::TargetsInMaintenance, overview::Overview, verdicts::Verdict};
+use heartprobe_rows::marks::union;
+use heartprobe_verdicts::verdict::State;
+use probe_common::index::TargetIndex;
+
+/// What the conditions of the last step were made of.
+#[derive(Default)]
+pub struct ChangeFinder {
+    fleet: Arc<Fleet>,
+    maintenance: Arc<TargetsInMaintenance>,
+    /// The hosts that were not up, in ascending order.
+    not_up: Vec<(TargetIndex, Verdict)>,
+    /// The hosts that were flapping or disputed.
+    marked: [HashSet<TargetIndex>; 2],
+    /// The hosts whose condition was read from more than their own verdict.
+    volatile: Vec<TargetIndex>,
+}
+
+impl ChangeFinder {
+    /// Returns the hosts whose condition may differ from that at the last call; `None`: any may. `marked` are the flapping and the
+    /// disputed hosts. The conditions of `others` are known to have changed.
+    pub fn find(
+        &mut self,
+        overview: &Overview<'_>,
+        marked: [&HashSet<TargetIndex>; 2],
+        others: &[TargetIndex],
+    ) -> Option<Vec<TargetIndex>> {
+        let fleet = &overview.fleet;
+        let not_up = overview.other_than_up().into_iter();
+        let not_up: Vec<_> = not_up.map(|host| (host, overview.verdict(host))).collect();
+        let mut changed = differences(&self.not_up, &not_up);
+        for (before, now) in self.marked.iter().zip(marked) {
+            changed.extend(before.symmetric_difference(now));
+        }
+        // Time, services or parents decide what these verdicts mean.
+        let is_volatile = |&(host, verdict): &(TargetIndex, Verdict)| match verdict.state() {
+            State::Dead | State::Pending => false,
+            State::Overloaded => fleet.services_of(host).next().is_some(),
+            _ => true,
+        };
+        let volatile = not_up.iter().filter(|host| is_volatile(host));
+        let mut volatile: Vec<_> = volatile.map(|&(host, _)| host).collect();
+        // A host that is up has an unknown condition while one of its services is dead.
+        let dead = fleet
+            .services()
+            .filter(|&(number, _)| overview.service_verdict(number).state() == State::Dead);
+        volatile.extend(dead.map(|(_, service)| service.target));
+        let mut changed = union(&[&changed, &volatile, &self.volatile, others]);
+        changed.retain(|&host| fleet.target(host).is_some());
+
+        let is_same_maintenance = Arc::ptr_eq(&self.maintenance, &overview.maintenance)
+            || self.maintenance.is_empty() && overview.maintenance.is_empty();
+        let is_comparable = is_same_maintenance && Arc::ptr_eq(&self.fleet, fleet);
+        *self = Self {
+            fleet: fleet.clone(),
+            maintenance: overview.maintenance.clone(),
+            not_up,
+            marked: marked.map(Clone::clone),
+            volatile,
+        };
+        is_comparable.then_some(changed)
+    }
+}
+
+/// Returns the hosts that are in only one of two sorted lists, or have different verdicts in them.
+fn differences(
+    before: &[(TargetIndex, Verdict)],
+    now: &[(TargetIndex, Verdict)],
+) -> Vec<TargetIndex> {
+    let (mut changed, mut before) = (Vec::new(), before.iter().peekable());
+    for &(host, verdict) in now {
+        while let Some(&(gone, _)) = before.next_if(|old| old.0 < host) {
+            changed.push(gone);
+        }
+        if before
+            .next_if(|old| old.0 == host)
+            .is_none_or(|old| old.1 != verdict)
+        {
+            changed.push(host);
+        }
+    }
+    changed.extend(before.map(|&(gone, _)| gone));
+    changed
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_live::testing::sample;
+    use heartprobe_time::Moment;
+    use heartprobe_verdicts::cause::Cause;
+
+    use super::*;
+
+    #[test]
+    fn standing_death_is_no_change() {
+        let (live, mut finder, host) = (sample().live, ChangeFinder::default(), TargetIndex(0));
+        let none = HashSet::new();
+        let mut is_found = |state, flapping: &HashSet<_>| {
+            let verdict = Verdict::new(state, &Cause::Missed(3), Moment(0));
+            live.published.verdicts.set(host, verdict);
+            let changed = finder.find(&live.overview(), [flapping, &none], &[]);
+            changed.map(|changed| changed.contains(&host))
+        };
+        assert_eq!(is_found(State::Pending, &none), None, "a new fleet");
+        for (state, expected) in [
+            (State::Pending, false),
+            (State::Up, true),
+            (State::Up, false),
+            (State::Critical, true),
+            // Its age decides what it means.
+            (State::Critical, true),
+            (State::Dead, true),
+            (State::Dead, false),
+            (State::Up, true),
+        ] {
+            assert_eq!(is_found(state, &none), Some(expected), "{state:?}");
+        }
+        let flapping = HashSet::from([host]);
+        let found = [&flapping, &flapping, &none].map(|flapping| is_found(State::Up, flapping));
+        assert_eq!(found, [true, false, true].map(Some));
+    }
+}

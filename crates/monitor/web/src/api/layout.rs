@@ -1,0 +1,61 @@
+//! Arranges the targets of a fleet in parts, such as groups or racks. The page asks for their states several times a second, and
+//! the arrangement changes only with the fleet.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use heartprobe_fleet::{Fleet, Target};
+
+/// The targets of one part, as runs of consecutive indexes.
+#[derive(Debug, Default)]
+pub(super) struct Part(Vec<Range<usize>>);
+
+impl Part {
+    fn push(&mut self, index: usize) {
+        match self.0.last_mut() {
+            Some(run) if run.end == index => run.end += 1,
+            _ => self.0.push(index..index + 1),
+        }
+    }
+
+    /// Returns the characters of its targets, from a text with one ASCII character for each index.
+    pub(super) fn pick(&self, all: &str) -> String {
+        self.0.iter().map(|run| &all[run.clone()]).collect()
+    }
+}
+
+/// Returns the part of each group.
+pub(super) fn by_group(fleet: &Fleet) -> Vec<Part> {
+    let mut parts: Vec<_> = fleet.groups.iter().map(|_| Part::default()).collect();
+    for (index, target) in fleet.iter() {
+        parts[fleet.class_of(target).group as usize].push(index.get());
+    }
+    parts
+}
+
+/// Returns a part for each combination of the values of these labels, sorted by the values.
+pub(super) fn by_labels(fleet: &Fleet, levels: &[String]) -> Vec<(Vec<String>, Part)> {
+    let (mut numbers, mut parts) = (BTreeMap::new(), Vec::new());
+    let (mut previous, mut number): (Option<&Target>, _) = (None, 0);
+    for (index, target) in fleet.iter() {
+        // Neighbours usually share their labels.
+        let has_same_labels =
+            |other: &Target| (other.class, other.labels) == (target.class, target.labels);
+        if !previous.replace(target).is_some_and(has_same_labels) {
+            let values = levels
+                .iter()
+                .map(|level| fleet.label_of(target, level).unwrap_or_default());
+            number = *numbers
+                .entry(values.collect::<Vec<_>>())
+                .or_insert_with(|| {
+                    parts.push(Part::default());
+                    parts.len() - 1
+                });
+        }
+        parts[number].push(index.get());
+    }
+    let owned = |(values, number): (Vec<&str>, usize)| {
+        let values = values.into_iter().map(str::to_owned).collect();
+        (values, std::mem::take(&mut parts[number]))
+    };
+    numbers.into_iter().map(owned).collect()
+}
