@@ -157,8 +157,6 @@ impl Driver {
                 }
                 engines.connections.set_fleet(&fleet);
                 engines.sockets.egresses.set_classes(&fleet.classes);
-                let dead_after = fleet.classes.iter().map(|class| class.policy.dead_after);
-                engines.checks.set_dead_after(dead_after.min().unwrap_or(0));
                 self.prober.set_fleet(fleet, steps);
             }
             ProberCommand::Keys(keys) => engines.set_keys(keys),

@@ -19,14 +19,14 @@ use probe_common::{
 pub use self::queues::{QueueError, TransmitQueue, open_queues};
 use super::patience::Patience;
 
-/// Pings for one system call. They share a timestamp, so the round-trip time of the last one includes about 2 µs for each other.
-const BATCH: usize = 16;
-
-/// The smaller batch size, and the number of due pings up to which it is used. With few pings the CPU has been idle, and its caches
-/// are cold.
-const FEW: (usize, usize) = (4, 128);
-
-const _: () = assert!(BATCH <= TX_RING as usize);
+/// Returns how many of the pings that are due go into one system call. They share a timestamp, so the round-trip time of the last
+/// one includes about 2 µs for each other. With few pings the CPU has been idle, and its caches are cold.
+const fn batch_size(due: usize) -> usize {
+    match due {
+        0..=128 => 4,
+        _ => TX_RING as usize,
+    }
+}
 
 /// What frames are made of.
 #[derive(Clone, Copy)]
@@ -88,11 +88,11 @@ impl AfXdpEngine {
         targets: &mut Vec<TargetIndex>,
         departures: &mut Vec<Departure>,
     ) {
+        let size = batch_size(targets.len());
         let mut batch = Batch {
             sources,
-            targets: Vec::with_capacity(BATCH),
+            targets: Vec::with_capacity(size),
         };
-        let size = if targets.len() <= FEW.1 { FEW.0 } else { BATCH };
         for number in 0..self.queues.len() {
             let queue = self.queues[number].clone();
             let mut rest = Vec::new();

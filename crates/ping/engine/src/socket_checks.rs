@@ -1,56 +1,46 @@
 //! Cross-checks raw frames with pings through sockets, so that no host is blamed for a fault of the engine.
 //!
-//! Raw frames bypass netfilter, TC and whatever else the network stack does to a packet. So of any `dead_after` unanswered pings
-//! in a row, one is sent through a socket. A target that answers only those stays with the sockets for a while.
+//! Raw frames bypass netfilter, TC and whatever else the network stack does to a packet. So the second of several unanswered pings
+//! in a row is sent through a socket, and after that one in every few. A target that answers only those stays with the sockets for
+//! a while.
 
 use std::time::Duration;
 
-use heartprobe_os::log_limit::LogLimit;
 use heartprobe_time::Moment;
 use probe_common::{
     index::TargetIndex,
-    row::{PingAnswer, Row},
+    row::{PingAnswer, Row, WINDOW},
 };
 
-/// After this many raw frames in a row went unanswered, and each check after them was answered, raw frames are suspected. Random
-/// loss of 1 % does that once in a million pings.
+/// After this many raw frames in a row went unanswered, and each check after them was answered, raw frames are suspected.
+/// Random loss does that too, so a target that has lost other pings as well needs the longer run.
 const EVIDENCE: u32 = 3;
+const LOSSY_EVIDENCE: u32 = 10;
+
+/// Of a longer silence, one in this many pings is sent through a socket. The host is dead by then, and a socket costs more.
+const CHECK_PERIOD: u32 = 12;
+
+/// The log speaks up when this many targets are suspected. Chance explains a few among a million.
+const MANY: u32 = 100;
 
 /// How often suspected targets are tried with raw frames again.
 const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Decides which pings are sent through sockets although raw frames are in use.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct SocketChecks {
-    /// One in this many unanswered pings is sent through a socket.
-    period: u32,
     /// A bit for each target that answers only through sockets.
     pinned: Vec<u64>,
     pinned_until: Moment,
-    log_limit: LogLimit<()>,
-}
-
-impl Default for SocketChecks {
-    fn default() -> Self {
-        Self {
-            period: 2,
-            pinned: Vec::new(),
-            pinned_until: Moment(0),
-            log_limit: LogLimit::default(),
-        }
-    }
+    count: u32,
 }
 
 impl SocketChecks {
-    /// Sets the lowest `dead_after` of the fleet.
-    pub fn set_dead_after(&mut self, dead_after: u32) {
-        self.period = dead_after.max(2);
-    }
-
     /// Returns whether the next ping of a target, due at `now`, must be sent through a socket.
     pub(super) fn is_due(&mut self, target: TargetIndex, row: &Row, now: Moment) -> bool {
         if now >= self.pinned_until {
             self.pinned.clear();
+            self.count = 0;
             self.pinned_until = now + RETRY_INTERVAL;
         }
         let (word, bit) = (target.get() / 64, 1 << (target.0 % 64));
@@ -59,19 +49,18 @@ impl SocketChecks {
         }
         let unanswered = row.sent().wrapping_sub(row.pong().0);
         if unanswered > 0 {
-            return unanswered % self.period == 1;
+            return unanswered % CHECK_PERIOD == 1;
         }
         if !answers_only_checks(row) {
             return false;
         }
         self.pinned.resize(self.pinned.len().max(word + 1), 0);
         self.pinned[word] |= bit;
-        if let (Some((address, _)), Some(_)) = (row.address(), self.log_limit.count((), now)) {
+        self.count += 1;
+        if self.count == MANY {
             tracing::info!(
-                address = %address.ip(),
-                "{} missed three raw frames in a row, but answered the pings from sockets between them, so it gets only those for up to \
-                 an hour. Heavy loss can cause that. If many hosts need NAT or another rule of this machine's firewall, set engine: socket",
-                address.ip()
+                "{MANY} targets miss raw frames but answer pings from sockets, so they get only those for up to an hour. If many \
+                 hosts need NAT or another rule of this machine's firewall, set engine: socket"
             );
         }
         true
@@ -82,7 +71,11 @@ impl SocketChecks {
 fn answers_only_checks(row: &Row) -> bool {
     let last = row.sent();
     let is_missed = |age| row.answer(last - age) == PingAnswer::None;
-    last >= 2 * EVIDENCE && (1..2 * EVIDENCE).all(|age| is_missed(age) == (age % 2 == 1))
+    let alternates = |misses: u32| {
+        last >= 2 * misses && (1..2 * misses).all(|age| is_missed(age) == (age % 2 == 1))
+    };
+    let has_other_loss = || (2 * EVIDENCE..last.min(WINDOW)).any(is_missed);
+    alternates(EVIDENCE) && (!has_other_loss() || alternates(LOSSY_EVIDENCE))
 }
 
 #[cfg(test)]
@@ -111,13 +104,30 @@ mod tests {
     }
 
     #[test]
-    fn silent_host_gets_a_check_in_each_run_that_makes_it_dead() {
-        for (dead_after, expected) in [(2, "rsrsrsrs"), (3, "rsrrsrrs"), (5, "rsrrrrsr")] {
-            let (mut checks, row) = (SocketChecks::default(), Row::default());
-            checks.set_dead_after(dead_after);
-            assert_eq!(pings(&mut checks, &row, (8, 0), |_| true), "RRRRRRRR");
-            assert_eq!(pings(&mut checks, &row, (8, 0), |_| false), expected);
-        }
+    fn silent_host_gets_a_check_before_it_is_dead_and_few_afterwards() {
+        let (mut checks, row) = (SocketChecks::default(), Row::default());
+        assert_eq!(pings(&mut checks, &row, (8, 0), |_| true), "RRRRRRRR");
+        assert_eq!(
+            pings(&mut checks, &row, (16, 0), |_| false),
+            "rsrrrrrrrrrrrsrr"
+        );
+    }
+
+    #[test]
+    fn random_loss_does_not_move_a_host_to_the_sockets() {
+        let (mut checks, row) = (SocketChecks::default(), Row::default());
+        let answers = |_| !heartprobe_fleet::mix(row.sent().into()).is_multiple_of(10);
+        let pings = pings(&mut checks, &row, (20_000, 0), answers);
+        assert!(pings.contains("rSrSrS"), "the short run occurs by chance");
+        assert_eq!(checks.count, 0);
+    }
+
+    #[test]
+    fn lossy_host_that_answers_only_sockets_needs_a_longer_run() {
+        let (mut checks, row) = (SocketChecks::default(), Row::default());
+        pings(&mut checks, &row, (8, 0), |_| row.sent() != 3);
+        let pings = pings(&mut checks, &row, (22, 0), |by_socket| by_socket);
+        assert_eq!(pings, "rS".repeat(10) + "SS");
     }
 
     #[test]

@@ -51,6 +51,7 @@ impl HopTable {
 
     /// Returns a next hop, if the map has its number.
     #[expect(clippy::cast_ptr_alignment, reason = "a mapping is aligned to a page")]
+    #[inline]
     pub fn get(&self, index: HopIndex) -> Option<Hop> {
         let memory = self.memory.get_or_init(|| self.map()).as_ref()?;
         let offset = index.get() * size_of::<Hop>();
