@@ -64,8 +64,8 @@ impl Prober {
     pub(super) fn confirm(
         &mut self,
         read_until: Moment,
-        engine: &mut impl Engine,
-        clock: &impl Clock,
+        engine: &mut dyn Engine,
+        clock: &dyn Clock,
     ) -> Result<(), EngineError> {
         self.watch_over(read_until);
         let now = clock.monotonic();

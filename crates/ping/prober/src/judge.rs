@@ -42,6 +42,19 @@ impl Prober {
         }
     }
 
+    /// Returns whether judging a ping can change an opinion, as far as is known before its timeout.
+    pub(super) fn may_change_opinion(&self, flight: PingInFlight) -> bool {
+        let row = &self.observed.table.rows()[flight.target];
+        let state = self.observed.target_states.get(flight.target);
+        let is_as_before = match row.answer(flight.seq) {
+            PingAnswer::Good => state.is_well() && !self.is_overloaded(row),
+            PingAnswer::Late => state.state == State::Overloaded && state.missed == 0,
+            // If its pong is still to come, the recovery is noticed a moment later.
+            PingAnswer::None => state.state == State::Dead && state.missed > 0,
+        };
+        !is_as_before || self.services.hosts.get(flight.target).is_some()
+    }
+
     /// Judges a ping whose timeout has ended. `has_failed`: the host answered it with a failure, so nothing else is to blame.
     pub(super) fn end(&mut self, flight: PingInFlight, row: &Row, has_failed: bool, now: Moment) {
         // The number may belong to another target now.

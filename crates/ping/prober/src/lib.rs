@@ -45,7 +45,7 @@ use heartprobe_rows::{
     outages::{Interface, LocalOutages},
     rejections::Rejections,
 };
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{cause::Cause, heard_beat::HeardBeat, verdict::State};
 use probe_common::{
     index::{InterfaceIndex, ServiceIndex, TargetIndex},
@@ -207,15 +207,11 @@ impl Prober {
         self.outages.lose_frames(loss);
     }
 
-    /// Does everything that is due.
+    /// Does everything that is due. It takes trait objects, so that it is compiled here, with the optimization level of this crate.
     ///
     /// # Errors
     /// If the engine cannot continue.
-    pub fn turn(
-        &mut self,
-        engine: &mut impl Engine,
-        clock: &impl Clock,
-    ) -> Result<(), EngineError> {
+    pub fn turn(&mut self, engine: &mut dyn Engine, clock: &dyn Clock) -> Result<(), EngineError> {
         let now = clock.monotonic();
         self.outages.turn(now, clock.boot_time());
         self.change(now);
@@ -273,16 +269,20 @@ impl Prober {
                 now
             };
         }
-        let evaluation = self.flights.next_end().map(|end| end + GRACE + JUDGE_DELAY);
         let turns = [
             self.schedule.next_due(),
-            evaluation,
             self.confirmations.next_turn(),
             self.retries.next_turn(),
             self.services.next_check(),
             self.witnesses.next_turn(now),
         ];
-        turns.into_iter().flatten().fold(now + IDLE, Moment::min)
+        let next = turns.into_iter().flatten().fold(now + IDLE, Moment::min);
+        // Pings that change nothing are judged in that turn, however late.
+        let ended_by = next.saturating_sub(nanos(GRACE + JUDGE_DELAY));
+        let end = self
+            .flights
+            .first_end(ended_by, |flight| self.may_change_opinion(flight));
+        end.map_or(next, |end| end + GRACE + JUDGE_DELAY)
     }
 
     /// Takes the reports since the last call.

@@ -18,7 +18,7 @@ use super::{Prober, send::PingReason};
 const BATCHING: Duration = Duration::from_millis(2);
 
 /// Maximum number of retries handled per turn, so that scheduled pings do not wait for them.
-const MOST_A_TURN: usize = 1_024;
+const MOST_A_TURN: usize = 256;
 
 /// The capacity that is kept allocated after an outage, in targets.
 const KEPT: usize = 1_024;
@@ -79,8 +79,8 @@ impl Prober {
     /// Sends the retries that are due.
     pub(super) fn retry(
         &mut self,
-        engine: &mut impl Engine,
-        clock: &impl Clock,
+        engine: &mut dyn Engine,
+        clock: &dyn Clock,
     ) -> Result<(), EngineError> {
         if self.retries.due.is_empty() {
             self.retries.due.shrink_to(KEPT);

@@ -29,8 +29,8 @@ impl Prober {
     /// Sends every ping that is due.
     pub(super) fn ping(
         &mut self,
-        engine: &mut impl Engine,
-        clock: &impl Clock,
+        engine: &mut dyn Engine,
+        clock: &dyn Clock,
     ) -> Result<(), EngineError> {
         let now = clock.monotonic();
         let mut due = std::mem::take(&mut self.targets);
@@ -55,8 +55,8 @@ impl Prober {
         &mut self,
         targets: &[TargetIndex],
         reason: PingReason,
-        engine: &mut impl Engine,
-        clock: &impl Clock,
+        engine: &mut dyn Engine,
+        clock: &dyn Clock,
     ) -> Result<(), EngineError> {
         prefetch(&self.observed, targets.iter().copied());
         let mut departures = std::mem::take(&mut self.departures);

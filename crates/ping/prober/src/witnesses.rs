@@ -161,7 +161,7 @@ impl Prober {
     }
 
     /// Asks witnesses about the silent targets, and processes their reports.
-    pub(super) fn ask_witnesses(&mut self, engine: &mut impl Engine, now: Moment) {
+    pub(super) fn ask_witnesses(&mut self, engine: &mut dyn Engine, now: Moment) {
         if self.witnesses.next_turn(now).is_none() {
             return;
         }

@@ -54,7 +54,8 @@ fn delayed_pings_are_sent_in_portions() {
         assert!((1..MOST_PINGS + 97).contains(&share), "{share}");
         pings += share;
     }
-    assert_eq!(pings, 14_400);
+    // Two slots are due together, so the last one still waits.
+    assert_eq!(pings, 149 * 96);
 }
 
 /// Returns how often a second the loop is woken.
@@ -80,8 +81,8 @@ fn wakes(targets: u32, interval: u64) -> usize {
 fn small_fleet_wakes_rarely() {
     assert_eq!(wakes(1, 1000 * MS), 1);
     assert_eq!(wakes(1000, 1000 * MS), 32);
-    assert!((30..35).contains(&wakes(10_000, 5000 * MS)));
-    assert_eq!(wakes(64_000, 1000 * MS), 1000);
+    assert!((10..12).contains(&wakes(10_000, 5000 * MS)));
+    assert_eq!(wakes(256_000, 1000 * MS), 1000);
 }
 
 #[test]
@@ -147,7 +148,7 @@ proptest! {
         for (target, ms) in intervals.iter().enumerate() {
             let times = pings.remove(&(target as u32)).unwrap_or_default();
             // Its first may have been due in a tick that had begun before.
-            prop_assert!(times.len() as u64 >= (now - start).saturating_sub(nanos(LONGEST_TICK)) / (ms * MS));
+            prop_assert!(times.len() as u64 >= (now - start).saturating_sub(nanos(*LONGEST_TICK.end())) / (ms * MS));
             prop_assert!(times.windows(2).all(|w| w[1] - w[0] == ms * MS));
         }
     }

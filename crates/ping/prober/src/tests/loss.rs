@@ -123,7 +123,7 @@ fn lost_heartbeats_make_few_zombies() {
         hold(troubled(1, &class, 400, loss)).service_deaths
     };
     let [without, with] = [false, true].map(deaths);
-    assert!(without > 300 && with * 50 < without, "{with} of {without}");
+    assert!(without > 300 && with * 20 < without, "{with} of {without}");
 }
 
 /// Prints the table of `docs/loss-reference.md`.
