@@ -14,7 +14,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_os::threads;
 use heartprobe_tests::{
     browser::Browser,
     daemon::{Daemon, folder, heartprobe},
@@ -45,6 +44,12 @@ const PHASE: Duration = Duration::from_mins(1);
 
 /// Covers the first verdicts and their incidents.
 const SETTLE: Duration = Duration::from_secs(30);
+
+/// How much lower the monitor's nice value is. Its background threads then have the priority of the other programs.
+const PRIORITY: i32 = 10;
+
+/// How many incidents are printed.
+const LISTED: usize = 8;
 
 const WITHIN: Duration = Duration::from_mins(2);
 const POLL: Duration = Duration::from_millis(500);
@@ -91,7 +96,7 @@ pub fn run(plan: &Plan) {
     let bare = [unanswered, answered].map(|line| line.own / line.pings);
     thread::scope(|scope| {
         scope.spawn(|| hosts::answer_late_hosts(&fleet.net, &stop));
-        // A thread of its own, because it lowers its priority.
+        // A thread of its own, because it changes its priority.
         let measured = scope.spawn(|| measure(&fleet.net, &mut hosts, inventory, bare));
         let measured = measured.join();
         stop.store(true, Relaxed);
@@ -106,7 +111,10 @@ fn measure(net: &Net, hosts: &mut Hosts, inventory: Inventory, bare: [f64; 2]) {
         "topology: [site, row, rack]\ngroups: [{{name: fleet, file_sd_configs: [{{files: ['{}/*.json']}}]}}]\n",
         lists.path().display()
     );
+    // In production the other programs have machines of their own, so here the monitor gets a higher priority.
+    rustix::process::nice(-PRIORITY).expect("root may");
     let daemon = Daemon::run_measured(heartprobe(), true, folder(), namespace, &config);
+    rustix::process::nice(PRIORITY).expect("anybody may");
     let is_judged = || {
         let targets = &daemon.json("summary")["groups"][0]["targets"];
         (targets["pending"].is_null() && !targets["dead"].is_null()).then_some(())
@@ -114,8 +122,6 @@ fn measure(net: &Net, hosts: &mut Hosts, inventory: Inventory, bare: [f64; 2]) {
     thread::sleep(SETTLE / 2);
     poll(WITHIN, is_judged).expect("all hosts are judged");
 
-    // In production these programs have machines of their own. Here they get the priority of the monitor's background threads.
-    threads::lower_priority();
     let pager = namespace.enter(|| TcpListener::bind("127.0.0.1:9080"));
     let pager = pager.expect("the namespace is ours");
     pager.set_nonblocking(true).expect("a socket");
@@ -143,11 +149,27 @@ fn measure(net: &Net, hosts: &mut Hosts, inventory: Inventory, bare: [f64; 2]) {
     let end = Reading::take(&setup.daemon, hosts);
     let during = setup.phase("during the outage", [&middle, &end]);
 
+    let incidents = setup.daemon.json("incidents");
+    let incidents = incidents["incidents"].as_array().into_iter().flatten();
+    let incidents: Vec<_> = incidents
+        .filter_map(|incident| {
+            Some(format!(
+                "* {}: {}",
+                incident["severity"].as_str()?,
+                incident["summary"].as_str()?
+            ))
+        })
+        .take(LISTED)
+        .collect();
     let asked = Instant::now();
     setup.daemon.signal(Signal::TERM);
     setup.daemon.exit(WITHIN);
     let stop = asked.elapsed().as_secs_f64();
     report(inventory, &[before, during], &outage, bare, stop);
+    println!(
+        "The most urgent incidents at the end:\n\n{}\n",
+        incidents.join("\n")
+    );
 }
 
 fn prometheus_config() -> String {
@@ -175,9 +197,9 @@ impl Setup<'_> {
                 thread::sleep(POLL);
                 let now = start.elapsed().as_secs_f64();
                 let opened = outage.opened.is_none()
-                    && self.daemon.log().contains("incident opened: site=s0");
+                    && self.daemon.log().contains("incident opened: site=s0:");
                 let pages = pages(&self.pager).into_iter();
-                outage.pages += pages.filter(|page| page.contains("site=s0")).count();
+                outage.pages += pages.filter(|page| page.contains("site=s0:")).count();
                 outage.opened = outage.opened.or(opened.then_some(now));
                 outage.paged = outage.paged.or((outage.pages > 0).then_some(now));
             }
