@@ -175,7 +175,8 @@ function paint(canvas, { rows, columns, cells }, measure, [width, height]) {
                 shown.push(at);
                 context.font = `${isWorst ? 'bold ' : ''}11px system-ui, sans-serif`;
                 context.fillStyle = style.getPropertyValue(isWorst ? '--ink' : '--faint');
-                draw(zones[at].name, MARGIN + (at + 0.5) * side);
+                // The last name can be higher than its cell, and must not reach beyond the edge.
+                draw(zones[at].name, MARGIN + Math.min((at + 0.5) * side, zones.length * side - LINE / 2));
             }
         }
     };
