@@ -1,9 +1,12 @@
 //! The history of delay and loss of a host, a group or a zone, as JSON or CSV.
 
+mod members;
+mod overview;
 mod shard;
+mod steps;
 mod subject;
 
-use std::{fmt::Write as _, io, ops::Range, path::Path, sync::Arc, time::SystemTime};
+use std::{io, path::Path, sync::Arc, time::SystemTime};
 
 use axum::{
     Router,
@@ -28,10 +31,11 @@ use serde::{Deserialize, Serialize};
 
 use self::{
     shard::{Observer, Shard},
+    steps::{DAY, LatencyStep, csv, rounded, times},
     subject::Subject,
 };
 use crate::{
-    DamagedFiles, PERCENTILES, Point, Summary, TIERS, Tier,
+    DamagedFiles, Summary, TIERS, Tier,
     board::{LatencyBoard, note_damage},
     read,
 };
@@ -41,8 +45,6 @@ const POINTS: u64 = 1_500;
 
 /// The most incidents in an answer.
 const INCIDENTS: usize = 200;
-
-const DAY: u64 = 86_400;
 
 /// What is asked for.
 #[derive(Debug, Deserialize)]
@@ -111,23 +113,6 @@ struct LatencyReport {
     availability: Vec<PeriodAvailability>,
 }
 
-/// One step.
-#[derive(Debug, Serialize)]
-struct LatencyStep {
-    /// When it began.
-    time: String,
-    /// The 5th, 25th, 50th, 75th and 95th percentile of the round-trip times, s; `null`: there was no reply.
-    rtt_seconds: Option<Vec<f64>>,
-    /// The fraction of pings that live hosts lost; `null`: there was no reply.
-    loss: Option<f64>,
-    /// The fraction of the observed time in which its hosts were down.
-    down: f64,
-    /// The fraction of the step in which its hosts were judged, and not in maintenance.
-    observed: f64,
-    /// Whether most of its hosts were in maintenance at some time.
-    maintenance: bool,
-}
-
 /// The availability of the last days.
 #[derive(Debug, Serialize)]
 struct PeriodAvailability {
@@ -139,45 +124,11 @@ struct PeriodAvailability {
     observed_seconds: u64,
 }
 
-fn rounded(ratio: f64) -> f64 {
-    (ratio * 1e6).round() / 1e6
-}
-
-impl From<Point> for LatencyStep {
-    fn from(Point { time, summary }: Point) -> Self {
-        Self {
-            time: rfc3339(time * 1_000),
-            rtt_seconds: summary
-                .rtts
-                .map(|rtts| rtts.map(|rtt| rounded(f64::from(rtt) / 1e9)).into()),
-            loss: summary.loss.map(rounded),
-            down: rounded(summary.down),
-            observed: (summary.observed * 1e3).round() / 1e3,
-            maintenance: summary.is_maintenance,
-        }
-    }
-}
-
 pub(super) fn router() -> Router<Arc<WebState>> {
-    heartprobe_web::api::reading(Router::new().route("/api/v1/latency", get(get_latency)))
-}
-
-impl LatencyQuery {
-    /// Returns the time that is asked for, s since the Unix epoch, without the future.
-    fn times(&self, now: u64) -> Result<Range<u64>, Problem> {
-        let until = self
-            .until
-            .map_or(now, |until| until.0.div_ceil(1_000).min(now));
-        let since = self
-            .since
-            .map_or(until.saturating_sub(DAY), |since| since.0 / 1_000);
-        if since >= until {
-            return Err(Problem::bad_request(
-                "since: expected a time before until and before now",
-            ));
-        }
-        Ok(since..until)
-    }
+    let paths = Router::new()
+        .route("/api/v1/latency", get(get_latency))
+        .route("/api/v1/latency/overview", get(overview::get_overview));
+    heartprobe_web::api::reading(paths)
 }
 
 /// Returns the median, spread and loss of a host, a group or a zone over time.
@@ -186,7 +137,7 @@ async fn get_latency(
     Query(query): Query<LatencyQuery>,
 ) -> Result<Response, Problem> {
     let now = TimeParameter::from(SystemTime::now()).0.div_ceil(1_000);
-    let times = query.times(now)?;
+    let times = times(query.since, query.until, now)?;
     let fitting = Tier::fitting([times.start, times.end], now, POINTS);
     let tier = query.step.map_or(fitting, |step| TIERS[step as usize]);
     let is_csv = query.format == Some(LatencyFormat::Csv);
@@ -299,29 +250,6 @@ fn availability(
     [1, 30, 365].into_iter().map(period).collect()
 }
 
-fn csv(steps: &[LatencyStep]) -> String {
-    let percentiles = PERCENTILES.map(|percentile| format!("rtt_p{percentile}_seconds"));
-    let mut text = format!(
-        "time,{},loss,down,observed,maintenance\r\n",
-        percentiles.join(",")
-    );
-    for step in steps {
-        let rtts = (0..PERCENTILES.len()).map(|at| Some(step.rtt_seconds.as_ref()?[at]));
-        let numbers = rtts.chain([step.loss, Some(step.down), Some(step.observed)]);
-        let cells: Vec<_> = numbers
-            .map(|number| number.map_or_else(String::new, |number| number.to_string()))
-            .collect();
-        let _ = write!(
-            text,
-            "{},{},{}\r\n",
-            step.time,
-            cells.join(","),
-            step.maintenance
-        );
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use heartprobe_web::testing::{Server, labelled, select};
@@ -332,9 +260,11 @@ mod tests {
         let fleet = labelled((0..2_000).map(|n| ("serial", format!("{:032x}", serial(n)))));
         let mut server = Server::with_routes(fleet, super::router().into());
         let costly = "serial=~.*[0-7].{16}x|(?:.?){50}y".to_owned() + &",group=~.*".repeat(31);
-        let answer = select(&server, "latency?", &costly);
-        assert_eq!(answer.status, 400, "{}", answer.text());
-        assert!(answer.text().contains("too much work"), "{}", answer.text());
+        for route in ["latency?", "latency/overview?", "zones?"] {
+            let answer = select(&server, route, &costly);
+            assert_eq!(answer.status, 400, "{route} {}", answer.text());
+            assert!(answer.text().contains("too much work"), "{}", answer.text());
+        }
         server.stop();
     }
 }

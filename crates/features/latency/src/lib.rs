@@ -9,6 +9,7 @@
 mod api;
 mod board;
 mod feature;
+mod rank;
 mod read;
 mod recorder;
 mod samples;

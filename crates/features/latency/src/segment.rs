@@ -27,6 +27,9 @@ use crate::{DamagedFiles, Summary, Tier, summary::RECORD};
 const MAGIC: [u8; 8] = *b"HPLH\x01\0\0\0";
 const HEADER: u64 = 12;
 
+/// What the kernel reads from the disk at once, bytes.
+const PAGE: usize = 4_096;
+
 /// A damaged header must not use up the memory.
 const MOST_COLUMNS: usize = 1 << 22;
 
@@ -234,6 +237,27 @@ impl Segment {
             let offset = self.offset(time) + (column * RECORD) as u64;
             let _ = fadvise(&self.file, offset, length, Advice::WillNeed);
         }
+    }
+
+    /// Returns the readable records of a step in these ascending columns, each with its key. Columns that are near each other take one
+    /// system call.
+    pub fn read_columns(&self, time: u64, columns: &[(usize, u64)]) -> Vec<(u64, Summary)> {
+        let (mut found, mut records) = (Vec::new(), Vec::new());
+        for run in columns.chunk_by(|(one, _), (next, _)| (next - one) * RECORD <= PAGE) {
+            let (first, last) = (run[0].0, run[run.len() - 1].0);
+            records.resize(last - first + 1, [0; RECORD]);
+            let offset = self.offset(time) + (first * RECORD) as u64;
+            if self
+                .file
+                .read_exact_at(records.as_flattened_mut(), offset)
+                .is_ok()
+            {
+                found.extend(run.iter().filter_map(|&(column, key)| {
+                    Some((key, Summary::decode(&records[column - first], key, time)?))
+                }));
+            }
+        }
+        found
     }
 
     /// Returns the readable records of a step with their keys, from column `first` on.

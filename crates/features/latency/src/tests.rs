@@ -7,8 +7,10 @@ use std::{
 };
 
 use crate::{
-    DamagedFiles, HostState, Point, SERIES_SIZE, Samples, Store, Summary, TIERS, Tier, read,
-    segment, summary::RECORD,
+    DamagedFiles, HostState, Point, SERIES_SIZE, Samples, Store, Summary, TIERS, Tier,
+    rank::{Order, rank},
+    read, segment,
+    summary::RECORD,
 };
 
 /// A midnight.
@@ -364,4 +366,52 @@ fn steps_grow_with_the_range_and_its_age() {
         .map(|(ago, hours)| tier(ago, hours)),
         ["1m", "15m", "1h", "12h", "15m", "1h"]
     );
+}
+
+#[test]
+fn series_are_ranked_by_the_steps_of_all_tiers() {
+    // Far apart, so that their columns are read separately.
+    const KEYS: [u64; 6] = [1, 2, 3, 500, 501, 9_999];
+    let [well, stray, slow, lossy, dead, unrecorded] = KEYS;
+    let folder = tempfile::tempdir().unwrap();
+    let down = Summary {
+        observed: 1.0,
+        down: 1.0,
+        ..Summary::default()
+    };
+    let summary = |key, minute| match key {
+        _ if key == stray => steady(2, 0.0005),
+        _ if key == slow && minute < 15 => steady(50, 0.0),
+        _ if key == lossy => steady(3, 0.05),
+        // Only the minutes have this outage yet.
+        _ if key == dead && minute >= 30 => down,
+        _ => steady(1, 0.0),
+    };
+    record(
+        &mut Store::new(folder.path().into(), u64::MAX),
+        0..40,
+        |minute| (1..=501).map(|key| (key, summary(key, minute))).collect(),
+    );
+    let ranked = |order, minutes: u64| {
+        let (times, mut damaged) = (START..START + 60 * minutes, DamagedFiles::new());
+        rank(folder.path(), &KEYS, TIERS[1], times, order, &mut damaged).unwrap()
+    };
+    let keys = |order, minutes| -> Vec<_> {
+        ranked(order, minutes)
+            .iter()
+            .map(|&(at, _)| KEYS[at])
+            .collect()
+    };
+    assert_eq!(
+        keys(Order::Worst, 40),
+        [dead, lossy, slow, stray, well, unrecorded]
+    );
+    assert_eq!(
+        keys(Order::Worst, 30),
+        [lossy, slow, stray, well, dead, unrecorded]
+    );
+    assert_eq!(keys(Order::Slowest, 40)[..3], [slow, lossy, stray]);
+    let worst = ranked(Order::Worst, 40);
+    assert!((worst[0].1.down() - 0.25).abs() < 1e-3, "{worst:?}");
+    assert!((worst[1].1.loss() - 0.05).abs() < 1e-3, "{worst:?}");
 }

@@ -113,7 +113,7 @@ impl Subject {
     }
 
     /// Finds the coarsest zone that consists of exactly the hosts with these labels.
-    fn zone(overview: &Overview<'_>, topology: &[String], labels: &LabelMatchers) -> Self {
+    pub fn zone(overview: &Overview<'_>, topology: &[String], labels: &LabelMatchers) -> Self {
         let fleet = &overview.fleet;
         let matcher = TargetMatcher {
             labels: Some(labels),

@@ -4,10 +4,14 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use heartprobe_fleet::{Fleet, Target};
+use probe_common::index::TargetIndex;
 
 /// The targets of one part, as runs of consecutive indexes.
 #[derive(Debug, Default)]
 pub(super) struct Part(Vec<Range<usize>>);
+
+/// The zones of a fleet, each with the values of its labels.
+pub(super) type Zones = Vec<(Vec<String>, Part)>;
 
 impl Part {
     fn push(&mut self, index: usize) {
@@ -32,11 +36,15 @@ pub(super) fn by_group(fleet: &Fleet) -> Vec<Part> {
     parts
 }
 
-/// Returns a part for each combination of the values of these labels, sorted by the values.
-pub(super) fn by_labels(fleet: &Fleet, levels: &[String]) -> Vec<(Vec<String>, Part)> {
+/// Returns a part for each combination of the values that `targets` have for these labels, sorted by the values.
+pub(super) fn by_labels<'a>(
+    fleet: &'a Fleet,
+    targets: &mut dyn Iterator<Item = (TargetIndex, &'a Target)>,
+    levels: &[String],
+) -> Zones {
     let (mut numbers, mut parts) = (BTreeMap::new(), Vec::new());
     let (mut previous, mut number): (Option<&Target>, _) = (None, 0);
-    for (index, target) in fleet.iter() {
+    for (index, target) in targets {
         // Neighbours usually share their labels.
         let has_same_labels =
             |other: &Target| (other.class, other.labels) == (target.class, target.labels);

@@ -19,7 +19,7 @@ use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
-use super::layout::{self, Part};
+use super::layout::{self, Part, Zones};
 use crate::{WebState, representation::Representation};
 
 /// How long an answer also serves others, so that a hundred open pages cost no more than a few. The page asks later than this
@@ -41,9 +41,6 @@ pub struct LastStates {
     /// By the labels that make a zone.
     pub(super) zones: FleetCache<Mutex<HashMap<Vec<String>, Zones>>>,
 }
-
-/// The zones of a fleet, each with the values of its labels.
-pub(super) type Zones = Vec<(Vec<String>, Part)>;
 
 /// What an answer depends on, apart from the fleet.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

@@ -10,10 +10,14 @@ use axum::{
     routing::get,
 };
 use heartprobe_http::problem::Problem;
+use heartprobe_live::overview::Overview;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    layout,
+    answer,
+    layout::{self, Zones},
+    parameters::Selector,
+    selection::{TargetMatcher, find_group},
     states::{StatesKind, characters},
 };
 use crate::WebState;
@@ -24,6 +28,10 @@ use crate::WebState;
 struct ZoneQuery {
     /// By the labels of `topology` down to this one; all of them if it is none of these.
     by: Option<String>,
+    /// Only the targets of this group.
+    group: Option<String>,
+    /// Only the targets with these labels.
+    label: Option<Selector>,
     /// As for `/api/v1/states`.
     #[serde(default)]
     behind: bool,
@@ -65,23 +73,41 @@ async fn get_zones(
     {
         levels.truncate(last + 1);
     }
-    let behind = query.behind;
+    let (overview, behind) = (live.overview(), query.behind);
+    let labels = query.label.map(|label| label.read(&overview.fleet));
+    let labels = labels.transpose()?;
+    let group = query.group.map(|name| find_group(&overview.fleet, &name));
+    let matcher = TargetMatcher {
+        group: group.transpose()?,
+        labels: labels.as_ref(),
+        ..TargetMatcher::default()
+    };
+    if matcher.group.is_some() || matcher.labels.is_some() {
+        let fleet = &overview.fleet;
+        let mut wanted = fleet
+            .iter()
+            .filter(|&(index, target)| matcher.matches(&overview, index, target));
+        let zones = layout::by_labels(fleet, &mut wanted, &levels);
+        matcher.check()?;
+        return Ok(answer(&read(&overview, &zones, levels, behind)));
+    }
     let kind = StatesKind {
         levels: Some(levels.len()),
         behind,
     };
-    let states = shared.states.get(kind, || read(&shared, levels, behind))?;
+    let states = shared.states.get(kind, || {
+        let fleet = &overview.fleet;
+        let layouts = shared.states.zones.get(fleet, Mutex::default);
+        let mut layouts = layouts.lock().unwrap_or_else(PoisonError::into_inner);
+        let arrange = || layout::by_labels(fleet, &mut fleet.iter(), &levels);
+        let zones = layouts.entry(levels.clone()).or_insert_with(arrange);
+        read(&overview, zones, levels, behind)
+    })?;
     Ok(states.answer(&headers))
 }
 
-fn read(shared: &WebState, levels: Vec<String>, behind: bool) -> ZoneStates {
-    let overview = shared.web.exporter.live.overview();
-    let (fleet, all) = (&overview.fleet, characters(&overview, behind));
-    let layouts = shared.states.zones.get(fleet, Mutex::default);
-    let mut layouts = layouts.lock().unwrap_or_else(PoisonError::into_inner);
-    let zones = layouts
-        .entry(levels.clone())
-        .or_insert_with(|| layout::by_labels(fleet, &levels));
+fn read(overview: &Overview<'_>, zones: &Zones, levels: Vec<String>, behind: bool) -> ZoneStates {
+    let all = characters(overview, behind);
     let zones = zones.iter().map(|(values, part)| Zone {
         values: values.clone(),
         states: part.pick(&all),

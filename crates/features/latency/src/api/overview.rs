@@ -1,0 +1,166 @@
+//! The history of the hosts or zones of a group or zone, the worst first: what the page draws as small graphs.
+
+use std::{path::Path, sync::Arc};
+
+use axum::{
+    extract::{Query, State as Shared},
+    http::StatusCode,
+    response::Response,
+};
+use heartprobe_http::problem::Problem;
+use heartprobe_live::incidents::report::rfc3339;
+use heartprobe_os::{clock, threads};
+use heartprobe_web::{
+    WebState,
+    api::{
+        answer,
+        parameters::{Position, Selector, TimeParameter},
+        read_history,
+    },
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    members::{Member, MemberKind, Members},
+    steps::{LatencyStep, rounded, seconds, times},
+};
+use crate::{
+    DamagedFiles, Point, Tier,
+    board::{LatencyBoard, note_damage},
+    rank::{Order, Totals, rank},
+    read,
+};
+
+/// How many graphs an answer has.
+const GRAPHS: usize = 24;
+
+/// A small graph has at most so many steps, unless even the longest steps are more.
+const POINTS: u64 = 200;
+
+/// What is asked for.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OverviewQuery {
+    /// The hosts of this group.
+    group: Option<String>,
+    /// The hosts with these labels.
+    label: Option<Selector>,
+    /// From this time on, usually a day before `until`.
+    since: Option<TimeParameter>,
+    /// Until this time, usually now.
+    until: Option<TimeParameter>,
+    /// Whether hosts or zones have a graph.
+    of: Option<MemberKind>,
+    /// Which come first.
+    #[serde(default)]
+    order: Order,
+    /// All but the first of them.
+    #[serde(default)]
+    skip: Position,
+}
+
+/// Some graphs of an overview.
+#[derive(Debug, Serialize)]
+struct LatencyOverview {
+    /// Whether they are of hosts or of zones.
+    of: MemberKind,
+    /// How many of the selected hosts have a history of their own on this monitor.
+    hosts: usize,
+    /// In how many zones the selected hosts are.
+    zones: usize,
+    /// How many of these hosts or zones were ranked.
+    ranked: usize,
+    /// Which damaged files affect the graphs; `null`: none.
+    damage: Option<String>,
+    /// When the time began.
+    since: String,
+    /// When it ended.
+    until: String,
+    /// The length of a step, s.
+    step_seconds: u64,
+    /// At most 24, the worst first.
+    graphs: Vec<LatencyGraph>,
+}
+
+/// The history of a host or a zone.
+#[derive(Debug, Serialize)]
+struct LatencyGraph {
+    /// The group of the host; `null` for a zone.
+    group: Option<String>,
+    /// The host; `null` for a zone.
+    target: Option<String>,
+    /// The labels of the zone, from coarse to fine; empty for a host.
+    zone: Vec<[String; 2]>,
+    /// The fraction of the observed time in which its hosts were down.
+    down: f64,
+    /// The fraction of pings that live hosts lost.
+    loss: f64,
+    /// The highest median round-trip time of a step, s; `null`: there was no reply.
+    highest_median_seconds: Option<f64>,
+    /// The steps that were recorded, the oldest first.
+    steps: Vec<LatencyStep>,
+}
+
+impl LatencyGraph {
+    fn new(member: &Member, totals: &Totals, points: Vec<Point>) -> Self {
+        Self {
+            group: member.host.as_ref().map(|id| id.group.to_string()),
+            target: member.host.as_ref().map(|id| id.target.to_string()),
+            zone: member.zone.clone(),
+            down: rounded(totals.down()),
+            loss: rounded(totals.loss()),
+            highest_median_seconds: totals.highest_median.map(seconds),
+            steps: points.into_iter().map(Into::into).collect(),
+        }
+    }
+}
+
+/// Returns the history of the worst hosts or zones among the selected hosts.
+pub(super) async fn get_overview(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(query): Query<OverviewQuery>,
+) -> Result<Response, Problem> {
+    let now = clock::unix_millis().div_ceil(1_000);
+    let times = times(query.since, query.until, now)?;
+    let tier = Tier::fitting([times.start, times.end], now, POINTS);
+    let (order, skip) = (query.order, query.skip.0 as usize);
+    let live = shared.web.exporter.live.clone();
+    let board = live.extensions.board::<LatencyBoard>();
+    let find = move || {
+        Members::find(
+            &live,
+            query.group.as_deref(),
+            query.label.as_ref(),
+            query.of,
+        )
+    };
+    let found = threads::run_in_turn(&threads::SEARCHES, find).await;
+    let members =
+        found.map_err(|error| Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))??;
+    let mut overview = LatencyOverview {
+        of: members.kind,
+        hosts: members.hosts,
+        zones: members.zones,
+        ranked: members.candidates.len(),
+        damage: None,
+        since: rfc3339(times.start * 1_000),
+        until: rfc3339(times.end * 1_000),
+        step_seconds: tier.step,
+        graphs: Vec::new(),
+    };
+    if let Some(folder) = board.folder.get().cloned() {
+        let read = move |_: &Path| {
+            let (members, mut damaged) = (members.candidates, DamagedFiles::new());
+            let keys: Vec<_> = members.iter().map(|member| member.series.key()).collect();
+            let ranked = rank(&folder, &keys, tier, times.clone(), order, &mut damaged)?;
+            let mut graphs = Vec::new();
+            for (at, totals) in ranked.into_iter().skip(skip).take(GRAPHS) {
+                let points = read(&folder, keys[at], tier, times.clone(), &mut damaged)?;
+                graphs.push(LatencyGraph::new(&members[at], &totals, points));
+            }
+            Ok((graphs, note_damage(damaged)))
+        };
+        (overview.graphs, overview.damage) = read_history(&shared, read).await?;
+    }
+    Ok(answer(&overview))
+}

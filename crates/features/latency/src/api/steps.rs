@@ -1,0 +1,89 @@
+//! The time that a question is about, and its steps as JSON and CSV.
+
+use std::{fmt::Write as _, ops::Range};
+
+use heartprobe_http::problem::Problem;
+use heartprobe_live::incidents::report::rfc3339;
+use heartprobe_web::api::parameters::TimeParameter;
+use serde::Serialize;
+
+use crate::{PERCENTILES, Point};
+
+pub(super) const DAY: u64 = 86_400;
+
+/// Returns the time that is asked for, s since the Unix epoch, without the future.
+pub(super) fn times(
+    since: Option<TimeParameter>,
+    until: Option<TimeParameter>,
+    now: u64,
+) -> Result<Range<u64>, Problem> {
+    let until = until.map_or(now, |until| until.0.div_ceil(1_000).min(now));
+    let since = since.map_or(until.saturating_sub(DAY), |since| since.0 / 1_000);
+    if since >= until {
+        return Err(Problem::bad_request(
+            "since: expected a time before until and before now",
+        ));
+    }
+    Ok(since..until)
+}
+
+/// One step.
+#[derive(Debug, Serialize)]
+pub(super) struct LatencyStep {
+    /// When it began.
+    time: String,
+    /// The 5th, 25th, 50th, 75th and 95th percentile of the round-trip times, s; `null`: there was no reply.
+    rtt_seconds: Option<Vec<f64>>,
+    /// The fraction of pings that live hosts lost; `null`: there was no reply.
+    loss: Option<f64>,
+    /// The fraction of the observed time in which its hosts were down.
+    down: f64,
+    /// The fraction of the step in which its hosts were judged, and not in maintenance.
+    observed: f64,
+    /// Whether most of its hosts were in maintenance at some time.
+    maintenance: bool,
+}
+
+pub(super) fn rounded(ratio: f64) -> f64 {
+    (ratio * 1e6).round() / 1e6
+}
+
+pub(super) fn seconds(nanos: u32) -> f64 {
+    rounded(f64::from(nanos) / 1e9)
+}
+
+impl From<Point> for LatencyStep {
+    fn from(Point { time, summary }: Point) -> Self {
+        Self {
+            time: rfc3339(time * 1_000),
+            rtt_seconds: summary.rtts.map(|rtts| rtts.map(seconds).into()),
+            loss: summary.loss.map(rounded),
+            down: rounded(summary.down),
+            observed: (summary.observed * 1e3).round() / 1e3,
+            maintenance: summary.is_maintenance,
+        }
+    }
+}
+
+pub(super) fn csv(steps: &[LatencyStep]) -> String {
+    let percentiles = PERCENTILES.map(|percentile| format!("rtt_p{percentile}_seconds"));
+    let mut text = format!(
+        "time,{},loss,down,observed,maintenance\r\n",
+        percentiles.join(",")
+    );
+    for step in steps {
+        let rtts = (0..PERCENTILES.len()).map(|at| Some(step.rtt_seconds.as_ref()?[at]));
+        let numbers = rtts.chain([step.loss, Some(step.down), Some(step.observed)]);
+        let cells: Vec<_> = numbers
+            .map(|number| number.map_or_else(String::new, |number| number.to_string()))
+            .collect();
+        let _ = write!(
+            text,
+            "{},{},{}\r\n",
+            step.time,
+            cells.join(","),
+            step.maintenance
+        );
+    }
+    text
+}
