@@ -33,6 +33,7 @@ mod events;
 mod examples;
 mod file_sd;
 mod getting_started;
+mod graphs;
 mod guard;
 mod health;
 mod hearing;

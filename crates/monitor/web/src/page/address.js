@@ -13,9 +13,9 @@ export function currentView() {
         return { page, group, target, since: parameters.get('since') ?? '', until: parameters.get('until') ?? '' };
     }
     if (page === 'incidents' && group) {
-        return { page: 'incident', incident: group };
+        return { page: 'incident', incident: group, since: parameters.get('since') ?? '', until: parameters.get('until') ?? '' };
     }
-    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since', 'until', 'job', 'month', 'zone', 'objective', 'from', 'to'];
+    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since', 'until', 'job', 'month', 'period', 'zone', 'objective', 'from', 'to', 'of', 'order', 'skip'];
     const filters = Object.fromEntries(names.map((name) => [name, parameters.get(name) ?? '']));
     return { page: page || 'fleet', ...filters, isWall: parameters.has('wall') };
 }

@@ -2,7 +2,9 @@
 
 import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
+import { askGraph, graphSection } from './incident-graph.js';
 import { incidentLink, severityMark, symptom } from './incidents.js';
+import { smokeSignature } from './smoke.js';
 import { shownState, stateMark } from './states.js';
 import { list, table } from './table.js';
 import { element, number, showParts, since } from './text.js';
@@ -10,24 +12,28 @@ import { element, number, showParts, since } from './text.js';
 const page = document.querySelector('#page');
 
 /**
- * Asks for the incident.
- * @param {{ incident: string }} view
- * @returns {Promise<object>}
+ * Asks for the incident and its graph.
+ * @param {{ incident: string, since: string, until: string }} view
+ * @param {?number} _fleet
+ * @param {Promise<object>} monitor Tells the topology.
+ * @returns {Promise<{ incident: object, smoke: ?object }>}
  */
-export function load({ incident }) {
-    return ask(`incidents/${encodeURIComponent(incident)}`);
+export async function load(view, _fleet, monitor) {
+    const [incident] = await Promise.all([ask(`incidents/${encodeURIComponent(view.incident)}`), monitor]);
+    return { incident, smoke: await askGraph(incident, view) };
 }
 
 /**
  * Shows the incident.
- * @param {object} incident
+ * @param {{ incident: object, smoke: ?object }} answer
  */
-export function show(incident) {
+export function show({ incident, smoke }) {
     const { members, timeline, ...report } = incident;
     showParts(page, [
         [incident.scope, () => element('h1', {}, incident.scope)],
         [report, () => element('p', { className: 'verdict' }, severityMark(incident), ': ', symptom(incident))],
         [report, () => list(facts(incident))],
+        [smokeSignature(smoke), () => graphSection(smoke, Math.min(1000, page.clientWidth))],
         [[timeline, incident.ended], () => table('Timeline', ['Time', 'Event'], course(incident))],
         [members, () => table(membersTitle(incident), ['State now', 'Host', 'Why'], members.map(memberRow))],
     ]);
@@ -46,8 +52,6 @@ function facts(incident) {
     const isGroup = selector.length === 1 && selector[0][0] === 'group';
     const label = selector.map(([name, value]) => selectorOf(name, value)).join();
     const hosts = addressOf(isGroup ? { group: selector[0][1], state } : { label, state });
-    const ofHost = labels.target && addressOf({ group: labels.group, target: labels.target });
-    const graph = ['loss', 'slow'].includes(kind) && (ofHost || (selector.length > 0 && hosts));
     return [
         ['First step', incident.first_step],
         ['Since', since(incident)],
@@ -59,7 +63,6 @@ function facts(incident) {
         ['Continued as', links(successors)],
         ['Shared labels', Object.entries(labels).map((label) => label.join('=')).join(', ')],
         ['Hosts', selector.length > 0 && element('a', { href: hosts }, `all that are ${state || 'not up'} now`)],
-        ['Graph', graph && element('a', { href: graph }, 'delay and loss')],
         ['Job', kind === 'job' && element('a', { href: addressOf({ page: 'jobs', job: incident.scope.replace(/^job=(\*\/)?/, '') }) }, 'its last runs')],
         ['Mesh', incident.mesh && element('a', { href: addressOf({ page: 'mesh', from: incident.mesh[0], to: incident.mesh[1] }) }, 'the matrix and the failing pairs of hosts')],
     ];

@@ -87,9 +87,9 @@ export function askHeadlines({ group }) {
 
 /**
  * Shows the new incidents, and a few older ones below them. The monitor has sorted them so.
- * @param {{ incidents: Incident[], new_incidents: number }} answer
+ * @param {{ incidents: Incident[], new_incidents: number, elsewhere: number }} answer
  */
-export function showHeadlines({ incidents, new_incidents: newCount }) {
+export function showHeadlines({ incidents, new_incidents: newCount, elsewhere }) {
     const item = (className) => (incident) => [
         [incident.id, incident.affected, incident.summary, className].join(),
         () => element('li', { className }, severityMark(incident), element('span', {}, incidentLink(incident), ' ', symptom(incident)), since(incident)),
@@ -99,9 +99,9 @@ export function showHeadlines({ incidents, new_incidents: newCount }) {
         ...incidents.slice(newCount, newCount + HEADLINES.older).map(item('older')),
     ];
     const more = incidents.length - items.length;
-    if (more > 0) {
-        const link = () => element('a', { href: addressOf({ page: 'incidents' }) }, `${number(more)} more open`);
-        items.push([`${more} more`, () => element('li', { className: 'more' }, link())]);
+    const text = [more > 0 && `${number(more)} more open`, elsewhere > 0 && `${number(elsewhere)} open elsewhere`].filter(Boolean).join(', ');
+    if (text) {
+        items.push([text, () => element('li', { className: 'more' }, element('a', { href: addressOf({ page: 'incidents' }) }, text))]);
     }
     update(headlines, items);
 }

@@ -35,7 +35,7 @@ let question;
 
 /** Draws these groups. */
 export function showMap(newGroups, newView) {
-    zoom = newView.group === view.group && newView.isWall === view.isWall ? zoom : 1;
+    zoom = newView.group === view.group && newView.label === view.label && newView.isWall === view.isWall ? zoom : 1;
     [groups, view] = [newGroups, newView];
     const width = frame.clientWidth;
     const { share, largest } = view.isWall ? WALL : USUAL;
@@ -102,7 +102,9 @@ function hostsOf({ block, cell }) {
 async function targetOf({ block, cell }) {
     const group = groups[layout.blocks[block].group];
     const skip = group.worst(cell * layout.hosts, layout.hosts).position;
-    const page = await ask('targets', { ...('selector' in group ? { label: group.selector } : { group: group.name }), skip, limit: 1 });
+    // The map of a selection has only a part of each zone.
+    const label = [group.selector, view.label?.replace(/^\s*\{(.*?),?\s*\}\s*$/s, '$1')].filter(Boolean).join();
+    const page = await ask('targets', { ...('selector' in group ? { group: view.group, label } : { group: group.name }), skip, limit: 1 });
     return page.targets[0];
 }
 

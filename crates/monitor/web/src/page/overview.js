@@ -7,35 +7,40 @@ import { showCounts } from './counts.js';
 import { askHosts, showHosts } from './hosts.js';
 import { askHeadlines, showHeadlines } from './incidents.js';
 import { showMap } from './map.js';
+import { incidentsIn, showPlace } from './place.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
+import { askGrid, gridSection, gridSignature } from './smoke-grid.js';
 import { SHOWN_NOT_UP, stateName } from './states.js';
 import { element, number, update } from './text.js';
-import { arrangement, askZones, isByZone, showArrangements } from './zones.js';
+import { arrangement, askZones, isByZone, showArrangements, zoneNamed } from './zones.js';
 
 /** How many groups are listed. */
 const LISTED = 12;
 
-const [counts, news, graph] = ['#counts', '#news', '#smoke'].map((selector) => document.querySelector(selector));
+const [counts, news, graph, graphs, beside] = ['#counts', '#news', '#smoke', '#graphs', '#beside'].map((selector) => document.querySelector(selector));
 const [table, note] = ['tbody', 'p'].map((selector) => document.querySelector(`#beside ${selector}`));
 
-/** The zones that were asked for last, and what they are arranged by. */
+/** The zones that were asked for last, and for which view. */
 let known = null;
+
+const zonesKey = (view) => JSON.stringify([arrangement(view), view.group, view.label]);
 
 /** Asks for what is listed below the map. */
 export function load(view, _, monitor) {
     const zones = monitor.then(() => askZones(view));
-    return Promise.all([askHosts(view), askCommon(view), askChanges(view), askHeadlines(view), zones, askSmoke(view)]);
+    return Promise.all([askHosts(view), askCommon(view), askChanges(view), askHeadlines(view), zones, askSmoke(view), askGrid(view)]);
 }
 
 /** Shows the lists. */
-export function show([hosts, common, changes, incidents, zones, smoke], view) {
-    showHeadlines(incidents);
+export function show([hosts, common, changes, incidents, zones, smoke, grid], view) {
+    const zone = view.label && smoke?.report?.scope ? zoneNamed(smoke.report.scope) : [];
+    showPlace(view, zone);
+    showHeadlines(incidentsIn(incidents, zone, smoke?.report?.incidents ?? []));
     showArrangements(view);
-    known = zones && { zones, by: arrangement(view) };
-    if (zones) {
-        showMap(zones, view);
-    }
+    known = zones && { zones, key: zonesKey(view) };
+    showZones(view);
     update(graph, [[smokeSignature(smoke), () => smokeSection(smoke, counts.clientWidth)]]);
+    update(graphs, [[gridSignature(grid), () => gridSection(grid, counts.clientWidth)]]);
     showHosts(hosts, view);
     showCommon(common);
     showChanges(changes);
@@ -44,18 +49,37 @@ export function show([hosts, common, changes, incidents, zones, smoke], view) {
 /** Shows the states of all hosts: as numbers, as a map, and by group. */
 export function showGroups(groups, view) {
     const shown = groups.filter((group) => !view.group || group.name === view.group);
+    // Groups and changes are those of the whole fleet.
+    beside.hidden = Boolean(view.label);
+    if (!view.label) {
+        showStates(shown, view);
+    }
+    if (isByZone(view)) {
+        showZones(view);
+    } else {
+        showMap(shown, view);
+    }
+    listGroups(groups, view);
+}
+
+/** Shows the map by zones, once they have arrived. With a label they are only a part of the fleet, and so are the numbers. */
+function showZones(view) {
+    if (known?.key === zonesKey(view)) {
+        showMap(known.zones, view);
+        if (view.label) {
+            showStates(known.zones, view);
+        }
+    }
+}
+
+/** Shows how many hosts of these groups or zones are in each state. */
+function showStates(shown, view) {
     const total = (state) => shown.reduce((sum, group) => sum + group.counts[state], 0);
     const inMaintenance = shown.reduce((sum, group) => sum + group.inMaintenance, 0);
     const knownDead = shown.reduce((sum, group) => sum + group.knownDead, 0);
     showCounts(counts, total, view, inMaintenance, knownDead);
     const trouble = SHOWN_NOT_UP.filter((state) => total(state) > 0).map((state) => `${number(total(state))} ${stateName(state)}`);
     news.textContent = trouble.join(', ') || 'no host is down';
-    if (!isByZone(view)) {
-        showMap(shown, view);
-    } else if (known?.by === arrangement(view)) {
-        showMap(known.zones, view);
-    }
-    listGroups(groups, view);
 }
 
 /** Lists the groups, first those with the largest share of hosts that are not up. */

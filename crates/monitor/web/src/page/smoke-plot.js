@@ -9,7 +9,15 @@ const LANE = [2, 10];
 const RTT = [22, 190];
 const LOSS = [208, 258];
 const HEIGHT = 278;
-const LEFT = 56;
+
+/** The same for a small graph. */
+const SMALL = { rtt: [8, 58], loss: [62, 78], height: 95 };
+
+/** The room between a label and its axis, in pixels. */
+const PADDING = 6;
+
+/** Measures labels, in the font that the style sheet gives them. */
+const RULER = Object.assign(new OffscreenCanvas(1, 1).getContext('2d'), { font: '11px system-ui, sans-serif' });
 
 /** Steps that are narrower than this are drawn together. */
 const COLUMN = 2;
@@ -23,10 +31,18 @@ const DATE = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric'
 /** @typedef {{ time: string, rtt_seconds: ?number[], loss: ?number, down: number, observed: number, maintenance: boolean }} Step */
 
 /** @type {(seconds: number) => string} */
-const millis = (seconds) => `${Number((1e3 * seconds).toPrecision(3))} ms`;
+export const millis = (seconds) => `${Number((1e3 * seconds).toPrecision(3))} ms`;
 
 /** @type {(fraction: number) => string} */
-const percent = (fraction) => `${Number((100 * fraction).toPrecision(2))} %`;
+export const percent = (fraction) => `${Number((100 * fraction).toPrecision(2))} %`;
+
+/** @type {(text: string) => number} */
+const widthOf = (text) => Math.ceil(RULER.measureText(text).width);
+
+/** @type {(edges: number[], most: number) => (value: number) => number} */
+const scale = ([top, bottom], most) => (value) => bottom - (bottom - top) * Math.min(1, value / most);
+
+/** @typedef {{ since: number, until: number, left: number, width: number, x: (time: number) => number }} TimeAxis */
 
 /**
  * Returns the graph with its legend. `zoom` gets the times that the reader drags across.
@@ -36,44 +52,32 @@ const percent = (fraction) => `${Number((100 * fraction).toPrecision(2))} %`;
  * @returns {HTMLElement}
  */
 export function plot(report, width, zoom) {
-    const [since, until, length] = [Date.parse(report.since), Date.parse(report.until), 1e3 * report.step_seconds];
-    const x = (time) => LEFT + (width - LEFT) * Math.min(1, Math.max(0, (time - since) / (until - since)));
-    const steps = columns(report.steps, length, Math.ceil((COLUMN * (until - since)) / length / (width - LEFT)));
+    const steps = columns(report, width);
     const topRtt = rttScale(steps);
     // A single host is down or not, so its downtime needs no scale.
     const bad = ({ loss, down }) => (report.scope.startsWith('target=') ? loss : down + (1 - down) * loss);
     const topLoss = [0.02, 0.1, 0.2, 0.5].find((top) => steps.every((step) => bad(step) <= top)) ?? 1;
-    const scale = ([top, bottom], most) => (value) => bottom - (bottom - top) * Math.min(1, value / most);
     const [yRtt, yLoss] = [scale(RTT, topRtt), scale(LOSS, topLoss)];
-    const boxes = (className, wanted, top, bottom) => {
-        const box = (step) => `M${x(step.from)} ${bottom(step)}V${Math.min(top(step), bottom(step) - 1)}H${Math.max(x(step.to), x(step.from) + 1)}V${bottom(step)}z`;
-        return svg('path', { class: className, d: steps.filter(wanted).map(box).join('') });
-    };
-    const answered = (step) => step.rtt_seconds;
-    const percentile = (at) => (step) => yRtt(step.rtt_seconds[at]);
-    const median = steps.map((step, at) => {
-        const continues = steps[at - 1]?.rtt_seconds && steps[at - 1].to === step.from;
-        return answered(step) ? `${continues ? 'L' : 'M'}${x(step.from)} ${percentile(2)(step)}H${x(step.to)}` : '';
-    });
+    const levels = [
+        ...[0, 0.25, 0.5, 0.75, 1].map((part) => [yRtt(part * topRtt), millis(part * topRtt)]),
+        ...[0, 0.5, 1].map((part) => [yLoss(part * topLoss), percent(part * topLoss)]),
+    ];
+    const axis = timeAxis(report, levels, width);
+    const { x } = axis;
     const cursor = svg('rect', { class: 'cursor', y: RTT[0], height: LOSS[1] - RTT[0], width: 0 });
     const overall = describeAll(steps);
     const drawn = svg(
         'svg',
         { class: 'plot', viewBox: `0 0 ${width} ${HEIGHT}`, role: 'group', 'aria-label': overall },
-        boxes('in-maintenance', (step) => step.maintenance, () => RTT[0], () => LOSS[1]),
-        ...[0, 0.25, 0.5, 0.75, 1].flatMap((part) => level(yRtt(part * topRtt), millis(part * topRtt), width)),
-        ...[0, 0.5, 1].flatMap((part) => level(yLoss(part * topLoss), percent(part * topLoss), width)),
-        ...timeLabels(since, until, width, x),
-        boxes('outer', answered, percentile(4), percentile(0)),
-        boxes('inner', answered, percentile(3), percentile(1)),
-        svg('path', { class: 'median', d: median.join('') }),
-        boxes('loss', (step) => step.loss > 0, ({ loss, down }) => yLoss(down + (1 - down) * loss), (step) => yLoss(step.down)),
-        boxes('down', (step) => step.down > 0, (step) => yLoss(step.down), () => LOSS[1]),
+        boxes('in-maintenance', steps.filter((step) => step.maintenance), x, () => RTT[0], () => LOSS[1]),
+        ...levels.flatMap((one) => level(one, axis)),
+        ...timeLabels(axis, [RTT, LOSS], HEIGHT),
+        ...smoke(steps, x, yRtt, yLoss),
         cursor,
-        ...incidentMarks(report.incidents, x, until),
+        ...incidentMarks(report.incidents, x, axis.until),
     );
     const readout = element('p', { className: 'readout' }, overall);
-    followPointer(drawn, (part) => since + (until - since) * part, width, {
+    followPointer(drawn, axis, {
         show: (from, to) => {
             const step = steps.find((step) => step.from <= to && to < step.to);
             readout.textContent = step ? describe(step) : overall;
@@ -86,13 +90,88 @@ export function plot(report, width, zoom) {
 }
 
 /**
- * Returns the steps with their times in ms, so many of them joined into one.
- * @param {Step[]} steps
- * @param {number} length
- * @param {number} count
+ * Returns a small graph for an overview. All of them have the same scale of loss, a square root, which shows 1 % as well as 100 %.
+ * @param {{ since: string, until: string, step_seconds: number, steps: Step[] }} report
+ * @param {number} width
+ * @returns {SVGElement}
+ */
+export function smallPlot(report, width) {
+    const steps = columns(report, width);
+    const topRtt = rttScale(steps);
+    const [yRtt, yRoot] = [scale(SMALL.rtt, topRtt), scale(SMALL.loss, 1)];
+    const yLoss = (fraction) => yRoot(Math.sqrt(fraction));
+    const top = steps.some((step) => step.rtt_seconds) ? millis(topRtt) : '';
+    const levels = [[yRtt(topRtt), top], [yRtt(0), top && '0'], [yLoss(0), '']];
+    // Graphs below each other have the same times at the same places, unless a label is unusually long.
+    const axis = timeAxis(report, [...levels, [0, '0000 ms']], width);
+    return svg(
+        'svg',
+        { class: 'plot', viewBox: `0 0 ${width} ${SMALL.height}`, 'aria-hidden': true },
+        boxes('in-maintenance', steps.filter((step) => step.maintenance), axis.x, () => SMALL.rtt[0], () => SMALL.loss[1]),
+        ...levels.flatMap((one) => level(one, axis)),
+        ...timeLabels(axis, [SMALL.rtt, SMALL.loss], SMALL.height),
+        ...smoke(steps, axis.x, yRtt, yLoss),
+    );
+}
+
+/**
+ * Returns the axis of times. It begins to the right of the widest label of these levels.
+ * @param {{ since: string, until: string }} report
+ * @param {[number, string][]} levels
+ * @param {number} width
+ * @returns {TimeAxis}
+ */
+function timeAxis(report, levels, width) {
+    const [since, until] = [Date.parse(report.since), Date.parse(report.until)];
+    const left = Math.max(...levels.map(([, text]) => widthOf(text))) + PADDING + 2;
+    const x = (time) => left + (width - left) * Math.min(1, Math.max(0, (time - since) / (until - since)));
+    return { since, until, left, width, x };
+}
+
+/**
+ * Returns the median in its smoke, and the bars of loss and downtime.
+ * @param {(Step & { from: number, to: number })[]} steps
+ * @param {(time: number) => number} x
+ * @param {(seconds: number) => number} yRtt
+ * @param {(fraction: number) => number} yLoss
+ * @returns {SVGElement[]}
+ */
+function smoke(steps, x, yRtt, yLoss) {
+    const answered = steps.filter((step) => step.rtt_seconds);
+    const percentile = (at) => (step) => yRtt(step.rtt_seconds[at]);
+    const median = answered.map((step, at) => `${answered[at - 1]?.to === step.from ? 'L' : 'M'}${x(step.from)} ${percentile(2)(step)}H${x(step.to)}`);
+    return [
+        boxes('outer', answered, x, percentile(4), percentile(0)),
+        boxes('inner', answered, x, percentile(3), percentile(1)),
+        svg('path', { class: 'median', d: median.join('') }),
+        boxes('loss', steps.filter((step) => step.loss > 0), x, ({ loss, down }) => yLoss(down + (1 - down) * loss), (step) => yLoss(step.down)),
+        boxes('down', steps.filter((step) => step.down > 0), x, (step) => yLoss(step.down), () => yLoss(0)),
+    ];
+}
+
+/**
+ * Returns a box of at least a pixel for each step.
+ * @param {string} className
+ * @param {(Step & { from: number, to: number })[]} steps
+ * @param {(time: number) => number} x
+ * @param {(step: Step) => number} top
+ * @param {(step: Step) => number} bottom
+ * @returns {SVGElement}
+ */
+function boxes(className, steps, x, top, bottom) {
+    const box = (step) => `M${x(step.from)} ${bottom(step)}V${Math.min(top(step), bottom(step) - 1)}H${Math.max(x(step.to), x(step.from) + 1)}V${bottom(step)}z`;
+    return svg('path', { class: className, d: steps.map(box).join('') });
+}
+
+/**
+ * Returns the steps with their times in ms. Those that are too narrow for a graph of this width are joined.
+ * @param {{ since: string, until: string, step_seconds: number, steps: Step[] }} report
+ * @param {number} width
  * @returns {(Step & { from: number, to: number })[]}
  */
-function columns(steps, length, count) {
+function columns({ since, until, step_seconds: seconds, steps }, width) {
+    const length = 1e3 * seconds;
+    const count = Math.ceil((COLUMN * (Date.parse(until) - Date.parse(since))) / length / width);
     const joined = new Map();
     for (const step of steps) {
         const column = Math.floor(Date.parse(step.time) / length / count);
@@ -136,25 +215,25 @@ function quantile(values, part) {
 
 /**
  * Returns a line of the grid with its label.
- * @param {number} y
- * @param {string} text
- * @param {number} width
+ * @param {[number, string]} level Its height and its label.
+ * @param {TimeAxis} axis
  * @returns {SVGElement[]}
  */
-function level(y, text, width) {
-    return [svg('path', { class: 'grid', d: `M${LEFT} ${y}H${width}` }), svg('text', { x: LEFT - 6, y: y + 4, 'text-anchor': 'end' }, text)];
+function level([y, text], { left, width }) {
+    return [svg('path', { class: 'grid', d: `M${left} ${y}H${width}` }), svg('text', { x: left - PADDING, y: y + 4, 'text-anchor': 'end' }, text)];
 }
 
 /**
- * Returns labels at round times of the reader's zone.
- * @param {number} since
- * @param {number} until
- * @param {number} width
- * @param {(time: number) => number} x
+ * Returns labels at round times of the reader's zone, with their lines across the parts of a graph. A label that does not fit is left out.
+ * @param {TimeAxis} axis
+ * @param {number[][]} parts The top and the bottom of the round-trip times and of the loss.
+ * @param {number} height
  * @returns {SVGElement[]}
  */
-function timeLabels(since, until, width, x) {
-    const least = ((until - since) / 60_000 / (width - LEFT)) * 70;
+function timeLabels({ since, until, left, width, x }, [rtt, loss], height) {
+    // A small graph needs two labels to show its scale, so they are closer there.
+    const spacing = widthOf(DATE.format(since)) + (height < HEIGHT ? 1.5 : 5) * PADDING;
+    const least = ((until - since) / 60_000 / (width - left)) * spacing;
     const minutes = TICKS.find((tick) => tick >= least) ?? least;
     const time = new Date(since);
     time.setHours(0, 0, 0, 0);
@@ -164,10 +243,12 @@ function timeLabels(since, until, width, x) {
     }
     const labels = [];
     while (time < until) {
-        if (time >= since && x(time) < width - 20) {
-            const isMidnight = time.getHours() + time.getMinutes() === 0;
-            const label = svg('text', { x: x(time), y: HEIGHT - 4, 'text-anchor': 'middle' }, (isMidnight ? DATE : CLOCK).format(time));
-            labels.push(svg('path', { class: 'grid', d: `M${x(time)} ${RTT[0]}V${RTT[1]}M${x(time)} ${LOSS[0]}V${LOSS[1] + 4}` }), label);
+        if (time >= since) {
+            const text = (time.getHours() + time.getMinutes() === 0 ? DATE : CLOCK).format(time);
+            if (widthOf(text) / 2 < Math.min(x(time), width - x(time))) {
+                const line = svg('path', { class: 'grid', d: `M${x(time)} ${rtt[0]}V${rtt[1]}M${x(time)} ${loss[0]}V${loss[1] + 4}` });
+                labels.push(line, svg('text', { x: x(time), y: height - 4, 'text-anchor': 'middle' }, text));
+            }
         }
         // By the calendar, which knows daylight saving.
         const before = time.getTime();
@@ -201,14 +282,14 @@ function incidentMarks(incidents, x, now) {
 /**
  * Calls `show` with the times from the press to the pointer, which are `NaN` when it leaves, and `zoom` after a drag.
  * @param {SVGElement} drawn
- * @param {(part: number) => number} timeAt
- * @param {number} width
+ * @param {TimeAxis} axis
  * @param {{ show: (from: number, to: number) => void, zoom: (since: Date, until: Date) => void }} handlers
  */
-function followPointer(drawn, timeAt, width, { show, zoom }) {
+function followPointer(drawn, { since, until, left, width }, { show, zoom }) {
+    const timeAt = (part) => since + (until - since) * part;
     const part = ({ clientX }) => {
         const box = drawn.getBoundingClientRect();
-        return Math.min(1, Math.max(0, (((clientX - box.left) / box.width) * width - LEFT) / (width - LEFT)));
+        return Math.min(1, Math.max(0, (((clientX - box.left) / box.width) * width - left) / (width - left)));
     };
     let pressed = null;
     drawn.addEventListener('pointerdown', (event) => (pressed = part(event)));

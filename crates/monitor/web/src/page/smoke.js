@@ -2,6 +2,7 @@
 
 import { go } from './address.js';
 import { Problem, ask } from './api.js';
+import { choice, withParameters } from './choices.js';
 import { plot } from './smoke-plot.js';
 import { duration, element, number } from './text.js';
 
@@ -17,22 +18,38 @@ const FRESH = 20_000;
 /** @typedef {{ group?: string, target?: string, label?: string, since?: string, until?: string }} View */
 /** @typedef {{ parameters: object, at: number, report?: object, problem?: string }} Smoke */
 
-/** @type {?Smoke} */
-let last = null;
+/** @type {Map<string, Smoke>} The last answer of each path. */
+const answers = new Map();
 
 /**
- * Asks for the history of a view, unless the last answer is still fresh; `null` if the view is about no host, group or zone.
+ * Asks for the history of a view; `null` if the view is about no host, group or zone.
  * @param {View} view
  * @returns {Promise<?Smoke>}
  */
-export async function askSmoke({ group, target, label, since, until }) {
-    if (Boolean(group) === Boolean(label)) {
-        return null;
-    }
-    const all = Object.entries({ group, target, label, since: since || (until ? '' : USUAL_RANGE), until });
-    const parameters = Object.fromEntries(all.filter(([, value]) => value));
+export async function askSmoke(view) {
+    return Boolean(view.group) === Boolean(view.label) ? null : askHistory('latency', historyParameters(view));
+}
+
+/**
+ * Returns the parameters that select the hosts and the time of a view.
+ * @param {View} view
+ * @returns {View}
+ */
+export function historyParameters({ group, target, label, since, until }) {
+    return { group, target, label, since: since || (until ? '' : USUAL_RANGE), until };
+}
+
+/**
+ * Asks a path of the history, unless its last answer is still fresh.
+ * @param {string} path
+ * @param {Record<string, string | undefined>} all
+ * @returns {Promise<Smoke>}
+ */
+export async function askHistory(path, all) {
+    const parameters = Object.fromEntries(Object.entries(all).filter(([, value]) => value));
+    const last = answers.get(path);
     if (JSON.stringify(last?.parameters) !== JSON.stringify(parameters) || Date.now() - last.at > FRESH) {
-        const answer = await ask('latency', parameters).then(
+        const answer = await ask(path, parameters).then(
             (report) => ({ report }),
             (problem) => {
                 // The rest of the page works without the disk.
@@ -42,9 +59,9 @@ export async function askSmoke({ group, target, label, since, until }) {
                 return { problem: problem.message };
             },
         );
-        last = { parameters, at: Date.now(), ...answer };
+        answers.set(path, { parameters, at: Date.now(), ...answer });
     }
-    return last;
+    return answers.get(path);
 }
 
 /**
@@ -76,7 +93,7 @@ export function smokeSection(smoke, width) {
     if (problem || report.steps.length === 0) {
         return section(head, element('p', { className: 'note' }, problem ?? report.damage ?? 'Nothing was recorded in this time. A step is added each minute.'));
     }
-    const zoom = (since, until) => go(withRange(since.toISOString(), until.toISOString()));
+    const zoom = (since, until) => go(withParameters({ since: since.toISOString(), until: until.toISOString(), skip: '' }));
     const damage = report.damage ? [element('p', { className: 'note' }, `${report.damage}.`)] : [];
     return section(head, plot(report, width, zoom), availability(report.availability), ...damage);
 }
@@ -99,39 +116,11 @@ function shardNotes(report, { group, target }) {
 }
 
 /**
- * Returns the address of this view with another range.
- * @param {string} since
- * @param {string} [until]
- * @returns {URL}
- */
-function withRange(since, until) {
-    const address = new URL(location);
-    address.searchParams.set('since', since);
-    address.searchParams.delete('until');
-    if (until) {
-        address.searchParams.set('until', until);
-    }
-    return address;
-}
-
-/**
  * @param {Record<string, string>} parameters
  * @returns {HTMLElement}
  */
 function ranges(parameters) {
-    const link = ([since, name]) => {
-        const isShown = since === parameters.since && !parameters.until;
-        const created = element('a', { href: withRange(since), ariaCurrent: String(isShown) }, name);
-        // Other links of the page lead to its top.
-        created.addEventListener('click', (event) => {
-            if (!(event.ctrlKey || event.metaKey || event.shiftKey)) {
-                event.preventDefault();
-                event.stopPropagation();
-                go(created.href);
-            }
-        });
-        return created;
-    };
+    const link = ([since, name]) => choice(withParameters({ since, until: '', skip: '' }), name, since === parameters.since && !parameters.until);
     const numbers = new URL(`api/v1/latency?${new URLSearchParams({ ...parameters, format: 'csv' })}`, document.baseURI);
     const csv = element('a', { href: numbers, download: 'latency.csv' }, 'CSV');
     return element('nav', { className: 'choices', ariaLabel: 'Range of the graph' }, ...Object.entries(RANGES).map(link), csv);

@@ -21,11 +21,41 @@ export function setTopology(labels) {
 }
 
 /**
- * Returns what the map is arranged by: the finest label of the topology, unless the view chooses.
- * @param {{ by: string, group: string }} view
+ * Returns the labels of the topology among these, from coarse to fine.
+ * @param {Record<string, string>} labels
+ * @returns {string[][]}
+ */
+export function zoneWith(labels) {
+    return topology.filter((name) => labels[name]).map((name) => [name, labels[name]]);
+}
+
+/**
+ * Returns the labels of the zone that the history calls `site=fra,rack=r7`. Values can have commas.
+ * @param {string} scope
+ * @returns {string[][]}
+ */
+export function zoneNamed(scope) {
+    return scope.split(new RegExp(`,(?=(?:${topology.join('|')})=)`)).map((part) => part.split(/=(.*)/s, 2));
+}
+
+/**
+ * Returns the selector for the hosts with all these labels.
+ * @param {string[][]} labels
  * @returns {string}
  */
-export function arrangement({ by, group }) {
+export function selectorOfZone(labels) {
+    return labels.map(([name, value]) => selectorOf(name, value)).join();
+}
+
+/**
+ * Returns what the map is arranged by: the finest label of the topology, unless the view of the whole fleet chooses.
+ * @param {{ by: string, group: string, label: string }} view
+ * @returns {string}
+ */
+export function arrangement({ by, group, label }) {
+    if (label) {
+        return topology.at(-1) ?? '';
+    }
     return group || topology.length === 0 ? GROUPS : by || topology.at(-1);
 }
 
@@ -40,30 +70,33 @@ export function isByZone(view) {
 
 /**
  * Asks for the zones of a view, each with the selector of its hosts; `null` if it shows groups.
- * @param {{ by: string, group: string }} view
+ * @param {{ by: string, group: string, label: string }} view
  * @returns {Promise<?Group[]>}
  */
 export async function askZones(view) {
     if (!isByZone(view)) {
         return null;
     }
-    const { levels, zones } = await ask('zones', { by: arrangement(view), behind: true });
+    const { levels, zones } = await ask('zones', { by: arrangement(view), group: view.group, label: view.label, behind: true });
+    if (zones.length === 0) {
+        return [new Group({ group: 'no host', states: '' })];
+    }
     return zones.map(({ values, states }) => {
-        const zone = new Group({ group: values.filter(Boolean).join(' ') || 'no label', states });
-        return Object.assign(zone, { selector: values.map((value, at) => selectorOf(levels[at], value)).join() });
+        const zone = new Group({ group: values.filter(Boolean).join(' ') || (levels.length > 0 ? 'no label' : view.label), states });
+        return Object.assign(zone, { selector: selectorOfZone(values.map((value, at) => [levels[at], value])) });
     });
 }
 
 /**
- * Offers the arrangements, if there is a topology.
- * @param {{ by: string, group: string }} view
+ * Offers the arrangements, if there is a topology and the map is not that of a zone.
+ * @param {{ by: string, group: string, label: string }} view
  */
 export function showArrangements(view) {
     const link = (by) => {
         const href = addressOf({ ...view, by, group: by === GROUPS ? view.group : '' });
         return element('a', { href, ariaCurrent: String(by === arrangement(view)) }, `by ${by === GROUPS ? 'group' : by}`);
     };
-    const levels = topology.length > 0 ? [GROUPS, ...topology] : [];
+    const levels = topology.length > 0 && !view.label ? [GROUPS, ...topology] : [];
     update(
         choices,
         levels.map((by) => [[by, location].join(), () => link(by)]),
