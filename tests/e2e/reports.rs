@@ -132,6 +132,68 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
     browser.until("document.body.innerText.includes('Incidents that cost the most')");
     browser.write("input[name=by]", "site\u{E007}");
     browser.until("location.search === '?by=site' && document.body.innerText.includes('By site')");
+    assert_form_takes_periods(&browser);
+}
+
+fn assert_form_takes_periods(browser: &Browser<'_>) {
+    browser.write("input[name=period]", "last nigth\u{E007}");
+    browser.until("document.querySelector('#page [role=alert]').innerText.includes('expected last night, today')");
+    browser.click(".report-periods a");
+    browser.until("location.search === '?period=last+night&by=site' && document.querySelector('.report dd').innerText.includes('18:00')");
+    browser.open(&format!("http://{}/report?month=2020-01", Daemon::web()));
+    browser.until("document.querySelector('input[name=period]').value === '2020-01' && document.querySelector('.report')");
+    // In Berlin the clocks go forward on 29 March 2026, and in Havana they skip midnight on 8 March.
+    for (period, zone, now, expected) in [
+        (
+            "Last  night",
+            "Europe/Berlin",
+            "2026-03-29T20:00Z",
+            "2026-03-28T17:00 2026-03-29T06:00",
+        ),
+        (
+            "last night",
+            "Asia/Tokyo",
+            "2026-12-31T18:00Z",
+            "2026-12-31T09:00 2026-12-31T23:00",
+        ),
+        (
+            "yesterday",
+            "-03:30",
+            "2026-03-01T03:00Z",
+            "2026-02-27T03:30 2026-02-28T03:30",
+        ),
+        (
+            "last week",
+            "UTC",
+            "2026-03-29T20:00Z",
+            "2026-03-16T00:00 2026-03-23T00:00",
+        ),
+        (
+            "last month",
+            "UTC",
+            "2026-01-31T20:00Z",
+            "2025-12-01T00:00 2026-01-01T00:00",
+        ),
+        (
+            "2026-03-08",
+            "America/Havana",
+            "2026-04-01T00:00Z",
+            "2026-03-08T05:00 2026-03-09T04:00",
+        ),
+        ("12h", "UTC", "2026-04-01T00:00Z", "12h"),
+        ("2026-02-30", "UTC", "2026-04-01T00:00Z", "unknown period"),
+        ("today", "Mars", "2026-04-01T00:00Z", "unknown time zone"),
+    ] {
+        let read = browser.run_async(&format!(
+            "const {{ readPeriod }} = await import(new URL('page/report-period.js', document.baseURI));
+             try {{
+                 return Object.values(readPeriod('{period}', '{zone}', Date.parse('{now}'))).map((time) => time.slice(0, 16)).join(' ');
+             }} catch ({{ message }}) {{
+                 return message.split(' “')[0];
+             }}"
+        ));
+        assert_eq!(read, expected, "{period} in {zone}");
+    }
 }
 
 #[test]

@@ -40,7 +40,10 @@ const VIEW: View = View {
     name: "report",
     title: "Report",
     is_optional: false,
-    files: &[("report.js", include_str!("page/report.js"))],
+    files: &[
+        ("report.js", include_str!("page/report.js")),
+        ("report-period.js", include_str!("page/report-period.js")),
+    ],
 };
 
 /// The feature.

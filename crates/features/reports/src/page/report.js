@@ -2,7 +2,9 @@
 
 import { addressOf, go } from './address.js';
 import { ask } from './api.js';
+import { choice, withParameters } from './choices.js';
 import { incidentLink, symptom } from './incidents.js';
+import { PERIODS, PeriodError, readPeriod } from './report-period.js';
 import { list, table } from './table.js';
 import { duration, element, number, showParts } from './text.js';
 
@@ -14,7 +16,7 @@ const FRESH = 60_000;
 
 /** The fields of the form: the parameter of the address, the label, and an example. */
 const FIELDS = [
-    ['month', 'Month', 'YYYY-MM'],
+    ['period', 'Period', 'YYYY-MM, 12h'],
     ['zone', 'Time zone', ''],
     ['label', 'Hosts', 'site=fra'],
     ['by', 'Sum by', 'site'],
@@ -31,12 +33,25 @@ let last = { view: null, asked: 0, answer: null };
  *     observed: ?number, budget_left: ?number, budget_left_seconds: ?number, cause: ?string }} Times */
 
 /**
+ * Returns the period of a view as it was written. Older links have `month`.
  * @param {Record<string, string>} view
- * @returns {Record<string, string>}
+ * @returns {string}
  */
-function parameters({ month, zone, group, label, by, objective, since, until }) {
-    const period = month ? { month } : { since, until };
-    return { ...period, time_zone: zone || LOCAL_ZONE, group, label, by, objective };
+function periodOf({ period, month }) {
+    return period || month;
+}
+
+/**
+ * Asks for the report of a view, and returns it with its parameters.
+ * @param {Record<string, string>} view
+ * @returns {Promise<object>}
+ */
+async function askReport(view) {
+    const { zone, group, label, by, objective, since, until } = view;
+    const timeZone = zone || LOCAL_ZONE;
+    const period = periodOf(view) ? readPeriod(periodOf(view), timeZone, Date.now()) : { since, until };
+    const parameters = { ...period, time_zone: timeZone, group, label, by, objective };
+    return { ...(await ask('report', { ...parameters, limit: LISTED })), parameters };
 }
 
 /**
@@ -46,8 +61,8 @@ function parameters({ month, zone, group, label, by, objective, since, until }) 
  */
 export async function load(view) {
     if (last.view !== view || Date.now() - last.asked > FRESH) {
-        const answer = await ask('report', { ...parameters(view), limit: LISTED }).catch((error) => {
-            if (error.cause !== 400) {
+        const answer = await askReport(view).catch((error) => {
+            if (error.cause !== 400 && !(error instanceof PeriodError)) {
                 throw error;
             }
             return { mistake: error.message };
@@ -63,22 +78,36 @@ export async function load(view) {
  * @param {Record<string, string>} view
  */
 export function show(report, view) {
+    const title = periodOf(view) && !report.mistake ? `Availability: ${periodOf(view)}` : 'Availability';
     showParts(page, [
-        [view.month, () => element('h1', {}, view.month ? `Availability in ${view.month}` : 'Availability')],
-        [location.href, () => form(view)],
+        [title, () => element('h1', {}, title)],
+        [location.href, () => periods(view)],
+        [[location.href, report.parameters], () => form(view, report.parameters)],
         [report, () => (report.mistake ? element('p', { role: 'alert' }, report.mistake) : content(report, view))],
     ]);
 }
 
 /**
+ * Returns links to the same report for the periods that have a name.
  * @param {Record<string, string>} view
  * @returns {HTMLElement}
  */
-function form(view) {
+function periods(view) {
+    const link = (period) => choice(withParameters({ period, month: '', since: '', until: '' }), period, period === view.period);
+    return element('nav', { className: 'choices report-periods', ariaLabel: 'Period' }, ...PERIODS.map(link));
+}
+
+/**
+ * @param {Record<string, string>} view
+ * @param {Record<string, string>} [parameters] Those of the report; a mistake has none.
+ * @returns {HTMLElement}
+ */
+function form(view, parameters) {
+    const values = { ...view, period: periodOf(view) };
     const field = ([name, text, example]) =>
-        element('label', {}, text, element('input', { name, value: view[name], placeholder: example || LOCAL_ZONE, spellcheck: false }));
+        element('label', {}, text, element('input', { name, value: values[name], placeholder: example || LOCAL_ZONE, spellcheck: false }));
     const csv = new URL('api/v1/report?format=csv', document.baseURI);
-    for (const [name, value] of Object.entries(parameters(view)).filter(([, value]) => value)) {
+    for (const [name, value] of Object.entries(parameters ?? {}).filter(([, value]) => value)) {
         csv.searchParams.set(name, value);
     }
     const onsubmit = (event) => {
@@ -92,7 +121,7 @@ function form(view) {
     const actions = [
         element('button', {}, 'Show'),
         element('button', { type: 'button', onclick: () => print() }, 'Print'),
-        element('a', { href: csv, download: 'availability.csv' }, 'All rows as CSV'),
+        element('a', { href: csv, download: 'availability.csv', hidden: !parameters }, 'All rows as CSV'),
     ];
     return element('form', { className: 'report-form', onsubmit }, ...FIELDS.map(field), ...actions);
 }
