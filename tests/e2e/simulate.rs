@@ -85,17 +85,17 @@ fn every_simulated_fate_is_reported_correctly() {
         assert!(fleet.contains(part), "{part}: {fleet}");
     }
     assert!(
-        line(&report, "verdicts").contains("0 false, 0 missing"),
+        line(&report, "verdicts").contains("0 false, 0 missing, 0 late"),
         "{all}"
     );
-    let died = line(&report, "detection");
-    let died = died
-        .split_whitespace()
-        .nth(1)
-        .unwrap()
-        .parse::<u32>()
-        .unwrap();
-    assert!(died >= 100, "{all}");
+    let number = |word| -> u32 {
+        let number = line(&report, word).split_whitespace().nth(1).unwrap();
+        number.trim_end_matches(',').parse().unwrap()
+    };
+    assert!(number("detection") >= 100, "{all}");
+    assert!((1..number("pings")).contains(&number("pongs")), "{all}");
+    assert!(line(&report, "stop").contains("took"), "{all}");
+    assert!(line(&report, "capacity").contains(" every 500ms"), "{all}");
     // Each state is seen in the lines before, and the monitor's own log is passed on.
     let log = &all[report.len()..];
     assert!(log.contains("probing 2000 targets"), "{all}");
@@ -167,6 +167,7 @@ fn overloaded_monitor_is_reported_by_exit_code_1() {
     assert_eq!(code, Some(1), "{report}{}", process.stderr());
     let pace = line(&report, "pace").split_whitespace().nth(1).unwrap();
     assert_ne!(pace, "100%", "{report}");
+    assert!(line(&report, "margin").contains(" none;"), "{report}");
     assert!(report.ends_with("not good: see above\n"), "{report}");
 }
 

@@ -1,7 +1,8 @@
 //! Compares the monitor's verdicts with the truth of the simulation. Pure: no clock, no I/O.
 //!
 //! A verdict follows the truth within the limits of the policy: a silent host must be found within [`JudgeRules::bound`], but not
-//! before enough pings can have been missed. All times are in ns of the monotonic clock.
+//! before enough pings can have been missed. A verdict that breaks these limits is late if it was true earlier and the machine's
+//! [`Slowness`] explains the delay, and false otherwise. All times are in ns of the monotonic clock.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -14,10 +15,14 @@ use heartprobe_verdicts::{
 };
 use probe_common::simulation::{HostRole, Phase, Simulation};
 
-use super::scrape::Scrape;
+use super::{backlog::Slowness, scrape::Scrape};
 
 /// How much a verdict may differ from the policy's times, ns, because pings take time on a busy machine.
 pub const GRACE: u64 = 500_000_000;
+
+/// A late verdict may be this many times as old as the measured delay. That delay is a mean: probers fall behind unequally, and the
+/// thread that publishes their verdicts falls behind too.
+const DELAY_FACTOR: u64 = 4;
 
 /// After this many pings the verdict on a lossy host is certain: at least one was answered, which makes it up, or it is dead.
 const MEMORY: u32 = 64;
@@ -87,9 +92,9 @@ impl JudgeRules {
     }
 }
 
-/// A false verdict.
+/// A false or late verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FalseVerdict {
+pub struct WrongVerdict {
     /// The behaviour of the host.
     pub role: HostRole,
     /// Whether it answered at that time.
@@ -150,7 +155,9 @@ pub struct Judge {
     /// Since when all hosts have been judged; `None`: not known yet.
     pub settled: Option<u64>,
     /// The first false verdict of each host, by its number.
-    pub wrong: BTreeMap<u32, FalseVerdict>,
+    pub wrong: BTreeMap<u32, WrongVerdict>,
+    /// The first late verdict of each host, by its number.
+    pub late: BTreeMap<u32, WrongVerdict>,
     /// Hosts that were unknown, and when that was first seen.
     pub unknown: BTreeMap<u32, u64>,
     /// Detected deaths.
@@ -170,6 +177,7 @@ impl Judge {
             auditor: Auditor::new(rules.deadlines(), Vec::new(), Vec::new()),
             settled: None,
             wrong: BTreeMap::new(),
+            late: BTreeMap::new(),
             unknown: BTreeMap::new(),
             detections: Detections::default(),
             mistakes: Mistakes::default(),
@@ -196,7 +204,7 @@ impl Judge {
     }
 
     /// Compares a scrape with the truth, as soon as all hosts have been judged.
-    pub fn look(&mut self, fleet: &Simulation, scrape: &Scrape) {
+    pub fn look(&mut self, fleet: &Simulation, scrape: &Scrape, slowness: Slowness) {
         let Some(settled) = self.settled else {
             return;
         };
@@ -215,55 +223,63 @@ impl Judge {
                 self.mistakes.see(number, held == State::Dead, until);
             }
             let pings = scrape.pings[number as usize];
-            let is_true = |at| self.is_true(fleet, number, held, pings, at);
             if held == State::Unknown {
                 self.unknown.entry(number).or_insert(until);
-            } else if !is_true(from) && !is_true(until) {
-                self.wrong.entry(number).or_insert(FalseVerdict {
-                    role,
-                    answered: phase.answers,
-                    held,
-                    at: until,
-                });
+                continue;
             }
+            let is_true_since = |from| self.is_true(fleet, number, held, pings, [from, until]);
+            // The simulator has then really left pings unanswered.
+            let is_excused = role == HostRole::Late && slowness.has_missed_timeouts;
+            if is_excused || is_true_since(from) {
+                continue;
+            }
+            let earlier = from.saturating_sub(DELAY_FACTOR * slowness.delay);
+            let verdicts = if self.is_starting(role, held, earlier) || is_true_since(earlier) {
+                &mut self.late
+            } else {
+                &mut self.wrong
+            };
+            verdicts.entry(number).or_insert(WrongVerdict {
+                role,
+                answered: phase.answers,
+                held,
+                at: until,
+            });
         }
     }
 
-    /// Returns whether a verdict can be true for a host at this time.
-    fn is_true(&self, fleet: &Simulation, number: u32, held: State, pings: u32, at: u64) -> bool {
-        let role = fleet.role(number);
+    /// Returns whether a verdict can be true for a host at some moment between two times.
+    fn is_true(
+        &self,
+        fleet: &Simulation,
+        number: u32,
+        held: State,
+        pings: u32,
+        [from, until]: [u64; 2],
+    ) -> bool {
         let rules = &self.rules;
-        match role {
+        // All hosts answered at once before the faults began.
+        let is_early = from < fleet.begin + rules.warm_up();
+        match fleet.role(number) {
             HostRole::Well => held == State::Up,
-            HostRole::Late if rules.delay > rules.late_after => held == State::Overloaded,
+            HostRole::Late if rules.delay > rules.late_after && !is_early => {
+                held == State::Overloaded
+            }
             HostRole::Late => matches!(held, State::Up | State::Overloaded),
-            HostRole::Lossy => pings == 0 || self.follows(fleet, number, held, pings),
+            HostRole::Lossy if is_early && matches!(held, State::Up | State::Critical) => true,
+            HostRole::Lossy => pings == 0 || self.follows(fleet, number, held, pings, until - from),
             HostRole::Dead | HostRole::Flapping | HostRole::Outage => {
-                let phase = fleet.phase(role, number, at);
-                let span = |from, until| Span {
-                    from: Duration::from_nanos(from),
-                    until: Duration::from_nanos(until),
-                };
-                let silence = match phase {
-                    Phase {
-                        answers: false,
-                        since,
-                    } => Some(span(since, u64::MAX)),
-                    Phase { since: 0, .. } => None,
-                    Phase { since, .. } => {
-                        Some(span(fleet.phase(role, number, since - 1).since, since))
-                    }
-                };
-                self.auditor
-                    .mistake(held, span(at, at), silence.as_slice())
-                    .is_none()
+                let silences = silences(fleet, number, from.saturating_sub(rules.settles()), until);
+                let mistake = self.auditor.mistake(held, span(from, until), &silences);
+                mistake.is_none()
             }
         }
     }
 
-    /// Returns whether this many pings, of which the last may not be judged yet, can lead to this verdict on a lossy host.
-    fn follows(&self, fleet: &Simulation, number: u32, held: State, pings: u32) -> bool {
-        let open = (self.rules.timeout + GRACE).div_ceil(self.rules.interval) as u32 + 1;
+    /// Returns whether this many pings, of which the last may not be judged yet, can lead to this verdict on a lossy host. The verdict
+    /// may be older than the count by `age`.
+    fn follows(&self, fleet: &Simulation, number: u32, held: State, pings: u32, age: u64) -> bool {
+        let open = (self.rules.timeout + GRACE + age).div_ceil(self.rules.interval) as u32 + 1;
         // Which pings were retries is not known. Any of them may be in flight, and an unanswered one changes no verdict.
         let judged = pings.saturating_sub(open + self.rules.retries);
         let mut ping_state = PingState::default();
@@ -312,6 +328,29 @@ impl Judge {
             known.dead = true;
             self.detections.dead.push(elapsed);
         }
+    }
+}
+
+const fn span(from: u64, until: u64) -> Span {
+    Span {
+        from: Duration::from_nanos(from),
+        until: Duration::from_nanos(until),
+    }
+}
+
+/// Returns the silences of a host that reach into the time between `from` and `until`.
+fn silences(fleet: &Simulation, number: u32, from: u64, until: u64) -> Vec<Span> {
+    let role = fleet.role(number);
+    let mut silences = Vec::new();
+    let (mut phase, mut end) = (fleet.phase(role, number, until), u64::MAX);
+    loop {
+        if !phase.answers {
+            silences.push(span(phase.since.max(fleet.begin), end));
+        }
+        if phase.since <= from.max(fleet.begin) {
+            return silences;
+        }
+        (phase, end) = (fleet.phase(role, number, phase.since - 1), phase.since);
     }
 }
 

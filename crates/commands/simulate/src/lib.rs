@@ -3,9 +3,11 @@
 
 #![forbid(unsafe_code)]
 
+mod backlog;
 mod fleet;
 mod judge;
 mod late;
+mod margin;
 mod monitor;
 mod report;
 mod run;
@@ -36,10 +38,11 @@ use self::{fleet::SimulatedFleet, judge::JudgeRules, run::SimulationPlan};
 ///
 /// Creates two connected network namespaces. In one, an XDP program answers for the whole fleet, with chosen shares of dead,
 /// flapping, lossy and late hosts. In the other runs the monitor itself, `heartprobe run`. Prints each second what the monitor
-/// does and costs, and at the end whether every verdict was true. No packet leaves the machine, and nothing stays behind.
+/// does and costs, and at the end whether every verdict was true, and how many hosts this machine can carry. No packet leaves
+/// the machine, and nothing stays behind.
 ///
 /// Needs root, Linux 5.15 or later with eBPF, and `ip` of iproute2. The exit code is 0 if all was well, and 1 if a verdict
-/// was false or missing, or a ping was lost or not sent.
+/// was false, late or missing, a ping was lost or not sent, or the monitor was slow to stop.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Shares are written 0.1% or, as a number of hosts, 100.
 

@@ -6,17 +6,21 @@ use std::{
     os::unix::process::CommandExt as _,
     path::Path,
     process::{Child, ExitStatus, Stdio},
+    time::{Duration, Instant},
 };
 
 use anyhow::Context as _;
 use heartprobe_net::namespace::Namespace;
 use heartprobe_os::clock;
-use heartprobe_rig::monitor::{WEB, add_arguments, get, is_ready, terminate};
+use heartprobe_rig::monitor::{WEB, add_arguments, get, is_ready, poll, terminate};
 use heartprobe_web::api::cluster::ClusterReport;
 use probe_common::simulation::Simulation;
 use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::{scrape::Scrape, storage::MemoryFolder};
+
+/// How much longer to wait for a monitor that is slow to stop.
+const PATIENCE: Duration = Duration::from_mins(1);
 
 /// A running monitor, killed when this is dropped.
 pub struct MonitorProcess<'a> {
@@ -97,10 +101,12 @@ impl<'a> MonitorProcess<'a> {
         Ok(())
     }
 
-    /// Stops it, and waits for its end.
-    pub fn stop(mut self) -> anyhow::Result<()> {
-        anyhow::ensure!(terminate(&mut self.child)?, "the monitor did not stop");
-        Ok(())
+    /// Stops it, and returns how long that took; `None` if it had to be killed.
+    pub fn stop(mut self) -> io::Result<Option<Duration>> {
+        let began = Instant::now();
+        let has_ended =
+            terminate(&mut self.child)? || poll(PATIENCE, || self.child.try_wait().ok()?).is_some();
+        Ok(has_ended.then(|| began.elapsed()))
     }
 }
 

@@ -5,20 +5,29 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_rig::{metrics::Counts, quantiles::quantile, usage::Usage};
+use heartprobe_rig::{
+    metrics::Counts,
+    quantiles::quantile,
+    usage::{Usage, cores},
+};
 use heartprobe_verdicts::verdict::State;
 use probe_common::simulation::{HostRole, Reply, Simulation};
 
 use super::{
-    judge::{Judge, JudgeRules, Mistakes},
+    backlog::Progress,
+    judge::{Judge, JudgeRules, Mistakes, WrongVerdict},
+    margin::Margin,
     scrape::Scrape,
 };
 
-/// The maximum number of false verdicts in the report.
+/// The maximum number of verdicts that are listed in the report.
 const LISTED: usize = 20;
 
 /// A monitor that sends a smaller share of its configured pings cannot keep up.
 const LEAST_PACE: f64 = 0.9;
+
+/// A monitor that takes longer to stop fails the test.
+const LONGEST_STOP: Duration = Duration::from_secs(5);
 
 /// All counters at one moment.
 #[derive(Clone, Debug, Default)]
@@ -31,11 +40,30 @@ pub struct SimulationCounts {
     pub too_late: u64,
     /// What the monitor used.
     pub usage: Usage,
+    /// The number of scrapes so far.
+    pub scrapes: u32,
+    /// The sum of their [`Scrape::busiest_prober`].
+    pub busy_sum: f64,
 }
 
 impl SimulationCounts {
     fn pings(&self) -> u64 {
         self.replies.iter().sum()
+    }
+
+    /// Returns the pongs that the fleet has sent. The monitor's own counter is as old as its scrape, so it does not match the pings.
+    fn pongs(&self) -> u64 {
+        self.pings() - self.replies[Reply::None as usize]
+    }
+
+    /// Returns the progress of monitors that are to send `round` pings in each `interval` (ns). Retries are no part of the schedule.
+    pub fn progress(&self, round: u64, interval: u64) -> Progress {
+        let pings = self.pings().saturating_sub(self.scrape.retries);
+        Progress {
+            at: self.usage.at,
+            scheduled: (pings as f64 / round as f64 * interval as f64) as u64,
+            too_late: self.too_late,
+        }
     }
 
     fn since(&self, before: &Self) -> Counts {
@@ -68,7 +96,7 @@ pub fn head() -> String {
         // A few characters more than the longest likely number.
         let _ = write!(head, " {:>1$}", state.name(), width(state));
     }
-    head + "   false"
+    head + "   false    late"
 }
 
 fn width(state: State) -> usize {
@@ -81,7 +109,7 @@ pub fn line(
     now: &SimulationCounts,
     before: &SimulationCounts,
     lost: u64,
-    wrong: usize,
+    judge: &Judge,
 ) -> String {
     let seconds = now.usage.at.saturating_sub(before.usage.at).max(1) as f64 / 1e9;
     let rate = |now: u64, before: u64| now.saturating_sub(before) as f64 / seconds;
@@ -90,7 +118,7 @@ pub fn line(
         "{:>4} s {:>9.0} {:>9.0} {:>6} {:>6} {:>8} {:>7.1}% {:>7.1}% {:>5} MB",
         time.div_euclid(1_000_000_000),
         rate(now.pings(), before.pings()),
-        rate(now.scrape.counts.pongs, before.scrape.counts.pongs),
+        rate(now.pongs(), before.pongs()),
         lost,
         now.scrape.counts.unsent,
         lag(now, before),
@@ -98,17 +126,25 @@ pub fn line(
         machine * 100.0,
         now.usage.memory >> 20,
     );
-    let mut counts = [0; State::ALL.len()];
+    let mut counts = [0_u32; State::ALL.len()];
     for &state in &now.scrape.states {
         counts[state as usize] += 1;
     }
+    let [pending, up] = [State::Pending, State::Up].map(|state| state as usize);
+    let without_series = now
+        .scrape
+        .pending
+        .saturating_sub(counts[pending])
+        .min(counts[up]);
+    counts[pending] += without_series;
+    counts[up] -= without_series;
     for state in State::ALL
         .into_iter()
         .filter(|&state| state != State::Zombie)
     {
         let _ = write!(line, " {:>1$}", counts[state as usize], width(state));
     }
-    let _ = write!(line, " {wrong:>7}");
+    let _ = write!(line, " {:>7} {:>7}", judge.wrong.len(), judge.late.len());
     line
 }
 
@@ -130,57 +166,75 @@ fn short(seconds: f64) -> String {
 }
 
 /// The results of a simulation.
-pub struct SimulationReport<'a> {
+pub struct SimulationReport {
     /// The simulated fleet.
-    pub fleet: &'a Simulation,
+    pub fleet: Simulation,
     /// How many monitors there are, and how many of them probe each host.
     pub monitors: [usize; 2],
     /// The rules of the judge.
     pub rules: JudgeRules,
     /// Its results.
-    pub judge: &'a Judge,
+    pub judge: Judge,
     /// The counters when all hosts had been judged, and at the end.
-    pub counts: [&'a SimulationCounts; 2],
+    pub counts: [SimulationCounts; 2],
     /// The counters after the last unanswered ping was judged.
-    pub closed: &'a SimulationCounts,
+    pub closed: SimulationCounts,
     /// Pings that were lost although the simulation did not cause it.
     pub lost: u64,
     /// Time between two checks of the monitor.
     pub look: Duration,
+    /// How long the slowest monitor took to stop; `None` if one had to be killed.
+    pub stop: Option<Duration>,
 }
 
-impl SimulationReport<'_> {
+impl SimulationReport {
     /// Returns whether the monitor did everything right.
     pub fn is_good(&self) -> bool {
         self.lost == 0
             && self.unsent() == 0
             && self.pace() >= LEAST_PACE
             && self.judge.wrong.is_empty()
+            && self.judge.late.is_empty()
             && self.judge.unknown.is_empty()
+            && self.stop.is_some_and(|time| time <= LONGEST_STOP)
     }
 
     fn unsent(&self) -> u64 {
-        let [before, _] = self.counts;
+        let [before, _] = &self.counts;
         self.closed.since(before).unsent
     }
 
-    /// Returns the number of pings as a share of the configured number.
+    /// Returns the fraction of the scheduled pings that were sent.
     fn pace(&self) -> f64 {
-        let [before, now] = self.counts;
-        let intervals = self.seconds() * 1e9 / self.rules.interval as f64;
-        let pings = now.pings().saturating_sub(before.pings());
         let [_, observers] = self.monitors;
-        let due = intervals * f64::from(self.fleet.hosts) * observers as f64;
-        pings as f64 / due.max(1.0)
+        let round = u64::from(self.fleet.hosts) * observers as u64;
+        let progress = |counts: &SimulationCounts| counts.progress(round, self.rules.interval);
+        let [before, now] = self.counts.each_ref().map(progress);
+        now.scheduled.saturating_sub(before.scheduled) as f64 / (now.at - before.at).max(1) as f64
+    }
+
+    fn margin(&self) -> Margin {
+        let [before, now] = &self.counts;
+        let [own, machine] = now.usage.since(&before.usage).cores();
+        let scrapes = (now.scrapes - before.scrapes).max(1);
+        Margin {
+            hosts: self.fleet.hosts,
+            interval: Duration::from_nanos(self.rules.interval),
+            pace: self.pace(),
+            is_good: self.is_good(),
+            used_cores: own,
+            idle_cores: (cores() as f64 - machine).max(0.0),
+            busiest_prober: (now.busy_sum - before.busy_sum) / f64::from(scrapes),
+        }
     }
 
     fn seconds(&self) -> f64 {
-        let [before, now] = self.counts;
+        let [before, now] = &self.counts;
         now.usage.at.saturating_sub(before.usage.at) as f64 / 1e9
     }
 
     fn fleet(&self) -> String {
-        let fleet = self.fleet;
+        let fleet = &self.fleet;
         let faulty = HostRole::FAULTY.into_iter().zip(fleet.faulty);
         let mut roles: Vec<String> = faulty
             .filter(|&(_, count)| count > 0)
@@ -197,35 +251,37 @@ impl SimulationReport<'_> {
     }
 
     fn verdicts(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [begin, _] = self.counts;
+        let [begin, _] = &self.counts;
         let after = |at: u64| at.saturating_sub(begin.usage.at) as f64 / 1e9;
-        let Judge { wrong, unknown, .. } = self.judge;
+        let Judge {
+            wrong,
+            late,
+            unknown,
+            ..
+        } = &self.judge;
         writeln!(
             f,
-            "verdicts   {} false, {} missing",
+            "verdicts   {} false, {} missing, {} late",
             wrong.len(),
-            unknown.len()
+            unknown.len(),
+            late.len()
         )?;
-        let wrong = wrong.iter().map(|(&number, wrong)| {
-            let answers = if wrong.answered {
+        let describe = |kind, (&number, verdict): (&u32, &WrongVerdict)| {
+            let answers = if verdict.answered {
                 "answers"
             } else {
                 "is silent"
             };
-            (
-                number,
-                format!(
-                    "{}, {answers}: reported {}",
-                    wrong.role.name(),
-                    wrong.held.name()
-                ),
-                wrong.at,
-            )
-        });
+            let [role, held] = [verdict.role.name(), verdict.held.name()];
+            let what = format!("{kind}: {role}, {answers}: reported {held}");
+            (number, what, verdict.at)
+        };
+        let wrong = wrong.iter().map(|verdict| describe("false", verdict));
+        let late = late.iter().map(|verdict| describe("late", verdict));
         let unknown = unknown
             .iter()
-            .map(|(&number, &at)| (number, "reported unknown".to_owned(), at));
-        let mut all = wrong.chain(unknown);
+            .map(|(&number, &at)| (number, "missing: reported unknown".to_owned(), at));
+        let mut all = wrong.chain(unknown).chain(late);
         for (number, what, at) in all.by_ref().take(LISTED) {
             writeln!(
                 f,
@@ -287,19 +343,18 @@ impl SimulationReport<'_> {
         }
         Ok(())
     }
-}
 
-impl SimulationReport<'_> {
     fn traffic(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [before, now] = self.counts;
+        let [before, now] = &self.counts;
         let seconds = self.seconds().max(1e-9);
         let pings = now.pings().saturating_sub(before.pings());
-        let pongs = now.since(before).pongs;
-        let silent = now.replies[Reply::None as usize] - before.replies[Reply::None as usize];
+        let pongs = now.pongs() - before.pongs();
+        let retries = now.scrape.retries.saturating_sub(before.scrape.retries);
         writeln!(
             f,
-            "pings      {pings}, {:.0} a second; {silent} unanswered as simulated",
-            pings as f64 / seconds
+            "pings      {pings}, {:.0} a second; {} unanswered as simulated; {retries} were retries",
+            pings as f64 / seconds,
+            pings.saturating_sub(pongs)
         )?;
         writeln!(
             f,
@@ -324,7 +379,7 @@ impl SimulationReport<'_> {
     }
 
     fn cost(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [before, now] = self.counts;
+        let [before, now] = &self.counts;
         let pings = now.pings().saturating_sub(before.pings()).max(1);
         let [own, machine] = now.usage.since(&before.usage).cores();
         let each = |cores: f64| cores * self.seconds() / pings as f64 * 1e6;
@@ -340,11 +395,17 @@ impl SimulationReport<'_> {
             f,
             "memory     {} MB resident in the monitor",
             now.usage.memory >> 20
+        )?;
+        let took = self.stop.map(|time| short(time.as_secs_f64()));
+        writeln!(
+            f,
+            "stop       the monitor {} (limit: {LONGEST_STOP:?})",
+            took.map_or("did not stop".into(), |time| format!("took {time} to stop"))
         )
     }
 }
 
-impl fmt::Display for SimulationReport<'_> {
+impl fmt::Display for SimulationReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "fleet      {}", self.fleet())?;
         let [monitors, observers] = self.monitors;
@@ -362,6 +423,7 @@ impl fmt::Display for SimulationReport<'_> {
         self.detection(f)?;
         self.mistakes(f)?;
         self.verdicts(f)?;
+        write!(f, "{}", self.margin())?;
         f.write_str(if self.is_good() {
             "good: nothing lost, nothing unsent, no false verdict"
         } else {

@@ -1,10 +1,9 @@
 //! The steps of a simulation:
 //!
-//! 1. No host answers until the monitor is ready: while it attaches its XDP program, a veth drops packets, which would look like
-//!    loss.
-//! 2. All hosts answer until each has been judged. From then on every missed ping must have a cause in the simulation.
-//! 3. All hosts behave as planned. When the first verdicts on that are due, the measured time begins.
-//! 4. At its end all hosts answer again, until the last unanswered ping has been judged.
+//! 1. All hosts answer until each has been judged. Pings can be lost meanwhile, because a veth drops packets while the monitor
+//!    attaches its XDP program. From then on every missed ping must have a cause in the simulation.
+//! 2. All hosts behave as planned. When the first verdicts on that are due, the measured time begins.
+//! 3. At its end all hosts answer again, until the last unanswered ping has been judged.
 
 use std::{
     fs::{File, Permissions},
@@ -34,6 +33,7 @@ use tokio::{
 };
 
 use super::{
+    backlog::Backlog,
     fleet::{SimulatedFleet, wire},
     judge::{GRACE, Judge, JudgeRules},
     late::{self, LateHosts},
@@ -87,13 +87,15 @@ pub async fn run(plan: &SimulationPlan, stop: &mut mpsc::Receiver<()>) -> anyhow
     if !running.is_ready(stop).await? {
         return Ok(true);
     }
-    let good = running.watch(stop).await?;
+    let mut report = running.watch(stop).await?;
     for monitor in running.monitors {
-        monitor.stop()?;
+        let times = report.stop.zip(monitor.stop()?);
+        report.stop = times.map(|(longest, time)| longest.max(time));
     }
+    stdout::line(format_args!("\n{report}"))?;
     let late = running.late.stop();
     late.context("the reflector of the late hosts could not go on")?;
-    Ok(good)
+    Ok(report.is_good())
 }
 
 /// A running simulation.
@@ -130,9 +132,7 @@ impl<'a> RunningSimulation<'a> {
         let [delay, timeout] = [plan.rules.delay, plan.rules.timeout];
         let late = LateHosts::start(socket, plan.probe, reflector, delay, timeout)?;
         kernel.set_reflector(&reflector)?;
-        let mut all_dead = [0; HostRole::FAULTY.len()];
-        all_dead[0] = plan.simulation.hosts;
-        set_roles(&mut kernel, &plan.simulation, all_dead)?;
+        all_well(&mut kernel, &plan.simulation)?;
         for number in 0..monitors.len() {
             fleet
                 .enter(|| Ok(kernel.attach(&wire(number))))?
@@ -171,12 +171,14 @@ impl<'a> RunningSimulation<'a> {
         Ok(true)
     }
 
-    async fn watch(&mut self, stop: &mut mpsc::Receiver<()>) -> anyhow::Result<bool> {
-        self.all_well()?;
+    /// Plays the simulation, and returns its report without the time that the monitors take to stop.
+    async fn watch(&mut self, stop: &mut mpsc::Receiver<()>) -> anyhow::Result<SimulationReport> {
         let rules = self.plan.rules;
-        let begin = clock::monotonic().0 + rules.settles();
-        let settled = begin + rules.interval + rules.warm_up();
-        let mut judge = Judge::new(rules);
+        let observers = self.plan.monitors.min(OBSERVERS);
+        let round = u64::from(self.simulation.hosts) * observers as u64;
+        let mut begin = clock::monotonic().0 + rules.settles();
+        let latest_begin = begin + START.as_nanos() as u64;
+        let (mut judge, mut backlog) = (Judge::new(rules), Backlog::new(rules.warm_up()));
         // Pings that were missed although all hosts answered.
         let mut missed_before = None;
         let [mut now, mut first, mut closed] = std::array::from_fn(|_| SimulationCounts::default());
@@ -193,12 +195,18 @@ impl<'a> RunningSimulation<'a> {
             }
             self.look(&mut now)?;
             let at = now.usage.at;
-            judge.look(&self.simulation, &now.scrape);
+            let slowness = backlog.note(now.progress(round, rules.interval));
+            judge.look(&self.simulation, &now.scrape, slowness);
             if missed_before.is_none() && at >= begin {
-                missed_before = Some(now.unaccounted());
-                self.simulation.begin = clock::monotonic().0;
-                self.kernel.set(&self.simulation)?;
+                begin = clock::monotonic().0;
+                // A slow machine needs longer to judge every host.
+                if now.scrape.pending == 0 || at >= latest_begin {
+                    missed_before = Some(now.unaccounted());
+                    self.simulation.begin = begin;
+                    self.kernel.set(&self.simulation)?;
+                }
             }
+            let settled = begin + rules.interval + rules.warm_up();
             if starts_until.take_if(|until| at >= *until).is_some() {
                 missed_before = Some(now.unaccounted());
             }
@@ -206,7 +214,7 @@ impl<'a> RunningSimulation<'a> {
             let lost = missed_before
                 .filter(is_counted)
                 .map_or(0, |before| now.lost_since(before));
-            progress.print(&now, settled, lost, judge.wrong.len())?;
+            progress.print(&now, settled, lost, &judge)?;
             if judge.settled.is_none() && at >= settled {
                 judge.settled = Some(at);
                 first.clone_from(&now);
@@ -224,6 +232,7 @@ impl<'a> RunningSimulation<'a> {
                 // What a killed monitor has counted and used is not known to the end.
                 self.look(&mut now)?;
                 first.clone_from(&now);
+                backlog = Backlog::new(rules.warm_up());
                 starts_until = Some(judge.restart(now.usage.at));
             }
             let is_over = |settled| at >= settled + self.plan.time;
@@ -231,21 +240,20 @@ impl<'a> RunningSimulation<'a> {
                 break;
             }
         }
-        self.all_well()?;
+        all_well(&mut self.kernel, &self.simulation)?;
         sleep(Duration::from_nanos(rules.timeout + GRACE)).await;
         self.look(&mut closed)?;
-        let report = SimulationReport {
-            fleet: &self.simulation,
-            monitors: [self.plan.monitors, self.plan.monitors.min(OBSERVERS)],
+        Ok(SimulationReport {
+            fleet: self.simulation,
+            monitors: [self.plan.monitors, observers],
             rules,
-            judge: &judge,
-            counts: [&first, &now],
-            closed: &closed,
-            lost: closed.lost_since(missed_before.unwrap_or(0)),
+            judge,
+            counts: [first, now],
+            lost: missed_before.map_or(0, |before| closed.lost_since(before)),
+            closed,
             look: self.plan.look,
-        };
-        stdout::line(format_args!("\n{report}"))?;
-        Ok(report.is_good())
+            stop: Some(Duration::ZERO),
+        })
     }
 
     /// Lets the planned outage begin at its time after `settled` (ns).
@@ -255,14 +263,6 @@ impl<'a> RunningSimulation<'a> {
             self.kernel.set(&self.simulation)?;
         }
         Ok(())
-    }
-
-    fn all_well(&mut self) -> anyhow::Result<()> {
-        set_roles(
-            &mut self.kernel,
-            &self.simulation,
-            [0; HostRole::FAULTY.len()],
-        )
     }
 
     /// Reads all counters.
@@ -280,6 +280,8 @@ impl<'a> RunningSimulation<'a> {
         counts.too_late = self.late.too_late();
         let processes: Vec<_> = self.monitors.iter().map(MonitorProcess::id).collect();
         counts.usage = Usage::now(&processes);
+        counts.scrapes += 1;
+        counts.busy_sum += counts.scrape.busiest_prober;
         Ok(())
     }
 
@@ -308,7 +310,7 @@ impl ProgressLines {
         now: &SimulationCounts,
         settled: u64,
         lost: u64,
-        wrong: usize,
+        judge: &Judge,
     ) -> anyhow::Result<()> {
         let at = now.usage.at;
         if self.before.usage.at != 0 {
@@ -320,20 +322,17 @@ impl ProgressLines {
             }
             self.lines += 1;
             let time = at as i64 - settled as i64;
-            stdout::line(report::line(time, now, &self.before, lost, wrong))?;
+            stdout::line(report::line(time, now, &self.before, lost, judge))?;
         }
         self.before.clone_from(now);
         Ok(())
     }
 }
 
-fn set_roles(
-    kernel: &mut SimulateKernel,
-    simulation: &Simulation,
-    faulty: [u32; HostRole::FAULTY.len()],
-) -> anyhow::Result<()> {
+/// Has every host answer at once.
+fn all_well(kernel: &mut SimulateKernel, simulation: &Simulation) -> anyhow::Result<()> {
     let simulation = Simulation {
-        faulty,
+        faulty: [0; HostRole::FAULTY.len()],
         ..*simulation
     };
     kernel

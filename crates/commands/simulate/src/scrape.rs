@@ -18,6 +18,12 @@ pub struct Scrape {
     pub between: [u64; 2],
     /// The counters of all monitors together.
     pub counts: Counts,
+    /// The retries that all monitors have sent.
+    pub retries: u64,
+    /// Hosts that are not judged yet, by the monitor with the most. In a large fleet they have no series.
+    pub pending: u32,
+    /// The utilisation of the busiest prober, from 0 to 1.
+    pub busiest_prober: f64,
     /// The engines for pings and pongs.
     pub engine: String,
     /// By number of the host. Hosts without series are up, and while monitors do not agree yet, a host is not.
@@ -32,6 +38,7 @@ impl Scrape {
         let hosts = fleet.hosts as usize;
         self.between = [clock::monotonic().0; 2];
         self.counts = Counts::now();
+        (self.retries, self.pending, self.busiest_prober) = (0, 0, 0.0);
         self.engine.clear();
         self.states.clear();
         self.states.resize(hosts, State::Up);
@@ -66,6 +73,13 @@ impl Scrape {
                 }
             }
             "heartprobe_target_pings_total" => self.pings[host()?] = count as u32,
+            "heartprobe_retries_total" => self.retries += count,
+            "heartprobe_targets" if sample.label("state")? == State::Pending.name() => {
+                self.pending = self.pending.max(count as u32);
+            }
+            "heartprobe_prober_busy_ratio" => {
+                self.busiest_prober = self.busiest_prober.max(sample.value);
+            }
             "heartprobe_engine_info" => {
                 let [transmit, receive] = ["transmit", "receive"].map(|name| sample.label(name));
                 self.engine = format!("transmit {}, receive {}", transmit?, receive?);
@@ -93,6 +107,11 @@ heartprobe_ping_lag_seconds_bucket{le="0.001"} 980
 heartprobe_ping_lag_seconds_bucket{le="0.01"} 990
 heartprobe_ping_lag_seconds_bucket{le="+Inf"} 1000
 heartprobe_pings_missed_total 3
+heartprobe_retries_total 4
+heartprobe_targets{group="fleet",state="pending"} 1
+heartprobe_targets{group="fleet",state="up"} 2
+heartprobe_prober_busy_ratio{prober="0"} 0.5
+heartprobe_prober_busy_ratio{prober="1"} 0.25
 heartprobe_engine_info{interface="hp0",transmit="kernel",receive="xdp-native"} 1
 heartprobe_pings_unsent_total 1e3
 "#;
@@ -130,6 +149,8 @@ heartprobe_pings_unsent_total 1e3
         let other = TEXT.replace("198.18.0.1\"} 4", "198.18.0.2\"} 3");
         scrape.read(&fleet(), other.as_bytes()).unwrap();
         assert_eq!(scrape.states, [State::Up, State::Dead, State::Critical]);
+        let found = (scrape.retries, scrape.pending, scrape.busiest_prober);
+        assert_eq!(found, (8, 1, 0.5));
         let counts = scrape.counts;
         assert_eq!((counts.pongs, counts.missed, counts.unsent), (14, 6, 2000));
         assert_eq!(counts.lag.buckets[0], (0.001, 1960));

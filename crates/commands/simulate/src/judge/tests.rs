@@ -7,6 +7,7 @@ use probe_common::{
 use proptest::prelude::*;
 
 use super::*;
+use crate::backlog::{Backlog, Progress};
 
 const SECOND: u64 = 1_000_000_000;
 const START: u64 = 1000 * SECOND;
@@ -37,12 +38,12 @@ fn fleet(seed: u64) -> Simulation {
 }
 
 /// Returns what a perfect monitor says at `now` about a host that is pinged `slot` ns after the start and then once each
-/// interval, and how many pings it has sent.
-fn ideal(fleet: &Simulation, number: u32, slot: u64, now: u64) -> (State, u32) {
-    let mut ping_state = PingState::default();
+/// `interval`, and how many pings it has sent.
+fn ideal(fleet: &Simulation, number: u32, slot: u64, interval: u64, now: u64) -> (State, u32) {
+    let mut ping_state = PingState::default().after(Outcome::Good, Policy::default());
     let mut pings = 0;
     for seq in 1.. {
-        let sent = START + slot + u64::from(seq - 1) * rules().interval;
+        let sent = START + slot + u64::from(seq - 1) * interval;
         if sent > now {
             break;
         }
@@ -60,13 +61,21 @@ fn ideal(fleet: &Simulation, number: u32, slot: u64, now: u64) -> (State, u32) {
 }
 
 /// Checks that monitor at regular intervals for a minute, with a delay of `lag`.
-fn watch(
+fn watch(fleet: &Simulation, step: u64, lag: u64, tell: impl FnMut(u32, State) -> State) -> Judge {
+    watch_stretched(fleet, step, lag, 1, tell)
+}
+
+/// Does the same on a machine so slow that each interval takes `stretch` times as long.
+fn watch_stretched(
     fleet: &Simulation,
     step: u64,
     lag: u64,
+    stretch: u64,
     mut tell: impl FnMut(u32, State) -> State,
 ) -> Judge {
     let mut judge = Judge::new(rules());
+    let mut backlog = Backlog::new(rules().warm_up());
+    let interval = stretch * rules().interval;
     let settled = START + SECOND + rules().warm_up();
     for now in (START..START + 60 * SECOND).step_by(step as usize) {
         if now >= settled {
@@ -77,12 +86,17 @@ fn watch(
             ..Scrape::default()
         };
         for number in 0..fleet.hosts {
-            let slot = u64::from(number) * SECOND / u64::from(fleet.hosts);
-            let (state, pings) = ideal(fleet, number, slot, now.saturating_sub(lag));
+            let slot = u64::from(number) * interval / u64::from(fleet.hosts);
+            let (state, pings) = ideal(fleet, number, slot, interval, now.saturating_sub(lag));
             scrape.states.push(tell(number, state));
             scrape.pings.push(pings);
         }
-        judge.look(fleet, &scrape);
+        let slowness = backlog.note(Progress {
+            at: now,
+            scheduled: now / stretch,
+            too_late: 0,
+        });
+        judge.look(fleet, &scrape, slowness);
     }
     judge
 }
@@ -93,7 +107,7 @@ proptest! {
     fn correct_monitor_has_no_errors(seed: u64, step in SECOND / 3..2 * SECOND, lag in 0..GRACE) {
         let judge = watch(&fleet(seed), step, lag, |_, state| state);
         prop_assert_eq!(&judge.wrong, &BTreeMap::new());
-        prop_assert!(judge.unknown.is_empty());
+        prop_assert!(judge.unknown.is_empty() && judge.late.is_empty());
         let Detections { deaths, critical, dead } = judge.detections;
         // The outage, and most of the flapping hosts.
         prop_assert!(deaths >= 15 && critical.len() >= 15 && dead.len() >= 15);
@@ -167,7 +181,7 @@ fn unknown_host_is_no_false_verdict() {
 }
 
 #[test]
-fn slow_monitor_is_reported() {
+fn delay_that_the_pace_does_not_explain_is_false() {
     let judge = watch(&fleet(1), SECOND, 3 * SECOND, |_, state| state);
     assert!(
         judge
@@ -175,4 +189,76 @@ fn slow_monitor_is_reported() {
             .values()
             .any(|wrong| wrong.role == HostRole::Outage)
     );
+}
+
+#[test]
+fn verdicts_of_a_slow_machine_are_late_and_not_false() {
+    for stretch in [2, 3, 8] {
+        let judge = watch_stretched(&fleet(1), SECOND, 0, stretch, |_, state| state);
+        assert_eq!(judge.wrong, BTreeMap::new(), "{stretch}");
+        let is_outage = |late: &WrongVerdict| late.role == HostRole::Outage;
+        assert!(judge.late.values().any(is_outage), "{stretch}");
+    }
+}
+
+#[test]
+fn slow_machine_excuses_no_false_verdict() {
+    let fleet = fleet(1);
+    // The hosts of the outage are reported dead before it begins, too.
+    for (role, held, hosts) in [
+        (HostRole::Well, State::Dead, 50),
+        (HostRole::Outage, State::Dead, 10),
+        (HostRole::Late, State::Critical, 10),
+        (HostRole::Dead, State::Up, 10),
+    ] {
+        let tell = |number, state| {
+            if fleet.role(number) == role {
+                held
+            } else {
+                state
+            }
+        };
+        let judge = watch_stretched(&fleet, SECOND, 0, 2, tell);
+        assert_eq!(judge.wrong.len(), hosts, "{role:?}");
+    }
+}
+
+/// Returns the false verdicts in one scrape, which has all hosts of a role in a state and ignores the others.
+fn false_verdicts(role: HostRole, held: State, between: [u64; 2], slowness: Slowness) -> usize {
+    let (fleet, mut judge) = (fleet(1), Judge::new(rules()));
+    judge.settled = Some(START);
+    let state = |number| {
+        if fleet.role(number) == role {
+            held
+        } else {
+            State::Unknown
+        }
+    };
+    let scrape = Scrape {
+        between: between.map(|second| START + second * SECOND),
+        states: (0..fleet.hosts).map(state).collect(),
+        pings: vec![0; fleet.hosts as usize],
+        ..Scrape::default()
+    };
+    judge.look(&fleet, &scrape, slowness);
+    judge.wrong.len()
+}
+
+#[test]
+fn verdict_may_stem_from_any_moment_of_a_slow_scrape() {
+    let dead =
+        |between| false_verdicts(HostRole::Outage, State::Dead, between, Slowness::default());
+    assert_eq!([[15, 45], [10, 19], [35, 45]].map(dead), [0, 10, 10]);
+}
+
+#[test]
+fn late_hosts_may_be_critical_if_the_simulator_missed_their_timeouts() {
+    let critical = |has_missed_timeouts| {
+        let slowness = Slowness {
+            delay: 0,
+            has_missed_timeouts,
+        };
+        false_verdicts(HostRole::Late, State::Critical, [20, 20], slowness)
+    };
+    assert_eq!([true, false].map(critical), [0, 10]);
 }
