@@ -9,11 +9,12 @@ use std::{
 };
 
 use anyhow::Context as _;
+use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::IncidentSettings;
 use heartprobe_live::{overview::Overview, snapshot::Live};
 use heartprobe_mesh_agent::{PERIOD, wire::LONGEST};
 use heartprobe_net::udp::{Inbox, Outbox, Socket, SocketOptions, Waker, wait};
-use heartprobe_os::{clock, memory, random, threads, threads::OwnedThread};
+use heartprobe_os::{clock, memory, random, threads};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::{index::TargetIndex, siphash::Key};
@@ -45,9 +46,14 @@ const ARRANGE_PAUSE: u64 = 50;
 /// The thread, which ends when this is dropped.
 pub struct MeshThread {
     pub settings: MeshSettings,
-    keys: Option<mpsc::Sender<[Key; 2]>>,
     waker: Waker,
-    thread: OwnedThread,
+    worker: Worker<Command>,
+}
+
+enum Command {
+    SetKeys([Key; 2]),
+    /// The thread waits for its sockets, so it would not notice that its inbox has closed.
+    Stop,
 }
 
 impl MeshThread {
@@ -63,7 +69,7 @@ impl MeshThread {
         *board.lock() = Some(mesh);
         board.summary.store(Some(Arc::default()));
         live.observed.sightings.store(Some(Arc::default()));
-        let (waker, (keys, news)) = (Waker::new()?, mpsc::channel());
+        let waker = Waker::new()?;
         let driver = MeshDriver {
             live,
             board,
@@ -75,32 +81,34 @@ impl MeshThread {
             sites: None,
         };
         let own_waker = waker.clone();
-        let thread = thread::Builder::new()
-            .name("mesh".into())
-            .spawn(move || driver.run(&news, &own_waker));
+        let run = move |commands| driver.run(&commands, &own_waker);
+        // Without a time limit, because the next thread may need the port.
+        let worker = Worker::start("mesh", Duration::MAX, run);
         Ok(Self {
             settings,
-            keys: Some(keys),
             waker,
-            thread: thread.context("starting the thread of the mesh")?.into(),
+            worker: worker.context("starting the thread of the mesh")?,
         })
     }
 
     pub fn set_keys(&self, keys: [Key; 2]) {
-        // If the thread has ended, `has_ended` reports it.
-        let _ = self.keys.as_ref().map(|sender| sender.send(keys));
-        self.waker.wake();
+        self.send(Command::SetKeys(keys));
     }
 
     pub fn has_ended(&self) -> bool {
-        self.thread.has_ended()
+        self.worker.has_ended()
+    }
+
+    fn send(&self, command: Command) {
+        // If the thread has ended, `has_ended` reports it.
+        self.worker.send(command);
+        self.waker.wake();
     }
 }
 
 impl Drop for MeshThread {
     fn drop(&mut self) {
-        self.keys = None;
-        self.waker.wake();
+        self.send(Command::Stop);
     }
 }
 
@@ -133,7 +141,7 @@ struct MeshDriver {
 }
 
 impl MeshDriver {
-    fn run(mut self, news: &mpsc::Receiver<[Key; 2]>, waker: &Waker) {
+    fn run(mut self, commands: &mpsc::Receiver<Command>, waker: &Waker) {
         threads::lower_priority();
         let board = self.board.clone();
         loop {
@@ -141,10 +149,11 @@ impl MeshDriver {
             let Some(mesh) = guard.as_mut() else {
                 return;
             };
-            match news.try_recv() {
-                Ok(keys) => mesh.keys = keys,
-                Err(mpsc::TryRecvError::Disconnected) => return,
-                Err(mpsc::TryRecvError::Empty) => {}
+            for command in commands.try_iter() {
+                match command {
+                    Command::SetKeys(keys) => mesh.keys = keys,
+                    Command::Stop => return,
+                }
             }
             if clock::monotonic() >= mesh.next_tick() {
                 self.tick(mesh);
