@@ -247,10 +247,17 @@ impl Reader<'_> {
         self.take().map(u32::from_be_bytes)
     }
 
-    fn list<T>(&mut self, count: u8, read: fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+    /// Reads entries of `N` bytes each. A monitor reads two million a second, so their length is checked once for the whole list.
+    fn list<T, const N: usize>(
+        &mut self,
+        count: u8,
+        read: impl Fn([u8; N]) -> Option<T>,
+    ) -> Option<Vec<T>> {
+        let (list, rest) = self.0.split_at_checked(usize::from(count) * N)?;
+        self.0 = rest;
         let mut entries = Vec::with_capacity(count.into());
-        for _ in 0..count {
-            entries.push(read(self)?);
+        for &entry in list.as_chunks().0 {
+            entries.push(read(entry)?);
         }
         (entries.len() <= MOST_ENTRIES).then_some(entries)
     }
@@ -268,50 +275,52 @@ impl Reader<'_> {
         let body = match kind {
             REPORT => Body::Report(Report {
                 flags,
-                peers: self.list(peers, Self::peer_report)?,
-                arrivals: self.list(arrivals, Self::arrival)?,
+                peers: self.list(peers, peer_report)?,
+                arrivals: self.list(arrivals, arrival)?,
             }),
             ASSIGNMENT => Body::Assignment(Assignment {
                 interval: self.word()?,
                 zone: self.word()?,
-                peers: self.list(peers, Self::peer)?,
+                peers: self.list(peers, |entry| Some(peer(entry)))?,
             }),
             _ => Body::Invitation,
         };
         self.0.is_empty().then_some((header, body))
     }
-
-    fn peer(&mut self) -> Option<(u32, SocketAddr)> {
-        let number = self.word()?;
-        let ip = Ipv6Addr::from(self.take::<16>()?).to_canonical();
-        Some((number, (ip, u16::from_be_bytes(self.take()?)).into()))
-    }
-
-    fn peer_report(&mut self) -> Option<PeerReport> {
-        let peer = self.word()?;
-        let [sent, lost, streak, flags] = self.take()?;
-        let report = PeerReport {
-            peer,
-            sent,
-            lost,
-            streak,
-            has_answered: flags & 1 != 0,
-            has_bad_port: flags & 2 != 0,
-            silence: u16::from_be_bytes(self.take()?),
-            delay: self.word()?,
-        };
-        are_counts(sent, lost).then_some(report)
-    }
-
-    fn arrival(&mut self) -> Option<Arrival> {
-        let zone = self.word()?;
-        let [sent, lost] = self.take()?;
-        are_counts(sent, lost).then_some(Arrival { zone, sent, lost })
-    }
 }
 
-fn are_counts(sent: u8, lost: u8) -> bool {
-    lost <= sent && (1..=crate::PERIOD).contains(&sent.into())
+fn peer(entry: [u8; 22]) -> (u32, SocketAddr) {
+    let [n0, n1, n2, n3, ip @ .., p0, p1] = entry;
+    let address = (
+        Ipv6Addr::from(ip).to_canonical(),
+        u16::from_be_bytes([p0, p1]),
+    );
+    (u32::from_be_bytes([n0, n1, n2, n3]), address.into())
+}
+
+fn peer_report(entry: [u8; PEER_REPORT]) -> Option<PeerReport> {
+    let [n0, n1, n2, n3, sent, lost, streak, flags, rest @ ..] = entry;
+    let [s0, s1, delay @ ..] = rest;
+    are_counts(sent, lost).then_some(PeerReport {
+        peer: u32::from_be_bytes([n0, n1, n2, n3]),
+        sent,
+        lost,
+        streak,
+        has_answered: flags & 1 != 0,
+        has_bad_port: flags & 2 != 0,
+        silence: u16::from_be_bytes([s0, s1]),
+        delay: u32::from_be_bytes(delay),
+    })
+}
+
+fn arrival(entry: [u8; 6]) -> Option<Arrival> {
+    let [zone @ .., sent, lost] = entry;
+    let zone = u32::from_be_bytes(zone);
+    are_counts(sent, lost).then_some(Arrival { zone, sent, lost })
+}
+
+const fn are_counts(sent: u8, lost: u8) -> bool {
+    lost <= sent && sent > 0 && sent as u32 <= crate::PERIOD
 }
 
 #[cfg(test)]

@@ -72,6 +72,27 @@ fn messages_survive_and_every_byte_is_signed() {
 }
 
 #[test]
+fn impossible_counts_are_malformed() {
+    for (sent, lost, is_valid) in [(1, 1, true), (0, 0, false), (3, 4, false), (11, 0, false)] {
+        let report = Report {
+            arrivals: vec![Arrival {
+                zone: 4,
+                sent,
+                lost,
+            }],
+            ..Report::default()
+        };
+        let bytes = wire::encode(&HEADER, &Body::Report(report), &KEYS[0]);
+        let error = wire::decode(&bytes, &KEYS).err();
+        assert_eq!(
+            error,
+            (!is_valid).then_some(WireError::Malformed),
+            "{lost} of {sent}"
+        );
+    }
+}
+
+#[test]
 fn hosts_of_a_report_are_found_without_decoding_it() {
     let bytes = wire::encode(&HEADER, &samples()[1], &KEYS[0]);
     let hosts = |bytes| wire::hosts_of_report(bytes).collect::<Vec<_>>();
