@@ -241,8 +241,11 @@ impl MeshDriver {
                     has_received = true;
                     break;
                 };
-                mesh.prefetch(self.inbox.datagrams().map(|datagram| datagram.bytes));
-                for datagram in self.inbox.datagrams() {
+                // Parses their addresses and times only once.
+                let mut datagrams = Vec::with_capacity(count);
+                datagrams.extend(self.inbox.datagrams());
+                mesh.prefetch(datagrams.iter().map(|datagram| datagram.bytes));
+                for datagram in &datagrams {
                     let (fate, answer) =
                         mesh.receive(datagram.bytes, datagram.source, datagram.received);
                     self.board.reports[fate as usize].fetch_add(1, Relaxed);
