@@ -73,7 +73,12 @@ impl SimulationCounts {
     /// Returns how many missed pings the simulation did not cause: they were lost on the way, or their pongs were. Unanswered
     /// pings that are not judged yet are subtracted, so the result can be negative.
     pub fn unaccounted(&self) -> i64 {
-        let silent = self.replies[Reply::None as usize] + self.too_late;
+        self.unaccounted_by(self)
+    }
+
+    /// Returns the same, but subtracts only the pings that were unanswered at an `earlier` moment.
+    pub fn unaccounted_by(&self, earlier: &Self) -> i64 {
+        let silent = earlier.replies[Reply::None as usize] + earlier.too_late;
         self.scrape.counts.missed as i64 - silent as i64
     }
 

@@ -208,7 +208,8 @@ impl<'a> RunningSimulation<'a> {
             }
             let settled = begin + rules.interval + rules.warm_up();
             if starts_until.take_if(|until| at >= *until).is_some() {
-                missed_before = Some(now.unaccounted());
+                // Pings to silent hosts are in flight now, and would count as lost. Those from the restart have all been judged.
+                missed_before = Some(now.unaccounted_by(&first));
             }
             let is_counted = |_: &i64| starts_until.is_none();
             let lost = missed_before
@@ -232,6 +233,7 @@ impl<'a> RunningSimulation<'a> {
                 // What a killed monitor has counted and used is not known to the end.
                 self.look(&mut now)?;
                 first.clone_from(&now);
+                progress.before.clone_from(&now);
                 backlog = Backlog::new(rules.warm_up());
                 starts_until = Some(judge.restart(now.usage.at));
             }
