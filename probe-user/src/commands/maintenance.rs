@@ -25,6 +25,7 @@ use super::api::ApiArgs;
   heartprobe maintenance add rack=r7,dc=ams --for 30m --reason 'a new switch'
   heartprobe maintenance add 10.1.0.0/16 --start '2026-01-31 22:00' --for 4h --reason 'power work'
   heartprobe maintenance add 'rack=~r7|r8' --cron '0 2 * * sun' --for 2h --reason patches
+  heartprobe maintenance add job_name=backup --for 12h --reason 'a new tape drive'
   heartprobe maintenance add web-3 --until-up --reason 'waits for a mainboard'
   heartprobe maintenance add --incident 3f9c2a71b0de --until-up
   heartprobe maintenance end web-3")]
@@ -37,7 +38,8 @@ pub struct MaintenanceArgs {
 enum MaintenanceCommand {
     /// Begin or plan maintenance, which ends by itself
     Add {
-        /// A target (in all groups that have one of this name), GROUP/TARGET, a group, a network, or a selector as for `targets --label`
+        /// A target (in all groups that have one of this name), GROUP/TARGET, a group, a network, or a selector as for `targets --label`.
+        /// A selector with job_name selects jobs
         #[arg(required_unless_present = "incident")]
         hosts: Option<String>,
         /// In place of HOSTS: the hosts that this open incident has now
@@ -171,6 +173,9 @@ fn with_warning(mut text: String, changed: &[MaintenanceReport]) -> (String, boo
 
 /// Returns which targets are meant.
 fn names(window: &MaintenanceReport) -> String {
+    if let Some(covers) = &window.covers {
+        return covers.clone();
+    }
     let first = window.first.iter();
     let names: Vec<_> = first
         .map(|id| format!("{}/{}", id.group, id.target))

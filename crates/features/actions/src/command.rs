@@ -181,6 +181,10 @@ fn environment(event: &ActionEvent) -> Vec<(&'static str, String)> {
             ("HEARTPROBE_SUMMARY", incident.summary.clone()),
             ("HEARTPROBE_URL", incident.url.clone()),
             ("HEARTPROBE_UPDATE", notice.update.to_string()),
+            (
+                "HEARTPROBE_OUTPUT",
+                notice.output.clone().unwrap_or_default(),
+            ),
         ]);
     }
     variables

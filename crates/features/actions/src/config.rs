@@ -87,6 +87,7 @@ fn read_rule(
         keys.per_minute.report(what);
     }
     let dry_run = keys.dry_run.switch().unwrap_or(false);
+    let sends_output = keys.output.switch().unwrap_or(false);
     let action = kinds::read(field, &scope)?;
     Some(ActionRule {
         trigger: trigger::read(field, &keys, &action),
@@ -96,6 +97,7 @@ fn read_rule(
         wait,
         limits,
         dry_run,
+        sends_output,
         repeat: repeat.or(action.default_repeat()),
         action,
     })

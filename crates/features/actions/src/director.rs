@@ -309,7 +309,7 @@ impl Director {
                     }
                     Trigger::Incidents(severities) => {
                         let is_catching_up = now < self.caught_up;
-                        runner.poll_incidents(severities, &live.incidents, is_catching_up, now)
+                        runner.poll_incidents(severities, &live, is_catching_up, now)
                     }
                 };
                 let name = &runner.rule.name;

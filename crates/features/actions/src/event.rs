@@ -114,6 +114,9 @@ pub struct IncidentNotice {
     pub report: IncidentReport,
     /// Whether this `start` follows an earlier one, because the incident has changed much.
     pub update: bool,
+    /// The output of the failed run, if the rule asks for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<String>,
 }
 
 impl ActionEvent {

@@ -8,7 +8,6 @@ use std::{
 };
 
 use heartprobe_incidents::Severity;
-use heartprobe_live::incidents::report::IncidentReport;
 use hyper::{
     Uri,
     header::{HeaderName, HeaderValue},
@@ -76,8 +75,21 @@ impl<'a> Entry<'a> {
         shortened(&self.notice.report.summary)
     }
 
+    /// Returns the summary, followed by as much of the end of the output as fits.
+    fn summary_and_output(&self) -> String {
+        let summary = self.summary();
+        let room = LONGEST_TEXT.saturating_sub(summary.chars().count() + 1);
+        let Some(output) = self.notice.output.as_ref().filter(|_| room > 0) else {
+            return summary;
+        };
+        match output.char_indices().rev().nth(room) {
+            Some((at, cut)) => format!("{summary}\n…{}", &output[at + cut.len_utf8()..]),
+            None => format!("{summary}\n{output}"),
+        }
+    }
+
     fn text(&self) -> String {
-        format!("{} {}", self.status(), self.summary())
+        format!("{} {}", self.status(), self.summary_and_output())
     }
 
     fn is_urgent(&self) -> bool {
@@ -186,15 +198,13 @@ impl MessageFormat {
             (Self::Discord, _) => json!({"content": text(), "allowed_mentions": {"parse": []}}),
             (Self::Teams, _) => teams(&entries),
             // The title has the status.
-            (Self::Ntfy, [entry]) => return Ok(entry.summary()),
+            (Self::Ntfy, [entry]) => return Ok(entry.summary_and_output()),
             (Self::Ntfy, _) => return Ok(text()),
-            (Self::PagerDuty(key), [entry]) => {
-                pagerduty(key, entry.action, &entry.notice.report, &entry.summary())
-            }
+            (Self::PagerDuty(key), [entry]) => pagerduty(key, entry),
             (Self::PagerDuty(_), _) => return Err(ActionError::PagerDutyBatch),
             (Self::Alertmanager, _) => entries
                 .iter()
-                .map(|entry| alertmanager::alert(entry.action, &entry.notice.report, now))
+                .map(|entry| alertmanager::alert(entry.action, entry.notice, now))
                 .collect(),
         };
         Ok(body.to_string())
@@ -278,19 +288,19 @@ fn teams(entries: &[Entry<'_>]) -> Value {
     json!({"type": "message", "attachments": [{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": null, "content": card}]})
 }
 
-fn pagerduty(
-    key: &RoutingKey,
-    action: ActionPhase,
-    incident: &IncidentReport,
-    summary: &str,
-) -> Value {
+fn pagerduty(key: &RoutingKey, entry: &Entry<'_>) -> Value {
+    let (action, incident, summary) = (entry.action, &entry.notice.report, entry.summary());
+    let mut details = incident.labels.clone();
+    if let Some(output) = &entry.notice.output {
+        details.insert("output".to_owned(), output.clone());
+    }
     json!({
         "routing_key": key.0,
         "event_action": if action == ActionPhase::Start { "trigger" } else { "resolve" },
         "dedup_key": format!("heartprobe-{}", incident.id),
         "payload": {
             "summary": summary, "source": incident.scope.chars().take(255).collect::<String>(), "severity": incident.severity,
-            "timestamp": incident.since, "class": incident.kind, "custom_details": incident.labels,
+            "timestamp": incident.since, "class": incident.kind, "custom_details": details,
         },
         "client": "heartprobe",
         "links": [{"href": incident.url, "text": "The incident"}],

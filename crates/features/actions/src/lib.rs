@@ -91,6 +91,8 @@ pub struct ActionRule {
     pub limits: ActionLimits,
     /// Whether it only logs what it would do.
     pub dry_run: bool,
+    /// Whether its messages have the output of a failed run.
+    pub sends_output: bool,
     /// How often an order that still applies is repeated; `None`: never.
     pub repeat: Option<Duration>,
     /// What it does.
@@ -118,6 +120,7 @@ impl ActionRule {
             wait: Duration::ZERO,
             limits: ActionLimits::default(),
             dry_run: false,
+            sends_output: false,
             repeat: None,
             action,
         }

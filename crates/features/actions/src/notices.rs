@@ -11,6 +11,7 @@ use heartprobe_incidents::{Incident, IncidentKind, Severity};
 use heartprobe_live::{
     events::Subject,
     incidents::{Incidents, report::IncidentReport},
+    snapshot::Live,
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
@@ -55,8 +56,26 @@ pub fn incident_event(
         to: state.into(),
         cause: report.summary.clone(),
         since: report.since.clone(),
-        incident: Some(Box::new(IncidentNotice { report, update })),
+        incident: Some(Box::new(IncidentNotice {
+            report,
+            update,
+            output: None,
+        })),
         ..event
+    }
+}
+
+/// Adds the output of the failed run to a message about an open incident.
+pub fn add_output(event: &mut ActionEvent, live: &Live) {
+    let incidents = live.incidents.current();
+    if event.action == ActionPhase::Start
+        && let Some(notice) = &mut event.incident
+        && let Some(incident) = incidents.find(&notice.report.id)
+    {
+        let extensions = live.extensions.all();
+        notice.output = extensions
+            .iter()
+            .find_map(|extension| extension.output(&incident.headline));
     }
 }
 

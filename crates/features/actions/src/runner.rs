@@ -8,9 +8,7 @@ use std::{collections::HashMap, mem::discriminant, sync::Arc};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_incidents::Severity;
-use heartprobe_live::{
-    events::Subject, incidents::IncidentBoard, leadership::Term, overview::Overview,
-};
+use heartprobe_live::{events::Subject, leadership::Term, overview::Overview, snapshot::Live};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use tokio::task::{AbortHandle, JoinHandle};
@@ -19,7 +17,7 @@ use self::{journal::Journal, verdicts::VerdictWatch, writer::OrderWriter};
 use super::{
     ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, Trigger,
     delivery::FailureKind,
-    notices::{Notices, incident_event},
+    notices::{Notices, add_output, incident_event},
     observation::Observation,
     orders::{OrderFate, may_start},
     rule_targets::{LatestRuleTargets, RuleTargets},
@@ -262,7 +260,7 @@ impl RuleRunner {
     pub fn poll_incidents(
         &mut self,
         severities: &[Severity],
-        board: &IncidentBoard,
+        live: &Live,
         is_catching_up: bool,
         now: Moment,
     ) -> usize {
@@ -271,6 +269,7 @@ impl RuleRunner {
             self.notices.interrupt(now);
             return 0;
         }
+        let board = &live.incidents;
         let due = self
             .notices
             .due(&self.rule, severities, &board.current(), &self.orders, now);
@@ -281,7 +280,10 @@ impl RuleRunner {
                 event.action == ActionPhase::Start
                     && (self.journal.is_final(event) || board.has_ended_elsewhere(&event.target))
             };
-            for event in due.into_iter().filter(|event| !is_stale(event)) {
+            for mut event in due.into_iter().filter(|event| !is_stale(event)) {
+                if self.rule.sends_output {
+                    add_output(&mut event, live);
+                }
                 writer.add(event);
             }
         }

@@ -193,6 +193,7 @@ impl ActingCluster {
                 per_minute: 60,
             },
             dry_run: false,
+            sends_output: false,
             repeat: seed.is_multiple_of(2).then_some(Duration::from_secs(10)),
             action: Action::Command(ActionCommand {
                 start: Vec::new(),

@@ -48,6 +48,9 @@ pub trait Feature {
     /// Starts its threads and tasks, once maintenance and incidents are restored. Returns what it adds to the web server.
     fn start(&mut self, monitor: &MonitorHandle, config: &FeatureConfig) -> anyhow::Result<Routes>;
 
+    /// Starts its own example in `heartprobe demo`. Only the demo calls it.
+    fn start_demo(&mut self) {}
+
     /// Applies a new configuration.
     fn reload(&mut self, _config: &FeatureConfig) {}
 

@@ -8,7 +8,8 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_incidents::{Finding, FleetView, MeshFindings};
+use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
+use heartprobe_incidents::{Finding, FleetView, Headline, MeshFindings};
 use serde_json::{Map, Value};
 
 use crate::exposition::text::Text;
@@ -26,6 +27,17 @@ pub trait Extension: Debug + Send + Sync {
     /// Returns the faults that need an incident at `time`, ms since the Unix epoch.
     fn findings(&self, _view: &dyn FleetView, _time: u64) -> Vec<Finding> {
         Vec::new()
+    }
+
+    /// Returns the output of the failed program behind one of its incidents, for the rules that ask for it. It can hold secrets, so
+    /// it is not a part of the incident.
+    fn output(&self, _incident: &Headline) -> Option<String> {
+        None
+    }
+
+    /// Names its own subjects that a maintenance window with this selector covers; `None` if the selector is not about them.
+    fn select(&self, _selector: &LabelMatchers, _fleet: &Fleet) -> Option<Vec<String>> {
+        None
     }
 
     /// Returns what it knows of the paths between hosts, if it measures them.

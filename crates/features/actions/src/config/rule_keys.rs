@@ -2,5 +2,5 @@
 
 heartprobe_yaml::keys!(
     pub(super) RuleKeys: name, groups, labels, targets, services, states, r#for, at_most, per_minute,
-    dry_run, repeat, trigger, severities
+    dry_run, repeat, trigger, severities, output
 );

@@ -19,6 +19,8 @@ pub(super) fn read(rule: &Field<'_>, keys: &RuleKeys<'_>, action: &Action) -> Tr
         Some(false) => {
             keys.severities
                 .forbid("only incidents have a severity; add trigger: incidents");
+            keys.output
+                .forbid("only incidents have an output; add trigger: incidents");
             if matches!(action, Action::Webhook(webhook) if webhook.format.is_some()) {
                 let what = "format describes incidents; add trigger: incidents to the rule";
                 rule.key("webhook").report(what);

@@ -2,10 +2,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use heartprobe_live::incidents::report::IncidentReport;
 use serde_json::{Value, json};
 
-use crate::ActionPhase;
+use crate::{ActionPhase, event::IncidentNotice};
 
 /// How long an alert fires after the last request, as with the shipped rules after the last scrape. Without `endsAt` it would
 /// resolve five minutes after the monitor stops.
@@ -21,7 +20,12 @@ pub fn is_behind(date: SystemTime, now: SystemTime) -> bool {
 }
 
 /// Returns the alert of an incident at `now`.
-pub fn alert(action: ActionPhase, incident: &IncidentReport, now: SystemTime) -> Value {
+pub fn alert(action: ActionPhase, notice: &IncidentNotice, now: SystemTime) -> Value {
+    let incident = &notice.report;
+    let mut annotations = json!({"summary": incident.summary});
+    if let Some(output) = &notice.output {
+        annotations["output"] = output.as_str().into();
+    }
     let mut labels = incident.labels.clone();
     let own = [
         ("alertname", "HeartprobeIncident"),
@@ -46,7 +50,7 @@ pub fn alert(action: ActionPhase, incident: &IncidentReport, now: SystemTime) ->
     // Alertmanager refuses an end before the start.
     let start = incident.since.as_str().min(&end);
     json!({
-        "labels": labels, "annotations": {"summary": incident.summary},
+        "labels": labels, "annotations": annotations,
         "startsAt": start, "endsAt": end, "generatorURL": incident.url,
     })
 }

@@ -1,4 +1,4 @@
-use heartprobe_live::testing::incident;
+use heartprobe_live::{incidents::report::IncidentReport, testing::incident};
 
 use super::*;
 use crate::incident_event;
@@ -36,6 +36,27 @@ fn label_values_are_neither_markup_nor_mentions() {
         ["type", "text"].map(|key| &card["body"][0]["inlines"][0][key]),
         ["TextRun", &format!("CRITICAL {summary}")]
     );
+}
+
+#[test]
+fn every_format_has_the_end_of_the_output_within_its_limit() {
+    let mut event = event(ActionPhase::Start, "backup failed");
+    event.incident.as_mut().unwrap().output = Some(format!("{}\nä disk full", "*".repeat(1_000)));
+    let body = |format: &MessageFormat| {
+        let events = std::slice::from_ref(&event);
+        format.body(events, SystemTime::now()).unwrap()
+    };
+    for format in [
+        MessageFormat::Slack,
+        MessageFormat::Teams,
+        MessageFormat::Discord,
+        MessageFormat::Ntfy,
+        MessageFormat::PagerDuty(RoutingKey("key".into())),
+        MessageFormat::Alertmanager,
+    ] {
+        assert!(body(&format).contains("ä disk full"), "{format:?}");
+    }
+    assert!(MessageFormat::Discord.size(&event) <= MessageFormat::Discord.capacity());
 }
 
 #[test]
@@ -118,7 +139,15 @@ fn alert_fires_for_a_day_and_ends_in_the_past() {
             until: until.map(time),
             ..(&incident("a1")).into()
         };
-        let alert = alertmanager::alert(action, &report, now);
+        let alert = alertmanager::alert(
+            action,
+            &IncidentNotice {
+                report,
+                update: false,
+                output: None,
+            },
+            now,
+        );
         ["startsAt", "endsAt"].map(|key| alert[key].as_str().unwrap().to_owned())
     };
     assert_eq!(

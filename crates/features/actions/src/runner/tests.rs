@@ -95,7 +95,7 @@ impl Leader {
     fn start(&mut self, most: usize) -> Vec<Vec<ActionEvent>> {
         self.now = self.now + 1_000_000_000;
         let (runner, now) = (&mut self.runner, self.now);
-        runner.poll_incidents(&Severity::ALL, &self.live.incidents, false, now);
+        runner.poll_incidents(&Severity::ALL, &self.live, false, now);
         let (overview, observation) = (self.live.overview(), Observation::default());
         runner.start(Some(TERM), most, &overview, &observation, |_| false, now)
     }
@@ -296,9 +296,8 @@ fn figures_from_before_a_gap_are_no_update() {
     second.show([sized("a", 60)]);
     assert_eq!(second.run(9, Ok(())), ["update 60"]);
     first.hear(&second);
-    let board = &first.live.incidents;
     first
         .runner
-        .poll_incidents(&Severity::ALL, board, true, first.now);
+        .poll_incidents(&Severity::ALL, &first.live, true, first.now);
     assert!(first.run(9, Ok(())).is_empty());
 }

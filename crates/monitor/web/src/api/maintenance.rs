@@ -17,8 +17,9 @@ use axum::{
 };
 use heartprobe_fleet::{Fleet, TargetId, TargetSearch, TargetSet};
 use heartprobe_http::{is_json, problem::Problem};
-use heartprobe_live::maintenance::{
-    Hosts, MOST_WINDOWS, Maintenance, MaintenanceWindow, SelectorDoubt,
+use heartprobe_live::{
+    maintenance::{Hosts, MOST_WINDOWS, Maintenance, MaintenanceWindow, SelectorDoubt},
+    snapshot::Live,
 };
 use heartprobe_storage::disk::DISK_TIMEOUT;
 use heartprobe_time::calendar::zone_name;
@@ -55,6 +56,9 @@ pub struct MaintenanceReport {
     /// The first ten of them.
     #[serde(default)]
     pub first: Vec<TargetId>,
+    /// For a new window that selects no targets: what it covers instead, such as `job db-1/backup`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub covers: Option<String>,
     /// When it begins.
     pub since: String,
     /// When it ends by itself; the end of the year 9999 with `until_up`.
@@ -99,6 +103,7 @@ impl MaintenanceReport {
             until: format_rfc3339_seconds(window.until).to_string(),
             reason: window.reason.clone(),
             until_up: window.is_until_up(),
+            covers: None,
             warning: None,
             notices: Vec::new(),
         }
@@ -179,7 +184,11 @@ async fn begin_maintenance(
     let fleet = live.whole_fleet();
     let now = SystemTime::now();
     request.check()?;
-    let doubt = check_selector(&request.hosts, &fleet)?;
+    let covers = covered_by_features(&request, live, &fleet)?;
+    let doubt = match covers {
+        Some(_) => None,
+        None => check_selector(&request.hosts, &fleet)?,
+    };
     let (windows, left_out) = if request.is_for_a_list() {
         list::windows(&request, live, now)?
     } else {
@@ -196,7 +205,7 @@ async fn begin_maintenance(
     if let Some(error) = search.errors().first() {
         return Err(RequestError::Search(error.to_string()).into());
     }
-    if targets.is_empty() {
+    if targets.is_empty() && covers.is_none() {
         return Err(RequestError::NoTarget(first.to_string()).into());
     }
     if !live.maintenance.add_all(windows) {
@@ -208,9 +217,38 @@ async fn begin_maintenance(
     live.overview();
     Ok(answer(&MaintenanceReport {
         warning: save_warning(&live.maintenance).await,
+        covers,
         notices: doubt.into_iter().chain(left_out).collect(),
         ..MaintenanceReport::new(first, &targets, &fleet)
     }))
+}
+
+/// Names what a request selects, if that belongs to a feature and includes no target.
+fn covered_by_features(
+    request: &MaintenanceRequest,
+    live: &Live,
+    fleet: &Fleet,
+) -> Result<Option<String>, RequestError> {
+    let Ok(plan) = Hosts::parse(&request.hosts, fleet).and_then(|hosts| hosts.plan(None)) else {
+        return Ok(None);
+    };
+    let extensions = live.extensions.all();
+    let names = extensions
+        .iter()
+        .find_map(|extension| extension.select(&plan.selector, fleet));
+    let Some(names) = names.filter(|_| TargetSearch::new(fleet).find(&plan.selector).is_empty())
+    else {
+        return Ok(None);
+    };
+    match names.len() {
+        _ if request.until_up => Err(RequestError::UntilUpWithoutHosts),
+        0 => Err(RequestError::NothingSelected(plan.hosts)),
+        1..=NAMED => Ok(Some(names.join(", "))),
+        count => {
+            let first = names[..NAMED].join(", ");
+            Ok(Some(format!("{first} and {} more", count - NAMED)))
+        }
+    }
 }
 
 /// Refuses a selector with a label that no target has: negated, it would silence all hosts. Returns a lesser doubt as a notice.

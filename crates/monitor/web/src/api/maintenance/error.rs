@@ -36,6 +36,10 @@ pub(super) enum RequestError {
     Search(String),
     #[error("no target has the labels {0}; for either of two values write NAME=~A|B")]
     NoTarget(String),
+    #[error("{0} selects nothing; check its labels and their values")]
+    NothingSelected(String),
+    #[error("--until-up is only for hosts; use --for")]
+    UntilUpWithoutHosts,
     #[error(
         "no host of {0} is down, and --until-up is for hosts that are down already; before work on a host, use --for"
     )]
