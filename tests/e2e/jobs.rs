@@ -17,7 +17,7 @@ use heartprobe_tests::{
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::incidents::{json, printed, until_open};
+use crate::incidents::{json, printed, until_open, until_recorded};
 
 const WITHIN: Duration = Duration::from_secs(40);
 
@@ -166,6 +166,74 @@ fn failed_job_has_an_incident_and_leaves_its_host_up() {
         until_job(&daemon, "backup", "failed")["runs"][0]["exit_status"],
         143
     );
+}
+
+#[test]
+fn output_of_a_selected_job_reaches_only_the_rule_that_asks() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    write_secrets(files.path());
+    let (folder, _host) = (files.path().to_owned(), Host::start(&net.fleet, HOST));
+    let rule = |name: &str, output: &str| {
+        let file = folder.join(name);
+        let start = format!(
+            r#"[sh, -c, 'echo "<$HEARTPROBE_OUTPUT>" >> {}']"#,
+            file.display()
+        );
+        format!(
+            "{{name: {name}, trigger: incidents, output: {output}, command: {{start: {start}}}}}"
+        )
+    };
+    let config = format!(
+        "{}\nurl_secret_file: url-secret\njobs: [{{name: dump, hosts: group=test, every: 1d, post_only: on}}]\nactions: [{}, {}]",
+        fleet(&[HOST]),
+        rule("asks", "on"),
+        rule("plain", "off")
+    );
+    let daemon = Daemon::run_by_in(listening(), files, &net.monitor, &config);
+    until_job(&daemon, "dump", "pending");
+    let failing = || {
+        let mut beat = heartprobe();
+        beat.args([
+            "beat",
+            "--to",
+            "198.18.0.1",
+            "--host",
+            HOST,
+            "--job",
+            "dump",
+            "--output",
+            "--",
+        ])
+        .args(["sh", "-c", r"printf '\033[31mdisk full' >&2; exit 3"]);
+        run(&net, beat)
+    };
+    assert_eq!(failing(), (Some(3), "\x1b[31mdisk full".to_owned()));
+    until_recorded(&folder.join("asks"), &["<disk full>"]);
+    until_recorded(&folder.join("plain"), &["<>"]);
+    assert!(printed(&net.monitor, "jobs dump").contains("\n    disk full\n"));
+
+    let url = path_of(&net.monitor, &folder, "dump");
+    let preview = http::get(&net.monitor, BEATS.parse().unwrap(), &url);
+    assert_eq!(preview.unwrap().status, 405);
+    assert_eq!(curl(&net.monitor, &format!("{url}/fail")), 200);
+    let runs = until_job(&daemon, "dump", "failed")["runs"].clone();
+    assert_eq!(
+        (&runs[0]["output"], &runs[1]["exit_status"]),
+        (&"the output of the job".into(), &3.into())
+    );
+
+    assert_eq!(curl(&net.monitor, &url), 200);
+    let added = printed(
+        &net.monitor,
+        "maintenance add job_name=dump --for 1h --reason tape",
+    );
+    assert!(
+        added.contains(&format!("these are: job {HOST}/dump")),
+        "{added}"
+    );
+    failing();
+    assert_eq!(until_job(&daemon, "dump", "ok")["maintenance"], true);
 }
 
 #[test]

@@ -43,10 +43,8 @@ impl BeatUrlsArgs {
         }
         config.add(&lists);
         let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
-        let jobs = settings
-            .jobs
-            .iter()
-            .map(|job| ("job", job.id(), job.identity()));
+        let jobs = settings.jobs_in(&fleet);
+        let jobs = jobs.iter().map(|job| ("job", job.id(), job.identity()));
         let services = fleet.services().filter_map(|(_, service)| {
             Some((
                 "service",

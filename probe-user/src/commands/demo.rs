@@ -45,7 +45,8 @@ const RESOLVE_AFTER: Duration = Duration::from_secs(5);
 ///
 /// Pings 328 simulated hosts in two sites and eight racks twice a second, on loopback addresses. After 15 s a rack loses its
 /// switch, which is one incident. After 50 s the mesh finds a rack that is cut off from the others. Other hosts become slow, lose
-/// pings, die and come back, and some still answer while their service hangs. Also serves the page and the metrics. Press ? for the keys, q to quit.
+/// pings, die and come back, and some still answer while their service hangs. A backup job fails once and recovers. Also serves
+/// the page and the metrics. Press ? for the keys, q to quit.
 #[derive(Debug, clap::Args)]
 pub struct DemoArgs {
     /// Address for page and metrics; if the port is in use, another one is chosen
@@ -168,6 +169,9 @@ async fn serve(
         .await?;
     let exporter = Arc::new(monitor.exporter(None));
     let routes = features.start(&monitor.handle(), &config)?;
+    for feature in &mut features.0 {
+        feature.start_demo();
+    }
     // There is no configuration to reload.
     let web = Web {
         exporter,

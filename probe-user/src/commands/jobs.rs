@@ -18,7 +18,7 @@ use super::api::{ApiArgs, query};
   heartprobe jobs
   heartprobe jobs db-1/backup")]
 pub struct JobsArgs {
-    /// Show the last runs of this job: NAME or HOST/NAME
+    /// Show the last runs of this job, and the output of its last failure: NAME or HOST/NAME
     job: Option<String>,
 
     #[command(flatten)]
@@ -50,7 +50,15 @@ fn list(page: &JobPage) -> (String, bool) {
     let row = |job: &JobReport| {
         [
             job.id.clone(),
-            job.state.name().to_owned(),
+            format!(
+                "{}{}",
+                job.state.name(),
+                if job.maintenance {
+                    ", in maintenance"
+                } else {
+                    ""
+                }
+            ),
             job.schedule.clone(),
             time(job.last_success.as_deref()),
             duration(job.usual_seconds),
@@ -114,9 +122,25 @@ fn with_runs(page: &JobPage) -> (String, bool) {
     let (jobs, is_well) = list(page);
     (
         format!(
-            "{jobs}\n{}",
-            fmt::from_fn(|f| write_table(f, &rows, Alignment::Left))
+            "{jobs}\n{}{}",
+            fmt::from_fn(|f| write_table(f, &rows, Alignment::Left)),
+            fmt::from_fn(|f| write_outputs(f, page))
         ),
         is_well,
     )
+}
+
+fn write_outputs(f: &mut fmt::Formatter<'_>, page: &JobPage) -> fmt::Result {
+    for job in &page.jobs {
+        for run in &job.runs {
+            if let Some(output) = &run.output {
+                let (id, ended) = (&job.id, time(run.ended.as_deref()));
+                writeln!(f, "\noutput of {id}, which failed at {ended}:")?;
+                for line in output.lines() {
+                    writeln!(f, "    {line}")?;
+                }
+            }
+        }
+    }
+    Ok(())
 }

@@ -25,7 +25,7 @@ use heartprobe_web::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    JobState, Run,
+    JobRecord, JobState, Run,
     board::{JobBoard, JobReading},
 };
 
@@ -53,6 +53,9 @@ pub struct JobReport {
     pub state: JobState,
     /// What is wrong; `null`: nothing.
     pub fault: Option<String>,
+    /// Whether it is in maintenance.
+    #[serde(default)]
+    pub maintenance: bool,
     /// Its period, or its cron expression with the zone.
     pub schedule: String,
     /// The zone of times in `fault`.
@@ -80,6 +83,9 @@ pub struct JobRun {
     pub succeeded: Option<bool>,
     /// Its exit status, if that was reported.
     pub exit_status: Option<u8>,
+    /// The last kilobyte of its output, if it is the last failed run that has sent one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<String>,
 }
 
 /// Which jobs are asked for.
@@ -100,8 +106,8 @@ fn seconds(millis: u64) -> f64 {
     millis as f64 / 1_000.0
 }
 
-impl From<&Run> for JobRun {
-    fn from(run: &Run) -> Self {
+impl JobRun {
+    fn new(run: &Run, record: &JobRecord) -> Self {
         let (ended, outcome) = run.ended.unzip();
         Self {
             started: run.started.map(rfc3339),
@@ -112,6 +118,7 @@ impl From<&Run> for JobRun {
                 Some(Outcome::Exit(status)) => Some(status),
                 _ => None,
             },
+            output: record.output_of(run).map(str::to_owned),
         }
     }
 }
@@ -122,6 +129,7 @@ impl From<JobReading> for JobReport {
             job,
             record,
             status,
+            ..
         }: JobReading,
     ) -> Self {
         Self {
@@ -131,12 +139,18 @@ impl From<JobReading> for JobReport {
             labels: label_texts(job.labels.iter()),
             state: status.state,
             fault: status.fault.map(|fault| fault.text),
+            maintenance: record.is_in_maintenance(clock::unix_millis()),
             schedule: job.schedule.rhythm.to_string(),
             time_zone: zone_name(&job.schedule.zone),
             due: rfc3339(status.due),
             last_success: record.last_success.map(rfc3339),
             usual_seconds: record.usual_duration().map(seconds),
-            runs: record.runs().iter().rev().map(Into::into).collect(),
+            runs: record
+                .runs()
+                .iter()
+                .rev()
+                .map(|run| JobRun::new(run, &record))
+                .collect(),
         }
     }
 }

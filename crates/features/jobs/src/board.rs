@@ -1,12 +1,14 @@
 //! The jobs and their last runs. A prober records reports here, so that takes no lock. Times are in ms since the Unix epoch.
 
+mod reports;
 mod saves;
+mod survey;
 
 use std::{
-    collections::{BTreeMap, HashMap},
-    fmt,
+    collections::{BTreeMap, HashMap, HashSet},
+    ops::Range,
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{
             AtomicBool, AtomicU64,
             Ordering::{Relaxed, SeqCst},
@@ -16,74 +18,19 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_agent::beats::job::{Outcome, RunReport, UNSAVED, is_job_message, job_identity};
-use heartprobe_fleet::LabelSet;
-use heartprobe_incidents::Severity;
 use heartprobe_os::clock;
-use heartprobe_rows::BeatReceiver;
-use probe_common::{
-    beat::{Beat, BeatFate},
-    siphash::identity,
-    wire::Message,
-};
+use probe_common::siphash::identity;
 
-pub use self::saves::{REFRESH_INTERVAL, SaveProgress};
-use crate::{Coverage, JobRecord, JobSchedule, JobStatus, WallClock};
+pub use self::{
+    reports::HttpReport,
+    saves::{REFRESH_INTERVAL, SaveProgress},
+    survey::JobReading,
+};
+use self::{reports::IncomingOutput, survey::Survey};
+use crate::{Coverage, JobRecord, WallClock, job::Job};
 
 /// A longer time between two calls of [`JobBoard::listen`] means that the monitor was paused.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
-
-/// A configured job.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Job {
-    /// Its name, which has no `/`.
-    pub name: String,
-    /// The only host whose reports count; `None`: any.
-    pub host: Option<String>,
-    /// When it is expected.
-    pub schedule: JobSchedule,
-    /// The severity of its incidents.
-    pub severity: Severity,
-    /// Labels of its incidents and series.
-    pub labels: LabelSet,
-}
-
-impl Job {
-    /// Returns `NAME` or `HOST/NAME`.
-    pub fn id(&self) -> String {
-        self.host
-            .as_ref()
-            .map_or_else(|| self.name.clone(), |host| format!("{host}/{}", self.name))
-    }
-
-    /// Returns the identities of its host, or 0, and of its name.
-    pub fn identity(&self) -> [u64; 2] {
-        [
-            self.host.as_deref().map_or(0, identity),
-            job_identity(&self.name),
-        ]
-    }
-}
-
-impl fmt::Display for Job {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)?;
-        self.host
-            .as_ref()
-            .map_or(Ok(()), |host| write!(f, " on {host}"))
-    }
-}
-
-/// A job at one moment.
-#[derive(Debug)]
-pub struct JobReading {
-    /// The job.
-    pub job: Arc<Job>,
-    /// Its last runs.
-    pub record: Arc<JobRecord>,
-    /// The status that follows from these runs.
-    pub status: JobStatus,
-}
 
 /// What outlives the monitor.
 #[derive(Debug, Default)]
@@ -98,12 +45,20 @@ pub struct SavedJobs {
     pub was_killed: bool,
 }
 
+/// The records that a reader of [`JobBoard::changes`] has got.
+#[derive(Debug, Default)]
+pub struct SeenRecords {
+    version: u64,
+    records: Vec<Arc<JobRecord>>,
+}
+
 /// It is shared by the tables before and after a reload, so no report is lost meanwhile.
 #[derive(Debug, Default)]
 struct SharedRecord {
     current: ArcSwap<JobRecord>,
     /// The [`JobBoard::version`] of its last change.
     version: AtomicU64,
+    incoming: ArcSwap<IncomingOutput>,
 }
 
 #[derive(Clone, Debug)]
@@ -132,6 +87,8 @@ pub struct JobBoard {
     /// Whether this run has listened, so that the coverage has its start.
     has_listened: AtomicBool,
     version: AtomicU64,
+    /// Only readers take this lock.
+    survey: Mutex<Survey>,
     clock: fn() -> WallClock,
 }
 
@@ -144,6 +101,7 @@ impl Default for JobBoard {
             is_listening: false.into(),
             has_listened: false.into(),
             version: 0.into(),
+            survey: Mutex::default(),
             clock: || WallClock {
                 now: clock::unix_millis(),
                 boot: clock::boot_unix_millis(),
@@ -263,7 +221,8 @@ impl JobBoard {
         self.change_coverage(|coverage| coverage.merge(other, offset));
     }
 
-    fn current_coverage(&self) -> Coverage {
+    /// Returns when reports could be received.
+    pub fn current_coverage(&self) -> Coverage {
         let mut coverage = Coverage::clone(&self.coverage.load());
         coverage.follow((self.clock)());
         coverage
@@ -280,61 +239,32 @@ impl JobBoard {
 
     /// Takes in what another monitor knows of a job.
     pub fn hear(&self, id: &str, other: &JobRecord) {
-        if let Some(entry) = self.table.load().by_id.get(id) {
-            self.update(entry, |record| record.merge(other));
-        }
-    }
-
-    /// Records a request by HTTP for a [`Job::identity`], see [`JobRecord::receive_request`]. Returns the version that has it, or
-    /// `None` if there is no such job.
-    pub fn receive_request(
-        &self,
-        job: [u64; 2],
-        name: Option<u32>,
-        random: u32,
-        outcome: Option<Outcome>,
-    ) -> Option<u64> {
         let table = self.table.load();
-        let receive = |record: &mut JobRecord| {
-            record.receive_request(name, random, outcome, (self.clock)().now);
+        let Some(entry) = table.by_id.get(id) else {
+            return;
         };
-        Some(self.update(table.by_identity.get(&job)?, receive))
+        self.update(entry, |record| {
+            record.merge(other);
+            record.adopt_maintenance(&entry.job.schedule, other, (self.clock)().now);
+        });
+        // The other monitor got the job later, and has ignored it until now. A new allocation is announced again.
+        if entry.record.current.load().knows_more_than(other) {
+            entry.record.current.rcu(|known| JobRecord::clone(known));
+            self.version.fetch_add(1, SeqCst);
+        }
     }
 
-    /// Records the report in a heartbeat that has just arrived, and returns its ack or refusal.
-    ///
-    /// A prober cannot wait for the disk, so it leaves a new report unanswered, and acknowledges the sender's next attempt.
-    fn receive(&self, [host, job]: [u64; 2], message: &Message) -> (BeatFate, Option<Message>) {
-        let (table, report) = (self.table.load(), RunReport::decode(message));
-        let mut fate = BeatFate::Stranger;
-        let Some(entry) = [host, 0]
-            .iter()
-            .find_map(|&host| table.by_identity.get(&[host, job]))
-        else {
-            return (fate, Some(message.refusal(fate)));
-        };
-        let version = self.update(entry, |record| {
-            fate = record.receive(&report, (self.clock)().now);
-        });
-        if !fate.is_recorded() {
-            // With this time, a sender whose clock was set back can try again.
-            let time = (self.clock)()
-                .now
-                .saturating_add(1)
-                .saturating_mul(1_000_000);
-            return (
-                fate,
-                Some(Message {
-                    time,
-                    ..message.refusal(fate)
-                }),
-            );
+    /// Notes which jobs are in maintenance at `now`, and for which period.
+    pub fn set_maintenance(&self, period_of: &dyn Fn(&Job) -> Option<Range<u64>>, now: u64) {
+        for entry in &self.table.load().jobs {
+            if let Some(period) = period_of(&entry.job) {
+                self.update(entry, |record| {
+                    record.begin_maintenance(&entry.job.schedule, period.clone());
+                });
+            } else if entry.record.current.load().is_in_maintenance(now) {
+                self.update(entry, |record| record.end_maintenance(now));
+            }
         }
-        let ack = |is_saved| Message {
-            flags: message.flags | if is_saved { 0 } else { UNSAVED },
-            ..message.ack()
-        };
-        (fate, self.saves.result(version).map(ack))
     }
 
     /// Changes a record, and returns its version. An unchanged record keeps its allocation, so that a pointer comparison detects
@@ -352,6 +282,7 @@ impl JobBoard {
             let mut record = JobRecord::clone(known);
             record.follow(&job.schedule, (self.clock)());
             change(&mut record);
+            record.give_up_runs(&job.schedule, job.host.is_some());
             is_changed = record != **known;
             if is_changed {
                 record.into()
@@ -379,39 +310,42 @@ impl JobBoard {
         self.version.load(SeqCst)
     }
 
+    /// Returns the number of jobs.
+    pub fn count(&self) -> usize {
+        self.table.load().jobs.len()
+    }
+
     /// Returns whether no job is configured.
     pub fn is_empty(&self) -> bool {
-        self.table.load().jobs.is_empty()
+        self.count() == 0
+    }
+
+    /// Returns the job with this [`Job::identity`].
+    pub fn job(&self, identity: [u64; 2]) -> Option<Arc<Job>> {
+        Some(self.table.load().by_identity.get(&identity)?.job.clone())
     }
 
     /// Returns the record of each job, by [`Job::id`].
     pub fn records(&self) -> Vec<(String, Arc<JobRecord>)> {
-        let (table, clock) = (self.table.load(), (self.clock)());
-        let entries = table.by_id.iter();
-        entries
-            .map(|(id, entry)| (id.clone(), self.record(entry, clock)))
-            .collect()
+        self.changes(&mut SeenRecords::default())
     }
 
-    /// Judges all jobs at `now`.
-    pub fn readings(&self, now: u64) -> Vec<JobReading> {
-        let (mut coverage, clock) = (self.current_coverage(), (self.clock)());
-        self.extend(&mut coverage, now);
-        let reading = |entry: &Entry| {
+    /// Returns the records that are not among those `seen`, by [`Job::id`], and adds them there.
+    pub fn changes(&self, seen: &mut SeenRecords) -> Vec<(String, Arc<JobRecord>)> {
+        let (version, mut changes) = (self.version(), Vec::new());
+        if std::mem::replace(&mut seen.version, version) == version {
+            return changes;
+        }
+        let (before, clock) = (std::mem::take(&mut seen.records), (self.clock)());
+        let known: HashSet<_> = before.iter().map(Arc::as_ptr).collect();
+        for entry in &self.table.load().jobs {
             let record = self.record(entry, clock);
-            JobReading {
-                status: JobStatus::of(&entry.job.schedule, &record, &coverage, now),
-                job: entry.job.clone(),
-                record,
+            if !known.contains(&Arc::as_ptr(&record)) {
+                changes.push((entry.job.id(), record.clone()));
             }
-        };
-        self.table.load().jobs.iter().map(reading).collect()
-    }
-}
-
-impl BeatReceiver for JobBoard {
-    fn receive_beat(&self, beat: &Beat) -> Option<(BeatFate, Option<Message>)> {
-        is_job_message(beat.message()).then(|| self.receive(beat.identity(), beat.message()))
+            seen.records.push(record);
+        }
+        changes
     }
 }
 

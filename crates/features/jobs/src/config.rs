@@ -8,7 +8,7 @@ use heartprobe_config::{
     labels::read_labels,
     section::{Section, SectionSettings},
 };
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Fleet, TargetSearch, matchers::LabelMatchers};
 use heartprobe_incidents::Severity;
 use heartprobe_os::clock;
 use heartprobe_values::{
@@ -16,16 +16,28 @@ use heartprobe_values::{
     table::{Alignment, write_table},
 };
 use heartprobe_yaml::{Field, keys};
+use probe_common::index::TargetIndex;
 
-use crate::{JobSchedule, Rhythm, board::Job, tokens::BeatTokens};
+use crate::{
+    JobSchedule, Rhythm,
+    job::{Job, NAME_LABEL},
+    tokens::BeatTokens,
+};
 
 keys!(TopKeys: jobs, url_secret_file);
 keys!(
-    JobKeys: name, host, cron, every, time_zone, grace, max_duration, severity, labels, token_file
+    JobKeys: name, host, hosts, cron, every, time_zone, grace, max_duration, failed_after, severity, labels,
+    token_file, post_only
 );
 
-/// The maximum number of jobs. Each is judged once a second, and has eight series.
+/// The maximum number of entries.
 const MOST: usize = 10_000;
+
+/// The maximum number of jobs, each host of a selector counting as one. Each has eight series, and up to 5 kB of saved runs.
+pub(super) const MOST_WITH_HOSTS: usize = 50_000;
+
+/// The range of `failed_after`. That many runs must fit into a record, beside those that have not ended.
+const FAILURES: RangeInclusive<usize> = 1..=10;
 
 /// The range of `every`, `grace` and `max_duration`.
 const TIMES: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(366 * 24);
@@ -39,32 +51,103 @@ const SHORTEST_SECRET: usize = 22;
 /// The jobs of a configuration.
 #[derive(Debug, Default)]
 pub struct JobSettings {
-    /// In the order of the file.
-    pub jobs: Vec<Arc<Job>>,
+    /// The entries without `hosts`, in the order of the file.
+    pub(crate) jobs: Vec<Arc<Job>>,
+    /// The entries with `hosts`, in the order of the file.
+    pub(crate) selected: Vec<(LabelMatchers, Job)>,
     /// For heartbeats by HTTP.
     pub tokens: BeatTokens,
 }
 
+impl JobSettings {
+    /// Returns the jobs, with one for each host of a selector. If several entries give a host the same job, that with `host` counts, or
+    /// else the first.
+    pub fn jobs_in(&self, fleet: &Fleet) -> Vec<Arc<Job>> {
+        let (mut jobs, mut search) = (self.jobs.clone(), TargetSearch::new(fleet));
+        let mut ids: HashSet<_> = jobs.iter().map(|job| job.id()).collect();
+        for (selector, job) in &self.selected {
+            let found = search.find(selector);
+            let targets = found
+                .iter()
+                .filter_map(|index| fleet.target(TargetIndex(index)));
+            let on_hosts = targets.map(|target| job.on(target.label().to_string()));
+            jobs.extend(on_hosts.filter(|job| ids.insert(job.id())).map(Arc::new));
+        }
+        for error in search.errors() {
+            tracing::warn!("a job has no hosts: {error}");
+        }
+        jobs
+    }
+
+    /// Returns the job with this id if a selector may have made it. Of several entries with its name, the rhythm tells which one did.
+    pub(crate) fn selected_earlier(&self, id: &str, rhythm: &str) -> Option<Job> {
+        let (host, name) = id.rsplit_once('/')?;
+        let named = self.selected.iter().filter(|(_, job)| job.name == name);
+        let (_, job) = named.min_by_key(|(_, job)| job.schedule.rhythm.to_string() != rhythm)?;
+        Some(job.on(host.to_owned()))
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.jobs.is_empty() && self.selected.is_empty()
+    }
+
+    fn warn(&self, fleet: &Fleet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for job in &self.jobs {
+            if let Some(host) = job.host.as_ref().filter(|_| job.targets(fleet).is_empty()) {
+                writeln!(
+                    f,
+                    "warning: job {}: {host} is no target, so its outages and maintenance do not silence the job",
+                    job.name
+                )?;
+            }
+        }
+        let mut search = TargetSearch::new(fleet);
+        for (selector, job) in &self.selected {
+            if search.find(selector).is_empty() {
+                writeln!(f, "warning: job {}: no target matches {selector}", job.name)?;
+            }
+        }
+        let count = self.jobs_in(fleet).len();
+        if count > MOST_WITH_HOSTS {
+            writeln!(
+                f,
+                "warning: there are {count} jobs, but only {MOST_WITH_HOSTS} are watched; narrow their hosts"
+            )?;
+        }
+        Ok(())
+    }
+}
+
 impl SectionSettings for JobSettings {
     fn expects_beats(&self) -> bool {
-        !self.jobs.is_empty()
+        !self.is_empty()
     }
 
     fn describe(&self, fleet: &Fleet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.jobs.is_empty() {
+        if self.is_empty() {
             return Ok(());
         }
         let shown = |duration: Duration| rounded(duration.as_millis() as u64);
         let mut rows =
             vec![["job", "schedule", "grace", "max duration", "next runs"].map(str::to_owned)];
-        for job in &self.jobs {
+        let mut search = TargetSearch::new(fleet);
+        let selected = self.selected.iter().map(|(selector, job)| {
+            let count = search.find(selector).len();
+            (format!("{} on {selector} ({count} now)", job.name), job)
+        });
+        for (title, job) in self
+            .jobs
+            .iter()
+            .map(|job| (job.id(), &**job))
+            .chain(selected)
+        {
             let schedule = &job.schedule;
             let next = match &schedule.rhythm {
                 Rhythm::Cron(cron) => cron.next_times(clock::unix_millis()),
                 Rhythm::Every(period) => format!("{} after each start", shown(*period)),
             };
             rows.push([
-                job.id(),
+                title,
                 schedule.rhythm.to_string(),
                 shown(schedule.grace),
                 shown(schedule.max_duration),
@@ -73,20 +156,7 @@ impl SectionSettings for JobSettings {
         }
         writeln!(f)?;
         write_table(f, &rows, Alignment::Left)?;
-        for job in &self.jobs {
-            if let Some(host) = job
-                .host
-                .as_ref()
-                .filter(|host| fleet.named(host).is_empty())
-            {
-                writeln!(
-                    f,
-                    "warning: job {}: {host} is no target, so its outages and maintenance do not silence the job",
-                    job.name
-                )?;
-            }
-        }
-        Ok(())
+        self.warn(fleet, f)
     }
 }
 
@@ -98,7 +168,7 @@ pub(super) const SECTION: Section = Section {
 
 fn read(top: &TopKeys<'_>) -> JobSettings {
     let mut tokens = BeatTokens::new(read_secret(&top.url_secret_file).as_deref());
-    let (mut jobs, mut ids) = (Vec::new(), HashSet::new());
+    let (mut jobs, mut selected, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
     for (index, item) in top.jobs.items().enumerate() {
         if index == MOST {
             item.report(format!("at most {MOST} jobs are allowed"));
@@ -108,9 +178,19 @@ fn read(top: &TopKeys<'_>) -> JobSettings {
             continue;
         };
         let token = read_secret(&keys.token_file);
+        let hosts = read_hosts(&keys);
         let Some(job) = read_job(&item, &keys) else {
             continue;
         };
+        if let Some(hosts) = hosts {
+            if !ids.insert(format!("{hosts}/{}", job.name)) {
+                item.report(format!(
+                    "duplicate job {job} on {hosts}; choose another name or other hosts"
+                ));
+            }
+            selected.push((hosts, job));
+            continue;
+        }
         if !ids.insert(job.id()) {
             item.report(format!("duplicate job {job}; choose another name or host"));
         }
@@ -119,7 +199,22 @@ fn read(top: &TopKeys<'_>) -> JobSettings {
         }
         jobs.push(job.into());
     }
-    JobSettings { jobs, tokens }
+    JobSettings {
+        jobs,
+        selected,
+        tokens,
+    }
+}
+
+fn read_hosts(keys: &JobKeys<'_>) -> Option<LabelMatchers> {
+    let text = read_line(&keys.hosts)?;
+    keys.host
+        .forbid("a job has either host or hosts; remove one of them");
+    keys.token_file
+        .forbid("each of the hosts needs its own URL; remove token_file, and set url_secret_file");
+    let selector = LabelMatchers::try_from(text)
+        .map_err(|error| format!("{error}; for example group=db, rack=~r7|r8 or 10.1.0.0/16"));
+    keys.hosts.accept(selector)
 }
 
 fn read_secret(field: &Field<'_>) -> Option<String> {
@@ -152,9 +247,11 @@ fn read_job(field: &Field<'_>, keys: &JobKeys<'_>) -> Option<Job> {
     }
     let grace = keys.grace.duration(&TIMES).unwrap_or(GRACE);
     let max_duration = keys.max_duration.duration(&TIMES).unwrap_or(grace);
+    let failed_after = keys.failed_after.number_in(FAILURES).unwrap_or(1);
+    let is_post_only = keys.post_only.switch().unwrap_or(false);
     let severity = keys.severity.word(&severity_words());
     let labels = read_labels(&keys.labels, &[]);
-    if labels.iter().any(|(name, _)| &**name == "job_name") {
+    if labels.iter().any(|(name, _)| &**name == NAME_LABEL) {
         let what = "job_name is the label for the job's name; choose another";
         keys.labels.at(field.place).report(what);
     }
@@ -167,9 +264,11 @@ fn read_job(field: &Field<'_>, keys: &JobKeys<'_>) -> Option<Job> {
             zone,
             grace,
             max_duration,
+            failed_after,
         },
         severity: severity.unwrap_or(Severity::Critical),
         labels,
+        is_post_only,
     })
 }
 

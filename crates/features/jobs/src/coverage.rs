@@ -39,6 +39,11 @@ impl Coverage {
         self.time.end
     }
 
+    /// Returns the outages, the oldest first.
+    pub(crate) fn outages(&self) -> &[Range<u64>] {
+        &self.gaps
+    }
+
     /// Moves its times by a step of the clock, if there was one. So a step is no outage.
     pub fn follow(&mut self, clock: WallClock) {
         let Some(step) = clock.step_since(*self.boot.get_or_insert(clock.boot)) else {

@@ -1,7 +1,6 @@
 //! Connects jobs to the monitor.
 
 use std::{
-    collections::BTreeMap,
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -11,8 +10,9 @@ use clap::{ArgMatches, Args, Command, FromArgMatches as _};
 use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
 use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle};
+use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
 use heartprobe_http::{access::CurrentAccess, bind::bind, server_config};
-use heartprobe_incidents::{Finding, FleetView};
+use heartprobe_incidents::{Finding, FleetView, Headline};
 use heartprobe_live::{exposition::text::Text, extension::Extension, snapshot::Live};
 use heartprobe_os::clock;
 use heartprobe_web::{Routes, page::View};
@@ -21,10 +21,12 @@ use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
 use crate::{
     api,
-    board::{JobBoard, SavedJobs},
+    board::SavedJobs,
     config::{self, JobSettings},
-    findings,
+    demo, findings,
     listener::BeatListener,
+    maintenance::JobSelector,
+    roster::Roster,
     series, storage,
 };
 
@@ -73,7 +75,7 @@ impl BeatFlags {
 /// The feature.
 #[derive(Default)]
 pub struct Jobs {
-    board: Arc<JobBoard>,
+    roster: Arc<Roster>,
     folder: Option<PathBuf>,
     saved: Option<SavedJobs>,
     listener: Option<(TcpListener, CurrentAccess)>,
@@ -104,20 +106,26 @@ impl Feature for Jobs {
     }
 
     fn attach(&mut self, live: &Live, config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
-        self.board = live.extensions.board();
-        self.reload(config);
+        self.roster = Roster::new(live.extensions.board(), live.maintenance.clone()).into();
+        let (board, now) = (&self.roster.board, clock::unix_millis());
+        let known = self.saved.iter().flat_map(|saved| saved.records.clone());
+        self.roster
+            .configure(config.settings.get(), known.collect(), now);
         if let Some(saved) = self.saved.take() {
-            self.board.restore(saved, clock::unix_millis());
+            board.restore(saved, now);
         }
-        live.extensions.add(self.board.clone());
+        live.extensions.add(self.roster.clone());
         // No other feature receives beats.
-        let _ = live.observed.beat_receiver.set(self.board.clone());
-        Some(self.board.clone())
+        let _ = live.observed.beat_receiver.set(board.clone());
+        Some(board.clone())
     }
 
     fn start(&mut self, monitor: &MonitorHandle, config: &FeatureConfig) -> anyhow::Result<Routes> {
+        let board = &self.roster.board;
+        self.tasks
+            .spawn(self.roster.clone().follow(monitor.live.clone()));
         if let Some(folder) = self.folder.clone() {
-            self.tasks.spawn(storage::keep(self.board.clone(), folder));
+            self.tasks.spawn(storage::keep(board.clone(), folder));
         }
         if let Some((socket, access)) = self.listener.take() {
             let config = self
@@ -128,16 +136,25 @@ impl Feature for Jobs {
             self.tasks.spawn(listener.serve(socket, access));
         }
         Ok(Routes {
-            router: api::router(self.board.clone()),
+            router: api::router(board.clone()),
             views: vec![VIEW],
         })
     }
 
+    fn start_demo(&mut self) {
+        let settings = JobSettings {
+            jobs: vec![demo::job().into()],
+            ..JobSettings::default()
+        };
+        self.roster
+            .configure(settings.into(), Vec::new(), clock::unix_millis());
+        self.tasks.spawn(demo::run(self.roster.board.clone()));
+    }
+
     fn reload(&mut self, config: &FeatureConfig) {
-        self.board.configure(
-            &config.settings.get::<JobSettings>().jobs,
-            clock::unix_millis(),
-        );
+        let known = self.roster.board.records();
+        self.roster
+            .configure(config.settings.get(), known, clock::unix_millis());
         if let Some(listener) = &self.config {
             listener.send_replace(config.clone());
         }
@@ -147,32 +164,41 @@ impl Feature for Jobs {
         self.tasks.abort_all();
         Box::pin(async {
             if let Some(folder) = self.folder.take() {
-                storage::save_last(self.board.clone(), folder).await;
+                storage::save_last(self.roster.board.clone(), folder).await;
             }
         })
     }
 }
 
-impl Extension for JobBoard {
+impl Extension for Roster {
     fn write_series(&self, text: &mut Text<'_>) -> io::Result<()> {
-        series::write(text, &self.readings(clock::unix_millis()))
+        series::write(text, &self.board.readings(clock::unix_millis()))
     }
 
     fn set_able_to_judge(&self, time: u64, is_able: bool) {
-        self.listen(time, is_able);
+        self.board.listen(time, is_able);
     }
 
     fn findings(&self, view: &dyn FleetView, time: u64) -> Vec<Finding> {
-        findings::failing(self, view, time)
+        // A job can fail in the first second of a window, before the roster's next round.
+        self.follow_maintenance(time);
+        findings::failing(&self.board, view, time)
+    }
+
+    fn output(&self, incident: &Headline) -> Option<String> {
+        findings::output(&self.board, incident, clock::unix_millis())
+    }
+
+    fn select(&self, selector: &LabelMatchers, fleet: &Fleet) -> Option<Vec<String>> {
+        let selector = JobSelector::new(selector)?;
+        let readings = self.board.readings(clock::unix_millis());
+        let jobs = readings.iter().map(|reading| &reading.job);
+        let selected = jobs.filter(|job| selector.matches(job, fleet));
+        Some(selected.map(|job| format!("job {}", job.id())).collect())
     }
 
     fn add_to_summary(&self, fields: &mut Map<String, Value>, is_whole_fleet: bool) {
-        let mut by_state = BTreeMap::<_, u64>::new();
-        if is_whole_fleet {
-            for job in self.readings(clock::unix_millis()) {
-                *by_state.entry(job.status.state.name()).or_default() += 1;
-            }
-        }
-        fields.insert("jobs".into(), json!(by_state));
+        let counts = is_whole_fleet.then(|| self.board.survey(clock::unix_millis()).counts.clone());
+        fields.insert("jobs".into(), json!(counts.unwrap_or_default()));
     }
 }

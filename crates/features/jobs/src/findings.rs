@@ -1,11 +1,13 @@
 //! Finds the jobs that need an incident.
 
-use std::collections::HashMap;
+use heartprobe_incidents::{
+    Finding, FleetView, Headline, HostCondition, IncidentKind, IncidentScope,
+};
 
-use heartprobe_fleet::label_texts;
-use heartprobe_incidents::{Finding, FleetView, HostCondition, IncidentKind};
-
-use crate::{JobState, board::JobBoard};
+use crate::{
+    JobState,
+    board::{JobBoard, JobReading},
+};
 
 /// Returns the jobs that have a fault at `time`, ms since the Unix epoch.
 pub(super) fn failing(board: &JobBoard, view: &dyn FleetView, time: u64) -> Vec<Finding> {
@@ -15,31 +17,16 @@ pub(super) fn failing(board: &JobBoard, view: &dyn FleetView, time: u64) -> Vec<
         HostCondition::Symptom(symptom) => symptom.kind == IncidentKind::Down,
         _ => false,
     };
-    let readings = board.readings(time);
-    let mut counts: HashMap<&str, u32> = HashMap::new();
-    for reading in &readings {
-        *counts.entry(&reading.job.name).or_default() += 1;
-    }
-    let failing = readings.iter().filter_map(|reading| {
+    let survey = board.survey(time);
+    let failing = survey.faulty().filter_map(|reading| {
         let (job, fault) = (&reading.job, reading.status.fault.as_ref()?);
-        let hosts = job
-            .host
-            .as_ref()
-            .map(|host| fleet.named(host))
-            .unwrap_or_default();
-        let mut labels: Vec<(String, String)> = Vec::new();
-        if let Some(target) = hosts.first().and_then(|&host| fleet.target(host)) {
-            labels = label_texts(fleet.all_labels_of(target));
-            labels.push(("group".to_owned(), fleet.group_of(target).name.to_string()));
-        }
-        labels.extend(job.host.clone().map(|host| ("target".to_owned(), host)));
-        labels.extend(label_texts::<Vec<_>>(job.labels.iter()));
-        labels.push(("job_name".to_owned(), job.name.clone()));
+        let hosts = job.targets(fleet);
+        let target = hosts.first().and_then(|&host| fleet.target(host));
         Some(Finding {
             kind: IncidentKind::Job,
             id: job.id(),
             name: job.name.clone(),
-            hosts: counts[&*job.name],
+            hosts: survey.namesakes[&job.name],
             fault: match reading.status.state {
                 JobState::Missed => "did not start",
                 JobState::Overrun => "runs too long",
@@ -48,9 +35,33 @@ pub(super) fn failing(board: &JobBoard, view: &dyn FleetView, time: u64) -> Vec<
             summary: format!("{job} {}", fault.text),
             since: fault.since,
             severity: job.severity,
-            labels: labels.into_iter().collect(),
-            is_explained: hosts.into_iter().any(explains),
+            labels: job.all_labels(fleet, target),
+            is_explained: reading.record.is_in_maintenance(time)
+                || reading.record.awaits_output(time)
+                || hosts.into_iter().any(explains),
         })
     });
     failing.collect()
+}
+
+/// Returns the output of the failed run behind an incident at `time`. Of many hosts, it is that of one, after the host's name.
+pub(super) fn output(board: &JobBoard, incident: &Headline, time: u64) -> Option<String> {
+    let IncidentScope::Job(id) = &incident.scope else {
+        return None;
+    };
+    let output = |JobReading {
+                      job,
+                      record,
+                      status,
+                      ..
+                  }: &JobReading| {
+        let has_failed = matches!(status.state, JobState::Failed | JobState::Running);
+        let output = record.output_of(record.latest().0.filter(|_| has_failed)?)?;
+        match id.strip_prefix("*/") {
+            None => (job.id() == *id).then(|| output.to_owned()),
+            Some(name) => (job.name == name && job.severity <= incident.severity)
+                .then(|| format!("{job}:\n{output}")),
+        }
+    };
+    board.survey(time).faulty().find_map(output)
 }

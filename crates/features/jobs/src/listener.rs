@@ -15,10 +15,11 @@ use axum::{
     Router,
     body::{Body, HttpBody as _},
     extract::State,
-    http::{StatusCode, Uri, header},
+    http::{Method, StatusCode, Uri, header},
+    response::IntoResponse as _,
     routing::get,
 };
-use heartprobe_agent::beats::job::Outcome;
+use heartprobe_agent::beats::job::{Outcome, keep_tail};
 use heartprobe_cluster::members::Members;
 use heartprobe_feature::FeatureConfig;
 use heartprobe_http::{access::CurrentAccess, server};
@@ -31,9 +32,12 @@ use self::{
     rate_limit::RateLimit,
     request::{Request, Signal},
 };
-use crate::{board::JobBoard, config::JobSettings};
+use crate::{
+    board::{HttpReport, JobBoard},
+    config::JobSettings,
+};
 
-/// A body is read and dropped, for at most this long: to close a connection with unread data can destroy the answer.
+/// Every body is read, for at most this long: to close a connection with unread data can destroy the answer.
 const BODY_TIMEOUT: Duration = Duration::from_mins(1);
 const REFUSED_BODY_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -85,23 +89,31 @@ impl BeatListener {
                 "no job or service has a URL for heartbeats by HTTP; set url_secret_file in the configuration"
             );
         }
-        let answer = async |State(listener): State<Arc<Self>>, uri: Uri, body: Body| {
-            let (status, text) = listener.answer(&uri).await;
-            let patience = if status.is_client_error() {
-                REFUSED_BODY_TIMEOUT
-            } else {
-                BODY_TIMEOUT
+        let answer =
+            async |State(listener): State<Arc<Self>>, method: Method, uri: Uri, mut body: Body| {
+                let (status, text) = listener.answer(&method, &uri, &mut body).await;
+                let patience = if status.is_client_error() {
+                    REFUSED_BODY_TIMEOUT
+                } else {
+                    BODY_TIMEOUT
+                };
+                read_tail(&mut body, patience).await;
+                let allowed =
+                    (status == StatusCode::METHOD_NOT_ALLOWED).then_some([(header::ALLOW, "POST")]);
+                (status, [(header::CACHE_CONTROL, "no-store")], allowed, text).into_response()
             };
-            let _ = timeout(patience, discard(body)).await;
-            (status, [(header::CACHE_CONTROL, "no-store")], text)
-        };
         let router = Router::new()
             .fallback(get(answer).post(answer).put(answer))
             .with_state(self.into());
         server::serve(listener, access, router, std::future::pending()).await;
     }
 
-    async fn answer(&self, uri: &Uri) -> (StatusCode, &'static str) {
+    async fn answer(
+        &self,
+        method: &Method,
+        uri: &Uri,
+        body: &mut Body,
+    ) -> (StatusCode, &'static str) {
         let config = self.config.borrow().clone();
         let Request { token, signal, run } =
             Request::parse(uri.path(), uri.query().unwrap_or_default());
@@ -132,6 +144,12 @@ impl BeatListener {
         let Some(subject) = subject else {
             return UNKNOWN;
         };
+        if method != Method::POST && self.jobs.job(subject).is_some_and(|job| job.is_post_only) {
+            return (
+                StatusCode::METHOD_NOT_ALLOWED,
+                "not recorded: this URL takes only POST; with curl, add -X POST",
+            );
+        }
         if let Err(mistake) = signal {
             return (StatusCode::BAD_REQUEST, mistake);
         }
@@ -142,7 +160,20 @@ impl BeatListener {
             );
         };
         let jobs = &self.jobs;
-        if let Some(version) = jobs.receive_request(subject, run, random, outcome) {
+        let report = HttpReport {
+            name: run,
+            random,
+            outcome,
+            has_output: is_failure && !body.is_end_stream(),
+        };
+        // The failure is recorded first, so that it counts even if its body breaks off.
+        if let Some((run, mut version)) = jobs.receive_request(subject, report) {
+            if report.has_output {
+                let output = read_tail(body, BODY_TIMEOUT).await;
+                version = jobs
+                    .receive_output(subject, run, &output)
+                    .unwrap_or(version);
+            }
             return match timeout(SAVE_TIMEOUT, jobs.saves.save(version)).await {
                 Ok(true) => OK,
                 _ => (
@@ -170,7 +201,16 @@ impl BeatListener {
     }
 }
 
-/// Reads a body of any size without keeping it.
-async fn discard(mut body: Body) {
-    while let Some(Ok(_)) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {}
+/// Reads a body of any size for at most this time, and returns the last kilobyte that has arrived.
+async fn read_tail(body: &mut Body, patience: Duration) -> Vec<u8> {
+    let mut tail = Vec::new();
+    let read = async {
+        while let Some(Ok(frame)) =
+            poll_fn(|context| Pin::new(&mut *body).poll_frame(context)).await
+        {
+            keep_tail(&mut tail, &frame.into_data().unwrap_or_default());
+        }
+    };
+    let _ = timeout(patience, read).await;
+    tail
 }

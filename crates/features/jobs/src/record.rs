@@ -1,11 +1,19 @@
 //! The last runs of a job. These types are saved on disk and sent to other monitors: add fields with a default, and rename none.
 
-use std::time::Duration;
+mod maintenance;
+mod output;
+mod unfinished;
+
+use std::{
+    ops::{Not, Range},
+    time::Duration,
+};
 
 use heartprobe_agent::beats::job::{Outcome, RunReport};
 use probe_common::{beat::BeatFate, siphash::identity};
 use serde::{Deserialize, Serialize};
 
+use self::output::RunOutput;
 use crate::{JobSchedule, WallClock, wall_clock::SET};
 
 /// How many runs are kept.
@@ -16,6 +24,10 @@ const CLOCK_ERROR: Duration = Duration::from_secs(10);
 
 /// One run, with times by the monitor's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are independent, and stored"
+)]
 pub struct Run {
     /// Unique among the runs of its job: [`RunReport::run`], unless an earlier run had that.
     pub id: u32,
@@ -23,8 +35,20 @@ pub struct Run {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reused: Option<u32>,
     /// Whether it was reported by HTTP.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) is_by_http: bool,
+    /// Whether its start had a run id, so that its end is still expected after later runs have ended.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    is_awaited: bool,
+    /// Whether it began in a maintenance before [`JobRecord::maintenance`].
+    #[serde(default, skip_serializing_if = "Not::not")]
+    is_excused: bool,
+    /// Whether its sender has announced its output.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    has_output: bool,
+    /// See [`RunReport::boot`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sender_boot: Option<u32>,
     /// See [`RunReport::sent`].
     sent: u64,
     /// When it started, if that is known.
@@ -50,6 +74,11 @@ impl Run {
             .map(|(time, _)| time)
             .or(self.started)
             .unwrap_or(0)
+    }
+
+    /// Returns whether it has ended well.
+    pub fn has_succeeded(&self) -> bool {
+        matches!(self.ended, Some((_, Outcome::SUCCESS)))
     }
 
     /// Returns how long it took, ms.
@@ -89,6 +118,15 @@ pub struct JobRecord {
     /// The [`WallClock::boot`] of the clock that the times are by.
     #[serde(default)]
     boot: Option<i64>,
+    /// The output of the last failed run that had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    output: Option<RunOutput>,
+    /// Its current or last maintenance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    maintenance: Option<Range<u64>>,
+    /// The end of the last earlier maintenance in which a run was due that never reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    excused_until: Option<u64>,
 }
 
 impl JobRecord {
@@ -115,8 +153,8 @@ impl JobRecord {
     }
 
     pub(crate) fn successful_durations(&self) -> impl Iterator<Item = u64> {
-        let is_good = |run: &&Run| matches!(run.ended, Some((_, Outcome::SUCCESS)));
-        self.runs.iter().filter(is_good).filter_map(Run::duration)
+        let good = self.runs.iter().filter(|run| run.has_succeeded());
+        good.filter_map(Run::duration)
     }
 
     /// Returns the median duration of its successful runs, ms.
@@ -201,14 +239,14 @@ impl JobRecord {
     }
 
     /// Takes in a request that arrived at `now`. Each one counts: a `name` only pairs an end with its start. A run without a name gets
-    /// the `random` one, and an end without a name belongs to the last start.
+    /// the `random` one, and an end without a name belongs to the last start. Returns the id of the run.
     pub fn receive_request(
         &mut self,
         name: Option<u32>,
         random: u32,
         outcome: Option<Outcome>,
         now: u64,
-    ) {
+    ) -> u32 {
         let now = self.arrival(now);
         let known = match (name, outcome) {
             (None, None) => None,
@@ -229,14 +267,16 @@ impl JobRecord {
             run: name.unwrap_or(random),
             sent: now,
             outcome,
-            duration: None,
+            ..RunReport::default()
         };
         let run = self.run_of(&report, known, now);
         self.add(Run {
             is_by_http: true,
+            is_awaited: run.is_awaited && name.is_some(),
             ..run
         });
         self.trim();
+        run.id
     }
 
     /// Returns the time for a report that arrived at `now`. Reports keep their order, whatever the clock shows.
@@ -257,6 +297,10 @@ impl JobRecord {
             id,
             reused: Some(report.run).filter(|&name| name != id),
             is_by_http: false,
+            is_awaited: report.outcome.is_none(),
+            is_excused: false,
+            has_output: report.has_output,
+            sender_boot: Some(report.boot).filter(|&boot| boot != 0),
             sent: report.sent,
             started: match report.outcome {
                 None => Some(now),
@@ -296,7 +340,14 @@ impl JobRecord {
             }
         }
         self.last_success = self.last_success.or(other.last_success);
+        self.merge_output(other);
         self.trim();
+    }
+
+    /// Returns whether another monitor's record shows that it has missed earlier messages about this job.
+    pub(crate) fn knows_more_than(&self, other: &Self) -> bool {
+        let is_older = self.since.saturating_add(CLOCK_ERROR.as_millis() as u64) < other.since;
+        self.runs.len() > other.runs.len() || is_older && self.rhythm == other.rhythm
     }
 
     /// Returns the record with its times converted to a clock that is `offset` ms ahead.
@@ -318,6 +369,8 @@ impl JobRecord {
                 at: shift(step.at),
                 due: shift(step.due),
             }),
+            maintenance: (self.maintenance.as_ref()).map(|time| shift(time.start)..shift(time.end)),
+            excused_until: self.excused_until.map(shift),
             ..self.clone()
         }
     }
@@ -338,7 +391,8 @@ impl JobRecord {
             }
             Some(known) => {
                 (known.started, known.ended) = (run.started.or(known.started), run.ended);
-                known.sent = run.sent;
+                (known.sent, known.has_output) = (run.sent, run.has_output);
+                known.is_awaited = false;
             }
             None => self.runs.push(run),
         }
@@ -353,7 +407,11 @@ impl JobRecord {
         while self.runs.len() > KEPT {
             // A job that starts repeatedly without an end is judged by its last end and the first start after it.
             let open = self.first_open();
-            let dropped = self.runs.remove(if open > 1 { 0 } else { open + 1 });
+            let oldest = self.oldest_dispensable();
+            let dropped = self
+                .runs
+                .remove(if oldest + 1 < open { oldest } else { open + 1 });
+            self.output.take_if(|output| output.run == dropped.id);
             // A sender's clock that is far ahead must not make all later reports stale.
             let latest = self.newest().min(
                 dropped

@@ -31,6 +31,8 @@ pub struct JobSchedule {
     pub grace: Duration,
     /// How long after its start a run must have ended.
     pub max_duration: Duration,
+    /// How many runs in a row must fail before the job has failed.
+    pub failed_after: usize,
 }
 
 impl JobSchedule {

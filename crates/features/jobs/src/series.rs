@@ -1,10 +1,10 @@
-//! The series of jobs. Their label is `job_name`, because Prometheus sets `job` itself.
+//! The series of jobs.
 
 use std::io;
 
 use heartprobe_live::exposition::text::{Text, series};
 
-use crate::{JobState, Run, board::JobReading};
+use crate::{JobState, Run, board::JobReading, job::NAME_LABEL};
 
 pub(super) fn write(text: &mut Text<'_>, jobs: &[JobReading]) -> io::Result<()> {
     let name = "heartprobe_job_state";
@@ -49,7 +49,7 @@ pub(super) fn write(text: &mut Text<'_>, jobs: &[JobReading]) -> io::Result<()> 
 
 fn labels(reading: &JobReading) -> [(&str, &str); 2] {
     [
-        ("job_name", &reading.job.name),
+        (NAME_LABEL, &reading.job.name),
         ("target", reading.job.host.as_deref().unwrap_or_default()),
     ]
 }

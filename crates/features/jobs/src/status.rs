@@ -12,13 +12,16 @@ use crate::{Coverage, JobRecord, JobSchedule, Run, excuse::Excuses};
 /// Older times are shown with their date.
 const SAME_DAY: Duration = Duration::from_hours(20);
 
+/// How often the text of an overrun changes, at most.
+const TEXT_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The state of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum JobState {
-    /// No run has ended yet, and none is overdue.
+    /// No run has succeeded yet, and none is overdue.
     Pending,
-    /// Its last run succeeded, and the next one is not overdue.
+    /// Its last run succeeded or is tolerated, and the next one is not overdue.
     Ok,
     /// It has started.
     Running,
@@ -72,6 +75,8 @@ pub struct JobStatus {
     pub fault: Option<JobFault>,
     /// When the first run is or was due that has not reported.
     pub due: u64,
+    /// When it may next change without a new report or outage.
+    pub until: u64,
 }
 
 impl JobStatus {
@@ -84,7 +89,10 @@ impl JobStatus {
             record,
             coverage,
         };
-        let (last, mut open) = record.latest();
+        let (last, started) = record.latest();
+        let counts = |run: &&Run| !record.is_excused(run);
+        let open: Vec<_> = started.iter().filter(counts).collect();
+        let mut open = &open[..];
         let mut is_excused = false;
         if let [first, rest @ ..] = open
             && let allowed = (first.first()..first.first().saturating_add(max_duration))
@@ -93,21 +101,30 @@ impl JobStatus {
         {
             (open, is_excused) = (rest, true);
         }
-        let mut due = record.due(schedule);
+        let mut due = record.skip_maintenance(schedule, record.due(schedule));
         let mut deadline = due.saturating_add(grace);
         if !is_excused && now >= deadline {
             let usual = last.and_then(Run::duration).and(record.usual_duration());
             // To hide both the start and the end of a run, an outage must be about as long as the run.
             if let Some(end) = excuses.hides_run(due, usual.unwrap_or(0) / 2) {
-                due = schedule.after(due.max(end));
+                due = record.skip_maintenance(schedule, schedule.after(due.max(end)));
                 deadline = due.saturating_add(grace);
             } else if let Some(end) = excuses.hides_run(due, 0) {
                 // Only the start may be lost, so the end is awaited.
                 deadline = deadline.max(end.saturating_add(max_duration));
             }
         }
-        let failure = last.and_then(failure);
-        let (state, fault) = match open.first().map(Run::first) {
+        let hangs = |started: &u64| {
+            let allowed = *started..started.saturating_add(max_duration);
+            now >= allowed.end && !excuses.hides_end(&allowed)
+        };
+        let hung = record
+            .unfinished()
+            .filter(counts)
+            .map(Run::first)
+            .find(hangs);
+        let failure = failure(schedule, record);
+        let (state, fault) = match hung.or(open.first().map(|run| run.first())) {
             Some(started) if now.saturating_sub(started) >= max_duration => {
                 let usual = record
                     .usual_duration()
@@ -133,21 +150,43 @@ impl JobStatus {
                     text: missed(schedule, last, due, now),
                 }),
             ),
-            None if is_excused => (JobState::Running, failure),
+            None if !started.is_empty() => (JobState::Running, failure),
             None if failure.is_some() => (JobState::Failed, failure),
-            None if last.is_none() => (JobState::Pending, None),
+            None if record.last_success.is_none() => (JobState::Pending, None),
             None => (JobState::Ok, None),
         };
-        Self { state, fault, due }
+        let unended = record.runs().iter().filter(|run| run.ended.is_none());
+        let changes = unended.map(|run| run.first().saturating_add(max_duration));
+        let text_changes = match state {
+            JobState::Overrun => now + TEXT_INTERVAL.as_millis() as u64,
+            _ => due.saturating_add(SAME_DAY.as_millis() as u64),
+        };
+        let changes = changes.chain([deadline, text_changes]);
+        Self {
+            state,
+            fault,
+            due,
+            until: changes.filter(|&time| time > now).min().unwrap_or(u64::MAX),
+        }
     }
 }
 
-fn failure(run: &Run) -> Option<JobFault> {
-    let (since, outcome) = run.ended?;
+/// Returns the fault of a job whose last runs have failed. Failures in maintenance do not count.
+fn failure(schedule: &JobSchedule, record: &JobRecord) -> Option<JobFault> {
+    let newest_first = record.runs().iter().rev();
+    let mut failures = newest_first
+        .take_while(|run| !run.has_succeeded())
+        .filter(|run| !record.is_excused(run))
+        .filter_map(|run| run.ended);
+    let (since, outcome) = failures.next()?;
     let text = match outcome {
-        Outcome::SUCCESS => return None,
         Outcome::Exit(status) => format!("failed with status {status}"),
         Outcome::Failed => "reported a failure".to_owned(),
+    };
+    let text = match schedule.failed_after {
+        1 => text,
+        least if 1 + failures.count() < least => return None,
+        least => format!("{text}; at least {least} runs in a row have failed"),
     };
     Some(JobFault { since, text })
 }

@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 use crate::{
     Coverage, JobRecord,
-    board::{JobBoard, REFRESH_INTERVAL, SavedJobs},
+    board::{JobBoard, REFRESH_INTERVAL, SavedJobs, SeenRecords},
 };
 
 const ALL: SavedFile = SavedFile {
@@ -117,8 +117,9 @@ pub(super) async fn read(folder: &Path) -> Option<SavedJobs> {
 struct JobFiles {
     folder: PathBuf,
     boot_id: String,
-    /// The records that this run last wrote to [`ALL`].
-    complete: BTreeMap<String, Arc<JobRecord>>,
+    seen: SeenRecords,
+    /// The records that have changed since this run last wrote [`ALL`].
+    changed: BTreeMap<String, Arc<JobRecord>>,
     /// Whether [`RECENT`] is known to exist without content.
     is_recent_empty: bool,
 }
@@ -128,7 +129,8 @@ impl JobFiles {
         Self {
             folder: folder.to_owned(),
             boot_id: boot_id(),
-            complete: BTreeMap::new(),
+            seen: SeenRecords::default(),
+            changed: BTreeMap::new(),
             is_recent_empty: false,
         }
     }
@@ -138,31 +140,14 @@ impl JobFiles {
         if board.is_empty() && !exists {
             return Ok(());
         }
-        let jobs = board.save();
-        let changed = jobs.records.iter().filter(|(id, record)| {
-            self.complete
-                .get(*id)
-                .is_none_or(|saved| !Arc::ptr_eq(saved, record))
-        });
-        let changed: Vec<_> = changed.collect();
-        let encode = |records: &[(&String, &Arc<JobRecord>)]| {
-            serde_json::to_vec(&Content {
-                format: ALL.format,
-                boot_id: Some(self.boot_id.clone()),
-                is_final,
-                coverage: jobs.coverage.clone(),
-                records: records
-                    .iter()
-                    .map(|&(id, record)| (id.clone(), &**record))
-                    .collect(),
-            })
-        };
+        self.changed.extend(board.changes(&mut self.seen));
         let mut result = Ok(());
-        if is_final || !exists || jobs.records.len() <= FEW || changed.len() > FEW {
-            let all = encode(&jobs.records.iter().collect::<Vec<_>>())?;
+        if is_final || !exists || board.count() <= FEW || self.changed.len() > FEW {
+            let jobs = board.save();
+            let all = self.encode(jobs.coverage, &jobs.records, is_final)?;
             result = ALL.replace(&self.folder, &|file| file.write_all(&all));
             if result.is_ok() {
-                self.complete = jobs.records;
+                self.changed.clear();
                 if !self.is_recent_empty {
                     self.write_recent(&[])?;
                     self.is_recent_empty = true;
@@ -174,10 +159,27 @@ impl JobFiles {
                 return result;
             }
         }
-        let recent = self.write_recent(&encode(&changed)?);
+        let recent =
+            self.write_recent(&self.encode(board.current_coverage(), &self.changed, is_final)?);
         self.is_recent_empty = false;
         recent.map_err(|error| result.err().unwrap_or(error))?;
         File::open(&self.folder)?.sync_all()
+    }
+
+    fn encode(
+        &self,
+        coverage: Coverage,
+        records: &BTreeMap<String, Arc<JobRecord>>,
+        is_final: bool,
+    ) -> serde_json::Result<Vec<u8>> {
+        let records = records.iter().map(|(id, record)| (id.clone(), &**record));
+        serde_json::to_vec(&Content {
+            format: ALL.format,
+            boot_id: Some(self.boot_id.clone()),
+            is_final,
+            coverage,
+            records: records.collect(),
+        })
     }
 
     fn write_recent(&self, content: &[u8]) -> io::Result<()> {

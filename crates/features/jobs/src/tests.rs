@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use heartprobe_agent::beats::job::{Outcome, RunReport, is_job_message};
+use heartprobe_agent::beats::job::{Outcome, OutputPart, RunReport, is_job_message};
 use heartprobe_time::calendar::{Recurrence, TimeZone};
 use probe_common::beat::BeatFate;
 use proptest::prelude::*;
@@ -8,6 +8,8 @@ use proptest::prelude::*;
 use super::*;
 
 mod excuses;
+mod maintenance;
+mod overlaps;
 mod reports;
 
 const MINUTE: u64 = 60_000;
@@ -37,6 +39,7 @@ impl Trial {
             zone: TimeZone::UTC,
             grace: Duration::from_hours(1),
             max_duration: Duration::from_hours(3),
+            failed_after: 1,
         };
         Self {
             schedule,
@@ -58,9 +61,10 @@ impl Trial {
             run: self.run,
             sent: self.sent,
             outcome,
-            duration: None,
+            ..RunReport::default()
         };
         assert_eq!(self.record.receive(&report, START + time), BeatFate::Ok);
+        self.record.give_up_runs(&self.schedule, true);
         report
     }
 
@@ -116,6 +120,29 @@ fn nightly_job_says_what_is_wrong() {
     );
     job.report(3 * DAY + 6 * HOUR, Some(Outcome::SUCCESS));
     assert_eq!(job.says(3 * DAY + 6 * HOUR), "ok");
+}
+
+#[test]
+fn failures_count_only_in_a_row() {
+    let mut job = Trial::cron("0 * * * *");
+    job.schedule.failed_after = 3;
+    let failed = "failed: failed with status 2; at least 3 runs in a row have failed";
+    let runs = [
+        (1, "pending"),
+        (0, "ok"),
+        (1, "ok"),
+        (1, "ok"),
+        (0, "ok"),
+        (1, "ok"),
+        (1, "ok"),
+        (2, failed),
+        (2, failed),
+        (0, "ok"),
+    ];
+    for (hour, (status, expected)) in (0..).zip(runs) {
+        job.run(hour * HOUR, status);
+        assert_eq!(job.says(hour * HOUR + 30 * MINUTE), expected, "hour {hour}");
+    }
 }
 
 #[test]
@@ -235,12 +262,13 @@ fn newest_report_counts_after_the_clock_was_set_back() {
 
 proptest! {
     #[test]
-    fn reports_survive_the_wire(run in 1_u32.., sent in 0..2 * START, status: Option<Option<u8>>, duration in prop::option::of(1_u32..)) {
+    fn reports_survive_the_wire(run in 1_u32.., sent in 0..2 * START, status: Option<Option<u8>>, duration in prop::option::of(1_u32..), boot: u32, has_output: bool) {
         let outcome = status.map(|status| status.map_or(Outcome::Failed, Outcome::Exit));
-        let report = RunReport { run, sent, outcome, duration };
+        let report = RunReport { run, sent, outcome, duration, boot, has_output };
         let message = report.encode([1, 2]);
         prop_assert!(is_job_message(&message) && message.wants_ack() && !message.announces_restart());
         prop_assert_eq!(RunReport::decode(&message), report);
+        prop_assert_eq!(OutputPart::decode(&message), None);
     }
 
     #[test]

@@ -1,27 +1,19 @@
 mod clock_steps;
 
-use std::{cell::Cell, time::Duration};
+use std::cell::Cell;
 
-use heartprobe_time::calendar::TimeZone;
+use heartprobe_agent::beats::job::{OUTPUT, Outcome, OutputPart, RunReport, UNSAVED, job_identity};
+use probe_common::{beat::BeatFate, wire::Message};
 
 use super::*;
-use crate::{JobState, Rhythm};
+use crate::JobState;
 
 const START: u64 = 1_767_225_600_000;
 
 fn job(host: Option<&str>, seconds: u64) -> Arc<Job> {
-    let grace = Duration::from_secs(3);
     Arc::new(Job {
-        name: "backup".into(),
         host: host.map(Into::into),
-        schedule: JobSchedule {
-            rhythm: Rhythm::Every(Duration::from_secs(seconds)),
-            zone: TimeZone::UTC,
-            grace,
-            max_duration: grace,
-        },
-        severity: Severity::Critical,
-        labels: [].into(),
+        ..Job::sample("backup", seconds)
     })
 }
 
@@ -58,7 +50,7 @@ fn message(run: u32, sent: u64, outcome: Option<Outcome>) -> Message {
         run,
         sent,
         outcome,
-        duration: None,
+        ..RunReport::default()
     }
     .encode([0, 0])
 }
@@ -167,4 +159,81 @@ fn report_is_acknowledged_once_it_is_saved() {
     );
     board.saves.finish(board.version(), true);
     assert_eq!(send(&board, &end).1, Some(end.ack()));
+}
+
+#[test]
+fn output_arrives_in_parts_and_reaches_other_monitors() {
+    let [board, peer] = [(); 2].map(|()| start(&[job(None, 5)], SavedJobs::default()));
+    let text = "größer ".repeat(113) + "the end";
+    let parts = OutputPart::split([0, job_identity("backup")], 7, text.as_bytes());
+    let parts: Vec<_> = parts
+        .map(|part| OutputPart::decode(&part.encode()).unwrap())
+        .collect();
+    assert_eq!(
+        board.receive_part(&parts[0]),
+        BeatFate::Stale,
+        "before its run"
+    );
+    let mut end = message(7, now(), Some(Outcome::Failed));
+    end.flags |= OUTPUT;
+    send(&board, &end);
+    board.saves.finish(board.version(), true);
+    assert_eq!(send(&board, &end).1.unwrap().flags & OUTPUT, 0);
+    assert_eq!(
+        board.receive_part(&parts[1]),
+        BeatFate::Stale,
+        "after a gap"
+    );
+    for part in &parts {
+        assert!(board.records()[0].1.awaits_output(now()));
+        let fates = [(); 2].map(|()| board.receive_part(part));
+        assert_eq!(fates, [BeatFate::Ok, BeatFate::Duplicate]);
+    }
+    peer.hear("backup", &board.records()[0].1);
+    succeed(&peer, "any", 8);
+    let record = peer.records().remove(0).1;
+    assert_eq!(record.output_of(&record.runs()[0]), Some(&*text));
+    assert!(!board.records()[0].1.awaits_output(now()));
+}
+
+#[test]
+fn monitor_that_gets_a_job_later_is_told_its_runs_once() {
+    let first = start(&[job(None, 3_600)], SavedJobs::default());
+    succeed(&first, "any", 1);
+    let (mut told, mut heard) = (SeenRecords::default(), SeenRecords::default());
+    assert_eq!(first.changes(&mut told).len(), 1);
+    wait(60_000);
+    let second = start(&[job(None, 3_600)], SavedJobs::default());
+    let tell = |from: &JobBoard, to: &JobBoard, seen: &mut SeenRecords| {
+        let changes = from.changes(seen);
+        for (id, record) in &changes {
+            to.hear(id, record);
+        }
+        changes.len()
+    };
+    let rounds =
+        [(); 3].map(|()| tell(&second, &first, &mut heard) + tell(&first, &second, &mut told));
+    assert_eq!((rounds, state(&second)), ([2, 1, 0], JobState::Ok));
+}
+
+proptest::proptest! {
+    #[test]
+    fn cached_status_is_that_of_a_new_judgement(events in proptest::collection::vec((0_u8..9, 0_u64..6_000), 1..60)) {
+        let board = start(&[job(None, 5)], SavedJobs::default());
+        for (run, (event, time)) in (1..).zip(events) {
+            match event {
+                0 => drop(send(&board, &message(run, now(), None))),
+                1 | 2 => drop(send(&board, &message(run, now(), Some(Outcome::Exit(event - 1))))),
+                3 => wait(10_000),
+                4 => board.set_maintenance(&|_| Some(now()..now() + 2 * time), now()),
+                _ => {}
+            }
+            wait(time);
+            board.listen(now(), true);
+            let JobReading { job, record, status, .. } = board.readings(now()).remove(0);
+            let fresh = crate::JobStatus::of(&job.schedule, &record, &board.current_coverage(), now());
+            let facts = |status: crate::JobStatus| (status.state, status.due, status.fault.map(|fault| fault.since));
+            proptest::prop_assert_eq!(facts(status), facts(fresh));
+        }
+    }
 }

@@ -51,6 +51,22 @@ fn mistakes_in_jobs_and_maintenance_are_named() {
             "jobs: [{name: a, every: 1h}, {name: a, every: 2h}]",
             "duplicate job a",
         ),
+        (
+            "jobs: [{name: a, every: 1h, hosts: web}]",
+            "for example group=db",
+        ),
+        (
+            "jobs: [{name: a, every: 1h, hosts: group=web, host: b}]",
+            "either host or hosts",
+        ),
+        (
+            "jobs: [{name: a, every: 1h, hosts: a=b}, {name: a, every: 2h, hosts: a=b}]",
+            "duplicate job a on a=b",
+        ),
+        (
+            "jobs: [{name: a, every: 1h, failed_after: 0}]",
+            "expected 1 to 10",
+        ),
         ("jobs: [{name: a, cron: '0 2 31 2 *'}]", "never matches"),
         (
             "jobs: [{name: a, every: 1h, time_zone: Berlin}]",

@@ -15,8 +15,9 @@ const TIME = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle
 
 const page = document.querySelector('#page');
 
-/** @typedef {{ started: ?string, ended: ?string, duration_seconds: ?number, succeeded: ?boolean, exit_status: ?number }} Run */
-/** @typedef {{ id: string, state: string, fault: ?string, schedule: string, due: string, last_success: ?string,
+/** @typedef {{ started: ?string, ended: ?string, duration_seconds: ?number, succeeded: ?boolean, exit_status: ?number,
+ *     output?: string }} Run */
+/** @typedef {{ id: string, state: string, fault: ?string, maintenance: boolean, schedule: string, due: string, last_success: ?string,
  *     usual_seconds: ?number, runs: Run[] }} Job */
 
 /**
@@ -63,16 +64,31 @@ function showOne(job) {
         [job.id, () => element('h1', {}, job.id, ' ', element('a', { href: addressOf({ page: 'jobs' }) }, 'show all'))],
         [job, () => element('p', { className: 'verdict' }, mark(job), job.fault ? `: ${job.fault}` : '')],
         [job, () => list(facts)],
+        [job.runs, () => output(job.runs)],
         [job.runs, () => table('Last runs', ['Result', 'Started', 'Ended', 'Took'], job.runs.map(row))],
     ]);
+}
+
+/**
+ * Returns the output of the last failed run that has sent one.
+ * @param {Run[]} runs
+ * @returns {HTMLElement}
+ */
+function output(runs) {
+    const run = runs.find((one) => one.output);
+    if (!run) {
+        return element('section', { hidden: true });
+    }
+    const title = element('h2', {}, `Output of the run that failed on ${time(run.ended)}`);
+    return element('section', {}, title, element('pre', { className: 'output' }, run.output));
 }
 
 /**
  * @param {Job} job
  * @returns {HTMLElement}
  */
-function mark({ state }) {
-    return element('span', { className: `state ${COLOURS[state]}` }, state);
+function mark({ state, maintenance }) {
+    return element('span', { className: `state ${COLOURS[state]}` }, maintenance ? `${state}, in maintenance` : state);
 }
 
 /**

@@ -1,25 +1,11 @@
 use heartprobe_agent::beats::job::Outcome;
-use heartprobe_incidents::Severity;
 use heartprobe_os::clock;
-use heartprobe_time::calendar::TimeZone;
 
 use super::*;
-use crate::{JobSchedule, JobState, Rhythm, board::Job};
+use crate::{JobState, board::HttpReport, job::Job};
 
 fn job(number: usize) -> Arc<Job> {
-    let hour = Duration::from_hours(1);
-    Arc::new(Job {
-        name: format!("job-{number}"),
-        host: None,
-        schedule: JobSchedule {
-            rhythm: Rhythm::Every(hour),
-            zone: TimeZone::UTC,
-            grace: hour,
-            max_duration: hour,
-        },
-        severity: Severity::Critical,
-        labels: [].into(),
-    })
+    Job::sample(&format!("job-{number}"), 3_600).into()
 }
 
 async fn start(folder: &Path, jobs: usize) -> (JobBoard, JobFiles) {
@@ -36,7 +22,14 @@ async fn start(folder: &Path, jobs: usize) -> (JobBoard, JobFiles) {
 
 fn report(board: &JobBoard, outcome: Outcome) {
     board
-        .receive_request(job(0).identity(), None, 1, Some(outcome))
+        .receive_request(
+            job(0).identity(),
+            HttpReport {
+                random: 1,
+                outcome: Some(outcome),
+                ..HttpReport::default()
+            },
+        )
         .unwrap();
 }
 

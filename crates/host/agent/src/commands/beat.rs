@@ -1,5 +1,6 @@
 //! `heartprobe beat`.
 
+mod capture;
 mod job;
 mod sender;
 mod textfile;
@@ -51,6 +52,7 @@ const REPORT_ATTEMPTS: u32 = 10;
 /// argument is wrong. Around a command it exits with the command's code, 128 plus the signal's number if a signal killed it, 127
 /// if it was not found, 126 if it cannot be run.
 #[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 #[command(after_help = "Examples:
   heartprobe beat --to mon-1 --job backup --key /etc/heartprobe/key -- backup.sh
   heartprobe beat --to mon-1 --service queue --ack
@@ -74,6 +76,11 @@ pub struct BeatArgs {
         conflicts_with_all = ["service", "bye", "session_timeout", "interval", "textfile"]
     )]
     job: Option<String>,
+
+    /// If the job's command fails, send the last kilobyte of its stdout and stderr. It is not encrypted, and everyone who can
+    /// read the monitor's page can read it
+    #[arg(long, requires_all = ["job", "command"], conflicts_with = "service")]
+    output: bool,
 
     /// Name of this host in the monitor's configuration [default: its host name]
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]

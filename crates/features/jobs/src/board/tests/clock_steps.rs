@@ -1,8 +1,9 @@
 //! Steps of the wall clock in both directions: while a monitor runs, between two of its runs, and in a cluster.
 
-use heartprobe_time::calendar::Recurrence;
+use heartprobe_time::calendar::{Recurrence, TimeZone};
 
 use super::*;
+use crate::Rhythm;
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
@@ -245,9 +246,11 @@ fn monitors_agree_after_the_clock_of_one_was_stepped() {
                 trial.runs += 1;
                 trial.board.receive_request(
                     trial.jobs[0].identity(),
-                    None,
-                    trial.runs,
-                    Some(outcome),
+                    HttpReport {
+                        random: trial.runs,
+                        outcome: Some(outcome),
+                        ..HttpReport::default()
+                    },
                 );
             };
             if minute % 2 == 0 {

@@ -1,0 +1,81 @@
+//! Decides which jobs a maintenance window covers: those of its hosts, and those that it selects by `job_name`.
+
+use std::{
+    borrow::Cow,
+    ops::Range,
+    sync::Arc,
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+use heartprobe_fleet::{Fleet, matchers::LabelMatchers, selector};
+use heartprobe_live::maintenance::{Maintenance, MaintenanceWindow};
+
+use crate::{
+    board::JobBoard,
+    job::{Job, NAME_LABEL},
+};
+
+/// A selector that asks for names of jobs. Others apply only to hosts, so that `rack!=r7` covers no job without a host.
+pub(crate) struct JobSelector(LabelMatchers);
+
+impl JobSelector {
+    /// Returns `None` if the selector is not about jobs.
+    pub fn new(selector: &LabelMatchers) -> Option<Self> {
+        let text = selector.to_string();
+        let conditions = selector::parse(&text).ok()?;
+        let names_jobs =
+            |one: &selector::Condition<'_>| one.name == NAME_LABEL && one.operator.starts_with('=');
+        // A copy would share its limit of work with the original.
+        let own = || LabelMatchers::try_from(text.clone()).ok().map(Self);
+        conditions.iter().any(names_jobs).then(own).flatten()
+    }
+
+    fn of_window(window: &MaintenanceWindow) -> Option<Self> {
+        match &window.plan {
+            Some(plan) => Self::new(&plan.selector),
+            None => Self::new(&LabelMatchers::of_labels(&window.labels).ok()?),
+        }
+    }
+
+    /// Returns whether the labels of a job and of its host match.
+    pub fn matches(&self, job: &Job, fleet: &Fleet) -> bool {
+        let target = job
+            .targets(fleet)
+            .first()
+            .and_then(|&host| fleet.target(host));
+        let labels = job.all_labels(fleet, target);
+        let address = target.and_then(|target| Some(target.address?.ip()));
+        self.0
+            .matches(address, |name| labels.get(name).map(Cow::from))
+    }
+}
+
+/// Notes on the board which jobs are in maintenance at `now`.
+pub(crate) fn apply(board: &JobBoard, maintenance: &Maintenance, fleet: &Arc<Fleet>, now: u64) {
+    let (windows, hosts) = (maintenance.current(), maintenance.targets(fleet));
+    let selectors: Vec<_> = windows
+        .iter()
+        .filter_map(|window| Some((JobSelector::of_window(window)?, window)))
+        .collect();
+    let period_of = |job: &Job| {
+        if windows.is_empty() {
+            return None;
+        }
+        let targets = job.targets(fleet);
+        let of_host = targets.iter().filter_map(|target| hosts.get(target));
+        let matching = selectors
+            .iter()
+            .filter(|(selector, _)| selector.matches(job, fleet));
+        // A window without a start time has begun, even if it comes from a clock that is ahead.
+        let periods = of_host
+            .chain(matching.map(|&(_, window)| window))
+            .map(|window| millis(window.since).min(now)..millis(window.until));
+        periods.reduce(|one: Range<u64>, other| one.start.min(other.start)..one.end.max(other.end))
+    };
+    board.set_maintenance(&period_of, now);
+}
+
+fn millis(time: SystemTime) -> u64 {
+    let since_epoch = time.duration_since(UNIX_EPOCH);
+    since_epoch.unwrap_or_default().as_millis() as u64
+}

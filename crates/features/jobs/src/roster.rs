@@ -1,0 +1,167 @@
+//! Keeps the jobs of the board in step with the configuration, the fleet and maintenance.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use heartprobe_fleet::Fleet;
+use heartprobe_live::{
+    maintenance::{Maintenance, MaintenanceWindows},
+    snapshot::Live,
+};
+use heartprobe_os::{clock, threads};
+use tokio::{sync::Notify, time::sleep};
+
+use crate::{
+    JobRecord,
+    board::JobBoard,
+    config::{JobSettings, MOST_WITH_HOSTS},
+    maintenance,
+};
+
+/// How often the fleet and the active windows are compared with the last ones.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long the runs of a host that has left its selector are kept, because discovery sources drop hosts by mistake.
+const DEPARTED_KEPT: Duration = Duration::from_mins(10);
+
+/// The board, and what its jobs were derived from.
+#[derive(Debug, Default)]
+pub struct Roster {
+    /// The jobs.
+    pub board: Arc<JobBoard>,
+    maintenance: Arc<Maintenance>,
+    inputs: Mutex<Inputs>,
+    reloaded: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Inputs {
+    settings: Arc<JobSettings>,
+    /// `None` until the selectors of these settings have been applied.
+    fleet: Option<Arc<Fleet>>,
+    /// `None` until maintenance has been applied to the current jobs.
+    windows: Option<MaintenanceWindows>,
+    /// By the id of the job: its record, and when its host left.
+    departed: HashMap<String, (Arc<JobRecord>, u64)>,
+}
+
+impl Roster {
+    pub fn new(board: Arc<JobBoard>, maintenance: Arc<Maintenance>) -> Self {
+        Self {
+            board,
+            maintenance,
+            ..Self::default()
+        }
+    }
+
+    fn inputs(&self) -> MutexGuard<'_, Inputs> {
+        self.inputs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Applies new settings at `now`. Searching a large fleet takes time, so until [`Self::follow_fleet`] has done that, each selector
+    /// has the hosts of the `known` records.
+    pub fn configure(
+        &self,
+        settings: Arc<JobSettings>,
+        known: Vec<(String, Arc<JobRecord>)>,
+        now: u64,
+    ) {
+        let mut inputs = self.inputs();
+        (inputs.settings, inputs.fleet, inputs.windows) = (settings, None, None);
+        inputs.set_jobs(&self.board, known, now);
+        self.reloaded.notify_one();
+    }
+
+    /// Gives each selector its hosts in this fleet.
+    pub fn follow_fleet(&self, fleet: Arc<Fleet>, now: u64) {
+        let mut inputs = self.inputs();
+        if !is_same(inputs.fleet.as_ref(), &fleet) {
+            (inputs.fleet, inputs.windows) = (Some(fleet), None);
+            if !inputs.settings.selected.is_empty() {
+                inputs.set_jobs(&self.board, self.board.records(), now);
+            }
+        }
+    }
+
+    /// Notes which jobs are in maintenance at `now`, if that may have changed.
+    pub fn follow_maintenance(&self, now: u64) {
+        let (mut inputs, windows) = (self.inputs(), self.maintenance.current());
+        if let Some(fleet) = &inputs.fleet
+            && !is_same(inputs.windows.as_ref(), &windows)
+        {
+            maintenance::apply(&self.board, &self.maintenance, fleet, now);
+            inputs.windows = Some(windows);
+        }
+    }
+
+    fn lags_behind(&self, fleet: &Arc<Fleet>) -> bool {
+        let inputs = self.inputs();
+        let is_current = is_same(inputs.fleet.as_ref(), fleet)
+            && is_same(inputs.windows.as_ref(), &self.maintenance.current());
+        !is_current && !inputs.settings.is_empty()
+    }
+
+    /// Follows the fleet and maintenance until it is dropped.
+    pub async fn follow(self: Arc<Self>, live: Arc<Live>) {
+        let mut windows = self.maintenance.follow();
+        loop {
+            let (roster, fleet) = (self.clone(), live.whole_fleet());
+            if self.lags_behind(&fleet) {
+                let followed = threads::run(move || {
+                    roster.follow_fleet(fleet, clock::unix_millis());
+                    roster.follow_maintenance(clock::unix_millis());
+                });
+                // Without a thread, the next round tries again.
+                let _ = followed.await;
+            }
+            tokio::select! {
+                () = sleep(POLL_INTERVAL) => {}
+                () = self.reloaded.notified() => {}
+                _ = windows.changed() => {}
+            }
+        }
+    }
+}
+
+fn is_same<T: ?Sized>(known: Option<&Arc<T>>, new: &Arc<T>) -> bool {
+    known.is_some_and(|known| Arc::ptr_eq(known, new))
+}
+
+impl Inputs {
+    fn set_jobs(&mut self, board: &JobBoard, known: Vec<(String, Arc<JobRecord>)>, now: u64) {
+        let (settings, fleet) = (&self.settings, self.fleet.as_deref());
+        let mut jobs = fleet.map_or_else(|| settings.jobs.clone(), |fleet| settings.jobs_in(fleet));
+        if jobs.len() > MOST_WITH_HOSTS {
+            let ignored = jobs.len() - MOST_WITH_HOSTS;
+            tracing::warn!(
+                ignored,
+                "{ignored} jobs are not watched, because at most {MOST_WITH_HOSTS} are allowed; narrow the hosts of jobs"
+            );
+        }
+        // The fleet before the first one has no group.
+        let is_complete =
+            fleet.is_some_and(|fleet| !fleet.groups.is_empty() && fleet.unread.is_empty());
+        let ids: HashSet<_> = jobs.iter().map(|job| job.id()).collect();
+        for (id, record) in known.into_iter().filter(|(id, _)| !ids.contains(id)) {
+            match settings.selected_earlier(&id, &record.rhythm) {
+                Some(_) if is_complete => drop(self.departed.insert(id, (record, now))),
+                job => jobs.extend(job.map(Arc::new)),
+            }
+        }
+        jobs.truncate(MOST_WITH_HOSTS);
+        board.configure(&jobs, now);
+        self.departed.retain(|id, (record, left)| {
+            let is_recent = now.saturating_sub(*left) < DEPARTED_KEPT.as_millis() as u64;
+            if is_recent && ids.contains(id) {
+                board.hear(id, record);
+            }
+            is_recent && !ids.contains(id)
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests;

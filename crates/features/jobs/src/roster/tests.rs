@@ -1,0 +1,114 @@
+use std::time::SystemTime;
+
+use heartprobe_agent::beats::job::Outcome;
+use heartprobe_config::testing;
+use heartprobe_fleet::UnreadList;
+use heartprobe_live::maintenance::{Hosts, MaintenanceWindow};
+
+use super::*;
+use crate::{board::HttpReport, config::SECTION};
+
+const JOBS: &str = "jobs: [{name: dump, hosts: group=db, every: 1h}, {name: dump, host: db-2, every: 2h}, {name: sync, every: 1h}]";
+
+fn read(hosts: &str) -> (Arc<JobSettings>, Fleet) {
+    let text = format!(
+        "groups: [{{name: db, targets: [{hosts}]}}, {{name: web, targets: [web-1]}}]\n{JOBS}"
+    );
+    let mut config = testing::read(&text, &[SECTION]).unwrap();
+    let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
+    (config.features.get(), fleet)
+}
+
+fn follow(roster: &Roster, fleet: Fleet) {
+    roster.follow_fleet(fleet.into(), clock::unix_millis());
+}
+
+/// Returns a roster on which the job of `db-1` has failed.
+fn failed() -> Roster {
+    let (roster, (settings, fleet)) = (Roster::default(), read("db-1, db-2"));
+    roster.configure(settings, Vec::new(), clock::unix_millis());
+    follow(&roster, fleet);
+    let report = HttpReport {
+        random: 1,
+        outcome: Some(Outcome::Failed),
+        ..HttpReport::default()
+    };
+    let job = roster.board.readings(0).remove(2).job;
+    roster
+        .board
+        .receive_request(job.identity(), report)
+        .unwrap();
+    roster
+}
+
+/// Returns the jobs of the selector, with their states.
+fn selected(roster: &Roster) -> Vec<String> {
+    let readings = roster.board.readings(clock::unix_millis());
+    assert_eq!(readings[0].job.schedule.rhythm.to_string(), "every 2h");
+    let selected = readings[2..].iter();
+    selected
+        .map(|one| format!("{} {}", one.job.id(), one.status.state.name()))
+        .collect()
+}
+
+#[test]
+fn selector_follows_the_fleet_and_a_host_that_returns_has_its_runs() {
+    let roster = failed();
+    assert_eq!(selected(&roster), ["db-1/dump failed"]);
+    follow(&roster, read("db-2, db-3").1);
+    assert_eq!(selected(&roster), ["db-3/dump pending"]);
+    follow(&roster, read("db-1").1);
+    assert_eq!(selected(&roster), ["db-1/dump failed"]);
+}
+
+#[test]
+fn hosts_keep_their_job_after_a_restart_until_all_sources_are_read() {
+    let (saved, roster) = (failed().board.save(), Roster::default());
+    let (settings, mut fleet) = read("db-3");
+    roster.configure(
+        settings,
+        saved.records.clone().into_iter().collect(),
+        clock::unix_millis(),
+    );
+    roster.board.restore(saved, clock::unix_millis());
+    follow(&roster, Fleet::default());
+    fleet.unread = [UnreadList {
+        group: "db".into(),
+        source: "db.yml".into(),
+        is_loading: false,
+    }]
+    .into();
+    follow(&roster, fleet);
+    assert_eq!(selected(&roster), ["db-3/dump pending", "db-1/dump failed"]);
+    follow(&roster, read("db-3").1);
+    assert_eq!(selected(&roster), ["db-3/dump pending"]);
+}
+
+#[test]
+fn window_covers_the_jobs_of_its_hosts_or_those_that_it_names() {
+    for (hosts, expected) in [
+        ("db-1", &["db-1/dump"][..]),
+        ("group!=web", &["db-2/dump", "db-1/dump"]),
+        ("job_name=sync", &["sync"]),
+        ("job_name=~.+,target!=db-2", &["sync", "db-1/dump"]),
+        ("job_name=dump,group=web", &[]),
+    ] {
+        let roster = failed();
+        let plan = Hosts::parse(hosts, &read("db-1, db-2").1)
+            .unwrap()
+            .plan(None)
+            .unwrap();
+        let since = SystemTime::now() - Duration::from_mins(1);
+        let window = MaintenanceWindow::planned("a".into(), plan, String::new(), since, None);
+        let covered = || {
+            roster.follow_maintenance(clock::unix_millis());
+            let mut records = roster.board.records();
+            records.retain(|(_, record)| record.is_in_maintenance(clock::unix_millis()));
+            records.into_iter().map(|(id, _)| id).collect::<Vec<_>>()
+        };
+        roster.maintenance.add(window.clone());
+        assert_eq!(covered(), expected, "{hosts}");
+        roster.maintenance.add(window.ended_at(SystemTime::now()));
+        assert!(covered().is_empty(), "{hosts}");
+    }
+}
