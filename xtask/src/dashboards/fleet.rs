@@ -15,6 +15,7 @@ pub fn dashboard() -> Dashboard {
         .row("Now", now())
         .row("Hosts", hosts())
         .row("Network", network())
+        .row("Jobs", jobs())
 }
 
 fn now() -> [Panel; 6] {
@@ -109,6 +110,28 @@ fn network() -> [Panel; 4] {
             "late",
             r#"sum(rate(heartprobe_pongs_total{fate="late"}[$__rate_interval]))
                 / sum(rate(heartprobe_pongs_total{fate=~"ok|late"}[$__rate_interval]))"#,
+        ),
+    ]
+}
+
+fn jobs() -> [Panel; 2] {
+    let jobs =
+        |selector| format!("max by (job_name, target, state) (heartprobe_job_state{selector})");
+    let faulty = jobs(r#"{state=~"failed|missed|overrun"}"#);
+    [
+        lines(
+            "Jobs by state",
+            "Number of jobs in each state. A job counts once for each of its hosts.",
+        )
+        .query("{{state}}", &format!("sum by (state) ({})", jobs(""))),
+        table(
+            "Jobs with a fault",
+            "The jobs that have failed, did not start or run too long, and on how many hosts.",
+        )
+        .column(
+            "Hosts",
+            "short",
+            &format!("sum by (job_name, state) ({faulty} > 0)"),
         ),
     ]
 }
