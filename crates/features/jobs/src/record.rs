@@ -328,6 +328,9 @@ impl JobRecord {
         {
             self.since = other.since;
         }
+        for run in &mut self.runs {
+            run.is_awaited &= !other.may_have_dropped(run);
+        }
         for &run in &other.runs {
             // Both times must be old, because `sent` is by the clock of a sender or of another monitor.
             let was_dropped = run.sent <= self.dropped
@@ -336,7 +339,10 @@ impl JobRecord {
                         .dropped_at
                         .saturating_add(CLOCK_ERROR.as_millis() as u64);
             if !was_dropped || self.runs.iter().any(|known| known.id == run.id) {
-                self.add(run);
+                self.add(Run {
+                    is_awaited: run.is_awaited && !self.may_have_dropped(&run),
+                    ..run
+                });
             }
         }
         self.last_success = self.last_success.or(other.last_success);

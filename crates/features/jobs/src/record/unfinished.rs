@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{JobRecord, Run};
+use super::{CLOCK_ERROR, JobRecord, Run};
 use crate::JobSchedule;
 
 /// How many such runs outlast the later ones in the record.
@@ -22,6 +22,14 @@ impl JobRecord {
     pub(super) fn oldest_dispensable(&self) -> usize {
         let oldest = self.runs.iter().take(PROTECTED);
         oldest.take_while(|run| run.is_awaited).count()
+    }
+
+    /// Returns whether another monitor's run may have ended here, so long ago that it was dropped.
+    pub(super) fn may_have_dropped(&self, run: &Run) -> bool {
+        let horizon = self
+            .dropped_at
+            .saturating_add(CLOCK_ERROR.as_millis() as u64);
+        run.last() <= horizon && self.runs.iter().all(|known| known.id != run.id)
     }
 
     /// Stops expecting the ends of the runs that are probably gone. If the job `has_one_host`, a new boot proves that.

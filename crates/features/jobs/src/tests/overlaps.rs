@@ -82,3 +82,18 @@ fn outage_excuses_the_end_of_an_overtaken_run() {
     job.outage(30_000, MINUTE);
     assert_eq!(job.says(3 * HOUR), "ok");
 }
+
+#[test]
+fn monitor_that_has_missed_an_end_and_many_runs_sees_no_hung_run() {
+    let mut present = Trial::cron("0 * * * *");
+    present.start(0);
+    let mut absent = present.clone();
+    present.report(MINUTE, SUCCESS);
+    for hour in 1..=20 {
+        present.run(hour * HOUR, 0);
+    }
+    let stale = absent.record.clone();
+    absent.record.merge(&present.record);
+    present.record.merge(&stale);
+    assert_eq!([absent.says(21 * HOUR), present.says(21 * HOUR)], ["ok"; 2]);
+}
