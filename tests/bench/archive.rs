@@ -98,7 +98,7 @@ fn measure_outage(net: &Net, database: &mut Postgres<'_>) {
             .sum("heartprobe_targets", &[("state", state)])
     };
     let lag = || daemon.counts().lag;
-    // So many changes at once can leave a gap in the history, and an outage that lies wholly within a gap is never recorded.
+    // Events that still wait for the disk would count as memory.
     let until_recorded = || {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         until(|| {
@@ -156,7 +156,6 @@ fn measure_outage(net: &Net, database: &mut Postgres<'_>) {
     recover();
     let first = memory();
     fail();
-    until_recorded();
     recover();
     let second = memory();
     aims.push((

@@ -101,7 +101,8 @@ impl HistoryClock {
         self.change(|setting| (setting.skew, setting.repeats_until) = (0, 0));
     }
 
-    fn change(&self, change: impl FnOnce(&mut ClockSetting)) -> ClockSetting {
+    /// Applies a change, while every other user of the clock waits.
+    pub fn change(&self, change: impl FnOnce(&mut ClockSetting)) -> ClockSetting {
         let mut setting = self.setting.lock().unwrap_or_else(PoisonError::into_inner);
         let before = *setting;
         setting.offset = clock::offset();

@@ -1,5 +1,5 @@
-//! The history of all changes of state. A separate thread records every change on disk. While the disk is full or hangs, changes
-//! are lost, and nothing waits for it.
+//! The history of all changes of state. A separate thread records every change on disk. Nothing waits for that thread: changes
+//! are queued for it, and are lost only while the disk fails, or if the queue overflows.
 //!
 //! In a cluster, each monitor records the whole fleet. For periods of which a peer has a better record, it stores a copy of that
 //! record. [`find`] and [`FleetHistory`] read the monitor's own record with these copies spliced in.
@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod availability;
+mod backlog;
 mod catch_up;
 mod clock;
 mod cohorts;

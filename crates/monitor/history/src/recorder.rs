@@ -4,32 +4,28 @@ use std::{
     collections::HashMap,
     convert::Infallible,
     io,
+    ops::Range,
     sync::{Arc, atomic::Ordering::Relaxed, mpsc},
     thread,
     time::Duration,
 };
 
 use heartprobe_fleet::{Fleet, Origin, ServiceId};
-use heartprobe_live::{
-    events::{Event, Subject},
-    overview::SubjectReading,
-    snapshot::Live,
-};
+use heartprobe_live::{events::Subject, overview::SubjectReading, snapshot::Live};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_os::{clock, threads};
+use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use prometheus::IntGauge;
 use tokio::{
     runtime,
-    sync::{
-        broadcast::{Receiver, error::TryRecvError},
-        watch,
-    },
+    sync::watch,
     time::{sleep, timeout},
 };
 
 use super::{
-    HistoryEnd, HistoryFolder, PastEvent,
+    HistoryBoard, HistoryEnd, HistoryFolder, PastEvent,
+    backlog::Backlog,
     catch_up::{self, HistoryTopic},
     clock::{ClockSetting, STEP},
     files::{HistoryWriter, MARK_INTERVAL, dated_files},
@@ -87,10 +83,12 @@ impl History {
                     drop(end);
                 })?;
         }
+        let board = live.extensions.board::<HistoryBoard>();
         let recorder = Recorder {
             topic,
             unexplained: UnexplainedHosts::default(),
-            setting: live.extensions.board::<crate::HistoryBoard>().clock.read(),
+            setting: board.clock.read(),
+            board,
             live,
             folder,
             recorded: metrics.events_recorded(),
@@ -119,14 +117,15 @@ impl History {
 enum Next {
     /// The records of changes. There are none if nothing happens, or when the history is closed.
     Records(Vec<u8>),
-    /// The monitor has been paused since this time, and has observed nothing.
-    Paused(u64),
+    /// Nothing is known since this time: the monitor was paused, or the backlog has overflowed.
+    Gap(u64),
     /// The clock was stepped.
     Stepped(ClockSetting),
 }
 
 struct Recorder {
     live: Arc<Live>,
+    board: Arc<HistoryBoard>,
     /// The setting of the clock by which the file is written. A step takes effect only together with a [`Record::Start`].
     setting: ClockSetting,
     folder: HistoryFolder,
@@ -150,10 +149,7 @@ impl Recorder {
         }
         let mut is_logged = false;
         while let Err(error) = self.record(&mut is_logged).await {
-            // In a large sharded fleet, the first votes after each start are such a burst.
-            if error.kind() == io::ErrorKind::WouldBlock && self.topic.peers().is_some() {
-                tracing::info!(%error, "recording pauses; the gap is filled from a peer that kept up");
-            } else if !std::mem::replace(&mut is_logged, true) {
+            if !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!(
                     "events are not recorded in {}: {error}; the history will have a gap. Choose another folder with --storage.path",
                     self.folder.path.display()
@@ -171,17 +167,14 @@ impl Recorder {
 
     /// Records changes until the history is closed.
     async fn record(&mut self, is_logged: &mut bool) -> io::Result<()> {
-        let (folder, clock) = (
-            self.folder.clone(),
-            &self.live.extensions.board::<crate::HistoryBoard>().clock,
-        );
+        let (folder, clock) = (self.folder.clone(), &self.board.clock);
         let (mut writer, known_until) =
             HistoryWriter::open(&folder.path, folder.most, clock.read().steady())?;
         let skew = dated_files(&folder.path)?
             .last()
             .map_or(0, |last| last.skew);
         self.setting = clock.continue_from(known_until + skew, skew);
-        let mut events = self.live.whole_events().subscribe();
+        let mut backlog = Backlog::open(&self.live, folder.most);
         let now = self.setting.now();
         let lost = (known_until + skew)
             .saturating_sub(self.setting.skew)
@@ -196,28 +189,32 @@ impl Recorder {
             )?;
         }
         self.are_new_recorded = true;
-        self.live
-            .extensions
-            .board::<crate::HistoryBoard>()
-            .has_begun
-            .store(true, Relaxed);
+        self.board.has_begun.store(true, Relaxed);
         loop {
             let now = self.setting.now();
-            if writer.is_full() {
+            // A new file restates the current verdicts, so older events must not follow in it.
+            if writer.is_full() && !backlog.is_behind() {
                 writer.mark_complete(now)?;
                 writer.begin(&self.begin(now, now, None)?, now + self.setting.skew)?;
             }
-            writer.mark_complete(now)?;
-            self.recorded.set((now / 1_000) as i64);
+            let missing = backlog.oldest().or_else(|| backlog.overflow());
+            let complete = missing.map_or(now, |since| self.setting.wall(since));
+            writer.mark_complete(complete)?;
+            self.recorded.set((complete / 1_000) as i64);
             *is_logged = false;
-            if self.closed.has_changed().is_err() {
+            if self.closed.has_changed().is_err() && missing.is_none() {
                 return Ok(());
             }
-            match self.next(&mut events).await? {
+            match self.next(&mut backlog).await? {
                 Next::Records(records) => writer.write(&records)?,
-                Next::Paused(since) => {
-                    events = events.resubscribe();
-                    writer.write(&self.begin(self.setting.now(), since, Some(since))?)?;
+                Next::Gap(since) => {
+                    backlog.restart();
+                    let at = self.setting.now().max(since + 1);
+                    // However short the gap is, a peer that has none must have the better record.
+                    if let Some(peers) = self.topic.peers() {
+                        peers.sample(at, false);
+                    }
+                    writer.write(&self.begin(at, since, Some(since))?)?;
                 }
                 Next::Stepped(setting) => self.follow_step(setting, &mut writer)?,
             }
@@ -242,62 +239,55 @@ impl Recorder {
     }
 
     /// Waits for changes.
-    async fn next(&mut self, events: &mut Receiver<Arc<Event>>) -> io::Result<Next> {
-        let mut first = None;
+    async fn next(&mut self, backlog: &mut Backlog) -> io::Result<Next> {
         for _ in 0..MARK_INTERVAL.as_secs() / TICK.as_secs() {
-            let setting = self
-                .live
-                .extensions
-                .board::<crate::HistoryBoard>()
-                .clock
-                .read();
+            let setting = self.board.clock.read();
             if setting.differs_from(self.setting) {
                 return Ok(Next::Stepped(setting));
             }
             self.setting = setting;
-            let before = setting.now();
-            if let Some(peers) = self.topic.peers() {
+            if let Some(since) = backlog.overflow() {
+                tracing::warn!(
+                    folder = %self.folder.path.display(),
+                    "more changes came at once than the disk takes, so the history has a gap. Check the load of the disk"
+                );
+                // The events that were recorded last may have the same millisecond.
+                return Ok(Next::Gap(self.setting.wall(since) + 1));
+            }
+            let began = clock::monotonic();
+            let before = setting.wall(began);
+            // Peers must not copy a period whose events are not written yet.
+            if let Some(peers) = self.topic.peers().filter(|_| !backlog.is_behind()) {
                 peers.sample(before, self.live.whole_fleet().unread.is_empty());
             }
             let is_woken = tokio::select! {
-                event = events.recv() => first.replace(event.map_err(|_| too_many())?).is_none(),
+                () = backlog.wait() => true,
                 _ = self.closed.changed() => true,
                 () = sleep(TICK) => false,
             };
-            if setting.now() > before + (TICK + PAUSED).as_millis() as u64 {
-                return Ok(Next::Paused(before));
+            if was_suspended(began..clock::monotonic(), backlog) {
+                return Ok(Next::Gap(before));
             }
             if is_woken || self.unexplained.is_due(before) {
                 break;
             }
         }
         let mut records = Vec::new();
-        let mut next = first.map_or_else(|| events.try_recv(), Ok);
-        loop {
-            match next {
-                // A fleet of a million has as many of these whenever the monitor starts.
-                Ok(event) if (event.from, event.to) == (Some(State::Pending), Some(State::Up)) => {}
-                Ok(event) => {
-                    let (mut past, time) = (PastEvent::from(&*event), self.setting.wall(event.at));
-                    // The clock was stepped between the event and now.
-                    if past.time.abs_diff(time) >= STEP {
-                        past.time = time;
-                    }
-                    records.extend(self.encode(past)?);
-                }
-                Err(TryRecvError::Empty | TryRecvError::Closed) => {
-                    if self.unexplained.is_due(self.setting.now()) {
-                        records.extend(self.explain()?);
-                    }
-                    return Ok(Next::Records(records));
-                }
-                Err(TryRecvError::Lagged(_)) => return Err(too_many()),
+        while let Some(event) = backlog.pop() {
+            let (mut past, time) = (PastEvent::from(&*event), self.setting.wall(event.at));
+            // The clock was stepped between the event and now.
+            if past.time.abs_diff(time) >= STEP {
+                past.time = time;
             }
+            records.extend(self.encode(past)?);
             if records.len() >= BATCH {
                 return Ok(Next::Records(records));
             }
-            next = events.try_recv();
         }
+        if self.unexplained.is_due(self.setting.now()) {
+            records.extend(self.explain()?);
+        }
+        Ok(Next::Records(records))
     }
 
     /// Returns the records of the hosts that have turned out to be behind a dead parent.
@@ -434,9 +424,10 @@ fn unlisted(unwell: &HashMap<Subject, State>, fleet: &Fleet, until: u64) -> Vec<
     events.collect()
 }
 
-fn too_many() -> io::Error {
-    io::Error::new(
-        io::ErrorKind::WouldBlock,
-        "more changes at once than the disk takes",
-    )
+/// Returns whether the process was suspended during a `tick`. An event from the middle of a long tick shows that only the recorder
+/// was kept waiting.
+pub(super) fn was_suspended(tick: Range<Moment>, backlog: &mut Backlog) -> bool {
+    let margin = 2 * TICK.as_nanos() as u64;
+    Duration::from_nanos(tick.end.since(tick.start)) > TICK + PAUSED
+        && !backlog.has_event_in(&(tick.start + margin..tick.end.saturating_sub(margin)))
 }

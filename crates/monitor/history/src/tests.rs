@@ -20,6 +20,7 @@ use super::{
     *,
 };
 
+mod bursts;
 mod steps;
 
 /// How large it can become, bytes.

@@ -3,13 +3,13 @@
 //! Each reader has its own position in the stream, and publishing never waits for one. A reader that falls behind by more than
 //! [`KEPT`] events gets `Lagged`. If it must know every state, it reads [`Events::sequence`], takes a new
 //! [snapshot](super::snapshot::Live::snapshot), as at its start, and continues with later events. Then it knows the same as a
-//! reader that never fell behind.
+//! reader that never fell behind. The history must have every change, and is an [`EventSink`] instead.
 
 use std::{
     collections::VecDeque,
     fmt,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -77,10 +77,17 @@ impl fmt::Display for Subject {
 /// One for each state, and one for targets that are not configured.
 const STATES: usize = State::ALL.len() + 1;
 
+/// A reader with a queue of its own.
+pub trait EventSink: fmt::Debug + Send + Sync {
+    /// Takes each event, on the publisher's thread. It must not wait.
+    fn push(&self, event: &Arc<Event>);
+}
+
 /// Publishes events to any number of readers.
 #[derive(Debug)]
 pub struct Events {
     stream: Sender<Arc<Event>>,
+    sink: OnceLock<Arc<dyn EventSink>>,
     /// The last [`KEPT`] events.
     recent: Mutex<VecDeque<Arc<Event>>>,
     last: AtomicU64,
@@ -92,6 +99,7 @@ impl Default for Events {
     fn default() -> Self {
         Self {
             stream: Sender::new(KEPT),
+            sink: OnceLock::new(),
             recent: Mutex::default(),
             // There is less than one event each microsecond, so no later run begins with a lower number.
             last: AtomicU64::new(clock::realtime() / 1_000),
@@ -104,6 +112,11 @@ impl Events {
     /// Returns a reader that gets every event from now on.
     pub fn subscribe(&self) -> Receiver<Arc<Event>> {
         self.stream.subscribe()
+    }
+
+    /// Gives every event from now on to a sink. Only the first call counts.
+    pub fn set_sink(&self, sink: Arc<dyn EventSink>) {
+        self.sink.get_or_init(|| sink);
     }
 
     /// Returns the number of the newest event. Verdicts that are read later are at least as new.
@@ -152,6 +165,9 @@ impl Events {
         self.last.store(sequence, Ordering::Release);
         let event = Arc::new(Event { sequence, ..event });
         self.keep(event.clone());
+        if let Some(sink) = self.sink.get() {
+            sink.push(&event);
+        }
         // There may be no reader.
         let _ = self.stream.send(event);
     }

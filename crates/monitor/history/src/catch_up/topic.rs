@@ -109,10 +109,10 @@ impl HistoryTopic {
 }
 
 impl Peers {
-    /// Notes that the monitor is recording at `now`, ms since the Unix epoch. A record that lacks targets gets the lowest rank.
-    pub(crate) fn sample(&self, now: u64, has_all_targets: bool) {
+    /// Notes that the monitor is recording at `now`, ms since the Unix epoch. A record that lacks targets or events gets the lowest rank.
+    pub(crate) fn sample(&self, now: u64, is_complete: bool) {
         let heard = (0..self.all.len())
-            .filter(|&peer| has_all_targets && (peer == self.own || self.is_heard(peer)));
+            .filter(|&peer| is_complete && (peer == self.own || self.is_heard(peer)));
         lock(&self.ranker).sample(now, heard.map(|peer| 1_u64 << peer).sum());
     }
 
