@@ -425,18 +425,15 @@ impl VoteExchange {
 
     /// Takes in a message about maintenance or a topic, and returns whether it was one.
     fn hear_topics(&self, from: usize, bytes: &[u8]) -> Result<bool, serde_json::Error> {
-        let offset = maintenance::hear(bytes, &self.maintenance, SystemTime::now()).transpose()?;
-        if let Some(offset) = offset
-            && self.members.borrow()[from].clock_offset != offset
-        {
-            self.update(from, |member| member.clock_offset = offset);
+        let mut message = TopicMessage::parse(from, bytes)?;
+        if let Some(fields) = &message.fields {
+            let offset = maintenance::hear(fields, &self.maintenance, SystemTime::now())?;
+            if self.members.borrow()[from].clock_offset != offset {
+                self.update(from, |member| member.clock_offset = offset);
+            }
+            message.clock_offset = offset.unwrap_or(0);
         }
-        let message = TopicMessage {
-            from,
-            clock_offset: offset.flatten().unwrap_or(0),
-            bytes,
-        };
-        let mut is_known = offset.is_some();
+        let mut is_known = message.fields.is_some();
         for topic in &self.topics {
             is_known |= topic.hear(&message)?;
         }

@@ -152,8 +152,9 @@ mod tests {
 
         hear(&news[0], &other, Moment(0));
         assert_eq!(other.peers(Moment(0)), [incident("a").headline]);
-        let as_hold = maintenance::hear(&news[0], &decisions, SystemTime::now());
-        assert_eq!(as_hold.unwrap().unwrap(), Some(0));
+        let message = TopicMessage::parse(0, &news[0]).unwrap();
+        let as_hold = maintenance::hear(&message.fields.unwrap(), &decisions, SystemTime::now());
+        assert_eq!(as_hold.unwrap(), Some(0));
         assert_eq!(decisions.hold(), Maintenance::default().hold());
     }
 
@@ -173,8 +174,8 @@ mod tests {
             assert_eq!(news.len(), expected);
             for message in news {
                 hear(&message, &other, Moment(0));
-                let as_hold = maintenance::hear(&message, &decisions, SystemTime::now());
-                assert!(as_hold.unwrap().is_ok());
+                let message = TopicMessage::parse(0, &message).unwrap();
+                maintenance::hear(&message.fields.unwrap(), &decisions, SystemTime::now()).unwrap();
             }
         }
         let mut missed = Vec::new();

@@ -12,6 +12,7 @@ use heartprobe_live::maintenance::{
     Hold, LAST_SECOND, Maintenance, MaintenanceWindow, MaintenanceWindows,
 };
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::json_message;
 
@@ -87,34 +88,31 @@ impl AnnouncedMaintenance {
     }
 }
 
-/// Takes in a message at `now`; `None` if it is about something else. Returns by how many seconds its sender's clock is ahead,
-/// if the message says so.
+/// Takes in the content of a message at `now`. Returns by how many seconds its sender's clock is ahead, if the message says so.
 ///
 /// # Errors
 /// If it is invalid.
 pub fn hear(
-    message: &[u8],
+    fields: &Value,
     maintenance: &Maintenance,
     now: SystemTime,
-) -> Option<Result<Option<i64>, serde_json::Error>> {
-    let message = json_message::decode::<MaintenanceMessage>(MAINTENANCE, message)?;
-    Some(message.map(|MaintenanceMessage { decision, clock }| {
-        let offset = clock.map(|clock| whole_seconds(clock.saturating_sub(millis(now))));
-        match decision {
-            Decision::Maintenance(mut window) => {
-                // A window that recurs follows the calendar of each monitor.
-                let shift = offset.filter(|_| window.repeat().is_none());
-                let times = [&mut window.since, &mut window.until].into_iter();
-                for time in times.filter(|time| **time != MaintenanceWindow::never()) {
-                    let own = (millis(*time) / 1000 - shift.unwrap_or(0)).max(0) as u64;
-                    *time = UNIX_EPOCH + Duration::from_secs(own.min(LAST_SECOND));
-                }
-                maintenance.add(window);
+) -> Result<Option<i64>, serde_json::Error> {
+    let MaintenanceMessage { decision, clock } = MaintenanceMessage::deserialize(fields)?;
+    let offset = clock.map(|clock| whole_seconds(clock.saturating_sub(millis(now))));
+    match decision {
+        Decision::Maintenance(mut window) => {
+            // A window that recurs follows the calendar of each monitor.
+            let shift = offset.filter(|_| window.repeat().is_none());
+            let times = [&mut window.since, &mut window.until].into_iter();
+            for time in times.filter(|time| **time != MaintenanceWindow::never()) {
+                let own = (millis(*time) / 1000 - shift.unwrap_or(0)).max(0) as u64;
+                *time = UNIX_EPOCH + Duration::from_secs(own.min(LAST_SECOND));
             }
-            Decision::Actions(hold) => maintenance.set_hold(hold),
+            maintenance.add(window);
         }
-        offset
-    }))
+        Decision::Actions(hold) => maintenance.set_hold(hold),
+    }
+    Ok(offset)
 }
 
 fn millis(time: SystemTime) -> i64 {

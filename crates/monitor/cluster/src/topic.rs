@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use heartprobe_live::maintenance::Maintenance;
 use heartprobe_time::Moment;
 use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
 
 use crate::{
     Membership, json_message,
@@ -53,12 +54,27 @@ pub struct TopicMessage<'a> {
     pub clock_offset: i64,
     /// The whole message.
     pub bytes: &'a [u8],
+    /// Its content, if it is a maintenance message. All topics share it, so that it is parsed once.
+    pub(crate) fields: Option<Value>,
 }
 
-impl TopicMessage<'_> {
+impl<'a> TopicMessage<'a> {
+    /// Parses a message from a monitor whose clock agrees with this one's.
+    ///
+    /// # Errors
+    /// If it is a maintenance message, and no JSON.
+    pub fn parse(from: usize, bytes: &'a [u8]) -> Result<Self, serde_json::Error> {
+        Ok(Self {
+            from,
+            clock_offset: 0,
+            bytes,
+            fields: json_message::decode(MAINTENANCE, bytes).transpose()?,
+        })
+    }
+
     /// Returns the fields that [`carry`] has added; `None` if it has no such fields, or those of a later version.
     pub fn carried<T: DeserializeOwned>(&self) -> Option<T> {
-        json_message::decode(MAINTENANCE, self.bytes)?.ok()
+        T::deserialize(self.fields.as_ref()?).ok()
     }
 }
 

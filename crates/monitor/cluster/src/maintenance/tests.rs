@@ -1,9 +1,19 @@
 use heartprobe_live::maintenance::HostList;
 
 use super::*;
-use crate::ballot::Ballot;
+use crate::{ballot::Ballot, topic::TopicMessage};
 
 const HOUR: Duration = Duration::from_hours(1);
+
+/// Takes in a whole message; `None` if it is about something else.
+fn hear(
+    bytes: &[u8],
+    maintenance: &Maintenance,
+    now: SystemTime,
+) -> Option<Result<Option<i64>, serde_json::Error>> {
+    let fields = TopicMessage::parse(0, bytes).unwrap().fields?;
+    Some(super::hear(&fields, maintenance, now))
+}
 
 /// Returns the present time in whole seconds, as messages have it.
 fn now() -> SystemTime {
