@@ -15,13 +15,11 @@ use heartprobe_live::{
     maintenance::Maintenance,
 };
 use heartprobe_os::clock;
-use heartprobe_time::Moment;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::{
     ballot::Ballot,
-    json_message, maintenance,
     topic::{Announcer, Topic, TopicMessage, carry},
 };
 
@@ -116,21 +114,16 @@ impl Topic for IncidentBoard {
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        hear(message.bytes, self, clock::monotonic());
+        // A kind or scope of a later version is ignored.
+        if let Some(heard) = message.carried::<Heard>() {
+            if let Some(incident) = heard.ended_incident {
+                self.hear_ended(incident);
+            }
+            if let Some(headline) = heard.incident {
+                self.hear(headline, clock::monotonic());
+            }
+        }
         Ok(false)
-    }
-}
-
-/// Takes in the incident of a message at `now`, if it has one. A kind or scope of a later version is ignored.
-fn hear(message: &[u8], board: &IncidentBoard, now: Moment) {
-    let Some(Ok(heard)) = json_message::decode::<Heard>(maintenance::MAINTENANCE, message) else {
-        return;
-    };
-    if let Some(incident) = heard.ended_incident {
-        board.hear_ended(incident);
-    }
-    if let Some(headline) = heard.incident {
-        board.hear(headline, now);
     }
 }
 
@@ -141,6 +134,7 @@ mod tests {
     use heartprobe_live::testing::incident;
 
     use super::*;
+    use crate::maintenance;
 
     #[test]
     fn incident_is_announced_once_in_a_message_that_older_monitors_accept() {
@@ -150,9 +144,12 @@ mod tests {
         let news = told.news(&own, &decisions);
         assert!(told.news(&own, &decisions).is_empty());
 
-        hear(&news[0], &other, Moment(0));
-        assert_eq!(other.peers(Moment(0)), [incident("a").headline]);
-        let message = TopicMessage::parse(0, &news[0]).unwrap();
+        let (message, now) = (
+            TopicMessage::parse(0, &news[0]).unwrap(),
+            clock::monotonic(),
+        );
+        Topic::hear(&other, &message).unwrap();
+        assert_eq!(other.peers(now), [incident("a").headline]);
         let as_hold = maintenance::hear(&message.fields.unwrap(), &decisions, SystemTime::now());
         assert_eq!(as_hold.unwrap(), Some(0));
         assert_eq!(decisions.hold(), Maintenance::default().hold());
@@ -173,8 +170,8 @@ mod tests {
             let news = told.news(&own, &decisions);
             assert_eq!(news.len(), expected);
             for message in news {
-                hear(&message, &other, Moment(0));
                 let message = TopicMessage::parse(0, &message).unwrap();
+                Topic::hear(&other, &message).unwrap();
                 maintenance::hear(&message.fields.unwrap(), &decisions, SystemTime::now()).unwrap();
             }
         }
