@@ -140,7 +140,7 @@ pub fn parse(
     };
     let mut known = TopKeys::NAMES.to_vec();
     known.extend(sections.iter().flat_map(|section| section.keys));
-    let entries = mapping_with_hint(&node, &Path::Top, &known, &hint, problems)?;
+    mapping_with_hint(&node, &Path::Top, &known, &hint, problems)?;
     let file = Field::top(&node, folder, problems);
     let top = TopKeys::of(&file);
     let xdp = top.xdp.word(&XDP_WORDS).unwrap_or(Some(HookChoice::Auto));
@@ -161,7 +161,6 @@ pub fn parse(
     parents::check(&table.targets, &table.classes, &groups, has_lists, problems);
     let for_features = TopLevel {
         node: &node,
-        entries,
         folder,
         groups: &groups,
     };

@@ -3,7 +3,7 @@
 use std::{any::Any, fmt, path, sync::Arc};
 
 use heartprobe_fleet::{Fleet, Group};
-use heartprobe_yaml::{Entry, Field, Node, problem::Problems};
+use heartprobe_yaml::{Field, Node, problem::Problems};
 
 /// How a feature reads its part of the configuration.
 #[derive(Clone, Copy, Debug)]
@@ -20,8 +20,6 @@ pub struct Section {
 #[derive(Debug)]
 pub struct TopLevel<'a> {
     pub(crate) node: &'a Node,
-    /// The keys at the top of the file, with their values.
-    pub entries: &'a [Entry],
     /// The folder to which file names are relative.
     pub folder: &'a path::Path,
     /// The groups of targets.
