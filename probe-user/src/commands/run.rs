@@ -147,7 +147,7 @@ impl RunArgs {
                 },
             )
             .await?;
-        let routes = daemon.start_features()?;
+        let routes = daemon.start_features(&storage.path)?;
         drop(starting);
         tracing::info!("metrics on {scheme}://{}/metrics", listener.local_addr()?);
         let exporter = Arc::new(daemon.exporter());

@@ -61,6 +61,7 @@ async fn documentation_describes_every_metric() {
         metrics: sample.metrics.clone(),
         leadership: watch::Sender::default().subscribe(),
         members: None,
+        storage: None,
     };
     let mut features = all();
     features.attach(&sample.live, &config);

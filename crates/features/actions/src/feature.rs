@@ -3,17 +3,15 @@
 use std::{
     convert::Infallible,
     io,
-    path::{Path, PathBuf},
     sync::{Arc, mpsc},
     thread,
     time::Duration,
 };
 
 use anyhow::Context as _;
-use clap::ArgMatches;
 use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
-use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle};
+use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle};
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::threads;
 use heartprobe_web::Routes;
@@ -35,23 +33,12 @@ const END_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The feature.
 #[derive(Default)]
 pub struct Actions {
-    /// Without a storage folder nothing is carried out.
-    folder: Option<PathBuf>,
     director: Option<DirectorThread>,
 }
 
 impl Feature for Actions {
     fn section(&self) -> Option<Section> {
         Some(config::SECTION)
-    }
-
-    fn open<'a>(
-        &'a mut self,
-        _flags: &'a ArgMatches,
-        storage: &'a Path,
-    ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
-        self.folder = Some(storage.to_owned());
-        Box::pin(async { Ok(()) })
     }
 
     fn attach(&mut self, live: &Live, _config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
@@ -63,10 +50,12 @@ impl Feature for Actions {
             live,
             metrics,
             leadership,
+            storage,
             ..
         } = monitor.clone();
         let mut router = health::router(live.clone());
-        if let Some(folder) = self.folder.take() {
+        // Without a storage folder nothing is carried out.
+        if let Some(folder) = storage {
             router = router.merge(control::router(folder.clone(), live.maintenance.clone()));
             let director = DirectorThread::start(ActionOptions {
                 live,

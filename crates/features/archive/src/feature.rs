@@ -3,16 +3,14 @@
 use std::{
     convert::Infallible,
     io,
-    path::{Path, PathBuf},
     sync::Arc,
     thread::{self, JoinHandle},
 };
 
 use anyhow::Context as _;
-use clap::ArgMatches;
 use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
-use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle};
+use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle};
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::threads;
 use heartprobe_web::{Routes, page::View};
@@ -39,8 +37,6 @@ const VIEW: View = View {
 /// The feature.
 #[derive(Default)]
 pub struct Archive {
-    /// The folder of the events.
-    history: Option<PathBuf>,
     board: Option<Arc<ArchiveBoard>>,
     monitor: Option<MonitorHandle>,
     thread: Option<ArchiveThread>,
@@ -87,9 +83,10 @@ impl Archive {
     /// Starts, restarts or ends the thread.
     fn configure(&mut self, config: &FeatureConfig) -> anyhow::Result<()> {
         let settings = config.settings.get::<ArchiveSection>().0.clone();
-        let (Some(monitor), Some(board), Some(folder)) =
-            (&self.monitor, &self.board, &self.history)
-        else {
+        let (Some(monitor), Some(board)) = (&self.monitor, &self.board) else {
+            return Ok(());
+        };
+        let Some(storage) = &monitor.storage else {
             return Ok(());
         };
         if self.thread.as_ref().map(|thread| &thread.settings) == settings.as_ref() {
@@ -103,7 +100,7 @@ impl Archive {
                 settings: settings.clone(),
                 history: LocalHistory {
                     live: monitor.live.clone(),
-                    folder: folder.clone(),
+                    folder: storage.join(heartprobe_history::FOLDER),
                 },
                 leadership: monitor.leadership.clone(),
                 board: board.clone(),
@@ -121,15 +118,6 @@ impl Archive {
 impl Feature for Archive {
     fn section(&self) -> Option<Section> {
         Some(config::SECTION)
-    }
-
-    fn open<'a>(
-        &'a mut self,
-        _flags: &'a ArgMatches,
-        storage: &'a Path,
-    ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
-        self.history = Some(storage.join(heartprobe_history::FOLDER));
-        Box::pin(async { Ok(()) })
     }
 
     fn attach(&mut self, live: &Live, config: &FeatureConfig) -> Option<Arc<dyn Topic>> {

@@ -257,9 +257,10 @@ impl Daemon {
     ///
     /// # Errors
     /// When a feature cannot open its port or start its thread.
-    pub fn start_features(&mut self) -> anyhow::Result<Routes> {
-        self.features
-            .start(&self.monitor.handle(), &self.feature_config)
+    pub fn start_features(&mut self, storage: &Path) -> anyhow::Result<Routes> {
+        let mut monitor = self.monitor.handle();
+        monitor.storage = Some(storage.to_owned());
+        self.features.start(&monitor, &self.feature_config)
     }
 
     /// Starts to probe the first fleet.

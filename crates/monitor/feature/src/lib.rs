@@ -5,7 +5,10 @@
 
 pub mod worker;
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use clap::{ArgMatches, Command};
 pub use futures_util::future::LocalBoxFuture;
@@ -86,6 +89,8 @@ pub struct MonitorHandle {
     pub leadership: watch::Receiver<Leadership>,
     /// The monitors of its cluster, if it belongs to one.
     pub members: Option<watch::Receiver<Members>>,
+    /// The storage folder. The demo has none.
+    pub storage: Option<PathBuf>,
 }
 
 /// All features of a program.

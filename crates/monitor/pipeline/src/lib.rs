@@ -252,7 +252,7 @@ impl Monitor {
         Some(view.clone())
     }
 
-    /// Returns the monitor as features see it.
+    /// Returns the monitor as features see it, without a storage folder.
     pub fn handle(&self) -> MonitorHandle {
         let alone = || watch::Sender::new(Leadership::alone()).subscribe();
         let cluster = self.cluster.as_ref();
@@ -261,6 +261,7 @@ impl Monitor {
             metrics: self.metrics.clone(),
             leadership: cluster.map_or_else(alone, |(_, candidacy)| candidacy.leadership()),
             members: cluster.map(|(view, _)| view.members.clone()),
+            storage: None,
         }
     }
 
