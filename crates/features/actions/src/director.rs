@@ -67,21 +67,14 @@ pub struct ActionOptions {
     pub folder: PathBuf,
 }
 
-/// A message to the director.
-pub enum DirectorMessage {
-    /// These are the rules from now on.
-    Rules(ActionRules),
-    /// A message or command was carried out, or failed.
-    Finished {
-        /// The number of the runner that sent it.
-        runner: u64,
-        /// The targets, services or incidents of its orders.
-        subjects: Vec<Subject>,
-        /// The state that an operator has set in HAProxy, or why it failed.
-        result: Result<AdminState, DeliveryError>,
-    },
-    /// The monitor stops.
-    End,
+/// A message or command that was carried out, or has failed.
+pub struct FinishedDelivery {
+    /// The number of the runner that sent it.
+    runner: u64,
+    /// The targets, services or incidents of its orders.
+    subjects: Vec<Subject>,
+    /// The state that an operator has set in HAProxy, or why it failed.
+    result: Result<AdminState, DeliveryError>,
 }
 
 /// All rules at work.
@@ -90,7 +83,7 @@ pub struct Director {
     metrics: Arc<ActionMetrics>,
     storage: ActionStorage,
     runtime: Handle,
-    notices: mpsc::Sender<DirectorMessage>,
+    notices: mpsc::Sender<FinishedDelivery>,
     runners: Vec<RuleRunner>,
     /// The rate limit of each receiver of webhooks.
     paces: HashMap<ReceiverId, Pace>,
@@ -125,7 +118,7 @@ impl Director {
     pub fn new(
         options: ActionOptions,
         runtime: Handle,
-        notices: mpsc::Sender<DirectorMessage>,
+        notices: mpsc::Sender<FinishedDelivery>,
     ) -> std::io::Result<Self> {
         Ok(Self {
             metrics: Arc::new(ActionMetrics::new(&options.metrics)),
@@ -150,23 +143,29 @@ impl Director {
         })
     }
 
-    /// Runs until it receives [`DirectorMessage::End`].
-    pub fn run(mut self, rules: &ActionRules, inbox: &mpsc::Receiver<DirectorMessage>) {
+    /// Follows `rules`, and then those from the `inbox`, until that closes.
+    pub fn run(
+        mut self,
+        rules: &ActionRules,
+        inbox: &mpsc::Receiver<ActionRules>,
+        notices: &mpsc::Receiver<FinishedDelivery>,
+    ) {
         // The verdicts may be those of the last run.
         self.observation.interrupt(clock::monotonic());
         self.set_rules(rules);
         loop {
-            match inbox.recv_timeout(CHECK_INTERVAL) {
-                Ok(DirectorMessage::Rules(rules)) => self.set_rules(&rules),
-                Ok(DirectorMessage::Finished {
-                    runner,
-                    subjects,
-                    result,
-                }) => self.finish(runner, &subjects, &result),
-                Err(mpsc::RecvTimeoutError::Timeout) => {}
-                Ok(DirectorMessage::End) | Err(mpsc::RecvTimeoutError::Disconnected) => break,
+            if let Ok(finished) = notices.recv_timeout(CHECK_INTERVAL) {
+                self.finish(finished.runner, &finished.subjects, &finished.result);
+            }
+            match inbox.try_recv() {
+                Ok(rules) => self.set_rules(&rules),
+                Err(mpsc::TryRecvError::Empty) => {}
+                Err(mpsc::TryRecvError::Disconnected) => break,
             }
             self.poll(clock::monotonic());
+        }
+        for finished in notices.try_iter() {
+            self.finish(finished.runner, &finished.subjects, &finished.result);
         }
         self.save();
     }

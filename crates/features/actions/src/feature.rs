@@ -1,17 +1,14 @@
 //! Connects actions to the monitor.
 
 use std::{
-    convert::Infallible,
-    io,
     sync::{Arc, mpsc},
-    thread,
     time::Duration,
 };
 
 use anyhow::Context as _;
 use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
-use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle};
+use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle, worker::Worker};
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::threads;
 use heartprobe_web::Routes;
@@ -21,7 +18,7 @@ use crate::{
     ActionRules,
     config::{self, ActionSettings},
     control,
-    director::{ActionOptions, Director, DirectorMessage},
+    director::{ActionOptions, Director},
     health,
     shared_orders::SharedOrders,
     storage,
@@ -33,7 +30,7 @@ const END_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The feature.
 #[derive(Default)]
 pub struct Actions {
-    director: Option<DirectorThread>,
+    director: Option<Worker<ActionRules>>,
 }
 
 impl Feature for Actions {
@@ -57,11 +54,15 @@ impl Feature for Actions {
         // Without a storage folder nothing is carried out.
         if let Some(folder) = storage {
             router = router.merge(control::router(folder.clone(), live.maintenance.clone()));
-            let director = DirectorThread::start(ActionOptions {
+            let options = ActionOptions {
                 live,
                 metrics,
                 leadership,
                 folder,
+            };
+            let runtime = Handle::current();
+            let director = Worker::start("actions", END_TIMEOUT, move |inbox| {
+                direct(options, runtime, &inbox);
             });
             self.director = Some(director.context("starting the thread of actions")?);
             self.reload(config);
@@ -71,61 +72,29 @@ impl Feature for Actions {
 
     fn reload(&mut self, config: &FeatureConfig) {
         if let Some(director) = &self.director {
-            director.set_rules(config.settings.get::<ActionSettings>().rules.clone());
+            director.send(config.settings.get::<ActionSettings>().rules.clone());
         }
     }
 }
 
-/// The thread of the director, until this is dropped.
-#[derive(Debug)]
-struct DirectorThread {
-    notices: mpsc::Sender<DirectorMessage>,
-    /// Disconnects when the thread has ended.
-    ended: mpsc::Receiver<Infallible>,
-}
-
-impl DirectorThread {
-    /// Starts the director's thread, which waits for the first rules.
-    ///
-    /// # Errors
-    /// If no thread can be started.
-    fn start(options: ActionOptions) -> io::Result<Self> {
-        let (notices, inbox) = mpsc::channel();
-        let (own, runtime) = (notices.clone(), Handle::current());
-        let (running, ended) = mpsc::channel();
-        let thread = thread::Builder::new().name("actions".into());
-        thread.spawn(move || {
-            let _running = running;
-            threads::lower_priority();
-            let Ok(DirectorMessage::Rules(mut rules)) = inbox.recv() else {
-                return;
-            };
-            storage::warn_of_removed(&options.folder, &rules);
-            // Without rules there are neither files nor metrics of them.
-            while rules.is_empty() {
-                let Ok(DirectorMessage::Rules(new)) = inbox.recv() else {
-                    return;
-                };
-                rules = new;
-            }
-            match Director::new(options, runtime, own) {
-                Ok(director) => director.run(&rules, &inbox),
-                Err(error) => tracing::error!("no action is carried out: {error}"),
-            }
-        })?;
-        Ok(Self { notices, ended })
-    }
-
-    /// Follows these rules from now on.
-    fn set_rules(&self, rules: ActionRules) {
-        // The thread runs until this value is dropped.
-        let _ = self.notices.send(DirectorMessage::Rules(rules));
-    }
-}
-
-impl Drop for DirectorThread {
-    fn drop(&mut self) {
-        let _ = self.notices.send(DirectorMessage::End);
-        let _ = self.ended.recv_timeout(END_TIMEOUT);
+/// Follows the rules from the inbox, until that closes.
+fn direct(options: ActionOptions, runtime: Handle, inbox: &mpsc::Receiver<ActionRules>) {
+    threads::lower_priority();
+    let Ok(first) = inbox.recv() else {
+        return;
+    };
+    storage::warn_of_removed(&options.folder, &first);
+    // Without rules there are neither files nor metrics of them.
+    let Some(rules) = [first]
+        .into_iter()
+        .chain(inbox)
+        .find(|rules| !rules.is_empty())
+    else {
+        return;
+    };
+    let (sender, notices) = mpsc::channel();
+    match Director::new(options, runtime, sender) {
+        Ok(director) => director.run(&rules, inbox, &notices),
+        Err(error) => tracing::error!("no action is carried out: {error}"),
     }
 }

@@ -6,7 +6,7 @@ use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_os::{clock, random};
 use heartprobe_time::Moment;
 
-use super::{Director, DirectorMessage, save, webhook};
+use super::{Director, FinishedDelivery, save, webhook};
 use crate::{
     Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger, orders::OrderFate,
     runner::RuleRunner, shared_orders::AdminState,
@@ -105,7 +105,7 @@ impl Director {
                 action => action.carry_out(&events[0], &context).await,
             };
             // The director may have ended meanwhile.
-            let _ = notices.send(DirectorMessage::Finished {
+            let _ = notices.send(FinishedDelivery {
                 runner: number,
                 subjects,
                 result,
