@@ -1,30 +1,22 @@
 //! Connects the archive to the monitor.
 
-use std::{
-    convert::Infallible,
-    io,
-    sync::Arc,
-    thread::{self, JoinHandle},
-};
+use std::{io, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
-use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle};
+use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle, worker::Worker};
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::threads;
 use heartprobe_web::{Routes, page::View};
-use tokio::{
-    runtime::{Builder, Handle},
-    sync::{oneshot, watch},
-};
+use tokio::{runtime::Builder, sync::watch};
 
 use crate::{
     api::{self, Readers},
+    archiver::Archiver,
     board::ArchiveBoard,
-    config::{self, ArchiveSection, ArchiveSettings},
+    config::{self, ArchiveSection},
     upload::LocalHistory,
-    worker::Worker,
 };
 
 const VIEW: View = View {
@@ -39,47 +31,33 @@ const VIEW: View = View {
 pub struct Archive {
     board: Option<Arc<ArchiveBoard>>,
     monitor: Option<MonitorHandle>,
-    thread: Option<ArchiveThread>,
+    thread: Option<Worker>,
+    /// The thread serves these readers, and ends when they are replaced or dropped.
     readers: watch::Sender<Option<Arc<Readers>>>,
 }
 
-/// The thread, which ends when this is dropped. Nobody waits for that: the database may hang.
-struct ArchiveThread {
-    settings: Arc<ArchiveSettings>,
-    runtime: Handle,
-    thread: JoinHandle<()>,
-    _stop: oneshot::Sender<Infallible>,
-}
-
-impl ArchiveThread {
-    fn start(worker: Worker) -> io::Result<Self> {
-        let runtime = Builder::new_current_thread().enable_all().build()?;
-        let (stop, stopped) = oneshot::channel();
-        let (settings, handle) = (worker.settings.clone(), runtime.handle().clone());
-        let thread = thread::Builder::new()
-            .name("archive".into())
-            .spawn(move || {
-                // The threads that it starts inherit this.
-                threads::lower_priority();
-                runtime.block_on(async {
-                    tokio::select! {
-                        biased;
-                        _ = stopped => {}
-                        never = worker.run() => match never {},
-                    }
-                });
-                runtime.shutdown_background();
-            })?;
-        Ok(Self {
-            settings,
-            runtime: handle,
-            thread,
-            _stop: stop,
-        })
-    }
-}
-
 impl Archive {
+    /// Starts the thread. Nobody waits for its end, because the database may hang.
+    fn start_thread(&self, archiver: Archiver) -> io::Result<Worker> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let readers = Readers::new(archiver.settings.clone(), runtime.handle().clone());
+        self.readers.send_replace(Some(readers.into()));
+        let mut readers = self.readers.subscribe();
+        let started = Worker::start("archive", Duration::ZERO, move |_| {
+            // The threads that it starts inherit this.
+            threads::lower_priority();
+            runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    _ = readers.changed() => {}
+                    never = archiver.run() => match never {},
+                }
+            });
+            runtime.shutdown_background();
+        });
+        started.inspect_err(|_| drop(self.readers.send_replace(None)))
+    }
+
     /// Starts, restarts or ends the thread.
     fn configure(&mut self, config: &FeatureConfig) -> anyhow::Result<()> {
         let settings = config.settings.get::<ArchiveSection>().0.clone();
@@ -89,15 +67,21 @@ impl Archive {
         let Some(storage) = &monitor.storage else {
             return Ok(());
         };
-        if self.thread.as_ref().map(|thread| &thread.settings) == settings.as_ref() {
+        if self
+            .readers
+            .borrow()
+            .as_ref()
+            .map(|readers| &readers.settings)
+            == settings.as_ref()
+        {
             return Ok(());
         }
         self.thread = None;
         self.readers.send_replace(None);
         board.reset(settings.as_ref().map(|settings| &*settings.cluster));
         if let Some(settings) = settings {
-            let thread = ArchiveThread::start(Worker {
-                settings: settings.clone(),
+            let thread = self.start_thread(Archiver {
+                settings,
                 history: LocalHistory {
                     live: monitor.live.clone(),
                     folder: storage.join(heartprobe_history::FOLDER),
@@ -105,11 +89,7 @@ impl Archive {
                 leadership: monitor.leadership.clone(),
                 board: board.clone(),
             });
-            let thread = self
-                .thread
-                .insert(thread.context("starting the thread of the archive")?);
-            self.readers
-                .send_replace(Some(Readers::new(settings, thread.runtime.clone()).into()));
+            self.thread = Some(thread.context("starting the thread of the archive")?);
         }
         Ok(())
     }
@@ -145,8 +125,6 @@ impl Feature for Archive {
     }
 
     fn has_failed(&self) -> bool {
-        self.thread
-            .as_ref()
-            .is_some_and(|archive| archive.thread.is_finished())
+        self.thread.as_ref().is_some_and(Worker::has_ended)
     }
 }

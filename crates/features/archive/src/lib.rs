@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod api;
+mod archiver;
 mod board;
 mod config;
 mod database;
@@ -17,7 +18,6 @@ mod schema;
 mod tls;
 mod types;
 mod upload;
-mod worker;
 
 pub use self::{
     feature::Archive,

@@ -26,7 +26,7 @@ const LIMITS: Limits = Limits {
 const PLACES: usize = 3;
 
 pub(crate) struct Readers {
-    settings: Arc<ArchiveSettings>,
+    pub settings: Arc<ArchiveSettings>,
     /// The archive's thread, since a large answer must not hold up the monitor's event loop.
     runtime: Handle,
     places: Semaphore,

@@ -27,14 +27,14 @@ const BREAK: u32 = 3;
 /// How often a monitor that is starting looks whether it is ready.
 const START_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(crate) struct Worker {
+pub(crate) struct Archiver {
     pub settings: Arc<ArchiveSettings>,
     pub history: LocalHistory,
     pub leadership: watch::Receiver<Leadership>,
     pub board: Arc<ArchiveBoard>,
 }
 
-impl Worker {
+impl Archiver {
     pub async fn run(self) -> Infallible {
         // The fleet may be empty until then.
         while !self.history.live.observed.probers.is_ready() {
