@@ -326,7 +326,8 @@ fn clusters_see_each_other_and_notice_a_silent_one() {
             1
         );
         assert!(
-            printed(here, "report --all-clusters").contains("clusters that are stale: ams (until ")
+            printed(here, "report --all-clusters")
+                .contains("clusters that are silent: ams (until ")
         );
         page_shows_both_clusters(here);
     });

@@ -208,7 +208,13 @@ fn describe_gaps(
     time: &Range<u64>,
     label: &str,
 ) -> Vec<String> {
-    let [mut missing, mut stale, mut partial, mut unlabelled] = <[Vec<String>; 4]>::default();
+    let [
+        mut missing,
+        mut silent,
+        mut stale,
+        mut partial,
+        mut unlabelled,
+    ] = <[Vec<String>; 5]>::default();
     for cluster in coverage {
         let name = &cluster.name;
         let Some((first, archived)) = cluster.first.zip(cluster.archived) else {
@@ -216,7 +222,11 @@ fn describe_gaps(
             continue;
         };
         if cluster.state != ClusterState::Current && archived < time.end {
-            stale.push(format!(
+            let names = match cluster.state {
+                ClusterState::Silent => &mut silent,
+                _ => &mut stale,
+            };
+            names.push(format!(
                 "{name} (until {})",
                 calendar::format(archived, &TimeZone::UTC, "%F %H:%M UTC")
             ));
@@ -233,6 +243,7 @@ fn describe_gaps(
     );
     let reasons = [
         ("clusters without a record of this period", missing),
+        ("clusters that are silent", silent),
         ("clusters that are stale", stale),
         ("clusters that observed only a part of this period", partial),
         (&without_label, unlabelled),
@@ -270,7 +281,8 @@ mod tests {
     fn each_incomplete_cluster_is_named_with_its_reason() {
         let coverage: Vec<ClusterCoverage> = serde_json::from_str(
             r#"[["ams", "current", 100, 0, false], ["fra", "silent", 0, 0, false], ["lon", "stale", null, null, false],
-                ["nyc", "current", 100, 50, true], ["par", "silent", 200, 0, false], ["rom", "current", 100, 0, false]]"#,
+                ["nyc", "current", 100, 50, true], ["par", "silent", 200, 0, false], ["rom", "current", 100, 0, false],
+                ["sin", "stale", 0, 0, false]]"#,
         )
         .unwrap();
         let sums = [Sum {
@@ -280,13 +292,15 @@ mod tests {
             ..Sum::default()
         }];
         let said = describe_gaps(&coverage, &sums, &(0..100), "rack");
-        let names: Vec<_> = said
-            .iter()
-            .map(|reason| reason.split_once(": ").unwrap().1)
-            .collect();
         assert_eq!(
-            names,
-            ["lon", "fra (until 1970-01-01 00:00 UTC)", "nyc, rom", "nyc"]
+            said[..4],
+            [
+                "clusters without a record of this period: lon",
+                "clusters that are silent: fra (until 1970-01-01 00:00 UTC)",
+                "clusters that are stale: sin (until 1970-01-01 00:00 UTC)",
+                "clusters that observed only a part of this period: nyc, rom",
+            ]
         );
+        assert!(matches!(&said[4..], [last] if last.ends_with("1,000 values: nyc")));
     }
 }
