@@ -18,6 +18,9 @@ const SILENCES: RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::fr
 
 const EXPECTED_URL: &str = "expected postgres://USER@HOST:PORT/DATABASE";
 
+pub(crate) const NO_PASSWORD: &str =
+    "the file is empty; write the password of the database's user into it";
+
 /// The archive of a configuration; `None`: there is none.
 #[derive(Debug, Default)]
 pub(crate) struct ArchiveSection(pub Option<Arc<ArchiveSettings>>);
@@ -93,11 +96,12 @@ fn read(field: &Field<'_>) -> Option<ArchiveSettings> {
     {
         keys.tls_config.report(format!("{error:#}"));
     }
+    let password = keys.password_file.secret();
+    if password.as_ref().is_some_and(|text| text.trim().is_empty()) {
+        keys.password_file.report(NO_PASSWORD);
+    }
     Some(ArchiveSettings {
-        password_file: keys
-            .password_file
-            .secret()
-            .and_then(|_| keys.password_file.file()),
+        password_file: password.and_then(|_| keys.password_file.file()),
         retention: keys.retention.duration(&RETENTIONS).unwrap_or(RETENTION),
         silent_after: keys
             .silent_after
@@ -237,6 +241,10 @@ mod tests {
             (
                 "password_file: sesame",
                 "archive.password_file: there is no such file",
+            ),
+            (
+                "password_file: /dev/null",
+                "archive.password_file: the file is empty",
             ),
             ("tls_config: {ca_file: none.pem}", "archive.tls_config: "),
             ("retention: 1h", "archive.retention: 1h is out of range"),

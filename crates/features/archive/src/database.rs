@@ -11,7 +11,11 @@ use tokio_postgres::{
     types::{ToSql, Type},
 };
 
-use crate::{config::ArchiveSettings, error::ArchiveError, tls::Tls};
+use crate::{
+    config::{ArchiveSettings, NO_PASSWORD},
+    error::ArchiveError,
+    tls::Tls,
+};
 
 const OLDEST_SERVER: u32 = 15;
 
@@ -41,7 +45,13 @@ impl Drop for Database {
 fn read_credentials(settings: &ArchiveSettings) -> anyhow::Result<(Config, Tls)> {
     let mut server = settings.server.clone();
     if let Some(file) = &settings.password_file {
-        server.password(read_secret(file).with_context(|| file.display().to_string())?);
+        let password = read_secret(file).with_context(|| file.display().to_string())?;
+        anyhow::ensure!(
+            !password.trim().is_empty(),
+            "{}: {NO_PASSWORD}",
+            file.display()
+        );
+        server.password(password);
     }
     let tls = settings
         .has_tls()
