@@ -281,6 +281,8 @@ fn clusters_see_each_other_and_notice_a_silent_one() {
         "status --all-clusters",
         "warning ams: fleet: 1 of 33 hosts down since",
     );
+    until_printed(here, "report --all-clusters --by rack", "fra/r05");
+    until_printed(here, "report --all-clusters --by rack", "ams/r05");
     let past = printed(here, "incidents --all-clusters --since 1h --kind down");
     assert_eq!(
         past.lines()
