@@ -7,7 +7,7 @@ use std::{
 };
 
 use heartprobe_incidents::Incident;
-use heartprobe_live::incidents::{IncidentBoard, archive, report::IncidentReport};
+use heartprobe_live::incidents::{IncidentBoard, RECENT, archive, report::IncidentReport};
 use heartprobe_os::threads;
 
 use crate::{
@@ -52,6 +52,15 @@ impl IncidentUpload {
         }
     }
 
+    /// Returns whether unwritten incidents may have left the memory, as when the database has refused writes for long.
+    fn needs_disk(&self, board: &IncidentBoard) -> bool {
+        let current = board.current();
+        let oldest = current.ended().nth(RECENT - 1);
+        self.ended.as_ref().is_none_or(|written| {
+            oldest.is_some_and(|oldest| !written.contains(&oldest.headline.id))
+        })
+    }
+
     /// Writes the open incidents, and those that have ended `since` a time in ms since the Unix epoch.
     pub async fn run(
         &mut self,
@@ -61,7 +70,12 @@ impl IncidentUpload {
         since: u64,
     ) -> Result<(), ArchiveError> {
         let mut older = Vec::new();
-        if let Some(folder) = board.folder.get().filter(|_| self.ended.is_none()).cloned() {
+        if let Some(folder) = board
+            .folder
+            .get()
+            .filter(|_| self.needs_disk(board))
+            .cloned()
+        {
             let is_new = move |incident: &Incident| {
                 incident.headline.ended >= Some(since.saturating_sub(MARGIN))
             };
@@ -104,5 +118,29 @@ impl IncidentUpload {
             database.run(END_OTHERS, &[cluster, &json(&open)?]).await?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_live::testing::incident;
+
+    use super::*;
+
+    #[test]
+    fn disk_is_read_again_if_more_incidents_have_ended_than_the_memory_keeps() {
+        let mut upload = IncidentUpload::new(Duration::ZERO);
+        assert!(upload.needs_disk(&IncidentBoard::default()));
+        upload.ended = Some(["0".to_owned()].into());
+        for (ids, needs_disk) in [(1..2, false), (0..RECENT, false), (1..RECENT + 1, true)] {
+            let ended = ids.map(|id| {
+                let mut incident = incident(&id.to_string());
+                incident.headline.ended = Some(id as u64);
+                Arc::new(incident)
+            });
+            let board = IncidentBoard::default();
+            board.publish(Vec::new(), ended.collect());
+            assert_eq!(upload.needs_disk(&board), needs_disk);
+        }
     }
 }
