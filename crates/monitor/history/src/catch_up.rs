@@ -85,16 +85,7 @@ pub(super) fn run(live: &Live, folder: HistoryFolder, closed: &watch::Receiver<(
     };
     let board = live.extensions.board::<HistoryBoard>();
     let absence = board.last_run_end.load(Relaxed)..clock::unix_millis();
-    let mut catch_up = CatchUp {
-        live,
-        ledger: Ledger::open(folder, absence),
-        board,
-        peers,
-        turn: (0, u64::MAX),
-        next_request: Instant::now(),
-        incoming: None,
-        outgoing: HashMap::new(),
-    };
+    let mut catch_up = CatchUp::new(live, peers, Ledger::open(folder, absence));
     let mut logged = None;
     while closed.has_changed().is_ok() {
         if let Err(error) = catch_up.step(&inbox) {
@@ -108,7 +99,20 @@ pub(super) fn run(live: &Live, folder: HistoryFolder, closed: &watch::Receiver<(
     let _ = catch_up.ledger.save();
 }
 
-impl CatchUp<'_> {
+impl<'a> CatchUp<'a> {
+    fn new(live: &'a Live, peers: &'a Peers, ledger: Ledger) -> Self {
+        Self {
+            live,
+            board: live.extensions.board(),
+            peers,
+            ledger,
+            turn: (0, u64::MAX),
+            next_request: Instant::now(),
+            incoming: None,
+            outgoing: HashMap::new(),
+        }
+    }
+
     fn step(&mut self, inbox: &mpsc::Receiver<(usize, Message)>) -> io::Result<()> {
         let message = inbox.recv_timeout(TICK);
         let (ranked, setting) = (self.peers.take_ranked(), self.board.clock.read());

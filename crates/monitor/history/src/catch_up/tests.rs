@@ -34,6 +34,8 @@ use crate::{
     roster::{self, Listing},
 };
 
+mod transfer;
+
 const START: u64 = 1_767_225_600_000;
 const SECOND: u64 = 1_000;
 
@@ -77,7 +79,7 @@ impl Monitor {
         Ledger::open(
             HistoryFolder {
                 path,
-                most: 1 << 20,
+                most: 100 << 20,
             },
             absence,
         )
