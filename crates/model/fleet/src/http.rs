@@ -4,13 +4,17 @@ use std::{
     any::Any,
     fmt,
     hash::{Hash, Hasher},
+    iter,
     net::{IpAddr, SocketAddr},
+    ops::RangeInclusive,
     sync::Arc,
 };
 
+use super::BodyPattern;
+
 const USER_AGENT: &str = concat!("heartprobe/", env!("CARGO_PKG_VERSION"));
 
-/// What an HTTP probe asks. Its query and its headers can be secrets.
+/// What an HTTP probe asks, and which answer it expects. Its query and its headers can be secrets.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct HttpQuery {
     /// Path and query.
@@ -19,9 +23,42 @@ pub struct HttpQuery {
     pub headers: Arc<[(String, String)]>,
     /// Set for HTTPS.
     pub tls: Option<TlsHandle>,
+    /// The statuses of a good answer.
+    pub valid_statuses: Arc<[RangeInclusive<u16>]>,
+    /// What the body of a good answer contains; `None`: the body does not count.
+    pub body: Option<BodyPattern>,
+    /// Set if redirects are followed.
+    pub redirects: Option<RedirectTls>,
+}
+
+/// The settings for redirects to HTTPS.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RedirectTls {
+    /// For the host of the request.
+    pub same_host: TlsHandle,
+    /// The same without client certificate and `server_name`.
+    pub other_hosts: TlsHandle,
+}
+
+impl Default for HttpQuery {
+    fn default() -> Self {
+        Self {
+            path: "/".into(),
+            headers: Arc::default(),
+            tls: None,
+            valid_statuses: Arc::new([200..=399]),
+            body: None,
+            redirects: None,
+        }
+    }
 }
 
 impl HttpQuery {
+    /// Returns whether a server may show it a certificate.
+    pub const fn may_use_tls(&self) -> bool {
+        self.tls.is_some() || self.redirects.is_some()
+    }
+
     /// Returns the port of its scheme.
     pub const fn usual_port(&self) -> u16 {
         if self.tls.is_some() { 443 } else { 80 }
@@ -34,18 +71,39 @@ impl HttpQuery {
         Some(value)
     }
 
-    /// Returns the request for a target at `to`, which may have a DNS `name`.
-    pub fn request(&self, name: Option<&str>, to: SocketAddr) -> Vec<u8> {
-        let mut host = match (name, to.ip()) {
-            (Some(name), _) => name.trim_end_matches('.').to_owned(),
-            (None, IpAddr::V4(ip)) => ip.to_string(),
-            (None, IpAddr::V6(ip)) => format!("[{ip}]"),
-        };
-        if to.port() != self.usual_port() {
-            host = format!("{host}:{}", to.port());
+    /// Returns the same request with this `Host`.
+    #[must_use]
+    pub fn with_host(self, host: &str) -> Self {
+        let others = self
+            .headers
+            .iter()
+            .filter(|(name, _)| !name.eq_ignore_ascii_case("host"));
+        let host = ("Host".to_owned(), host.to_owned());
+        Self {
+            headers: iter::once(host).chain(others.cloned()).collect(),
+            ..self
         }
+    }
+
+    /// Returns the `Host` for a target at `to`, which may have a DNS `name`.
+    pub fn host(&self, name: Option<&str>, to: SocketAddr) -> String {
+        let host = match (self.header("host"), name, to.ip()) {
+            (Some(host), ..) => return host.to_owned(),
+            (_, Some(name), _) => name.trim_end_matches('.').to_owned(),
+            (_, None, IpAddr::V4(ip)) => ip.to_string(),
+            (_, None, IpAddr::V6(ip)) => format!("[{ip}]"),
+        };
+        if to.port() == self.usual_port() {
+            host
+        } else {
+            format!("{host}:{}", to.port())
+        }
+    }
+
+    /// Returns the request, given its [host](Self::host).
+    pub fn request(&self, host: &str) -> Vec<u8> {
         let usual = [
-            ("Host", &*host),
+            ("Host", host),
             ("User-Agent", USER_AGENT),
             ("Accept", "*/*"),
             ("Connection", "close"),
@@ -97,11 +155,10 @@ mod tests {
     fn request_names_the_host_unless_a_header_does() {
         let mut query = HttpQuery {
             path: "/healthz?a=b".into(),
-            headers: Arc::default(),
-            tls: None,
+            ..HttpQuery::default()
         };
         let request = |query: &HttpQuery, name, to: &str| {
-            String::from_utf8(query.request(name, to.parse().unwrap())).unwrap()
+            String::from_utf8(query.request(&query.host(name, to.parse().unwrap()))).unwrap()
         };
         assert_eq!(
             request(&query, Some("a.example."), "192.0.2.1:80"),

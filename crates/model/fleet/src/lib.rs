@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod address;
+mod body_pattern;
 mod capacity;
 mod detail;
 mod difference;
@@ -49,11 +50,12 @@ use probe_common::{
 
 pub use self::{
     address::TargetAddress,
+    body_pattern::{BodyPattern, BodyPatternError, BodySearch},
     capacity::{Capacity, MOST_CLASSES, MOST_GROUPS},
     detail::Detail,
     difference::{FleetChange, difference},
     hash::mix,
-    http::{HttpQuery, TlsHandle},
+    http::{HttpQuery, RedirectTls, TlsHandle},
     id::{ServiceId, TargetId},
     identity::Identity,
     index::Index,

@@ -4,7 +4,7 @@ mod head;
 
 use std::{fmt, net::IpAddr};
 
-pub use self::head::HeadReader;
+pub use self::head::{Framing, Head, HeadReader};
 use crate::rejection::RejectionReason;
 
 /// The result of one connection.
@@ -75,13 +75,25 @@ pub enum Failure {
     Handshake,
     /// Only the monitors of the cluster that probe it know the reason.
     Elsewhere,
-    /// A status outside of 200 to 399.
+    /// The body does not match `body_matches`.
+    BodyMismatch,
+    /// The body breaks off, is malformed, or is incomplete at the timeout.
+    BodyIncomplete,
+    /// It redirects more often than a probe follows.
+    TooManyRedirects,
+    /// It redirects to something that a probe does not follow.
+    RedirectInvalid,
+    /// It redirects to a name that does not exist.
+    RedirectName,
+    /// It redirects to a server that accepts no connection.
+    RedirectUnreachable,
+    /// A status that `valid_status_codes` does not have.
     Status(u16),
 }
 
 impl Failure {
     /// All but statuses. Their positions are saved on disk: add new ones at the end.
-    const NUMBERED: [Self; 16] = [
+    const NUMBERED: [Self; 22] = [
         Self::Refused,
         Self::Closed,
         Self::Timeout,
@@ -98,6 +110,12 @@ impl Failure {
         Self::CertificateUnsupported,
         Self::NoCommonAlgorithm,
         Self::TlsVersion,
+        Self::BodyMismatch,
+        Self::BodyIncomplete,
+        Self::TooManyRedirects,
+        Self::RedirectInvalid,
+        Self::RedirectName,
+        Self::RedirectUnreachable,
     ];
 
     /// Encodes the failure. An HTTP status is its own number, and all other failures are below 100.
@@ -144,6 +162,12 @@ impl fmt::Display for Failure {
             Self::TlsVersion => "the server has neither TLS 1.2 nor 1.3: use probe: tcp",
             Self::Handshake => "the TLS handshake failed",
             Self::Elsewhere => "its HTTP probe fails; the monitors that observe it show the reason",
+            Self::BodyMismatch => "the body does not match body_matches",
+            Self::BodyIncomplete => "the body breaks off, or is incomplete at the timeout",
+            Self::TooManyRedirects => "more than 10 redirects",
+            Self::RedirectInvalid => "redirected to an invalid URL, or to a loopback or link-local address",
+            Self::RedirectName => "redirected to a name that has no address",
+            Self::RedirectUnreachable => "redirected to a server that accepts no connection",
             Self::Status(status) => return write!(f, "HTTP status {status}"),
         })
     }

@@ -337,9 +337,12 @@ impl<'a> TargetReading<'a> {
         since.is_some_and(|&since| self.snapshot.age(since) > noticed)
     }
 
-    /// Returns when the first certificate of its last handshake expires, s since the Unix epoch; `None` unless it is probed by HTTPS.
+    /// Returns when the first certificate of its last handshake expires, s since the Unix epoch; `None` unless its probe uses TLS.
     pub fn certificate_expiry(&self) -> Option<u64> {
-        self.class.http.as_ref()?.tls.as_ref()?;
+        self.class
+            .http
+            .as_ref()
+            .filter(|query| query.may_use_tls())?;
         self.observed().connections.certificate_expiry(self.index)
     }
 

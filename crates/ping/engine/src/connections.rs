@@ -4,6 +4,7 @@
 mod attempt;
 mod dialer;
 mod exchange;
+mod redirects;
 mod worker;
 
 use std::{io, net::SocketAddr, sync::Arc};

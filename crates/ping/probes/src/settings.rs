@@ -1,23 +1,23 @@
-//! The key `http`: the request that `probe: http` sends.
+//! The key `http`: the request that `probe: http` sends, and the answer that it expects.
 
-use std::{fmt, path, sync::Arc};
+use std::{fmt, ops::RangeInclusive, path, sync::Arc};
 
-use heartprobe_fleet::{HttpQuery, TlsHandle};
-use heartprobe_http::client_config;
+use heartprobe_fleet::{BodyPattern, HttpQuery, RedirectTls, TlsHandle};
+use heartprobe_http::{TlsOptions, client_config};
 use heartprobe_values::{url, url::ProbeUrl};
 use heartprobe_yaml::{Field, file::load_file, keys, problem::Errors};
 use hyper::header::{HeaderName, HeaderValue};
 
 use crate::tls::{self as probe_tls, SystemTlsError};
 
-keys!(HttpKeys: path, scheme, headers, tls_config);
+keys!(HttpKeys: path, scheme, headers, tls_config, valid_status_codes, follow_redirects, body_matches);
 
 /// The value of `http`.
 #[derive(Clone, Default)]
 pub struct HttpSettings {
-    path: Option<Arc<str>>,
+    /// The request for plain HTTP.
+    plain: HttpQuery,
     is_https: bool,
-    headers: Arc<[(String, String)]>,
     /// `None`: the authorities of the system.
     tls: Option<TlsHandle>,
 }
@@ -35,11 +35,9 @@ impl HttpSettings {
         let tls = is_https.then(|| self.tls.clone().map_or_else(probe_tls::system, Ok));
         let own = url.and_then(|url| url.path.as_deref()).map(Arc::from);
         Ok(HttpQuery {
-            path: own
-                .or_else(|| self.path.clone())
-                .unwrap_or_else(|| "/".into()),
-            headers: self.headers.clone(),
+            path: own.unwrap_or_else(|| self.plain.path.clone()),
             tls: tls.transpose()?,
+            ..self.plain.clone()
         })
     }
 }
@@ -73,19 +71,76 @@ pub fn read(field: &Field<'_>) -> Option<HttpSettings> {
         headers.push(("Authorization".to_owned(), value));
     }
     let is_https = keys.scheme.word(&[("http", false), ("https", true)]);
+    let path = keys
+        .path
+        .parse(|path| url::check_path(path).map(|()| path.into()));
+    let options = client_config::read_tls_config(&keys.tls_config);
+    let tls = options
+        .as_ref()
+        .and_then(|options| load_tls(&keys.tls_config, options));
+    let redirects = match (keys.follow_redirects.switch(), options.zip(tls.clone())) {
+        (Some(true), Some((options, tls))) => redirect_tls(&keys.tls_config, options, tls),
+        (Some(true), None) => keys
+            .follow_redirects
+            .accept(probe_tls::system())
+            .map(|tls| RedirectTls {
+                same_host: tls.clone(),
+                other_hosts: tls,
+            }),
+        _ => None,
+    };
+    let usual = HttpQuery::default();
     Some(HttpSettings {
-        path: keys
-            .path
-            .parse(|path| url::check_path(path).map(|()| path.into())),
+        plain: HttpQuery {
+            path: path.unwrap_or(usual.path),
+            headers: headers.into(),
+            valid_statuses: read_statuses(&keys.valid_status_codes).unwrap_or(usual.valid_statuses),
+            body: keys.body_matches.parse(BodyPattern::new),
+            redirects,
+            ..usual
+        },
         is_https: is_https.unwrap_or(keys.tls_config.is_given()),
-        headers: headers.into(),
-        tls: read_tls(&keys.tls_config),
+        tls,
     })
 }
 
-fn read_tls(field: &Field<'_>) -> Option<TlsHandle> {
-    let options = client_config::read_tls_config(field)?;
-    field.accept(probe_tls::load(&options).map_err(|error| format!("{error:#}")))
+fn load_tls(field: &Field<'_>, options: &TlsOptions) -> Option<TlsHandle> {
+    field.accept(probe_tls::load(options).map_err(|error| format!("{error:#}")))
+}
+
+fn redirect_tls(
+    field: &Field<'_>,
+    options: TlsOptions,
+    same_host: TlsHandle,
+) -> Option<RedirectTls> {
+    let anonymous = TlsOptions {
+        identity: None,
+        server_name: None,
+        ..options
+    };
+    Some(RedirectTls {
+        same_host,
+        other_hosts: load_tls(field, &anonymous)?,
+    })
+}
+
+fn read_statuses(field: &Field<'_>) -> Option<Arc<[RangeInclusive<u16>]>> {
+    let list = field.given()?.required_list("200, 401");
+    Some(list.list(|status| status.parse(statuses)).into())
+}
+
+/// Reads a status such as `401`, or a class such as `2xx`.
+fn statuses(text: &str) -> Result<RangeInclusive<u16>, String> {
+    match (
+        text.parse::<u16>(),
+        text.strip_suffix("xx").map(str::parse::<u16>),
+    ) {
+        (Ok(status @ 100..=999), _) => Ok(status..=status),
+        (_, Some(Ok(class @ 2..=5))) => Ok(class * 100..=class * 100 + 99),
+        _ => Err(format!(
+            "invalid status {text:?}: expected a code such as 401, or 2xx, 3xx, 4xx or 5xx"
+        )),
+    }
 }
 
 fn read_headers(field: &Field<'_>) -> Vec<(String, String)> {

@@ -58,18 +58,15 @@ pub fn system() -> Result<TlsHandle, SystemTlsError> {
     SYSTEM.clone()
 }
 
-/// Begins a session with the server at `ip`. Its certificate must have the configured `server_name`, else `name`, else the address.
+/// Begins a session with the server at `ip`. Its certificate must have the configured `server_name`, else the name in `host`, else the
+/// address.
 ///
 /// # Errors
 /// If the system has no random numbers.
-pub fn begin(
-    tls: &TlsHandle,
-    name: Option<&str>,
-    ip: IpAddr,
-) -> Result<ClientConnection, TlsError> {
+pub fn begin(tls: &TlsHandle, host: &str, ip: IpAddr) -> Result<ClientConnection, TlsError> {
     let tls = tls.0.downcast_ref::<ProbeTls>();
     let tls = tls.ok_or_else(|| TlsError::General("not the settings of a probe".into()))?;
-    let name = tls.server_name.as_deref().or(name);
+    let name = tls.server_name.as_deref().or(host.split(':').next());
     let name =
         name.and_then(|name| ServerName::try_from(name.trim_end_matches('.').to_owned()).ok());
     ClientConnection::new(tls.config.clone(), name.unwrap_or(ip.into()))

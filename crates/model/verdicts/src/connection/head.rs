@@ -1,13 +1,38 @@
-//! Finds the status of an HTTP response (RFC 9112) and the end of its headers. No header is stored, so thousands of slow responses
-//! take no memory.
+//! Reads the head of an HTTP response (RFC 9112). Only the current line is stored, so thousands of slow responses take little memory.
 
 use super::Failure;
 
 /// The beginning of an answer; `#` stands for a digit.
 const STATUS_LINE: &[u8] = b"HTTP/1.# ###";
 
+/// The longest header that is read, bytes. Longer ones are skipped.
+const LONGEST_LINE: usize = 8 << 10;
+
+/// What a probe needs of a head.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Head {
+    /// The status.
+    pub status: u16,
+    /// The header `Location`.
+    pub location: Option<String>,
+    /// Where the body ends.
+    pub framing: Framing,
+}
+
+/// How the end of a body is marked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Framing {
+    /// The server closes the connection.
+    #[default]
+    Close,
+    /// It has this many bytes.
+    Length(u64),
+    /// Its last chunk is empty.
+    Chunked,
+}
+
 /// Reads the head of an answer, part by part.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct HeadReader {
     /// Bytes so far, including those of interim answers.
     total: usize,
@@ -16,18 +41,20 @@ pub struct HeadReader {
     /// The version's last digit and the status, as one number.
     digits: u16,
     is_line_empty: bool,
+    line: Vec<u8>,
+    head: Head,
 }
 
 impl HeadReader {
     /// The longest head.
     pub const MOST_BYTES: usize = 64 << 10;
 
-    /// Reads the next bytes. Returns the status once the head is complete.
+    /// Consumes the next bytes, up to the end of the head. Returns the head once it is complete.
     ///
     /// # Errors
-    /// If the status is not 200 to 399, or there is none.
-    pub fn read(&mut self, bytes: &[u8]) -> Result<Option<u16>, Failure> {
-        for &byte in bytes {
+    /// If the answer is not HTTP, or its head is too long.
+    pub fn read(&mut self, bytes: &mut &[u8]) -> Result<Option<Head>, Failure> {
+        while let Some(&byte) = bytes.split_off_first() {
             self.total += 1;
             if self.total > Self::MOST_BYTES {
                 return Err(Failure::EndlessHeaders);
@@ -52,14 +79,47 @@ impl HeadReader {
                             ..Self::default()
                         };
                     }
-                    status @ 200..400 => return Ok(Some(status)),
-                    status => return Err(Failure::Status(status)),
+                    status => return Ok(Some(self.finish(status))),
                 },
                 (None, b'\r') => {}
-                (None, _) => self.is_line_empty = byte == b'\n',
+                (None, b'\n') => self.end_line(),
+                (None, _) => {
+                    self.is_line_empty = false;
+                    if self.line.len() <= LONGEST_LINE {
+                        self.line.push(byte);
+                    }
+                }
             }
         }
         Ok(None)
+    }
+
+    fn end_line(&mut self) {
+        let line = String::from_utf8_lossy(&self.line);
+        if let Some((name, value)) = line.split_once(':').filter(|_| line.len() <= LONGEST_LINE) {
+            let (head, value) = (&mut self.head, value.trim());
+            if name.eq_ignore_ascii_case("location") && !value.is_empty() {
+                head.location = Some(value.to_owned());
+            } else if name.eq_ignore_ascii_case("transfer-encoding")
+                && value.eq_ignore_ascii_case("chunked")
+            {
+                head.framing = Framing::Chunked;
+            } else if name.eq_ignore_ascii_case("content-length") && head.framing == Framing::Close
+            {
+                head.framing = value.parse().map_or(Framing::Close, Framing::Length);
+            }
+        }
+        self.line.clear();
+        self.is_line_empty = true;
+    }
+
+    fn finish(&mut self, status: u16) -> Head {
+        // These have no body, whatever their headers say.
+        if matches!(status, 101 | 204 | 304) {
+            self.head.framing = Framing::Length(0);
+        }
+        self.head.status = status;
+        std::mem::take(&mut self.head)
     }
 }
 
@@ -71,7 +131,10 @@ mod tests {
 
     fn read_in_parts(answer: &[u8], size: usize) -> Result<Option<u16>, Failure> {
         let mut reader = HeadReader::default();
-        let mut results = answer.chunks(size).map(|part| reader.read(part));
+        let mut results = answer.chunks(size).map(|mut part| {
+            let head = reader.read(&mut part)?;
+            Ok(head.map(|head| head.status))
+        });
         results
             .find(|result| *result != Ok(None))
             .unwrap_or(Ok(None))
@@ -83,11 +146,11 @@ mod tests {
             ("HTTP/1.1 200 OK\r\nA: b\r\n\r\nbody", Ok(Some(200))),
             ("HTTP/1.0 399\n\n", Ok(Some(399))),
             ("HTTP/1.1 200 OK\r\nA: b\r\n", Ok(None)),
-            ("HTTP/1.1 400 Bad\r\n\r\n", Err(Failure::Status(400))),
-            ("HTTP/1.1 101 Go\r\n\r\n", Err(Failure::Status(101))),
+            ("HTTP/1.1 400 Bad\r\n\r\n", Ok(Some(400))),
+            ("HTTP/1.1 101 Go\r\n\r\n", Ok(Some(101))),
             (
                 "HTTP/1.1 103 Hints\r\nLink: a\r\n\r\nHTTP/1.1 503 No\r\n\r\n",
-                Err(Failure::Status(503)),
+                Ok(Some(503)),
             ),
             ("HTTP/1.1 2000\r\n\r\n", Err(Failure::NotHttp)),
             ("HTTP/1.1 099\r\n\r\n", Err(Failure::NotHttp)),
@@ -97,6 +160,37 @@ mod tests {
             for size in [1, 7, 1000] {
                 assert_eq!(read_in_parts(answer.as_bytes(), size), expected, "{answer}");
             }
+        }
+    }
+
+    #[test]
+    fn location_and_framing_are_read_and_the_body_is_left() {
+        let long = format!("302 Go\r\nLocation: /{}", "a".repeat(LONGEST_LINE));
+        for (head, location, framing) in [
+            ("302 Go\r\nLOCATION:  /a ", Some("/a"), Framing::Close),
+            (&long, None, Framing::Close),
+            ("200 OK\r\ncontent-length: 7", None, Framing::Length(7)),
+            ("304 Same\r\nContent-Length: 7", None, Framing::Length(0)),
+            (
+                "200 OK\r\nTransfer-Encoding: chunked\r\nContent-Length: 7",
+                None,
+                Framing::Chunked,
+            ),
+            (
+                "103 Hints\r\nLocation: /a\r\n\r\nHTTP/1.1 200 OK",
+                None,
+                Framing::Close,
+            ),
+        ] {
+            let answer = format!("HTTP/1.1 {head}\r\n\r\nbody");
+            let mut rest = answer.as_bytes();
+            let read = HeadReader::default().read(&mut rest).unwrap().unwrap();
+            assert_eq!(
+                (read.location.as_deref(), read.framing),
+                (location, framing),
+                "{head}"
+            );
+            assert_eq!(rest, b"body");
         }
     }
 

@@ -102,6 +102,18 @@ fn mistakes_say_what_to_do() {
             "http.path: a path begins with a slash",
         ),
         (
+            "probe: http, http: {valid_status_codes: [200, 20]}",
+            "http.valid_status_codes[1]: invalid status \"20\": expected a code such as 401",
+        ),
+        (
+            "probe: http, http: {valid_status_codes: []}",
+            "http.valid_status_codes: missing; write a list such as [200, 401]",
+        ),
+        (
+            "probe: http, http: {body_matches: '(ok'}",
+            "http.body_matches: invalid regular expression: unclosed group",
+        ),
+        (
             "probe: http, http: {tls_config: {ca_file: no}}",
             "http.tls_config: cannot read certificates",
         ),

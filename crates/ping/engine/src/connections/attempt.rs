@@ -3,7 +3,8 @@
 use std::{io, net::SocketAddr, time::Duration};
 
 use heartprobe_fleet::HttpQuery;
-use heartprobe_net::tcp::{ConnectOptions, Connection, Handshake};
+use heartprobe_net::tcp::{ConnectOptions, Connection, Handshake, Poller};
+use heartprobe_probes::{answer::Answer, names::RedirectNames};
 use heartprobe_time::nanos;
 use heartprobe_values::egress::Egress;
 use heartprobe_verdicts::{
@@ -11,7 +12,7 @@ use heartprobe_verdicts::{
     rejection::RejectionReason,
 };
 
-use super::exchange::Exchange;
+use super::{exchange::Exchange, redirects::Redirects};
 use crate::socket::rejected;
 
 /// When Linux first retransmits a SYN.
@@ -75,6 +76,10 @@ pub(super) struct Attempt {
     kind: Option<SocketKind>,
     to: SocketAddr,
     exchange: Option<Box<Exchange>>,
+    /// Set if redirects are followed.
+    redirects: Option<Box<Redirects>>,
+    /// The earliest expiry among the servers so far.
+    certificate_expiry: Option<u64>,
     is_connected: bool,
     has_result: bool,
     /// Whether the socket has had an error, or a repeated SYN, which Linux before 5.6 would count for its next connection, too.
@@ -104,7 +109,19 @@ impl Attempt {
             to: request.to,
             exchange: request
                 .http
-                .map(|query| Box::new(Exchange::new(query, request.name, request.to))),
+                .map(|query| Box::new(Exchange::new(query.clone(), request.name, request.to))),
+            redirects: request
+                .http
+                .and_then(|query| query.redirects.as_ref())
+                .map(|_| {
+                    let egress = request.egress.clone();
+                    Box::new(Redirects::new(
+                        request.to.ip(),
+                        egress,
+                        request.traffic_class,
+                    ))
+                }),
+            certificate_expiry: None,
             is_connected: false,
             has_result: false,
             is_used_up: false,
@@ -141,16 +158,58 @@ impl Attempt {
         buffer: &mut [u8],
     ) -> Option<Finding> {
         let result = self.next_result(has_error, elapsed, buffer)?;
-        self.has_result = true;
         self.is_used_up = has_error || elapsed.total >= nanos(FIRST_RETRANSMISSION);
-        let certificate_expiry = self
-            .exchange
+        Some(self.conclude(result))
+    }
+
+    /// Returns whether it waits for [`Self::follow_redirect`].
+    pub(super) fn has_pending_redirect(&self) -> bool {
+        self.redirects
             .as_ref()
-            .and_then(|exchange| exchange.certificate_expiry());
-        Some(Finding {
+            .is_some_and(|redirects| redirects.is_pending())
+    }
+
+    fn is_redirected(&self) -> bool {
+        self.redirects
+            .as_ref()
+            .is_some_and(|redirects| redirects.has_begun())
+    }
+
+    /// Connects to the next server once its address is known, and registers that socket with `token`. Returns the finding if the
+    /// probe ends here.
+    pub(super) fn follow_redirect(
+        &mut self,
+        names: &mut RedirectNames,
+        descriptors: i32,
+        poller: &Poller,
+        token: u64,
+    ) -> Option<Finding> {
+        let next = self.redirects.as_mut()?.connect(names, descriptors)?;
+        self.is_connected = false;
+        let result = match next {
+            Ok((connection, exchange)) if poller.add(&connection, token).is_ok() => {
+                (self.connection, self.exchange) = (connection, Some(Box::new(exchange)));
+                return None;
+            }
+            Ok(_) => ConnectionResult::Unsent,
+            Err(result) => result,
+        };
+        Some(self.conclude(result))
+    }
+
+    fn conclude(&mut self, result: ConnectionResult) -> Finding {
+        self.has_result = true;
+        // A probe that ends halfway has not seen the certificates of the remaining servers.
+        let has_seen_all = !self.is_redirected()
+            || matches!(
+                result,
+                ConnectionResult::Answered { .. }
+                    | ConnectionResult::Failed(Failure::CertificateExpired)
+            );
+        Finding {
             result,
-            certificate_expiry,
-        })
+            certificate_expiry: self.certificate_expiry.filter(|_| has_seen_all),
+        }
     }
 
     fn next_result(
@@ -164,7 +223,7 @@ impl Attempt {
                 .then(|| refusal(&self.connection, self.to))
                 .flatten()
             {
-                return Some(refusal);
+                return Some(self.unreached(refusal));
             }
             if self.is_with_itself() {
                 return Some(ConnectionResult::Failed(Failure::Refused));
@@ -181,8 +240,15 @@ impl Attempt {
                 Err(_) => ConnectionResult::Unsent,
             });
         };
-        let status = match exchange.advance(self.connection.stream(), buffer)? {
-            Ok(status) => Some(status),
+        let answer = exchange.advance(self.connection.stream(), buffer)?;
+        let expiries = [self.certificate_expiry, exchange.certificate_expiry()];
+        self.certificate_expiry = expiries.into_iter().flatten().min();
+        let status = match answer {
+            Ok(Answer::Good(status)) => status,
+            Ok(Answer::Redirect(location)) => {
+                let pushed = self.redirects.as_mut()?.push(exchange.redirect(&location));
+                return pushed.err().map(ConnectionResult::Failed);
+            }
             // The server may have given up waiting for the request.
             Err(Failure::Closed | Failure::Status(408)) if elapsed.is_stalled() => {
                 return Some(ConnectionResult::Unsent);
@@ -224,12 +290,29 @@ impl Attempt {
                 .is_ok_and(|own| own == self.to)
     }
 
+    /// Returns the result if no connection is established. A target that has sent a redirect lives, whatever the next server does.
+    fn unreached(&self, result: ConnectionResult) -> ConnectionResult {
+        if self.is_redirected() {
+            ConnectionResult::Failed(Failure::RedirectUnreachable)
+        } else {
+            result
+        }
+    }
+
     /// Returns the result if there is none at the timeout.
-    pub(super) const fn timed_out(&self, elapsed: Elapsed) -> ConnectionResult {
-        if !self.is_connected {
-            ConnectionResult::Silent
-        } else if elapsed.is_stalled() {
+    pub(super) fn timed_out(&self, elapsed: Elapsed) -> ConnectionResult {
+        let has_answered = self.is_connected || self.is_redirected();
+        // Neither a stall nor the monitor's DNS is the fault of the target.
+        if has_answered && elapsed.is_stalled() || self.has_pending_redirect() {
             ConnectionResult::Unsent
+        } else if !self.is_connected {
+            self.unreached(ConnectionResult::Silent)
+        } else if self
+            .exchange
+            .as_ref()
+            .is_some_and(|exchange| exchange.is_in_body())
+        {
+            ConnectionResult::Failed(Failure::BodyIncomplete)
         } else {
             ConnectionResult::Failed(Failure::Timeout)
         }

@@ -7,6 +7,7 @@ use heartprobe_net::{
     udp::{Waker, wait},
 };
 use heartprobe_os::{clock, open_files};
+use heartprobe_probes::names::RedirectNames;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::connection::ConnectionResult;
 
@@ -17,6 +18,9 @@ const STALL: Duration = Duration::from_millis(20);
 
 /// The longest wait while connections are open. A stall can be detected only as far as it outlasts the wait.
 const LONGEST_WAIT: Duration = Duration::from_millis(50);
+
+/// The longest wait while a redirect lacks its address.
+const NAME_WAIT: Duration = Duration::from_millis(5);
 
 /// Enough for the probes that are due together.
 const MOST_SPARES: usize = 256;
@@ -52,6 +56,9 @@ pub struct Dialer<T> {
     cut_short: u64,
     /// Sockets without a connection or a port. They are closed when no probe is in flight.
     spares: Vec<(SocketKind, Connection)>,
+    /// The tokens of the probes that wait for the address of a redirect.
+    resolving: Vec<u64>,
+    names: RedirectNames,
     /// When it last looked for changes.
     looked: Moment,
     /// Until when stalls have been accounted for, and their sum in ns.
@@ -116,6 +123,8 @@ impl<T> Dialer<T> {
             yielding: VecDeque::new(),
             open_yielding: 0,
             cut_short: 0,
+            resolving: Vec::new(),
+            names: RedirectNames::default(),
             looked: now,
             accounted: now,
             stalled: 0,
@@ -243,7 +252,12 @@ impl<T> Dialer<T> {
             self.poller.changes()?
         };
         let now = self.account();
-        for &(token, has_error) in &changes {
+        let resolving = std::mem::take(&mut self.resolving);
+        let retries = resolving.into_iter().map(|token| (token, None));
+        let events = changes
+            .iter()
+            .map(|&(token, has_error)| (token, Some(has_error)));
+        for (token, has_error) in events.chain(retries) {
             // A spare socket still reports its last token. So does a closed socket while a forked child holds it, before `exec`.
             let Some((entry, timeout)) = find(&mut self.queues, token) else {
                 continue;
@@ -252,7 +266,21 @@ impl<T> Dialer<T> {
             let Some(attempt) = &mut entry.attempt else {
                 continue;
             };
-            if let Some(finding) = attempt.advance(has_error, elapsed, &mut self.buffer) {
+            let mut finding = None;
+            if let Some(has_error) = has_error {
+                // It continues among the retries. Its old socket is of no interest.
+                if attempt.has_pending_redirect() {
+                    continue;
+                }
+                finding = attempt.advance(has_error, elapsed, &mut self.buffer);
+            }
+            if attempt.has_pending_redirect() {
+                finding =
+                    attempt.follow_redirect(&mut self.names, self.descriptors, &self.poller, token);
+                self.resolving
+                    .extend(attempt.has_pending_redirect().then_some(token));
+            }
+            if let Some(finding) = finding {
                 entry.result = Some(finding.result);
                 found(&entry.tag, finding);
             }
@@ -309,7 +337,12 @@ impl<T> Dialer<T> {
     fn sleep(&mut self, watches: bool, waker: &Waker, mut until: Moment) -> io::Result<()> {
         let now = self.account();
         if self.open > 0 {
-            until = until.min(now + LONGEST_WAIT);
+            let longest = if self.resolving.is_empty() {
+                LONGEST_WAIT
+            } else {
+                NAME_WAIT
+            };
+            until = until.min(now + longest);
         }
         self.accounted = until.max(now);
         // Without connections, only spare sockets can have reported something.

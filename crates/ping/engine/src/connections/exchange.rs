@@ -2,11 +2,13 @@
 
 use std::{
     io::{self, ErrorKind, Read as _, Write as _},
-    net::{IpAddr, SocketAddr, TcpStream},
+    net::{SocketAddr, TcpStream},
 };
 
-use heartprobe_fleet::{HttpQuery, TlsHandle};
+use heartprobe_fleet::HttpQuery;
 use heartprobe_probes::{
+    answer::{Answer, AnswerReader, MOST_SEARCHED},
+    redirect::Redirect,
     tls as probe_tls,
     tls::{ClientConnection, TlsError},
 };
@@ -16,36 +18,43 @@ use heartprobe_verdicts::connection::{Failure, HeadReader};
 /// broken connection.
 const MOST_BYTES: usize = 2 * HeadReader::MOST_BYTES;
 
+/// The same while a body is searched. It leaves room for the framing of small chunks and records.
+const MOST_BYTES_WITH_BODY: usize = 8 * MOST_SEARCHED;
+
 /// One request.
 pub(super) struct Exchange {
+    query: HttpQuery,
+    host: String,
+    to: SocketAddr,
     /// What is not written yet.
     request: Vec<u8>,
-    transport: Transport,
+    /// TLS starts only once the connection is established, so silent hosts cost no key generation.
+    session: Option<Box<ClientConnection>>,
     /// `None` once the result is known.
-    head: Option<HeadReader>,
-    result: Option<Result<u16, Failure>>,
+    reader: Option<AnswerReader>,
+    result: Option<Result<Answer, Failure>>,
     received: usize,
     is_over: bool,
     certificate_expiry: Option<u64>,
 }
 
-enum Transport {
-    Plain,
-    /// TLS starts only once the connection is established, so silent hosts cost no key generation.
-    TlsWanted(TlsHandle, Option<String>, IpAddr),
-    Tls(TlsHandle, Box<ClientConnection>),
+/// Why nothing more is read.
+enum Stop {
+    /// The server has closed the connection in an orderly way.
+    End,
+    Failed(Failure),
 }
 
 impl Exchange {
-    pub(super) fn new(query: &HttpQuery, name: Option<&str>, to: SocketAddr) -> Self {
-        let transport = query.tls.clone().map_or(Transport::Plain, |tls| {
-            let host = query.header("host").and_then(|host| host.split(':').next());
-            Transport::TlsWanted(tls, host.or(name).map(str::to_owned), to.ip())
-        });
+    pub(super) fn new(query: HttpQuery, name: Option<&str>, to: SocketAddr) -> Self {
+        let host = query.host(name, to);
         Self {
-            request: query.request(name, to),
-            transport,
-            head: Some(HeadReader::default()),
+            request: query.request(&host),
+            query,
+            host,
+            to,
+            session: None,
+            reader: Some(AnswerReader::default()),
             result: None,
             received: 0,
             is_over: false,
@@ -61,54 +70,74 @@ impl Exchange {
         self.certificate_expiry
     }
 
-    /// Writes and reads as much as possible. Returns the good status or the failure, once.
+    /// Returns whether the head was good, and the body is awaited.
+    pub(super) fn is_in_body(&self) -> bool {
+        self.reader.as_ref().is_some_and(AnswerReader::is_in_body)
+    }
+
+    /// Returns the request that a `Location` of its answer asks for, if that is valid.
+    pub(super) fn redirect(&self, location: &str) -> Option<Redirect> {
+        Redirect::new(&self.query, &self.host, self.to, location)
+    }
+
+    /// Writes and reads as much as possible. Returns the answer or the failure, once.
     pub(super) fn advance(
         &mut self,
         stream: &TcpStream,
         buffer: &mut [u8],
-    ) -> Option<Result<u16, Failure>> {
-        let end = loop {
+    ) -> Option<Result<Answer, Failure>> {
+        let stop = loop {
             match self.step(stream, buffer) {
-                Ok(true) if self.received > MOST_BYTES => break Some(Failure::EndlessHeaders),
+                Ok(true) if self.has_read_enough() => break Stop::Failed(Failure::EndlessHeaders),
                 Ok(true) => {}
-                Ok(false) => break None,
-                Err(failure) => break Some(failure),
+                Ok(false) => return self.result.take(),
+                Err(stop) => break stop,
             }
         };
-        if let Some(failure) = end {
-            self.is_over = true;
-            self.conclude(Err(failure));
-        }
-        self.result.take()
+        self.is_over = true;
+        let Some(reader) = self.reader.take() else {
+            return self.result.take();
+        };
+        Some(match stop {
+            Stop::End => reader.end(),
+            Stop::Failed(_) if reader.is_in_body() => Err(Failure::BodyIncomplete),
+            Stop::Failed(failure) => Err(failure),
+        })
+    }
+
+    fn has_read_enough(&self) -> bool {
+        self.received
+            > if self.is_in_body() {
+                MOST_BYTES_WITH_BODY
+            } else {
+                MOST_BYTES
+            }
     }
 
     /// Writes what waits, and reads once. Returns whether there may be more to read.
-    fn step(&mut self, mut stream: &TcpStream, buffer: &mut [u8]) -> Result<bool, Failure> {
-        let (tls, session) = match &mut self.transport {
-            Transport::Plain => {
-                if !self.request.is_empty() {
-                    let written = progress(stream.write(&self.request))?;
-                    self.request.drain(..written);
-                }
-                let length = progress(stream.read(buffer))?;
-                self.received += length;
-                self.read_head(&buffer[..length])?;
-                return Ok(length > 0);
+    fn step(&mut self, mut stream: &TcpStream, buffer: &mut [u8]) -> Result<bool, Stop> {
+        let Some(tls) = &self.query.tls else {
+            if !self.request.is_empty() {
+                let written = progress(stream.write(&self.request))?;
+                self.request.drain(..written);
             }
-            Transport::TlsWanted(tls, name, ip) => {
-                let mut session =
-                    probe_tls::begin(tls, name.as_deref(), *ip).map_err(|_| Failure::Handshake)?;
-                session.set_buffer_limit(None);
-                // It is sent after the handshake.
-                let request = std::mem::take(&mut self.request);
-                session
-                    .writer()
-                    .write_all(&request)
-                    .map_err(|_| Failure::Handshake)?;
-                self.transport = Transport::Tls(tls.clone(), Box::new(session));
-                return Ok(true);
-            }
-            Transport::Tls(tls, session) => (tls, session),
+            let length = progress(stream.read(buffer))?;
+            self.received += length;
+            self.read_answer(&buffer[..length])?;
+            return Ok(length > 0);
+        };
+        let Some(session) = &mut self.session else {
+            let mut session = probe_tls::begin(tls, &self.host, self.to.ip())
+                .map_err(|_| Stop::Failed(Failure::Handshake))?;
+            session.set_buffer_limit(None);
+            // It is sent after the handshake.
+            let request = std::mem::take(&mut self.request);
+            session
+                .writer()
+                .write_all(&request)
+                .map_err(|_| Stop::Failed(Failure::Handshake))?;
+            self.session = Some(Box::new(session));
+            return Ok(true);
         };
         // If that fails, an alert that tells why may still wait to be read.
         while session.wants_write()
@@ -125,40 +154,38 @@ impl Exchange {
         if let Some(error) = error {
             // The alert, for the server's log.
             let _ = session.write_tls(&mut stream);
-            return Err(probe_tls::failure(session, &error));
+            return Err(Stop::Failed(probe_tls::failure(session, &error)));
         }
-        while let Transport::Tls(_, session) = &mut self.transport {
+        while let Some(session) = &mut self.session {
             match progress(session.reader().read(buffer))? {
                 0 => break,
-                length => self.read_head(&buffer[..length])?,
+                length => self.read_answer(&buffer[..length])?,
             }
         }
         Ok(length > 0)
     }
 
-    fn read_head(&mut self, bytes: &[u8]) -> Result<(), Failure> {
-        match self.head.as_mut().map(|head| head.read(bytes)) {
-            None | Some(Ok(None)) => {}
-            Some(Ok(Some(status))) => self.conclude(Ok(status)),
-            Some(Err(status @ Failure::Status(_))) => self.conclude(Err(status)),
-            Some(Err(failure)) => return Err(failure),
+    fn read_answer(&mut self, bytes: &[u8]) -> Result<(), Stop> {
+        let Some(reader) = &mut self.reader else {
+            return Ok(());
+        };
+        match reader.read(&self.query, bytes).transpose() {
+            None => {}
+            Some(result @ (Ok(_) | Err(Failure::Status(_) | Failure::BodyMismatch))) => {
+                (self.reader, self.result) = (None, Some(result));
+            }
+            Some(Err(failure)) => return Err(Stop::Failed(failure)),
         }
         Ok(())
-    }
-
-    /// Sets the result, unless there has been one.
-    fn conclude(&mut self, result: Result<u16, Failure>) {
-        if self.head.take().is_some() {
-            self.result = Some(result);
-        }
     }
 }
 
 /// Returns how many bytes a call has moved; 0: it has to wait.
-fn progress(moved: io::Result<usize>) -> Result<usize, Failure> {
+fn progress(moved: io::Result<usize>) -> Result<usize, Stop> {
     match moved {
         Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(0),
-        Ok(0) | Err(_) => Err(Failure::Closed),
+        Err(_) => Err(Stop::Failed(Failure::Closed)),
+        Ok(0) => Err(Stop::End),
         Ok(length) => Ok(length),
     }
 }

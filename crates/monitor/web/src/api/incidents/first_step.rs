@@ -178,6 +178,15 @@ const fn of_failure(failure: Failure) -> &'static str {
         Failure::Status(_) => {
             "The server answers with an unexpected status. Check the path, the Host header and the credentials of the probe."
         }
+        Failure::BodyMismatch | Failure::BodyIncomplete => {
+            "The server answers, but not with the expected body. Open the URL, and compare the page with body_matches of the probe."
+        }
+        Failure::TooManyRedirects
+        | Failure::RedirectInvalid
+        | Failure::RedirectName
+        | Failure::RedirectUnreachable => {
+            "The server answers with a redirect that leads nowhere. Follow it with curl --head --location, and check the last server."
+        }
         Failure::NotHttp | Failure::NotTls => {
             "The port speaks another protocol. Check the port of the probe, and whether the server expects TLS."
         }

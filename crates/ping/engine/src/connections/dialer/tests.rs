@@ -1,7 +1,6 @@
 use std::{
     io::{Read as _, Write as _},
     net::{SocketAddr, TcpListener, TcpStream},
-    sync::Arc,
     thread,
     time::Duration,
 };
@@ -15,11 +14,7 @@ use super::*;
 const PATIENT: Duration = Duration::from_secs(4);
 
 fn begin(to: SocketAddr, is_http: bool, timeout: Duration) -> Dialer<()> {
-    let query = HttpQuery {
-        path: "/".into(),
-        headers: Arc::default(),
-        tls: None,
-    };
+    let query = HttpQuery::default();
     let request = ConnectionRequest {
         to,
         name: None,
