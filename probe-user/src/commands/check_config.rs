@@ -131,7 +131,7 @@ impl fmt::Display for ConfigReport<'_> {
         let Self(config) = self;
         let mut hosts = vec![[0_u64; 2]; config.classes.len()];
         let mut names = 0_usize;
-        // Classes that differ only in their parents or paths, as those of each rack or URL do, share a line.
+        // Classes that differ only in their parents, paths or headers, as those of each rack or URL do, share a line.
         let mut firsts = HashMap::new();
         let classes = config.classes.iter().enumerate();
         let lines: Vec<usize> = classes
@@ -141,6 +141,7 @@ impl fmt::Display for ConfigReport<'_> {
                         parents: [].into(),
                         http: class.http.clone().map(|query| HttpQuery {
                             path: "/".into(),
+                            headers: [].into(),
                             ..query
                         }),
                         ..class.clone()

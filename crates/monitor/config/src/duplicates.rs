@@ -25,12 +25,10 @@ pub(super) fn find_targets(
     let mut order: Vec<u32> = (0..targets.len() as u32).collect();
     let key = |&number: &u32| {
         let target = &targets[number as usize];
-        // One server can have several paths.
-        let path = classes[target.class.get()]
-            .http
-            .as_ref()
-            .map(|query| &*query.path);
-        (target.host.id(), (target.port, path), number)
+        // One server can have several paths and virtual hosts.
+        let query = classes[target.class.get()].http.as_ref();
+        let page = query.map(|query| (&*query.path, query.header("host")));
+        (target.host.id(), (target.port, page), number)
     };
     order.sort_unstable_by(|a, b| key(a).cmp(&key(b)));
     let mut pairs: BTreeMap<(Place, Place), (usize, &ConfiguredTarget)> = BTreeMap::new();

@@ -1,6 +1,6 @@
 //! The targets that a file lists, before it is known how they are probed.
 
-use std::{ops::RangeInclusive, path::PathBuf, time::Duration};
+use std::{ops::RangeInclusive, path::PathBuf, sync::Arc, time::Duration};
 
 use heartprobe_fleet::LabelSet;
 use heartprobe_yaml::problem::Place;
@@ -62,4 +62,6 @@ pub(super) struct ListedTarget {
     pub(super) place: Place,
     /// A name of its own.
     pub(super) name: Option<Box<str>>,
+    /// A `Host` of its own.
+    pub(super) virtual_host: Option<Arc<str>>,
 }

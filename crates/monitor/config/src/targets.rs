@@ -31,7 +31,7 @@ use super::{
     settings::ProbeSettings,
 };
 
-keys!(TargetKeys: name, address, port, labels);
+keys!(TargetKeys: name, address, port, host, labels);
 
 /// How the targets of one group are probed, and what they are called.
 #[derive(Debug)]
@@ -77,6 +77,8 @@ struct Item<'a> {
     /// A name of its own.
     name: Option<&'a str>,
     port: Option<u16>,
+    /// A `Host` of its own.
+    virtual_host: Option<&'a str>,
     labels: LabelSet,
     /// Whether it is from a list, which other programs may use, too.
     is_listed: bool,
@@ -141,6 +143,7 @@ impl Targets<'_> {
             place: target.place,
             name: target.name.as_deref(),
             port: None,
+            virtual_host: target.virtual_host.as_deref(),
             labels,
             is_listed: true,
         };
@@ -162,6 +165,7 @@ impl Targets<'_> {
                 place: field.place,
                 name: None,
                 port: None,
+                virtual_host: None,
                 labels: no_labels.clone(),
                 is_listed: false,
             });
@@ -174,6 +178,7 @@ impl Targets<'_> {
             place: field.place,
             name: read_name(&keys.name),
             port: keys.port.port(),
+            virtual_host: keys.host.text(),
             labels: read_labels(&keys.labels, &self.rules.labels),
             is_listed: false,
             text: address?.text()?,
@@ -260,14 +265,24 @@ impl Targets<'_> {
                 return Err(ItemError::Wrong(what));
             };
             let name = item.name.or(shown.as_deref()).map(Into::into);
-            self.all.push(ConfiguredTarget {
+            let mut target = ConfiguredTarget {
                 name: name.or_else(|| as_written.map(|text| label(text, &host, port))),
                 host,
                 port,
                 class,
                 labels,
                 place,
-            });
+            };
+            // Relabel rules often name a target by its address, which all its virtual hosts share.
+            if let Some(virtual_host) = item.virtual_host
+                && self.classes[class.get()].http.is_some()
+                && item
+                    .name
+                    .is_none_or(|name| item.is_listed && name == item.text)
+            {
+                target.name = Some(format!("{virtual_host}@{}", target.show()).into());
+            }
+            self.all.push(target);
             Ok(())
         };
         match written.kind {
@@ -325,6 +340,14 @@ impl Targets<'_> {
                 return Err(ItemError::Wrong(format!("{what}, or probe: http")));
             }
             _ => None,
+        };
+        let http = match (http, item.virtual_host) {
+            (Some(query), Some(host)) => Some(query.with_host(check_virtual_host(host)?)),
+            (None, Some(_)) if !item.is_listed => {
+                let what = "host has no effect without probe: http; add that, or remove it";
+                return Err(ItemError::Wrong(what.into()));
+            }
+            (http, _) => http,
         };
         // The scheme of a URL implies its port.
         let port = effective.port.filter(|_| url.is_none());
@@ -402,6 +425,15 @@ fn of_other_family(text: &str, family: AddressFamily) -> ItemError {
     ItemError::Wrong(format!(
         "{text} is not an {family} address, as address_family or source_address demands; move it to another group"
     ))
+}
+
+fn check_virtual_host(host: &str) -> Result<&str, ItemError> {
+    let what = match address::parse(host).map(|parsed| parsed.kind) {
+        Ok(AddressKind::Network(_)) => "expected a name such as www.example.org".to_owned(),
+        Ok(_) => return Ok(host),
+        Err(error) => error.to_string(),
+    };
+    Err(ItemError::Wrong(format!("invalid host: {what}")))
 }
 
 fn read_name<'a>(field: &Field<'a>) -> Option<&'a str> {

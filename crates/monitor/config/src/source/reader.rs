@@ -28,6 +28,8 @@ use crate::{
 const ADDRESS: &str = "__address__";
 /// The label that names a target.
 const NAME: &str = "target";
+/// The label with the `Host` of a target.
+const VIRTUAL_HOST: &str = "__host__";
 
 /// A label as it is written.
 #[derive(Clone, Copy)]
@@ -35,6 +37,15 @@ struct Label<'a> {
     name: &'a str,
     value: &'a str,
     place: Place,
+}
+
+/// The first target with some name.
+struct NamedTarget {
+    /// As listed.
+    text: Box<str>,
+    host: TargetHost,
+    port: u16,
+    virtual_host: Option<Arc<str>>,
 }
 
 /// Makes a listing from one item after the other.
@@ -48,8 +59,8 @@ pub struct ListReader<'a> {
     sets: Vec<ListedSet>,
     /// The names and values of labels, each stored once.
     texts: HashSet<Arc<str>>,
-    /// The names that relabel rules have given, each with its target as listed, its host and its port.
-    names: HashMap<Box<str>, (Box<str>, TargetHost, u16)>,
+    /// The names that relabel rules have given.
+    names: HashMap<Box<str>, NamedTarget>,
     /// Whether some target was valid, or was dropped by a rule.
     has_valid_target: bool,
     skipped: Problems,
@@ -81,6 +92,10 @@ impl<'a> ListReader<'a> {
         let (targets_path, labels_path) = (path.key("targets"), path.key("labels"));
         let has_rules = !self.trial.rules.relabel.is_empty();
         let shared = (!has_rules).then(|| self.label_set(&labels, &labels_path));
+        let virtual_host = labels
+            .iter()
+            .find(|label| label.name == VIRTUAL_HOST && !label.value.is_empty());
+        let virtual_host = virtual_host.map(|label| self.intern(label.value));
         for (index, node) in targets.iter().enumerate() {
             if self.refusal.is_some() {
                 return;
@@ -93,6 +108,7 @@ impl<'a> ListReader<'a> {
                 text: text.trim().into(),
                 place: node.place,
                 name: None,
+                virtual_host: virtual_host.clone(),
             };
             let labelled = match &shared {
                 Some(shared) => Some((target, shared.clone())),
@@ -168,6 +184,10 @@ impl<'a> ListReader<'a> {
             text: address.trim().into(),
             place,
             name: (!name.is_empty()).then(|| name.into()),
+            virtual_host: labels
+                .get(VIRTUAL_HOST)
+                .filter(|host| !host.is_empty())
+                .map(|host| self.intern(host)),
         };
         let labels = labels
             .iter()
@@ -240,18 +260,32 @@ impl<'a> ListReader<'a> {
             .match_labels()
             .then(|| labels.clone());
         self.trial.add_listed(target, labels.unwrap_or_default())?;
-        let (Some(name), Some(tried)) = (&target.name, self.trial.all.pop()) else {
+        let (Some(_), Some(tried)) = (&target.name, self.trial.all.pop()) else {
             return Ok(());
         };
-        let first = self.names.entry(name.clone());
-        let (first, host, port) =
-            first.or_insert_with(|| (target.text.clone(), tried.host.clone(), tried.port));
-        if (host.id(), *port) == (tried.host.id(), tried.port) {
+        let name = tried.name.unwrap_or_default();
+        let is_request = self.trial.classes[tried.class.get()].http.is_some();
+        let virtual_host = target.virtual_host.clone().filter(|_| is_request);
+        let first = self
+            .names
+            .entry(name.clone())
+            .or_insert_with(|| NamedTarget {
+                text: target.text.clone(),
+                host: tried.host.clone(),
+                port: tried.port,
+                virtual_host: virtual_host.clone(),
+            });
+        if (first.host.id(), first.port, &first.virtual_host)
+            == (tried.host.id(), tried.port, &virtual_host)
+        {
             return Ok(());
         }
+        let virtual_host = virtual_host.map(|host| format!(" for {host}"));
         Err(ItemError::Wrong(format!(
-            "duplicate name {name}: it is also that of {first}, so {} is not probed",
-            target.text
+            "duplicate name {name}: it is also that of {}, so {}{} is not probed",
+            first.text,
+            target.text,
+            virtual_host.unwrap_or_default()
         )))
     }
 }

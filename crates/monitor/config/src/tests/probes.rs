@@ -45,6 +45,27 @@ fn url_has_its_own_scheme_port_and_path() {
 }
 
 #[test]
+fn virtual_hosts_of_one_address_are_several_targets() {
+    let keys = "probe: http, http: {headers: {host: usual.test, A: b}}, targets: [192.0.2.1, {address: 192.0.2.1, host: shop.test}, \
+                {address: 'http://192.0.2.1/', host: blog.test}, {name: wiki, address: 192.0.2.1, host: wiki.test}]";
+    let fleet = read(&group(keys)).unwrap().take_fleet(|_| None);
+    let asked = fleet.iter().map(|(_, target)| {
+        let query = fleet.class_of(target).http.as_ref().unwrap();
+        assert_eq!((query.headers.len(), query.header("a")), (2, Some("b")));
+        format!("{} {}", target.label(), query.header("host").unwrap())
+    });
+    assert_eq!(
+        asked.collect::<Vec<_>>(),
+        [
+            "192.0.2.1:80 usual.test",
+            "shop.test@192.0.2.1:80 shop.test",
+            "blog.test@http://192.0.2.1/ blog.test",
+            "wiki wiki.test"
+        ]
+    );
+}
+
+#[test]
 fn tls_config_implies_https() {
     for (scheme, expected) in [("", "a.example:443"), ("scheme: http,", "a.example:80")] {
         let keys = format!(
@@ -124,6 +145,18 @@ fn mistakes_say_what_to_do() {
         (
             "probe: http, targets: [a.example, 'http://a.example/']",
             "targets[1]: duplicate target",
+        ),
+        (
+            "probe: http, targets: [{address: a.example, host: b.test}, {address: a.example, host: b.test}]",
+            "targets[1]: duplicate target b.test@a.example:80",
+        ),
+        (
+            "probe: http, targets: [{address: a.example, host: \"b.test\\r\\nA\"}]",
+            "targets[0]: invalid host",
+        ),
+        (
+            "targets: [{address: a.example, host: b.test}]",
+            "host has no effect without probe: http",
         ),
         (
             "address_family: ipv6, targets: [192.0.2.1]",
