@@ -401,7 +401,7 @@ fn monitor_that_does_not_observe_a_target_invents_no_cause() {
             .filter(|monitor| targets(monitor).contains(cause))
             .count()
     };
-    let causes = || ["HTTP status 500", "its HTTP probe fails"].map(count);
+    let causes = || ["HTTP status 500", "its TLS or HTTP probe fails"].map(count);
     assert!(
         poll(after(100), || (causes() == [2, 1]).then_some(())).is_some(),
         "{:?}",

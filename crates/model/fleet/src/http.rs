@@ -1,4 +1,4 @@
-//! The request of `probe: http`.
+//! The request of `probe: http`. `probe: tls` is an HTTPS probe that ends after the handshake.
 
 use std::{
     any::Any,
@@ -29,6 +29,8 @@ pub struct HttpQuery {
     pub body: Option<BodyPattern>,
     /// Set if redirects are followed.
     pub redirects: Option<RedirectTls>,
+    /// Whether the TLS handshake is all, so that only `tls` and the `Host` count.
+    pub is_handshake_only: bool,
 }
 
 /// The settings for redirects to HTTPS.
@@ -49,6 +51,7 @@ impl Default for HttpQuery {
             valid_statuses: Arc::new([200..=399]),
             body: None,
             redirects: None,
+            is_handshake_only: false,
         }
     }
 }
@@ -102,6 +105,9 @@ impl HttpQuery {
 
     /// Returns the request, given its [host](Self::host).
     pub fn request(&self, host: &str) -> Vec<u8> {
+        if self.is_handshake_only {
+            return Vec::new();
+        }
         let usual = [
             ("Host", host),
             ("User-Agent", USER_AGENT),

@@ -130,7 +130,7 @@ pub struct Class {
     pub group: u32,
     /// How its targets are probed.
     pub probe: Probe,
-    /// The request, for [`Probe::Http`].
+    /// The request, for [`Probe::Http`] and [`Probe::Tls`].
     pub http: Option<HttpQuery>,
     /// Which address of a name is probed.
     pub family: AddressFamily,

@@ -14,6 +14,8 @@ pub enum Probe {
     Stamp,
     /// A TCP handshake.
     Tcp,
+    /// A TLS handshake.
+    Tls,
     /// A GET request.
     Http,
 }
@@ -25,6 +27,7 @@ impl Probe {
         ("icmp", Self::Icmp),
         ("stamp", Self::Stamp),
         ("tcp", Self::Tcp),
+        ("tls", Self::Tls),
         ("http", Self::Http),
     ];
 
@@ -35,7 +38,7 @@ impl Probe {
             Self::Heartprobe => Some(ProbeKind::Heartprobe),
             Self::Icmp => Some(ProbeKind::Icmp),
             Self::Stamp => Some(ProbeKind::Stamp),
-            Self::Tcp | Self::Http => None,
+            Self::Tcp | Self::Tls | Self::Http => None,
         }
     }
 

@@ -161,7 +161,7 @@ impl fmt::Display for Failure {
             }
             Self::TlsVersion => "the server has neither TLS 1.2 nor 1.3: use probe: tcp",
             Self::Handshake => "the TLS handshake failed",
-            Self::Elsewhere => "its HTTP probe fails; the monitors that observe it show the reason",
+            Self::Elsewhere => "its TLS or HTTP probe fails; the monitors that observe it show the reason",
             Self::BodyMismatch => "the body does not match body_matches",
             Self::BodyIncomplete => "the body breaks off, or is incomplete at the timeout",
             Self::TooManyRedirects => "more than 10 redirects",

@@ -4,7 +4,7 @@ mod values;
 
 use std::{net::IpAddr, ops::RangeInclusive, sync::Arc, time::Duration};
 
-use heartprobe_fleet::{Class, ExpectedService, Probe};
+use heartprobe_fleet::{Class, ExpectedService, Probe, TlsHandle};
 use heartprobe_probes::{settings as probe_config, settings::HttpSettings};
 use heartprobe_values::{
     duration::show,
@@ -133,6 +133,7 @@ settings! {
     up_after: u32 = |field| field.number_in(1..=100),
     port: u16 = |field| field.port(),
     http: HttpSettings = probe_config::read,
+    tls_config: TlsHandle = probe_config::read_tls,
     address_family: AddressFamily = |field| field.word(AddressFamily::WORDS),
     source_address: Option<IpAddr> = |field| or_off(field, values::source_address),
     source_interface: Option<Arc<str>> = |field| or_off(field, |name| read_interface(name).map(Arc::from)),
@@ -231,9 +232,12 @@ impl ProbeSettings {
         self.probe.or(Probe::default()) == Probe::Heartprobe || self.services.value.is_some()
     }
 
-    /// Returns the settings of `probe: http`.
+    /// Returns the settings of `probe: http` or `probe: tls`.
     pub(super) fn http(&self) -> HttpSettings {
-        self.http.value.clone().unwrap_or_default()
+        match self.probe.value {
+            Some(Probe::Tls) => HttpSettings::for_handshake(self.tls_config.value.clone()),
+            _ => self.http.value.clone().unwrap_or_default(),
+        }
     }
 
     /// Returns the address family. A source address decides it.
@@ -310,7 +314,7 @@ impl ProbeSettings {
             Probe::Heartprobe => Some(self.port.or(REFLECTOR_PORT)),
             Probe::Icmp => Some(icmp::PORT),
             Probe::Stamp => Some(own.unwrap_or(STAMP_PORT)),
-            Probe::Tcp | Probe::Http => own,
+            Probe::Tcp | Probe::Tls | Probe::Http => own,
         }
     }
 
@@ -324,6 +328,10 @@ impl ProbeSettings {
         if probe != Probe::Http {
             let what = "has no effect without probe: http; add that, or remove it";
             refuse(self.http.origin(), what);
+        }
+        if probe != Probe::Tls {
+            let what = "has no effect without probe: tls; for HTTPS, write it under http";
+            refuse(self.tls_config.origin(), what);
         }
         if self.mtu.or(None).is_some() && !has_mtu(probe) {
             refuse(

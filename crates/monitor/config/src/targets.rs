@@ -259,8 +259,10 @@ impl Targets<'_> {
                 return Err(ItemError::Wrong(what));
             }
             let Some(port) = own_port.or(port) else {
+                let is_tls = self.classes[class.get()].probe == Probe::Tls;
+                let probe = if is_tls { "tls" } else { "tcp" };
                 let what = format!(
-                    "{text} has no port, which probe: tcp needs; write it after a colon, or as port: beside probe: tcp"
+                    "{text} has no port, which probe: {probe} needs; write it after a colon, or as port: beside probe: {probe}"
                 );
                 return Err(ItemError::Wrong(what));
             };
@@ -328,7 +330,7 @@ impl Targets<'_> {
             }),
         };
         let http = match effective.class.probe {
-            Probe::Http => {
+            probe if probe == Probe::Http || probe == Probe::Tls && url.is_none() => {
                 let query = effective.http.query(url);
                 Some(query.map_err(|error| ItemError::Wrong(error.to_string()))?)
             }
@@ -344,14 +346,15 @@ impl Targets<'_> {
         let http = match (http, item.virtual_host) {
             (Some(query), Some(host)) => Some(query.with_host(check_virtual_host(host)?)),
             (None, Some(_)) if !item.is_listed => {
-                let what = "host has no effect without probe: http; add that, or remove it";
+                let what = "host has no effect without probe: http or tls; add one, or remove it";
                 return Err(ItemError::Wrong(what.into()));
             }
             (http, _) => http,
         };
         // The scheme of a URL implies its port.
         let port = effective.port.filter(|_| url.is_none());
-        let port = port.or(http.as_ref().map(HttpQuery::usual_port));
+        let request = http.as_ref().filter(|query| !query.is_handshake_only);
+        let port = port.or(request.map(HttpQuery::usual_port));
         let label = |name: &str| {
             rules
                 .labels

@@ -107,9 +107,9 @@ pub fn cause_with_service(
         (Cause::ServiceSilent(_), None) if reason.is_none() => Cause::PortClosed,
         (cause, _) => cause,
     };
-    // Votes carry no cause, and an HTTP probe also fails on an open port.
+    // Votes carry no cause, and these probes also fail on an open port.
     match (cause, probe) {
-        (Cause::PortClosed, Probe::Http) => Cause::Failed(Failure::Elsewhere),
+        (Cause::PortClosed, Probe::Tls | Probe::Http) => Cause::Failed(Failure::Elsewhere),
         (cause, _) => cause,
     }
 }

@@ -1,5 +1,5 @@
-//! The engine for TCP and HTTP probes. The prober only hands them over: each kind has a thread, so that no TLS handshake delays a
-//! TCP probe, and neither delays a ping. A fleet without them starts none.
+//! The engine for probes that connect. The prober only hands them over: TCP probes have one thread, and TLS and HTTP probes another,
+//! so that no TLS handshake delays a TCP probe, and neither delays a ping. A fleet without them starts none.
 
 mod attempt;
 mod dialer;
@@ -34,7 +34,7 @@ pub struct ConnectionEngine {
     pub traffic_class: u8,
     /// Wakes the prober when connections have ended.
     pub prober: Option<Waker>,
-    /// For TCP and for HTTP. They outlive their last class, whose probes may still be in flight.
+    /// For TCP, and for TLS and HTTP. They outlive their last class, whose probes may still be in flight.
     workers: [Option<Worker>; 2],
     log_limit: LogLimit<()>,
 }
@@ -81,9 +81,11 @@ impl ConnectionEngine {
         let observed = self.recorder.observed.clone();
         let (rows, at) = (observed.table.rows(), clock::monotonic());
         for probe in [Probe::Tcp, Probe::Http] {
-            let is_own = |target: &mut TargetIndex| {
-                fleet.classes[rows[*target].class().get()].probe == probe
-            };
+            let is_own =
+                |target: &mut TargetIndex| match fleet.classes[rows[*target].class().get()].probe {
+                    Probe::Tls => probe == Probe::Http,
+                    own => own == probe,
+                };
             let own: Vec<_> = targets.extract_if(.., is_own).collect();
             let traffic_class = self.traffic_class;
             let worker = if own.is_empty() {

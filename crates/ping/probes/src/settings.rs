@@ -1,4 +1,4 @@
-//! The key `http`: the request that `probe: http` sends, and the answer that it expects.
+//! The key `http`: the request that `probe: http` sends, and the answer that it expects. Also `tls_config` of `probe: tls`.
 
 use std::{fmt, ops::RangeInclusive, path, sync::Arc};
 
@@ -29,6 +29,18 @@ impl fmt::Debug for HttpSettings {
 }
 
 impl HttpSettings {
+    /// Returns the settings of `probe: tls`.
+    pub fn for_handshake(tls: Option<TlsHandle>) -> Self {
+        Self {
+            plain: HttpQuery {
+                is_handshake_only: true,
+                ..HttpQuery::default()
+            },
+            is_https: true,
+            tls,
+        }
+    }
+
     /// Returns the request for a target. If that is a URL, it has its own scheme, and may have its own path.
     pub fn query(&self, url: Option<&ProbeUrl<'_>>) -> Result<HttpQuery, SystemTlsError> {
         let is_https = url.map_or(self.is_https, |url| url.is_https);
@@ -102,6 +114,11 @@ pub fn read(field: &Field<'_>) -> Option<HttpSettings> {
         is_https: is_https.unwrap_or(keys.tls_config.is_given()),
         tls,
     })
+}
+
+/// Reads the value of `tls_config` for `probe: tls`.
+pub fn read_tls(field: &Field<'_>) -> Option<TlsHandle> {
+    load_tls(field, &client_config::read_tls_config(field)?)
 }
 
 fn load_tls(field: &Field<'_>, options: &TlsOptions) -> Option<TlsHandle> {

@@ -1,4 +1,4 @@
-//! TLS for `probe: http`, whose connections the engine drives itself.
+//! TLS for `probe: http` and `probe: tls`, whose connections the engine drives itself.
 
 use std::{
     net::IpAddr,
@@ -28,7 +28,9 @@ pub struct SystemTlsError(Arc<anyhow::Error>);
 
 /// What a [`TlsHandle`] holds.
 struct ProbeTls {
-    config: Arc<ClientConfig>,
+    for_http: Arc<ClientConfig>,
+    /// It names no protocol by ALPN, because a server that speaks another one would refuse the handshake.
+    for_any_protocol: Arc<ClientConfig>,
     verifier: Arc<Verifier>,
     server_name: Option<String>,
 }
@@ -42,9 +44,11 @@ pub fn load(options: &TlsOptions) -> anyhow::Result<TlsHandle> {
     let mut config = options.config(verifier.clone())?;
     // A resumed session shows no certificate, so it would outlast its renewal and its expiry.
     config.resumption = Resumption::disabled();
+    let for_any_protocol = Arc::new(config.clone());
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(TlsHandle(Arc::new(ProbeTls {
-        config: Arc::new(config),
+        for_http: Arc::new(config),
+        for_any_protocol,
         verifier,
         server_name: options.server_name.clone(),
     })))
@@ -63,13 +67,23 @@ pub fn system() -> Result<TlsHandle, SystemTlsError> {
 ///
 /// # Errors
 /// If the system has no random numbers.
-pub fn begin(tls: &TlsHandle, host: &str, ip: IpAddr) -> Result<ClientConnection, TlsError> {
+pub fn begin(
+    tls: &TlsHandle,
+    host: &str,
+    ip: IpAddr,
+    is_handshake_only: bool,
+) -> Result<ClientConnection, TlsError> {
     let tls = tls.0.downcast_ref::<ProbeTls>();
     let tls = tls.ok_or_else(|| TlsError::General("not the settings of a probe".into()))?;
     let name = tls.server_name.as_deref().or(host.split(':').next());
     let name =
         name.and_then(|name| ServerName::try_from(name.trim_end_matches('.').to_owned()).ok());
-    ClientConnection::new(tls.config.clone(), name.unwrap_or(ip.into()))
+    let config = if is_handshake_only {
+        &tls.for_any_protocol
+    } else {
+        &tls.for_http
+    };
+    ClientConnection::new(config.clone(), name.unwrap_or(ip.into()))
 }
 
 /// Returns what an error says of the server.

@@ -110,6 +110,18 @@ fn mistakes_say_what_to_do() {
             "targets[0]: a.example has no port, which probe: tcp needs",
         ),
         (
+            "probe: tls, targets: [a.example]",
+            "a.example has no port, which probe: tls needs",
+        ),
+        (
+            "probe: tls, targets: ['https://a.example/']",
+            "write only the host",
+        ),
+        (
+            "probe: http, tls_config: {insecure_skip_verify: true}",
+            "tls_config: has no effect without probe: tls; for HTTPS, write it under http",
+        ),
+        (
             "probe: tcp, port: 22, mtu: 1500",
             "mtu: needs probe: heartprobe or icmp",
         ),

@@ -1,4 +1,4 @@
-//! The request and the answer of an HTTP probe, on a socket that does not block.
+//! The request and the answer of an HTTP probe, or the handshake of a TLS probe, on a socket that does not block.
 
 use std::{
     io::{self, ErrorKind, Read as _, Write as _},
@@ -127,8 +127,9 @@ impl Exchange {
             return Ok(length > 0);
         };
         let Some(session) = &mut self.session else {
-            let mut session = probe_tls::begin(tls, &self.host, self.to.ip())
-                .map_err(|_| Stop::Failed(Failure::Handshake))?;
+            let mut session =
+                probe_tls::begin(tls, &self.host, self.to.ip(), self.query.is_handshake_only)
+                    .map_err(|_| Stop::Failed(Failure::Handshake))?;
             session.set_buffer_limit(None);
             // It is sent after the handshake.
             let request = std::mem::take(&mut self.request);
@@ -155,6 +156,12 @@ impl Exchange {
             // The alert, for the server's log.
             let _ = session.write_tls(&mut stream);
             return Err(Stop::Failed(probe_tls::failure(session, &error)));
+        }
+        if self.query.is_handshake_only && !session.is_handshaking() && self.reader.take().is_some()
+        {
+            // The next step sends it. The server then closes the connection, and has no error to log.
+            session.send_close_notify();
+            self.result = Some(Ok(Answer::Good(None)));
         }
         while let Some(session) = &mut self.session {
             match progress(session.reader().read(buffer))? {
