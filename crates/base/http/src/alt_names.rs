@@ -65,3 +65,11 @@ pub fn of_certificate(der: &[u8]) -> impl Iterator<Item = AltName> {
     let names = x509::extension(der, SUBJECT_ALT_NAME).into_iter().flatten();
     names.filter_map(AltName::decode)
 }
+
+/// Returns the first DNS name of a certificate.
+pub fn first_dns_name(der: &[u8]) -> Option<String> {
+    of_certificate(der).find_map(|name| match name {
+        AltName::Dns(name) => Some(name),
+        _ => None,
+    })
+}

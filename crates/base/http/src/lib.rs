@@ -20,7 +20,7 @@ mod proxy;
 pub mod server;
 pub mod server_config;
 pub mod tls;
-mod x509;
+pub mod x509;
 
 use hyper::{
     Uri,
@@ -30,6 +30,7 @@ use hyper::{
 use ring::digest::{SHA256, digest};
 
 pub use self::{
+    alt_names::first_dns_name,
     authorities::reload_system_authorities,
     client::{ClientOptions, HttpClient, OpenAnswer},
     credentials::Credentials,

@@ -3,6 +3,7 @@
 use std::iter;
 
 use jiff::{civil::DateTime, tz::Offset};
+use ring::digest::{SHA256, digest};
 use tokio_rustls::rustls::pki_types::alg_id;
 
 /// The tags of DER.
@@ -16,6 +17,10 @@ const EXTENSIONS: u8 = 0xa3;
 /// The identifiers of the extended key usage, 2.5.29.37, and of its purposes `serverAuth` and `anyExtendedKeyUsage`.
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x25];
 const SERVER_PURPOSES: [&[u8]; 2] = [&[0x2b, 6, 1, 5, 5, 7, 3, 1], &[0x55, 0x1d, 0x25, 0]];
+
+/// The identifiers of the common name, 2.5.4.3, and of the organisation, 2.5.4.10.
+const COMMON_NAME: &[u8] = &[0x55, 4, 3];
+const ORGANISATION: &[u8] = &[0x55, 4, 10];
 
 /// The modulus of the shortest RSA key that rustls verifies, bytes.
 const SHORTEST_MODULUS: usize = 256;
@@ -42,6 +47,40 @@ fn validity(der: &[u8], position: usize) -> Option<u64> {
     // Not by a timestamp: those end a day before 9999-12-31, which stands for "never".
     let epoch = Offset::UTC.to_datetime(jiff::Timestamp::UNIX_EPOCH);
     time.duration_since(epoch).as_secs().try_into().ok()
+}
+
+/// Returns the first eight bytes of a certificate's SHA-256 fingerprint.
+pub fn fingerprint(der: &[u8]) -> u64 {
+    let hash = digest(&SHA256, der);
+    u64::from_be_bytes(std::array::from_fn(|at| hash.as_ref()[at]))
+}
+
+/// Returns the common name of a certificate's subject, or else its organisation. The server chooses this text.
+pub fn subject(der: &[u8]) -> Option<String> {
+    let name = sequence(der, 3)?;
+    attribute(name, COMMON_NAME).or_else(|| attribute(name, ORGANISATION))
+}
+
+/// Returns the common name of a certificate's issuer. Its organisation precedes a name that does not say who it is, such as `R11`.
+pub fn issuer(der: &[u8]) -> Option<String> {
+    let name = sequence(der, 1)?;
+    match (attribute(name, ORGANISATION), attribute(name, COMMON_NAME)) {
+        (Some(owner), Some(name)) if !name.contains(owner.split(' ').next()?) => {
+            Some(format!("{owner} {name}"))
+        }
+        (owner, name) => name.or(owner),
+    }
+}
+
+fn attribute(name: &[u8], identifier: &[u8]) -> Option<String> {
+    let mut attributes = elements(name).flat_map(|(_, set)| elements(set));
+    attributes.find_map(|(_, attribute)| {
+        let mut parts = elements(attribute);
+        parts
+            .next()
+            .filter(|first| *first == (OBJECT_IDENTIFIER, identifier))?;
+        Some(String::from_utf8_lossy(parts.next()?.1).into_owned())
+    })
 }
 
 /// Returns whether a certificate has version 1, or an RSA key of less than 2,048 bits. rustls verifies neither.

@@ -4,6 +4,8 @@ mod head;
 
 use std::{fmt, net::IpAddr};
 
+use serde::{Deserialize, Serialize};
+
 pub use self::head::{Framing, Head, HeadReader};
 use crate::rejection::RejectionReason;
 
@@ -38,6 +40,21 @@ impl ConnectionResult {
             other => other,
         }
     }
+}
+
+/// The certificate that expires first among those that a server needs. It is saved on disk, and sent to other monitors.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Certificate {
+    /// The first eight bytes of its SHA-256 fingerprint.
+    pub fingerprint: u64,
+    /// Whom it is for.
+    pub subject: String,
+    /// Who has signed it.
+    pub issuer: String,
+    /// When it expires, s since the Unix epoch.
+    pub expiry: u64,
+    /// Whether it belongs to an authority in the server's chain, and not to the server.
+    pub is_intermediate: bool,
 }
 
 /// How a host that lives failed a probe.

@@ -7,15 +7,20 @@ use std::{
 
 use heartprobe_fleet::TlsHandle;
 use heartprobe_http::{
-    TlsOptions,
+    TlsOptions, first_dns_name,
     tls::{OutdatedCertificate, Verifier},
+    x509,
 };
-use heartprobe_verdicts::connection::Failure;
+use heartprobe_values::is_invisible;
+use heartprobe_verdicts::connection::{Certificate, Failure};
 use tokio_rustls::rustls::{
     AlertDescription, CertificateError, ClientConfig, PeerIncompatible, client::Resumption,
     pki_types::ServerName,
 };
 pub use tokio_rustls::rustls::{ClientConnection, Error as TlsError};
+
+/// The longest subject or issuer, in characters. Both end up in labels and messages.
+const LONGEST_NAME: usize = 100;
 
 /// The settings of probes without `tls_config`.
 static SYSTEM: LazyLock<Result<TlsHandle, SystemTlsError>> =
@@ -145,4 +150,28 @@ pub fn expiry(
     }
     let verifier = &tls.0.downcast_ref::<ProbeTls>()?.verifier;
     verifier.expiry(session.peer_certificates()?)
+}
+
+/// Describes the server's certificate that has this [`expiry`], unless the chain was refused.
+pub fn certificate(session: &ClientConnection, expiry: u64) -> Option<Certificate> {
+    let chain = session.peer_certificates()?;
+    // Some authorities end all that they issue together with their own certificate, which is then the one to replace.
+    let position = chain
+        .iter()
+        .rposition(|der| x509::not_after(der) == Some(expiry))?;
+    let der = &chain[position];
+    let shown = |name: Option<String>| {
+        let name = name.unwrap_or_else(|| "unnamed".to_owned());
+        name.chars()
+            .filter(|&c| !is_invisible(c))
+            .take(LONGEST_NAME)
+            .collect()
+    };
+    Some(Certificate {
+        fingerprint: x509::fingerprint(der),
+        subject: shown(x509::subject(der).or_else(|| first_dns_name(der))),
+        issuer: shown(x509::issuer(der)),
+        expiry,
+        is_intermediate: *der != chain[0],
+    })
 }

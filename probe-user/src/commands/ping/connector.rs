@@ -109,6 +109,7 @@ impl<W: Write> Connector<W> {
                     Finding {
                         result,
                         certificate_expiry: None,
+                        certificate: None,
                     },
                 ));
             }

@@ -8,7 +8,7 @@ use heartprobe_probes::{answer::Answer, names::RedirectNames};
 use heartprobe_time::nanos;
 use heartprobe_values::egress::Egress;
 use heartprobe_verdicts::{
-    connection::{ConnectionResult, Failure},
+    connection::{Certificate, ConnectionResult, Failure},
     rejection::RejectionReason,
 };
 
@@ -53,12 +53,14 @@ impl ConnectionRequest<'_> {
 }
 
 /// What a probe has found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// Its result.
     pub result: ConnectionResult,
     /// When the server's certificate expires, s since the Unix epoch.
     pub certificate_expiry: Option<u64>,
+    /// That certificate, unless it was refused.
+    pub certificate: Option<Box<Certificate>>,
 }
 
 /// The age of a probe, ns.
@@ -78,8 +80,9 @@ pub(super) struct Attempt {
     exchange: Option<Box<Exchange>>,
     /// Set if redirects are followed.
     redirects: Option<Box<Redirects>>,
-    /// The earliest expiry among the servers so far.
+    /// The earliest expiry among the servers so far, and its certificate.
     certificate_expiry: Option<u64>,
+    certificate: Option<Box<Certificate>>,
     is_connected: bool,
     has_result: bool,
     /// Whether the socket has had an error, or a repeated SYN, which Linux before 5.6 would count for its next connection, too.
@@ -122,6 +125,7 @@ impl Attempt {
                     ))
                 }),
             certificate_expiry: None,
+            certificate: None,
             is_connected: false,
             has_result: false,
             is_used_up: false,
@@ -209,6 +213,7 @@ impl Attempt {
         Finding {
             result,
             certificate_expiry: self.certificate_expiry.filter(|_| has_seen_all),
+            certificate: self.certificate.take().filter(|_| has_seen_all),
         }
     }
 
@@ -241,8 +246,14 @@ impl Attempt {
             });
         };
         let answer = exchange.advance(self.connection.stream(), buffer)?;
-        let expiries = [self.certificate_expiry, exchange.certificate_expiry()];
-        self.certificate_expiry = expiries.into_iter().flatten().min();
+        if let Some(expiry) = exchange.certificate_expiry()
+            && self
+                .certificate_expiry
+                .is_none_or(|earliest| expiry < earliest)
+        {
+            self.certificate_expiry = Some(expiry);
+            self.certificate = exchange.certificate().map(Box::new);
+        }
         let status = match answer {
             Ok(Answer::Good(status)) => status,
             Ok(Answer::Redirect(location)) => {

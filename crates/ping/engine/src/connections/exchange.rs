@@ -12,7 +12,7 @@ use heartprobe_probes::{
     tls as probe_tls,
     tls::{ClientConnection, TlsError},
 };
-use heartprobe_verdicts::connection::{Failure, HeadReader};
+use heartprobe_verdicts::connection::{Certificate, Failure, HeadReader};
 
 /// How much is read at most, with certificates, headers and body. A short body is read to its end only so that the server logs no
 /// broken connection.
@@ -68,6 +68,10 @@ impl Exchange {
 
     pub(super) const fn certificate_expiry(&self) -> Option<u64> {
         self.certificate_expiry
+    }
+
+    pub(super) fn certificate(&self) -> Option<Certificate> {
+        probe_tls::certificate(self.session.as_ref()?, self.certificate_expiry?)
     }
 
     /// Returns whether the head was good, and the body is awaited.

@@ -318,10 +318,14 @@ impl Recorder {
         if !self.is_current(due) {
             return;
         }
+        let connections = &self.observed.connections;
         if let Some(expiry) = finding.certificate_expiry {
-            self.observed
-                .connections
-                .set_certificate_expiry(due.target, expiry);
+            connections.set_certificate(due.target, expiry, finding.certificate);
+        } else if let ConnectionResult::Answered {
+            status: Some(_), ..
+        } = finding.result
+        {
+            connections.set_plain(due.target);
         }
         match finding.result {
             ConnectionResult::Answered { rtt, .. } => {
