@@ -116,6 +116,17 @@ tests:
       - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobeClusterSilent"}', value: 1}]}
       - {expr: *firing, eval_time: 3m}
 
+  - name: HeartprobeCertificateExpiring
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x3000'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", severity="warning", id="a1", url="http://a:9862/incidents/a1", kind="certificate", since="02:20 UTC", scope="certificate=shop.test/1a2b3c4d", total="200", cause="certificate shop.test, issued by R11, expires 2026-01-31 02:20 UTC, on web-1 and 199 more"}', values: '200x7 0x4'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", severity="critical", id="a2", url="http://a:9862/incidents/a2", kind="certificate", since="02:20 UTC", scope="certificate=shop.test/1a2b3c4d", total="200", cause="certificate shop.test, issued by R11, expires 2026-01-31 02:20 UTC, on web-1 and 199 more"}', values: '_x4 200x3 0x4'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobeCertificateExpiring"}', value: 1}]}
+      - {expr: *firing, eval_time: 3m, exp_samples: [{labels: '{alertname="HeartprobeCertificateExpiring"}', value: 2}]}
+      - {expr: *firing, eval_time: 5m}
+
   - name: HeartprobePartition
     interval: 30s
     input_series:

@@ -68,6 +68,15 @@ groups:
           description: 'The monitors of another cluster are dead, or do not reach the archive. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
+      # A warning and its critical successor are two incidents, and so two alerts
+      - alert: HeartprobeCertificateExpiring
+        expr: |
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="certificate"}[1d])) > 0
+        annotations:
+          summary: '{{ $labels.cause }}'
+          description: 'A certificate expires soon, or has expired. {{ $labels.url }}'
+          runbook_url: '{{ $labels.url }}'
+
       - alert: HeartprobeGroupLoss
         expr: |
           max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d]))

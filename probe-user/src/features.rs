@@ -11,6 +11,7 @@ pub fn all() -> Features {
     Features(vec![
         Box::<heartprobe_mesh::MeshFeature>::default(),
         Box::<heartprobe_jobs::Jobs>::default(),
+        Box::<heartprobe_certificates::Certificates>::default(),
         Box::<heartprobe_reports::Reports>::default(),
         Box::<heartprobe_archive::Archive>::default(),
         Box::<heartprobe_latency::Latency>::default(),

@@ -43,11 +43,12 @@ const RACK: &str = "  - {name: rack, targets: [198.19.1.0/29]}\n";
 
 /// What this fleet does not do: alerts of several monitors, of yesterday, of a monitor in trouble, of actions. Their tests with
 /// made-up series are beside Prometheus' rules.
-const SILENT_ALERTS: [&str; 23] = [
+const SILENT_ALERTS: [&str; 24] = [
     "HeartprobeActionFailing",
     "HeartprobeActionLimited",
     "HeartprobeActionsHeld",
     "HeartprobeArchiveDelayed",
+    "HeartprobeCertificateExpiring",
     "HeartprobeClusterSilent",
     "HeartprobeGroupLoss",
     "HeartprobeGroupSlow",

@@ -187,7 +187,7 @@ mod tests {
         let of_incidents: Vec<_> = expressions
             .filter(|expression| expression.contains("heartprobe_incident"))
             .collect();
-        assert_eq!(of_incidents.len(), 16);
+        assert_eq!(of_incidents.len(), 17);
         for expression in of_incidents {
             assert!(expression.len() <= 400, "{expression}");
             assert!(

@@ -116,7 +116,8 @@ impl PluginStatus {
             fleet.incidents.iter().any(|one| {
                 let is_path = one.mesh.is_some() || one.kind == IncidentKind::Partition;
                 let is_remote = is_path || one.kind == IncidentKind::Cluster;
-                (one.kind == IncidentKind::Job || is_remote && one.until.is_none())
+                (matches!(one.kind, IncidentKind::Job | IncidentKind::Certificate)
+                    || is_remote && one.until.is_none())
                     && one.severity == severity
             })
         };

@@ -48,7 +48,8 @@ pub fn incident_event(
         IncidentKind::Loss
         | IncidentKind::Mtu
         | IncidentKind::Flapping
-        | IncidentKind::Disputed => State::Critical,
+        | IncidentKind::Disputed
+        | IncidentKind::Certificate => State::Critical,
     };
     let event = ActionEvent::new(rule, action, &subject(&report.id), SystemTime::now());
     ActionEvent {

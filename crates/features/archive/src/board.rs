@@ -143,6 +143,7 @@ fn finding((cluster, since): SilentCluster) -> Finding {
         since,
         severity: IncidentKind::Cluster.default_severity(),
         labels: [].into(),
+        targets: Vec::new(),
         is_explained: false,
     }
 }

@@ -36,6 +36,7 @@ pub(super) fn failing(board: &JobBoard, view: &dyn FleetView, time: u64) -> Vec<
             since: fault.since,
             severity: job.severity,
             labels: job.all_labels(fleet, target),
+            targets: Vec::new(),
             is_explained: reading.record.is_in_maintenance(time)
                 || reading.record.awaits_output(time)
                 || hosts.into_iter().any(explains),

@@ -28,11 +28,13 @@ pub enum IncidentKind {
     Partition,
     /// Another cluster no longer writes to the archive. No host has this symptom.
     Cluster,
+    /// A certificate expires soon. No host has this symptom.
+    Certificate,
 }
 
 impl IncidentKind {
     /// All kinds, the worst first.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Down,
         Self::Zombie,
         Self::Service,
@@ -44,6 +46,7 @@ impl IncidentKind {
         Self::Job,
         Self::Partition,
         Self::Cluster,
+        Self::Certificate,
     ];
 
     /// Returns the value of the `kind` label.
@@ -60,12 +63,19 @@ impl IncidentKind {
             Self::Job => "job",
             Self::Partition => "partition",
             Self::Cluster => "cluster",
+            Self::Certificate => "certificate",
         }
     }
 
     /// Returns whether a host with this symptom is out of service.
     pub const fn is_outage(self) -> bool {
         matches!(self, Self::Down | Self::Zombie | Self::Service)
+    }
+
+    /// Returns whether its severity changes while the fault lasts. Each severity then has an incident of its own, because only a new
+    /// alert pages.
+    pub(crate) const fn escalates(self) -> bool {
+        matches!(self, Self::Certificate)
     }
 
     /// Returns its severity unless the configuration sets another.
@@ -77,9 +87,12 @@ impl IncidentKind {
             | Self::Job
             | Self::Partition
             | Self::Cluster => Severity::Critical,
-            Self::Loss | Self::Mtu | Self::Flapping | Self::Slow | Self::Disputed => {
-                Severity::Warning
-            }
+            Self::Loss
+            | Self::Mtu
+            | Self::Flapping
+            | Self::Slow
+            | Self::Disputed
+            | Self::Certificate => Severity::Warning,
         }
     }
 }

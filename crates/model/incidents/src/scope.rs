@@ -31,6 +31,8 @@ pub enum IncidentScope {
     Mesh(MeshScope),
     /// Another cluster, by its name in the archive.
     Cluster(String),
+    /// A certificate: `SUBJECT/FINGERPRINT`.
+    Certificate(String),
 }
 
 impl IncidentScope {
@@ -46,6 +48,7 @@ impl IncidentScope {
     pub(crate) const fn of_finding(kind: IncidentKind, id: String) -> Self {
         match kind {
             IncidentKind::Cluster => Self::Cluster(id),
+            IncidentKind::Certificate => Self::Certificate(id),
             _ => Self::Job(id),
         }
     }
@@ -53,7 +56,7 @@ impl IncidentScope {
     /// Returns the id of its finding, if a feature has reported it.
     pub fn finding(&self) -> Option<&str> {
         match self {
-            Self::Job(id) | Self::Cluster(id) => Some(id),
+            Self::Job(id) | Self::Cluster(id) | Self::Certificate(id) => Some(id),
             _ => None,
         }
     }
@@ -66,7 +69,7 @@ impl IncidentScope {
     /// Returns whether it can have several incidents of one kind at a time, each with other members.
     pub(crate) fn has_waves(&self) -> bool {
         match self {
-            Self::Target(_) | Self::Mesh(_) => false,
+            Self::Target(_) | Self::Mesh(_) | Self::Certificate(_) => false,
             _ => self.finding().is_none_or(|id| id.starts_with("*/")),
         }
     }
@@ -87,6 +90,7 @@ impl fmt::Display for IncidentScope {
             Self::Gateway(address) => write!(f, "gateway={address}"),
             Self::Job(job) => write!(f, "job={job}"),
             Self::Cluster(name) => write!(f, "cluster={name}"),
+            Self::Certificate(id) => write!(f, "certificate={id}"),
             Self::Fleet => f.write_str("fleet"),
             Self::Other => f.write_str("other"),
         }

@@ -63,7 +63,7 @@ impl Default for IncidentSettings {
 
 impl IncidentSettings {
     /// Returns the severity of a symptom on a host, which is `usual` unless a rule matches.
-    pub(crate) fn severity(
+    pub fn severity(
         &self,
         fleet: &Fleet,
         host: TargetIndex,

@@ -81,9 +81,13 @@ impl Locale {
             (IncidentKind::Zombie, _) => "alive but not serving".to_owned(),
             (IncidentKind::Loss, _) => "losing pings".to_owned(),
             (IncidentKind::Mtu, _) => "dropping large packets".to_owned(),
-            (IncidentKind::Job | IncidentKind::Partition | IncidentKind::Cluster, _) => {
-                "failing".to_owned()
-            }
+            (
+                IncidentKind::Job
+                | IncidentKind::Partition
+                | IncidentKind::Cluster
+                | IncidentKind::Certificate,
+                _,
+            ) => "failing".to_owned(),
             (IncidentKind::Flapping, _) => "flapping".to_owned(),
             (IncidentKind::Slow, _) => "overloaded".to_owned(),
             (IncidentKind::Disputed, _) => "only partly reachable".to_owned(),

@@ -113,6 +113,8 @@ pub struct Finding {
     pub severity: Severity,
     /// Its labels and those of its host, `group` among them.
     pub labels: BTreeMap<String, String>,
+    /// The targets that share this one fault, such as a certificate; empty if it is not about targets.
+    pub targets: Vec<TargetIndex>,
     /// Whether its host is down or in maintenance. Then no incident opens, but an open one stays.
     pub is_explained: bool,
 }

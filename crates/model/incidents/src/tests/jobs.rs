@@ -1,4 +1,4 @@
-//! The incidents of jobs, on one monitor and on two.
+//! The incidents of jobs and certificates, on one monitor and on two.
 
 use std::sync::Arc;
 
@@ -74,6 +74,7 @@ fn step(
         since: 0,
         severity: Severity::Critical,
         labels: [].into(),
+        targets: Vec::new(),
         is_explained,
     });
     step_with(tracker, second, role, failing.into_iter().collect(), peers)
@@ -197,6 +198,7 @@ fn dumps(count: u64) -> Vec<Finding> {
             ("group".into(), "db".into()),
         ]
         .into(),
+        targets: Vec::new(),
         is_explained: false,
     };
     (0..count).map(job).collect()
@@ -268,4 +270,74 @@ fn job_incident_of_release_0_2_continues() {
     };
     let mut next = Tracker::new(locale, serde_json::from_value(saved).ok(), [].into());
     assert_eq!(step(&mut next, 100, Role::Alone, fault, &[]), open);
+}
+
+fn certificate(severity: Severity, targets: u32) -> Vec<Finding> {
+    vec![Finding {
+        kind: IncidentKind::Certificate,
+        id: "*/1a2b".into(),
+        name: "*/1a2b".into(),
+        hosts: 1,
+        fault: "expires",
+        summary: "it expires".into(),
+        since: 0,
+        severity,
+        labels: [].into(),
+        targets: (0..targets).map(TargetIndex).collect(),
+        is_explained: false,
+    }]
+}
+
+#[test]
+fn certificate_has_an_incident_for_each_severity_that_it_reaches() {
+    use Severity::{Critical, Info, Warning};
+    let mut tracker = tracker();
+    let mut ids = std::collections::HashSet::new();
+    for (second, (failing, expected)) in (1..).zip([
+        (certificate(Info, 200), &[(Info, 200)][..]),
+        (certificate(Warning, 200), &[(Info, 200), (Warning, 200)]),
+        (
+            certificate(Critical, 200),
+            &[(Info, 200), (Warning, 200), (Critical, 200)],
+        ),
+        (
+            certificate(Critical, 3),
+            &[(Info, 3), (Warning, 3), (Critical, 3)],
+        ),
+        (certificate(Warning, 3), &[(Info, 3), (Warning, 3)]),
+        (Vec::new(), &[]),
+    ]) {
+        let open = step_with(&mut tracker, second, Role::Alone, failing, &[]);
+        let shown: Vec<_> = open
+            .iter()
+            .map(|one| (one.headline.severity, one.affected))
+            .collect();
+        assert_eq!(shown, expected, "second {second}");
+        assert!(
+            open.iter()
+                .all(|one| one.headline.total == 200 && one.summary == "it expires")
+        );
+        ids.extend(open.iter().map(|one| one.headline.id.clone()));
+    }
+    assert_eq!(ids.len(), 3);
+}
+
+#[test]
+fn follower_with_a_late_clock_adopts_the_critical_incident_of_a_certificate_when_it_is_due() {
+    let (mut leader, mut follower) = (tracker(), tracker());
+    let severity = |is_due| {
+        if is_due {
+            Severity::Critical
+        } else {
+            Severity::Warning
+        }
+    };
+    for second in 1..=20 {
+        let failing = certificate(severity(second >= 10), 5);
+        let led = step_with(&mut leader, second, Role::Leader, failing, &[]);
+        let failing = certificate(severity(second >= 15), 5);
+        let followed = step_with(&mut follower, second, Role::Follower, failing, &led);
+        let count = if second >= 15 { 2 } else { led.len().min(1) };
+        assert_eq!(followed, led[..count], "second {second}");
+    }
 }

@@ -1,11 +1,11 @@
 //! Faults that features report, such as a failed finding: one incident for each, or one for all hosts with a fault of the same name.
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, HashMap},
     time::Duration,
 };
 
-use heartprobe_fleet::TargetId;
+use heartprobe_fleet::{Fleet, TargetId};
 use probe_common::siphash::identity;
 
 use super::{
@@ -13,7 +13,7 @@ use super::{
     ledger::Ledger,
     open::{OpenIncident, Status, Subject},
 };
-use crate::{Finding, Headline, IncidentKind, IncidentScope, text::number};
+use crate::{Finding, Headline, IncidentKind, IncidentScope, Severity, text::number};
 
 /// A fault on this many hosts has a common cause.
 const LEAST_HOSTS: usize = 3;
@@ -65,7 +65,9 @@ impl Findings {
         let mut by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let before = std::mem::take(&mut self.waiting);
         for (key, &finding) in &failing {
-            if !finding.is_explained && !members.contains(key) {
+            let is_outgrown =
+                |&reported: &Severity| finding.kind.escalates() && finding.severity > reported;
+            if !finding.is_explained && members.get(key).is_none_or(is_outgrown) {
                 let since = before.get(key).copied().unwrap_or(ledger.clock);
                 self.waiting.insert(*key, since);
                 // The most urgent first, in case there is no room for all.
@@ -90,21 +92,33 @@ impl Findings {
     }
 }
 
-/// Updates the open incidents of findings, and returns the keys of their members.
-fn review(step: &Step<'_>, ledger: &mut Ledger, failing: &Failing<'_>) -> HashSet<u64> {
+/// Updates the open incidents of findings. Returns the keys of their members, each with its highest severity.
+fn review(step: &Step<'_>, ledger: &mut Ledger, failing: &Failing<'_>) -> HashMap<u64, Severity> {
     // Reports that this monitor missed while it was stopped have not arrived from the others yet.
     let absent = ledger.delay.map_or(Status::Unclear, |_| Status::Well);
-    let (now, mut members) = ((ledger.clock, step.time), HashSet::new());
+    let (now, mut members) = ((ledger.clock, step.time), HashMap::new());
     for open in &mut ledger.open {
         if open.headline().scope.finding().is_some() {
+            let severity = open.headline().severity;
             open.refresh(now, Duration::ZERO, |_, member| {
-                failing.get(&member.key).map_or(absent, |_| Status::Failing)
+                match failing.get(&member.key) {
+                    Some(finding) if has_reached(finding, severity) => Status::Failing,
+                    _ => absent,
+                }
             });
-            describe(open, failing);
-            members.extend(open.members.values().map(|member| member.key));
+            describe(open, failing, step.view.fleet());
+            for member in open.members.values() {
+                let highest = members.entry(member.key).or_insert(severity);
+                *highest = severity.max(*highest);
+            }
         }
     }
     members
+}
+
+/// Returns whether a finding is urgent enough for an incident of this severity.
+fn has_reached(finding: &Finding, severity: Severity) -> bool {
+    !finding.kind.escalates() || finding.severity >= severity
 }
 
 /// The findings, by their keys.
@@ -118,15 +132,39 @@ fn findings_of<'a>(open: &OpenIncident, failing: &Failing<'a>) -> Vec<&'a Findin
 }
 
 /// Sets the text of an incident. That of many hosts keeps its peak, which is the figure for the closing message.
-fn describe(open: &mut OpenIncident, failing: &Failing<'_>) {
+fn describe(open: &mut OpenIncident, failing: &Failing<'_>, fleet: &Fleet) {
     let findings = findings_of(open, failing);
     let detail = match &findings[..] {
         [] => return,
-        [finding, ..] if !open.headline().scope.has_waves() => finding.summary.clone(),
+        [finding, ..] if !open.headline().scope.has_waves() => {
+            note_targets(open, finding, fleet);
+            finding.summary.clone()
+        }
         _ => sentence(&findings, open.incident.peak),
     };
     open.is_changed |= detail != open.detail;
     open.detail = detail;
+}
+
+/// Makes an incident count and name the targets that share its finding.
+fn note_targets(open: &mut OpenIncident, finding: &Finding, fleet: &Fleet) {
+    let count = finding.targets.len() as u32;
+    if count == 0 || count == open.weight && !open.incident.members.is_empty() {
+        return;
+    }
+    open.weight = count;
+    let incident = open.edit();
+    for target in finding
+        .targets
+        .iter()
+        .filter_map(|&target| fleet.target(target))
+    {
+        let labels = fleet
+            .all_labels_of(target)
+            .map(|(name, value)| (&**name, &**value));
+        incident.note_labels(Some(&fleet.group_of(target).name), labels);
+        incident.name_member(|| fleet.id_of(target));
+    }
 }
 
 /// Returns `dump failed on 20 of 20 hosts`, with at least `peak` hosts.
@@ -189,8 +227,11 @@ impl<'b> Assignment<'_, 'b> {
     }
 
     fn adopt_single(&mut self, finding: &Finding) -> bool {
-        let fits =
-            |own: &Headline| own.kind == finding.kind && own.scope.finding() == Some(&finding.id);
+        let fits = |own: &Headline| {
+            own.kind == finding.kind
+                && own.scope.finding() == Some(&finding.id)
+                && has_reached(finding, own.severity)
+        };
         let adopted = self.ledger.adopt(fits);
         adopted.map(|at| self.join(at, &[finding])).is_some()
     }
@@ -218,7 +259,7 @@ impl<'b> Assignment<'_, 'b> {
                     findings_of(open, self.failing).pop()?,
                 ))
             })
-            .filter(|(_, finding)| finding.name == *name)
+            .filter(|(_, finding)| finding.name == *name && !kind.escalates())
             .unzip();
         if findings.len() + earlier.len() >= LEAST_HOSTS && self.ledger.has_room(self.step, false) {
             findings.extend(earlier);
@@ -231,7 +272,7 @@ impl<'b> Assignment<'_, 'b> {
                     &[finding],
                 );
                 let at = self.ledger.create(Headline {
-                    total: 1,
+                    total: finding.targets.len().max(1) as u32,
                     cause: finding.summary.clone(),
                     ..draft
                 });
@@ -325,6 +366,6 @@ impl<'b> Assignment<'_, 'b> {
             }
         }
         open.wave.last_arrival = Some(clock);
-        describe(open, self.failing);
+        describe(open, self.failing, self.step.view.fleet());
     }
 }

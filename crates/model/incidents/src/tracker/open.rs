@@ -110,7 +110,7 @@ pub(super) struct OpenIncident {
     pub recovered: Option<Clock>,
     /// The number of affected members in its page; 0 until it is published.
     pub paged: u32,
-    /// How many hosts a member stands for. Only a path stands for several.
+    /// How many hosts a member stands for. Only a path or a certificate stands for several.
     pub weight: u32,
     /// What is wrong now, for jobs and paths.
     pub detail: String,

@@ -46,7 +46,7 @@ export function symptom({ kind, scope, affected, peak, total, cause, measurement
     if (mesh || kind === 'partition') {
         return summary.slice(mesh || summary.startsWith(`${scope}: `) ? scope.length + 2 : 0).replace(/, (since|from) \d\d:.*/, '');
     }
-    if (kind === 'job' || kind === 'cluster') {
+    if (kind === 'job' || kind === 'cluster' || kind === 'certificate') {
         return summary.replace(/; ended at .*/, '');
     }
     const isSingle = /^(target|service)=/.test(scope) && peak <= 1;

@@ -63,6 +63,10 @@ pub(super) fn choose(incident: &Incident, members: impl Iterator<Item = (Probe, 
         (IncidentKind::Job, _) => {
             "Read the log of the job and of its scheduler. The incident ends with the next successful run."
         }
+        (IncidentKind::Certificate, _) => {
+            "Replace the certificate on each target that still has it, and reload the server. If it should renew itself, read the log \
+             of its ACME client. For an intermediate certificate, get the current chain from its authority."
+        }
         (IncidentKind::Cluster, _) => {
             "Check whether the monitors of that cluster run, and whether they reach the database. To find its page, run: \
              heartprobe status --all-clusters"
