@@ -11,6 +11,7 @@ groups:
   - name: website
     # not imported: timeout: 5s: at most 4s
     probe: http
+    http: {valid_status_codes: [2xx], follow_redirects: true}
     interval: 15s
     targets:
       - 'https://www.example.org'
@@ -40,6 +41,7 @@ groups:
   - name: by_label-http_2xx
     # not imported: timeout: 5s: at most 4s
     probe: http
+    http: {valid_status_codes: [2xx], follow_redirects: true}
     interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
@@ -48,6 +50,7 @@ groups:
       - {regex: module, action: labeldrop}
       - {source_labels: [name], target_label: target}
       - {source_labels: [__param_module], regex: 'http_2xx|', action: keep}
+      - {source_labels: [__param_hostname], target_label: __host__}
       - {source_labels: [__address__], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: __address__}
     targets:
       - 'https://example.org'
@@ -89,11 +92,13 @@ groups:
   - name: by_parameter-http_2xx
     # not imported: timeout: 5s: at most 4s
     probe: http
+    http: {valid_status_codes: [2xx], follow_redirects: true}
     interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
       - {source_labels: [__param_module], regex: 'http_2xx|', action: keep}
+      - {source_labels: [__param_hostname], target_label: __host__}
       - {source_labels: [__address__], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: __address__}
     targets:
       - 'https://example.org'

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_fleet::Probe;
+use heartprobe_fleet::{BodyPattern, Probe};
 use heartprobe_http::client_config::CREDENTIAL_KEYS;
 use heartprobe_values::duration;
 use heartprobe_yaml::{Entry, Field, Node, Value, problem::Problems};
@@ -13,7 +13,7 @@ use heartprobe_yaml::{Entry, Field, Node, Value, problem::Problems};
 use super::{
     copy::copied,
     document,
-    output::{ImportedGroup, on_one_line, quoted},
+    output::{ImportedGroup, on_one_line},
 };
 
 /// The module for a request that names none.
@@ -32,12 +32,8 @@ pub struct ProbeModule {
     pub name: String,
     pub probe: Probe,
     pub timeout: Option<Duration>,
-    /// The keys of a group that do the same, with their values in YAML, apart from `http`.
+    /// The keys of a group that do the same, with their values in YAML.
     pub settings: Vec<(&'static str, String)>,
-    /// The entries of `http` in YAML, apart from `headers`.
-    pub http: Vec<String>,
-    /// The names of headers, with their values in YAML.
-    pub headers: Vec<(String, String)>,
     /// What else it says, as comments.
     pub notes: Vec<String>,
     /// A key without which its healthy targets would fail. They are not imported then.
@@ -72,16 +68,20 @@ fn read_module(field: &Field<'_>) -> Option<ProbeModule> {
         module.obstacle = Some(format!("the prober {prober:?}, not icmp, tcp or http"));
         return Some(module);
     };
-    module.probe = probe;
     // For blackbox_exporter, 0 means no timeout.
     let timeout = field.key("timeout").parse(duration::parse);
     module.timeout = timeout.filter(|timeout| !timeout.is_zero());
-    if probe != Probe::Icmp {
-        module.settings.push(("probe", prober.to_owned()));
-    }
     let options = field.key(prober);
     if options.is_given() {
         options.named_values("{preferred_ip_protocol: ip4}")?;
+    }
+    let (probe, word) = match probe {
+        Probe::Tcp if switch(&options, "tls") == Some(true) => (Probe::Tls, "tls"),
+        probe => (probe, prober),
+    };
+    module.probe = probe;
+    if probe != Probe::Icmp {
+        module.settings.push(("probe", word.to_owned()));
     }
     module.read_options(&options);
     Some(module)
@@ -93,36 +93,16 @@ pub fn sets(modules: &[ProbeModule]) -> Vec<Vec<&ProbeModule>> {
         .iter()
         .filter(|module| module.obstacle.is_none())
         .collect();
-    usable.sort_by_key(|module| (module.probe != Probe::Icmp, module.settings_for(None)));
-    let sets = usable.chunk_by(|one, other| one.settings_for(None) == other.settings_for(None));
+    usable.sort_by_key(|module| (module.probe != Probe::Icmp, module.settings.clone()));
+    let sets = usable.chunk_by(|one, other| one.settings == other.settings);
     sets.map(<[_]>::to_vec).collect()
 }
 
 impl ProbeModule {
-    /// Returns the settings of a group that probes like this module. `host` is the `hostname` parameter that Prometheus passes.
-    pub fn settings_for(&self, host: Option<&str>) -> Vec<(&'static str, String)> {
-        let own = self.headers.iter();
-        let own = own.filter(|(name, _)| host.is_none() || !name.eq_ignore_ascii_case("host"));
-        let headers: Vec<_> = own
-            .map(|(name, value)| format!("{}: {value}", quoted(name)))
-            .chain(host.map(|host| format!("Host: {}", quoted(host))))
-            .collect();
-        let mapping = |entries: Vec<String>| {
-            (!entries.is_empty()).then(|| format!("{{{}}}", entries.join(", ")))
-        };
-        let headers = mapping(headers).map(|headers| format!("headers: {headers}"));
-        let http = mapping(headers.into_iter().chain(self.http.clone()).collect());
-        let settings = self.settings.iter().cloned();
-        settings.chain(http.map(|http| ("http", http))).collect()
-    }
-
     /// Reads the section of its prober.
     fn read_options(&mut self, options: &Field<'_>) {
         let value = |key| options.key(key).node().map(on_one_line);
-        // blackbox_exporter reads YAML 1.1, which has more words for false.
-        let is_false =
-            |value: String| ["false", "no", "n", "off"].contains(&&*value.to_lowercase());
-        let has_fallback = !value("ip_protocol_fallback").is_some_and(is_false);
+        let has_fallback = switch(options, "ip_protocol_fallback").unwrap_or(true);
         let family = match (value("preferred_ip_protocol").as_deref(), has_fallback) {
             // blackbox_exporter prefers IPv6 by default, but few who leave the key out mean that.
             (Some("ip4") | None, true) => None,
@@ -133,32 +113,40 @@ impl ProbeModule {
         self.settings
             .extend(family.map(|family| ("address_family", family.to_owned())));
         let mut left_out = ImportedGroup::default();
+        let (is_http, mut http) = (self.probe == Probe::Http, Vec::new());
         for Entry { key, node, .. } in options.entries() {
             let written = on_one_line(node);
             match key.as_str() {
                 "preferred_ip_protocol" | "ip_protocol_fallback" => {}
+                "tls" if matches!(self.probe, Probe::Tcp | Probe::Tls) => {}
+                "valid_status_codes" | "follow_redirects" | "no_follow_redirects" if is_http => {}
                 "source_ip_address" => self.settings.push(("source_address", written)),
                 "method" if written == "GET" => {}
                 "method" if written == "HEAD" => {
                     left_out.note("not imported: method: HEAD: GET is sent".to_owned());
                 }
                 "method" => self.obstacle = Some(format!("method: {written}")),
-                "valid_status_codes" if has_bad_status(node) => {
-                    self.obstacle = Some(format!("{key}: {written}"));
-                }
                 "proxy_url" | "oauth2" => self.obstacle = Some(key.clone()),
-                "headers" if let Value::Map(headers) = &node.value => {
-                    let header = |entry: &Entry| (entry.key.clone(), on_one_line(&entry.node));
-                    self.headers = headers.iter().map(header).collect();
+                "headers" if is_http && matches!(node.value, Value::Map(_)) => {
+                    http.push(format!("headers: {written}"));
                 }
-                key if self.probe == Probe::Http
-                    && (key == "tls_config" || CREDENTIAL_KEYS.contains(&key)) =>
+                "fail_if_body_not_matches_regexp"
+                    if is_http && let Value::List(patterns) = &node.value =>
                 {
+                    http.extend(body_matches(patterns, options, &mut left_out));
+                }
+                "tls_config" if self.probe == Probe::Tls => {
+                    self.settings.push((
+                        "tls_config",
+                        copied(key, node, options.folder, &mut left_out),
+                    ));
+                }
+                key if is_http && (key == "tls_config" || CREDENTIAL_KEYS.contains(&key)) => {
                     if key == "tls_config" {
                         // `tls_config` applies only to targets that begin with https://.
-                        self.http.push("scheme: http".to_owned());
+                        http.push("scheme: http".to_owned());
                     }
-                    self.http.push(format!(
+                    http.push(format!(
                         "{key}: {}",
                         copied(key, node, options.folder, &mut left_out)
                     ));
@@ -166,18 +154,75 @@ impl ProbeModule {
                 _ => left_out.note(format!("not imported: {key}: {written}")),
             }
         }
+        if is_http {
+            http.extend(self.read_answer(options));
+            self.settings
+                .push(("http", format!("{{{}}}", http.join(", "))));
+        }
         self.notes = left_out.into_notes();
+    }
+
+    /// Returns the entries of `http` for statuses and redirects. They are always written, because blackbox_exporter has other defaults.
+    fn read_answer(&mut self, options: &Field<'_>) -> Vec<String> {
+        let field = options.key("valid_status_codes");
+        let statuses = field.node().filter(|_| !field.is_empty_list());
+        let written = statuses.map_or_else(|| "[2xx]".to_owned(), on_one_line);
+        let is_status = |status: &Node| matches!(on_one_line(status).parse::<u16>(), Ok(100..=999));
+        if statuses.is_some_and(
+            |node| !matches!(&node.value, Value::List(list) if list.iter().all(is_status)),
+        ) {
+            self.obstacle = Some(format!("valid_status_codes: {written}"));
+        }
+        let follows = switch(options, "no_follow_redirects").map(|stays| !stays);
+        let follows = follows
+            .or(switch(options, "follow_redirects"))
+            .unwrap_or(true);
+        vec![
+            format!("valid_status_codes: {written}"),
+            format!("follow_redirects: {follows}"),
+        ]
     }
 }
 
-/// Returns whether a list of statuses has one that heartprobe counts as a failure.
-fn has_bad_status(statuses: &Node) -> bool {
-    let Value::List(statuses) = &statuses.value else {
-        return false;
-    };
-    statuses
-        .iter()
-        .any(|status| !on_one_line(status).starts_with(['2', '3']))
+/// Reads a boolean. blackbox_exporter reads YAML 1.1, which has more words for them.
+fn switch(options: &Field<'_>, key: &str) -> Option<bool> {
+    match on_one_line(options.key(key).node()?)
+        .to_lowercase()
+        .as_str()
+    {
+        "true" | "yes" | "y" | "on" => Some(true),
+        "false" | "no" | "n" | "off" => Some(false),
+        _ => None,
+    }
+}
+
+/// Returns the entry `body_matches` for the first of the patterns that a body must match, and names the others.
+fn body_matches(
+    patterns: &[Node],
+    options: &Field<'_>,
+    left_out: &mut ImportedGroup,
+) -> Option<String> {
+    let mut entry = None;
+    for pattern in patterns {
+        let written = on_one_line(pattern);
+        let why = match &pattern.value {
+            _ if options.key("compression").is_given() => "bodies are not decompressed".to_owned(),
+            _ if entry.is_some() => "body_matches takes one expression".to_owned(),
+            Value::Text(text) if let Err(error) = BodyPattern::new(text) => error.to_string(),
+            Value::Text(_) => {
+                entry = Some(format!("body_matches: {written}"));
+                left_out.note(format!(
+                    "not imported: matches of {written} after the first 128 KiB of a body"
+                ));
+                continue;
+            }
+            _ => "it is no text".to_owned(),
+        };
+        left_out.note(format!(
+            "not imported: fail_if_body_not_matches_regexp: {written}: {why}"
+        ));
+    }
+    entry
 }
 
 #[cfg(test)]
@@ -220,24 +265,43 @@ mod tests {
         let module = module(
             "{prober: http, http: {method: GET, headers: {Host: a}, tls_config: {ca_file: ca.pem, min_version: TLS13}}}",
         );
-        let http =
-            "{headers: {Host: a}, scheme: http, tls_config: {ca_file: /etc/prometheus/ca.pem}}";
+        let http = "{headers: {Host: a}, scheme: http, tls_config: {ca_file: /etc/prometheus/ca.pem}, valid_status_codes: [2xx], \
+                    follow_redirects: true}";
         assert_eq!(
-            module.settings_for(None),
+            module.settings,
             [("probe", "http".to_owned()), ("http", http.to_owned())]
         );
         assert_eq!(module.notes, ["not imported: min_version: TLS13"]);
-        let of_virtual_host = &module.settings_for(Some("b"))[1].1;
-        assert_eq!(*of_virtual_host, http.replace("Host: a", "Host: b"));
+    }
+
+    #[test]
+    fn patterns_that_cannot_be_imported_cost_no_other_setting() {
+        let patterns = "fail_if_body_not_matches_regexp: ['a[ab]{40}c', ok, up]";
+        let module = module(&format!(
+            "{{prober: http, http: {{{patterns}, no_follow_redirects: yes}}}}"
+        ));
+        assert_eq!(
+            module.settings[1].1,
+            "{body_matches: ok, valid_status_codes: [2xx], follow_redirects: false}"
+        );
+        let reasons = [
+            "too complex",
+            "128 KiB",
+            "up: body_matches takes one expression",
+        ];
+        assert_eq!(module.notes.len(), reasons.len());
+        for (note, reason) in module.notes.iter().zip(reasons) {
+            assert!(note.contains(reason), "{note}");
+        }
     }
 
     #[test]
     fn modules_whose_healthy_targets_would_fail_are_left_out() {
         for (options, is_left_out) in [
             ("method: POST", true),
-            ("valid_status_codes: [200, 401]", true),
+            ("valid_status_codes: [200, ok]", true),
             ("proxy_url: 'http://a'", true),
-            ("valid_status_codes: [200, 301]", false),
+            ("valid_status_codes: [200, 401]", false),
         ] {
             let modules = [module(&format!("{{prober: http, http: {{{options}}}}}"))];
             assert_eq!(sets(&modules).is_empty(), is_left_out, "{options}");

@@ -29,32 +29,40 @@ pub struct ListFilter<'a> {
     pub modules: &'a [&'a ProbeModule],
     /// Whether the lists can have targets of other modules.
     pub has_several_modules: bool,
-    /// The virtual hosts of the group, or with `drops_hosts` those of other groups.
-    pub hosts: &'a [&'a str],
-    pub drops_hosts: bool,
 }
 
 impl ListFilter<'_> {
+    fn has_probe(&self, probe: Probe) -> bool {
+        self.modules.iter().any(|module| module.probe == probe)
+    }
+
+    /// Returns the rules that keep the targets of its modules, and pass their virtual hosts on.
     fn rules(&self) -> impl Iterator<Item = WrittenRule<'static>> {
-        let rule = |label, values: &[&str], action| {
-            let values: Vec<_> = values.iter().map(|value| escaped(value)).collect();
-            let mut rule = WrittenRule::copy(&[label], "");
-            let regex = quoted(&values.join("|"));
-            rule.others
-                .push(format!("regex: {regex}, action: {action}"));
-            rule
-        };
-        let mut modules: Vec<_> = self.modules.iter().map(|module| &*module.name).collect();
+        let mut modules: Vec<_> = self
+            .modules
+            .iter()
+            .map(|module| escaped(&module.name))
+            .collect();
         // The default module also applies to targets that name no module.
-        if modules.contains(&USUAL_MODULE) {
-            modules.push("");
+        if self
+            .modules
+            .iter()
+            .any(|module| module.name == USUAL_MODULE)
+        {
+            modules.push(String::new());
         }
-        let action = if self.drops_hosts { "drop" } else { "keep" };
-        let by_module = self
-            .has_several_modules
-            .then(|| rule(MODULE, &modules, "keep"));
-        let by_host = (!self.hosts.is_empty()).then(|| rule(HOSTNAME, self.hosts, action));
-        by_module.into_iter().chain(by_host)
+        let by_module = self.has_several_modules.then(|| {
+            let mut rule = WrittenRule::copy(&[MODULE], "");
+            rule.others.push(format!(
+                "regex: {}, action: keep",
+                quoted(&modules.join("|"))
+            ));
+            rule
+        });
+        let has_hosts = self.has_probe(Probe::Http) || self.has_probe(Probe::Tls);
+        by_module
+            .into_iter()
+            .chain(has_hosts.then(|| WrittenRule::copy(&[HOSTNAME], "__host__")))
     }
 }
 
@@ -186,12 +194,7 @@ pub fn rules(written: &[Node], added: &Labels, filter: Option<&ListFilter<'_>>) 
     let mut rules: Vec<_> = added
         .chain(rules.iter().map(WrittenRule::in_yaml))
         .collect();
-    if filter.is_some_and(|filter| {
-        filter
-            .modules
-            .iter()
-            .any(|module| module.probe == Probe::Http)
-    }) {
+    if filter.is_some_and(|filter| filter.has_probe(Probe::Http)) {
         // Without a scheme, a host with a path would be taken for a network.
         rules.push(format!("{{source_labels: [{ADDRESS}], regex: '([^/]+/([^/].*)?)', replacement: 'http://$1', target_label: {ADDRESS}}}"));
     }

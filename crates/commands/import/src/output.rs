@@ -59,6 +59,7 @@ struct ImportedTarget {
     id: String,
     address: String,
     name: Option<String>,
+    virtual_host: Option<String>,
     /// In YAML.
     labels: Option<String>,
 }
@@ -69,13 +70,20 @@ impl ImportedTarget {
         let is_free = |name: &&String| !hosts.contains_key(&name.to_ascii_lowercase());
         let (name, labels) = (self.name.as_ref().filter(is_free), &self.labels);
         let address = quoted(&self.address);
-        if name.is_none() && labels.is_none() {
+        if name.is_none() && labels.is_none() && self.virtual_host.is_none() {
             return address;
         }
         let name = name.map(|name| format!("name: {}", quoted(name)));
         let labels = labels.as_ref().map(|labels| format!("labels: {labels}"));
         let address = Some(format!("address: {address}"));
-        let keys: Vec<_> = [name, address, labels].into_iter().flatten().collect();
+        let host = self
+            .virtual_host
+            .as_ref()
+            .map(|host| format!("host: {}", quoted(host)));
+        let keys: Vec<_> = [name, address, host, labels]
+            .into_iter()
+            .flatten()
+            .collect();
         format!("{{{}}}", keys.join(", "))
     }
 }
@@ -133,24 +141,43 @@ impl ImportedGroup {
 
     /// Adds a host, or a comment that says why not.
     pub fn add(&mut self, address: &str, name: Option<&str>, labels: &Labels) {
-        if let Err(what) = self.try_add(address, name, labels) {
-            self.note(format!("not imported: {address}: {what}"));
+        self.add_virtual(address, None, name, labels);
+    }
+
+    /// Works like [`Self::add`], for a target that may have a virtual host.
+    pub fn add_virtual(
+        &mut self,
+        address: &str,
+        virtual_host: Option<&str>,
+        name: Option<&str>,
+        labels: &Labels,
+    ) {
+        if let Err(what) = self.insert(address, virtual_host, name, labels) {
+            self.note(format!(
+                "not imported: {}: {what}",
+                with_virtual_host(address, virtual_host)
+            ));
         }
     }
 
     /// Adds a comment if the monitor will skip this target of one of the group's lists.
-    pub fn check_listed(&mut self, address: &str, name: Option<&str>) {
+    pub fn check_listed(&mut self, address: &str, virtual_host: Option<&str>, name: Option<&str>) {
         let checked = self.written(address).and_then(|host| {
-            let Some(name) = name else {
+            // The monitor adds the virtual host to a name that is only the address.
+            let Some(name) = name.filter(|name| virtual_host.is_none() || *name != address) else {
                 return Ok(());
             };
+            let host = with_virtual_host(&host, virtual_host);
             let first = self.listed_names.entry(name.to_owned());
             let first = first.or_insert_with(|| host.clone());
             let taken = || format!("{first} has the same name {name}");
             (*first == host).then_some(()).ok_or_else(taken)
         });
         if let Err(what) = checked {
-            self.note(format!("not imported: {address}: {what}"));
+            self.note(format!(
+                "not imported: {}: {what}",
+                with_virtual_host(address, virtual_host)
+            ));
         }
     }
 
@@ -161,14 +188,26 @@ impl ImportedGroup {
         name: Option<&str>,
         labels: &Labels,
     ) -> Result<(), String> {
+        self.insert(address, None, name, labels)
+    }
+
+    fn insert(
+        &mut self,
+        address: &str,
+        virtual_host: Option<&str>,
+        name: Option<&str>,
+        labels: &Labels,
+    ) -> Result<(), String> {
         let host = self.written(address)?;
         let id = match self.probe {
             Probe::Http => host.clone(),
             _ => host.trim_end_matches('.').to_ascii_lowercase(),
         };
-        // A URL that was written without its scheme keeps that name.
+        let id = with_virtual_host(&id, virtual_host);
+        // A URL that was written without its scheme keeps that name, unless virtual hosts share it.
         let is_needless = |name: &str| {
-            [&host, ""].contains(&name) || name == address && self.probe != Probe::Http
+            [&host, ""].contains(&name)
+                || name == address && (self.probe != Probe::Http || virtual_host.is_some())
         };
         let name = name.filter(|name| !is_needless(name));
         let mut name = name.map(str::to_owned);
@@ -190,6 +229,7 @@ impl ImportedGroup {
             id,
             address: host,
             name,
+            virtual_host: virtual_host.map(str::to_owned),
             labels,
         });
         Ok(())
@@ -213,7 +253,7 @@ impl ImportedGroup {
             {
                 Err(format!("{host:?} is not a host name"))
             }
-            _ if self.probe == Probe::Tcp => Ok(parsed
+            _ if self.probe.is_connection() => Ok(parsed
                 .port
                 .map(|_| address.to_owned())
                 .ok_or("it has no port")?),
@@ -316,6 +356,14 @@ impl fmt::Display for ImportedGroup {
         }
         Ok(())
     }
+}
+
+/// Returns `ADDRESS`, or `ADDRESS for HOST`.
+pub fn with_virtual_host(address: &str, virtual_host: Option<&str>) -> String {
+    virtual_host.map_or_else(
+        || address.to_owned(),
+        |host| format!("{address} for {host}"),
+    )
 }
 
 /// Reads a type of service, which may be hexadecimal or binary.

@@ -84,6 +84,7 @@ const MODULES: &str = "modules:
   http_2xx: {prober: http, timeout: 3s}
   head: {prober: http, http: {method: HEAD}}
   login: {prober: http, http: {valid_status_codes: [401]}}
+  post: {prober: http, http: {method: POST}}
   dns: {prober: dns}";
 
 /// Returns a job of blackbox_exporter with these further keys.
@@ -119,19 +120,13 @@ fn comments_name_what_is_lost_and_repeat_no_secret() {
     );
     let imported = import_blackbox(&job, "[]");
     assert!(!imported.text.contains("sesame"), "{}", imported.text);
-    for lost in [
-        "192.0.2.1/",
-        "192.0.2.2/",
-        "method: HEAD",
-        "oauth2",
-        "the virtual hosts of http://",
-    ] {
+    for lost in ["192.0.2.1/", "192.0.2.2/", "method: HEAD", "oauth2"] {
         assert!(imported.names(lost), "{lost}\n{}", imported.text);
     }
 }
 
 #[test]
-fn dns_name_that_is_the_virtual_host_gets_a_group() {
+fn dns_name_can_be_the_virtual_host() {
     let job = blackbox_job(
         "params: {module: [http_2xx]}\n    dns_sd_configs: [{names: [shop.example.org], type: A, port: 80}]",
     );
@@ -140,12 +135,12 @@ fn dns_name_that_is_the_virtual_host_gets_a_group() {
         "[vhost], target_label: a",
     );
     let imported = import_blackbox(&job, "[]");
-    assert!(
-        imported.text.contains("{Host: shop.example.org}"),
-        "{}",
-        imported.text
-    );
-    assert!(!imported.names("virtual hosts"), "{}", imported.text);
+    for rule in [
+        "{source_labels: [__meta_dns_name], regex: '(.+)', target_label: __param_hostname}",
+        "{source_labels: [__param_hostname], target_label: __host__}",
+    ] {
+        assert!(imported.text.contains(rule), "{}", imported.text);
+    }
 }
 
 proptest! {
@@ -156,7 +151,7 @@ proptest! {
         params in select(&["", "module: [icmp]", "module: [login]", "module: [http_2xx], hostname: [www.test]"][..]),
         targets in prop::collection::vec((
             0..4_usize,
-            select(&["", "icmp", "http_2xx", "head", "login", "dns", "missing"][..]),
+            select(&["", "icmp", "http_2xx", "head", "login", "post", "dns", "missing"][..]),
             select(&["", "shop.test", "my-blog.test"][..]),
             any::<bool>(),
         ), 1..8),
@@ -175,7 +170,7 @@ proptest! {
         for &(number, module, vhost, _) in &targets {
             let module = if module.is_empty() { of_job.unwrap_or("http_2xx") } else { module };
             let vhost = [vhost, "www.test"].into_iter().find(|host| !host.is_empty() && (*host == vhost || params.contains(host)));
-            if ["icmp", "http_2xx", "head"].contains(&module) {
+            if ["icmp", "http_2xx", "head", "login"].contains(&module) {
                 let virtual_host = vhost.filter(|_| module != "icmp").map(str::to_owned);
                 expected.push(Probed { host: address(number), virtual_host, interval_seconds: 600 });
             } else {

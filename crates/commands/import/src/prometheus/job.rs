@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use heartprobe_config::relabel;
-use heartprobe_fleet::relabel::{Labels, RelabelRule, try_relabel};
+use heartprobe_fleet::{
+    Probe,
+    relabel::{Labels, RelabelRule, try_relabel},
+};
 use heartprobe_os::files;
 use heartprobe_yaml::{
     self as yaml, Entry, Field, Format, Node, Value, problem::Problems, section::get,
@@ -167,10 +170,10 @@ impl<'a> ScrapeJob<'a> {
         }
     }
 
-    /// Returns whether all records of a DNS name get the same module and virtual host.
+    /// Returns whether all records of a DNS name get the same module.
     fn probes_by_dns_name(&self) -> bool {
         let rules = self.rules.iter();
-        let choices = rules.filter(|rule| [MODULE, HOSTNAME].contains(&&*rule.target_label));
+        let choices = rules.filter(|rule| rule.target_label == MODULE);
         let mut sources = choices.flat_map(|rule| &rule.source_labels);
         sources.all(|label| label == DNS_NAME)
     }
@@ -247,12 +250,15 @@ impl JobTarget {
     /// Adds it to a group with this address. One of a list gets only a comment if the monitor would skip it.
     pub fn add_to(&self, group: &mut ImportedGroup, address: &str) {
         let name = self.label("instance");
+        let virtual_host = self
+            .label(HOSTNAME)
+            .filter(|_| matches!(group.probe, Probe::Http | Probe::Tls));
         if self.is_listed {
-            return group.check_listed(address, name);
+            return group.check_listed(address, virtual_host, name);
         }
         let mut labels = self.labels.clone();
         labels.retain(|name, _| !name.starts_with("__") && name != "instance" && name != "job");
-        group.add(address, name, &labels);
+        group.add_virtual(address, virtual_host, name, &labels);
     }
 }
 

@@ -1,16 +1,14 @@
-//! The targets that blackbox_exporter probes for a job. They become a group for each set of modules and each virtual host, because
-//! only a group can have settings for its requests.
+//! The targets that blackbox_exporter probes for a job. They become a group for each set of modules.
 
 use std::{collections::BTreeMap, time::Duration};
 
-use heartprobe_fleet::Probe;
 use heartprobe_values::{duration, duration::show};
 
 use super::job::{JobTarget, ScrapeJob};
 use crate::{
     blackbox::{self, ProbeModule, USUAL_MODULE},
     lists::{self, HOSTNAME, ListFilter, MODULE, PROBED},
-    output::{ImportedGroup, LONGEST_INTERVAL},
+    output::{ImportedGroup, LONGEST_INTERVAL, with_virtual_host},
 };
 
 /// How much sooner blackbox_exporter gives up than Prometheus.
@@ -27,11 +25,7 @@ struct Draft<'a> {
     group: ImportedGroup,
     /// The modules that probe its targets, by name.
     used: BTreeMap<&'a str, &'a ProbeModule>,
-    has_listed: bool,
 }
-
-/// The groups of one set of modules, by virtual host.
-type Drafts<'a> = BTreeMap<Option<&'a str>, Draft<'a>>;
 
 /// Returns the groups of a job; at least one, for its comments.
 pub fn groups(job: &ScrapeJob<'_>, modules: &[ProbeModule]) -> Vec<ImportedGroup> {
@@ -39,25 +33,21 @@ pub fn groups(job: &ScrapeJob<'_>, modules: &[ProbeModule]) -> Vec<ImportedGroup
     job.name_dropped(&mut left_out);
     let (mut groups, mut takes_lists) = (Vec::new(), false);
     for set in blackbox::sets(modules) {
-        let mut drafts = Drafts::new();
-        add_targets(job, modules, &set, &mut drafts);
-        takes_lists |= add_lists(job, &set, &mut drafts);
-        let mut name = job.name.to_owned();
-        if !groups.is_empty() {
-            name = format!("{name}-{}", set[0].name);
+        let mut draft = Draft::default();
+        draft.group.probe = set[0].probe;
+        add_targets(job, modules, &set, &mut draft);
+        takes_lists |= add_lists(job, &set, &mut draft);
+        if draft.group.is_empty() {
+            left_out.take_notes(draft.group);
+            continue;
         }
-        for (host, mut draft) in drafts {
-            add_settings(job, set[0], host, &mut draft);
-            draft.group.name = match host.filter(|_| host != usual_host(job, &set)) {
-                Some(host) => format!("{name}-{host}"),
-                None => name.clone(),
-            };
-            if draft.group.is_empty() {
-                left_out.take_notes(draft.group);
-            } else {
-                groups.push(draft.group);
-            }
-        }
+        add_settings(job, set[0], &mut draft);
+        draft.group.name = if groups.is_empty() {
+            job.name.to_owned()
+        } else {
+            format!("{}-{}", job.name, set[0].name)
+        };
+        groups.push(draft.group);
     }
     for target in &job.targets {
         let is_named_with_list = target.is_listed && !takes_lists && target.label(PROBED).is_none();
@@ -65,9 +55,8 @@ pub fn groups(job: &ScrapeJob<'_>, modules: &[ProbeModule]) -> Vec<ImportedGroup
             && !is_named_with_list
         {
             let address = target.label(PROBED).unwrap_or(&target.written);
-            let host = target.label(HOSTNAME);
-            let host = host.map(|host| format!(" for {host}")).unwrap_or_default();
-            left_out.note(format!("not imported: {address}{host}: {why}"));
+            let address = with_virtual_host(address, target.label(HOSTNAME));
+            left_out.note(format!("not imported: {address}: {why}"));
         }
     }
     if takes_lists {
@@ -106,28 +95,12 @@ fn is_probe_path(path: &str) -> bool {
     path.ends_with("/probe")
 }
 
-/// Returns the virtual host of the targets that name none.
-fn usual_host<'a>(job: &'a ScrapeJob<'_>, set: &[&ProbeModule]) -> Option<&'a str> {
-    let host = job.added.get(HOSTNAME).map(String::as_str);
-    host.filter(|host| !host.is_empty() && set[0].probe == Probe::Http)
-}
-
-fn draft<'a, 'b>(
-    drafts: &'b mut Drafts<'a>,
-    host: Option<&'a str>,
-    probe: Probe,
-) -> &'b mut Draft<'a> {
-    let draft = drafts.entry(host).or_default();
-    draft.group.probe = probe;
-    draft
-}
-
 /// Adds the targets of these modules.
 fn add_targets<'a>(
     job: &'a ScrapeJob<'_>,
     all: &'a [ProbeModule],
     set: &[&ProbeModule],
-    drafts: &mut Drafts<'a>,
+    draft: &mut Draft<'a>,
 ) {
     for target in &job.targets {
         let (Ok(module), Some(address)) = (module_of(target, all), target.label(PROBED)) else {
@@ -136,12 +109,7 @@ fn add_targets<'a>(
         if set.iter().all(|own| own.name != module.name) {
             continue;
         }
-        let host = target
-            .label(HOSTNAME)
-            .filter(|_| module.probe == Probe::Http);
-        let draft = draft(drafts, host, module.probe);
         draft.used.insert(&module.name, module);
-        draft.has_listed |= target.is_listed;
         target.add_to(&mut draft.group, address);
         for (label, key) in [(INTERVAL, "interval"), ("__scrape_timeout__", "timeout")] {
             if let Some(own) = target.label(label).filter(|own| *own != job.added[label]) {
@@ -153,8 +121,8 @@ fn add_targets<'a>(
     }
 }
 
-/// Gives the job's lists to the groups of these modules. Returns `false` if the lists can have no target for them.
-fn add_lists<'a>(job: &'a ScrapeJob<'_>, set: &[&'a ProbeModule], drafts: &mut Drafts<'a>) -> bool {
+/// Gives the job's lists to the group of these modules. Returns `false` if the lists can have no target for them.
+fn add_lists<'a>(job: &'a ScrapeJob<'_>, set: &[&'a ProbeModule], draft: &mut Draft<'a>) -> bool {
     let of_job = job.added.get(MODULE).map(String::as_str);
     let listed = || job.targets.iter().filter(|target| target.is_listed);
     let is_probe = is_probe_path(&job.added[METRICS_PATH]) || job.sets(METRICS_PATH);
@@ -170,36 +138,17 @@ fn add_lists<'a>(job: &'a ScrapeJob<'_>, set: &[&'a ProbeModule], drafts: &mut D
     let has_several_modules = job.sets(MODULE)
         || of_job.is_none()
         || listed().any(|target| target.label(MODULE) != of_job);
-    let usual = usual_host(job, set);
-    draft(drafts, usual, set[0].probe).has_listed = true;
-    let with_lists = drafts.iter().filter(|(_, draft)| draft.has_listed);
-    let others = with_lists
-        .map(|(host, _)| *host)
-        .filter(|host| *host != usual);
-    let others: Vec<_> = others.map(Option::unwrap_or_default).collect();
-    for (&host, draft) in drafts.iter_mut().filter(|(_, draft)| draft.has_listed) {
-        job.copy_lists(&mut draft.group);
-        if draft.group.lists.is_empty() {
-            continue;
-        }
-        let own = [host.unwrap_or_default()];
+    job.copy_lists(&mut draft.group);
+    if !draft.group.lists.is_empty() {
         let filter = ListFilter {
             modules: set,
             has_several_modules,
-            hosts: if host == usual { &others } else { &own },
-            drops_hosts: host == usual,
         };
         let rules = lists::rules(job.written_rules, &job.added, Some(&filter));
         draft.group.lists.push(("relabel_configs", rules));
-        let used = used.iter().map(|module| (&*module.name, **module));
-        draft.used.extend(used);
-        if host == usual
-            && set[0].probe == Probe::Http
-            && (job.sets(HOSTNAME) || !others.is_empty())
-        {
-            let note = "a virtual host that the lists get later is probed here, without its Host, until it has a group of its own";
-            draft.group.note(note.to_owned());
-        }
+        draft
+            .used
+            .extend(used.iter().map(|module| (&*module.name, **module)));
     }
     true
 }
@@ -214,24 +163,13 @@ fn name_unread(job: &ScrapeJob<'_>, modules: &[ProbeModule], group: &mut Importe
             let modules = left_out.join(", ");
             group.note(format!("not imported: any targets of {list} with one of the modules {modules}: the list was not read"));
         }
-        if job.sets(HOSTNAME) {
-            group.note(format!("not imported: the virtual hosts of {list}: the list was not read; give each a group with Host under http.headers"));
-        }
     }
 }
 
 /// Adds the settings of the job, and of the modules that probe the group. If there are several, the longest timeout counts.
-fn add_settings(
-    job: &ScrapeJob<'_>,
-    first: &ProbeModule,
-    host: Option<&str>,
-    draft: &mut Draft<'_>,
-) {
-    let Draft { group, used, .. } = draft;
-    if group.is_empty() {
-        return;
-    }
-    group.settings = first.settings_for(host);
+fn add_settings(job: &ScrapeJob<'_>, first: &ProbeModule, draft: &mut Draft<'_>) {
+    let Draft { group, used } = draft;
+    group.settings.clone_from(&first.settings);
     for note in used.values().flat_map(|module| &module.notes) {
         group.note(note.clone());
     }
