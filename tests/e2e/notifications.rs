@@ -23,6 +23,8 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::nginx::Nginx;
+
 /// Until a notification comes, on a busy machine.
 const WITHIN: Duration = Duration::from_secs(40);
 
@@ -394,4 +396,46 @@ fn fleet_that_is_never_healthy_hides_no_outage() {
     fleet.lose(&format!("ip daddr {}", rack(2)), 25);
     receivers.expect_page("rack=r02 loses ");
     receivers.expect_nothing();
+}
+
+#[test]
+fn certificate_makes_one_ticket_and_then_one_page() {
+    const EXPIRES: &str = "certificate shop.test, issued by root, expires 2";
+    require_root!("prometheus", "prometheus-alertmanager", "nginx", "openssl");
+    let (net, mut nginx) = (Net::new(), Nginx::new());
+    nginx.install("any", "root", 90);
+    nginx.start(&net, &[], "");
+    let config = nginx.tls_group("198.19.0.0/28");
+    let mut receivers = Receivers::start(&net.monitor);
+    let daemon = Daemon::run(&net.monitor, &config);
+    let _alerting = start_alerting(&net, 14);
+
+    nginx.install("any", "root", 10);
+    receivers.until_ticket(EXPIRES);
+    receivers.expect_nothing();
+
+    daemon.reload(&format!("certificates: {{critical_before: 11d}}\n{config}"));
+    receivers.expect_page(EXPIRES);
+    assert!(receivers.of("pager")[0].text.ends_with(" and 13 more"));
+
+    let daemon = daemon.restart(Signal::KILL);
+    let pings = |scrape: &Scrape| scrape.sum("heartprobe_target_pings_total", &[]);
+    let before = pings(&daemon.scrape());
+    daemon.until("each target was probed six times", WITHIN, |scrape| {
+        pings(scrape) > before + 6 * 14
+    });
+    let ended = daemon.log().contains("incident ended: certificate");
+    assert!(!ended, "{}", daemon.log());
+
+    nginx.install("any", "root", 90);
+    let of_certificate = |receiver| {
+        let heard = receivers.of(receiver).into_iter();
+        let heard = heard.filter(|heard| heard.text.starts_with(EXPIRES));
+        heard.map(|heard| heard.status).collect::<Vec<_>>()
+    };
+    let heard = || ["tickets", "pager"].map(of_certificate);
+    poll(WITHIN, || {
+        heard().iter().all(|all| all.len() > 1).then_some(())
+    });
+    assert_eq!(heard(), [["firing", "resolved"]; 2]);
 }

@@ -1,0 +1,97 @@
+//! Incidents of certificates in a cluster with sharding. `notifications` follows one to the pager.
+
+use std::time::Duration;
+
+use heartprobe_tests::{
+    cluster::{Cluster, configure},
+    daemon::{Daemon, heartprobe},
+    require_root,
+};
+
+use crate::nginx::Nginx;
+
+const AFFECTED: &str = "heartprobe_incident_affected";
+const KIND: &[(&str, &str)] = &[("kind", "certificate")];
+
+/// Waits until all monitors have one incident of a certificate, with so many targets. Returns its id, on which they must agree.
+fn until_affected(monitors: &[Daemon<'_>], count: u64) -> String {
+    let ids = monitors.iter().map(|monitor| {
+        let scrape = monitor.until(
+            &format!("{count} targets have the certificate"),
+            Duration::from_mins(1),
+            |scrape| {
+                let values: Vec<_> = scrape
+                    .all(AFFECTED, KIND)
+                    .map(|sample| sample.value as u64)
+                    .collect();
+                values == [count]
+            },
+        );
+        let incident = scrape.all(AFFECTED, KIND).next().unwrap();
+        assert_eq!(
+            (incident.label("severity"), incident.label("team")),
+            (Some("warning"), Some("post"))
+        );
+        let cause = incident.label("cause").unwrap();
+        assert!(
+            cause.starts_with("intermediate certificate issuing, issued by root, expires 2"),
+            "{cause}"
+        );
+        incident.label("id").unwrap().to_owned()
+    });
+    let mut ids: Vec<_> = ids.collect();
+    ids.dedup();
+    assert_eq!(ids.len(), 1, "{ids:?}");
+    ids.remove(0)
+}
+
+#[test]
+fn intermediate_certificate_is_one_incident_until_the_last_shard_has_replaced_it() {
+    const LAST: &str = "198.19.0.1";
+    require_root!("nginx", "openssl");
+    let (cluster, mut nginx) = (Cluster::new(3), Nginx::new());
+    nginx.add_authority("issuing", 10);
+    for place in [LAST, "any"] {
+        nginx.install(place, "issuing", 90);
+    }
+    nginx.start(&cluster.net, &[LAST], "");
+    let rest = format!(
+        "  observers: 1\nengine: socket\nxdp: off\n{}",
+        nginx.tls_group("198.19.0.0/28")
+    );
+    let start = |number| {
+        cluster.start_by(
+            heartprobe(),
+            number,
+            &configure(number, &cluster.addresses(), &rest),
+        )
+    };
+    let monitors = [0, 1, 2].map(start);
+    let id = until_affected(&monitors, 14);
+    for monitor in &monitors {
+        assert!(monitor.scrape().sum("heartprobe_share_targets", &[]) < 14);
+        let page = monitor.json("certificates");
+        let listed = &page["certificates"][0];
+        assert_eq!(
+            (&page["total"], &listed["target_count"]),
+            (&1.into(), &14.into())
+        );
+        assert_eq!(
+            (&listed["state"], &listed["days_left"]),
+            (&"warning".into(), &9.into())
+        );
+    }
+
+    nginx.install("any", "root", 90);
+    assert_eq!(until_affected(&monitors, 1), id);
+    nginx.install(LAST, "root", 90);
+    assert_eq!(until_affected(&monitors, 0), id);
+    for monitor in &monitors {
+        assert_eq!(
+            monitor
+                .scrape()
+                .count("heartprobe_certificates", &[("state", "valid")]),
+            Some(2)
+        );
+    }
+}
