@@ -132,13 +132,8 @@ mod tests {
             let rounds = std::iter::repeat_with(|| announcer.news(&Maintenance::default()));
             for bytes in rounds.take_while(|news| !news.is_empty()).flatten() {
                 assert!(bytes.len() <= Ballot::MOST_BYTES);
-                let (from, clock_offset, bytes) = (1, 0, &*bytes);
                 other
-                    .hear(&TopicMessage {
-                        from,
-                        clock_offset,
-                        bytes,
-                    })
+                    .hear(&TopicMessage::parse(1, &bytes).unwrap())
                     .unwrap();
             }
             other.set_heard(1, Moment(10));

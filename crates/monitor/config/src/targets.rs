@@ -84,6 +84,41 @@ struct Item<'a> {
     is_listed: bool,
 }
 
+impl Item<'_> {
+    /// Returns the number of hosts at its address, unless its other keys contradict that address. Messages call it `text`.
+    fn count_hosts(
+        &self,
+        text: &str,
+        written: &address::ParsedAddress<'_>,
+    ) -> Result<u128, ItemError> {
+        if let (Some(port), Some(_)) = (self.port, written.port) {
+            let what = format!("{text} already has a port; remove port: {port}");
+            return Err(ItemError::Wrong(what));
+        }
+        let count = match written.kind {
+            AddressKind::Network(net) => address::host_count(net),
+            _ => 1,
+        };
+        // Such a network, as any IPv6 /64, is a fault of this entry and not of the size of its list.
+        if self.is_listed && count > MOST_TARGETS as u128 {
+            let what = format!(
+                "{text} has {count} hosts, and a monitor takes {MOST_TARGETS}; list the hosts"
+            );
+            return Err(ItemError::Wrong(what));
+        }
+        if let AddressKind::Network(net) = written.kind
+            && self.name.is_some()
+            && count > 1
+        {
+            let what = format!(
+                "{net} is a network, and its hosts are named by their addresses; remove name"
+            );
+            return Err(ItemError::Wrong(what));
+        }
+        Ok(count)
+    }
+}
+
 impl Targets<'_> {
     /// Reads a list of targets. Returns whether all of them are valid.
     pub(super) fn read(&mut self, field: &Field<'_>) -> bool {
@@ -198,30 +233,7 @@ impl Targets<'_> {
         // A URL is the name of its target, which everybody may see.
         let shown = url.as_ref().map(|_| redact(text));
         let text = shown.as_deref().unwrap_or(text);
-        if let (Some(port), Some(_)) = (item.port, written.port) {
-            let what = format!("{text} already has a port; remove port: {port}");
-            return Err(ItemError::Wrong(what));
-        }
-        let count = match written.kind {
-            AddressKind::Network(net) => address::host_count(net),
-            _ => 1,
-        };
-        // Such a network, as any IPv6 /64, is a fault of this entry and not of the size of its list.
-        if item.is_listed && count > MOST_TARGETS as u128 {
-            let what = format!(
-                "{text} has {count} hosts, and a monitor takes {MOST_TARGETS}; list the hosts"
-            );
-            return Err(ItemError::Wrong(what));
-        }
-        if let AddressKind::Network(net) = written.kind
-            && item.name.is_some()
-            && count > 1
-        {
-            let what = format!(
-                "{net} is a network, and its hosts are named by their addresses; remove name"
-            );
-            return Err(ItemError::Wrong(what));
-        }
+        let count = item.count_hosts(text, &written)?;
         self.budget
             .add_targets(text, count)
             .map_err(ItemError::TooMany)?;
