@@ -36,6 +36,9 @@ const IDLE_PAUSE: u32 = 19;
 /// otherwise stay misread.
 const FULL_READ_INTERVAL: Duration = Duration::from_secs(10);
 
+/// How long a stop waits for the last step. Without that step, the next run continues with incidents that are a few seconds older.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Publishes the incidents of the last run, and starts the thread.
 pub async fn start(
     live: Arc<Live>,
@@ -76,7 +79,7 @@ pub async fn start(
         started: Instant::now(),
         has_judged: false,
     };
-    Worker::start("incidents", Duration::MAX, move |stopped| {
+    Worker::start("incidents", EXIT_TIMEOUT, move |stopped| {
         driver.run(&stopped);
     })
 }

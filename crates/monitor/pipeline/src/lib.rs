@@ -442,8 +442,9 @@ impl Monitor {
     /// # Errors
     /// If a thread had failed.
     pub fn stop(self) -> anyhow::Result<()> {
-        drop(self.incidents);
+        // The probers end first: while they are overloaded, the tracker gets too little CPU time to finish its step.
         let stopped: Vec<_> = self.probers.into_iter().map(Handle::stop).collect();
+        drop(self.incidents);
         let _ = self.reports.send(PublisherMessage::End);
         let published = self.publisher.join();
         let stopped: anyhow::Result<()> = stopped.into_iter().collect();
