@@ -87,11 +87,11 @@ fn intermediate_certificate_is_one_incident_until_the_last_shard_has_replaced_it
     nginx.install(LAST, "root", 90);
     assert_eq!(until_affected(&monitors, 0), id);
     for monitor in &monitors {
-        assert_eq!(
-            monitor
-                .scrape()
-                .count("heartprobe_certificates", &[("state", "valid")]),
-            Some(2)
+        // The first monitor that sees the renewal ends the incident on all.
+        monitor.until(
+            "both new certificates are listed",
+            Duration::from_secs(20),
+            |scrape| scrape.count("heartprobe_certificates", &[("state", "valid")]) == Some(2),
         );
     }
 }

@@ -157,6 +157,7 @@ impl Driver {
                 }
                 engines.connections.set_fleet(&fleet);
                 engines.sockets.egresses.set_classes(&fleet.classes);
+                engines.checks.targets = fleet.targets.len();
                 self.prober.set_fleet(fleet, steps);
             }
             ProberCommand::Keys(keys) => engines.set_keys(keys),

@@ -20,8 +20,8 @@ const LOSSY_EVIDENCE: u32 = 10;
 /// Of a longer silence, one in this many pings is sent through a socket. The host is dead by then, and a socket costs more.
 const CHECK_PERIOD: u32 = 12;
 
-/// The log speaks up when this many targets are suspected. Chance explains a few among a million.
-const MANY: u32 = 100;
+/// Loss can still make one in so many targets a suspect within an hour. The log speaks up only beyond that.
+const BY_CHANCE: usize = 10_000;
 
 /// How often suspected targets are tried with raw frames again.
 const RETRY_INTERVAL: Duration = Duration::from_hours(1);
@@ -32,7 +32,9 @@ pub struct SocketChecks {
     /// A bit for each target that answers only through sockets.
     pinned: Vec<u64>,
     pinned_until: Moment,
-    count: u32,
+    count: usize,
+    /// The size of the fleet.
+    pub targets: usize,
 }
 
 impl SocketChecks {
@@ -56,13 +58,19 @@ impl SocketChecks {
         }
         self.pinned.resize(self.pinned.len().max(word + 1), 0);
         self.pinned[word] |= bit;
-        self.count += 1;
-        if self.count == MANY {
+        if let Some((address, _)) = row
+            .address()
+            .filter(|_| self.count == self.targets / BY_CHANCE)
+        {
             tracing::info!(
-                "{MANY} targets miss raw frames but answer pings from sockets, so they get only those for up to an hour. If many \
-                 hosts need NAT or another rule of this machine's firewall, set engine: socket"
+                address = %address.ip(),
+                earlier = self.count,
+                "{} missed raw frames in a row, but answered the pings from sockets between them, so it gets only those for up to \
+                 an hour. If many hosts need NAT or another rule of this machine's firewall, set engine: socket",
+                address.ip()
             );
         }
+        self.count += 1;
         true
     }
 }

@@ -68,6 +68,9 @@ const GRACE: Duration = Duration::from_millis(5);
 /// pings, and a timeout later for their verdicts.
 const JUDGE_DELAY: Duration = Duration::from_millis(32);
 
+/// The same for pings that change no opinion, and are only counted. It covers the longest tick of the schedule.
+const COUNT_DELAY: Duration = Duration::from_millis(100);
+
 /// The longest time between two turns. The loop must show that it is alive, even if there is nothing to do.
 const IDLE: Duration = Duration::from_millis(200);
 
@@ -271,13 +274,13 @@ impl Prober {
         }
         let turns = [
             self.schedule.next_due(),
+            self.flights.next_end().map(|end| end + GRACE + COUNT_DELAY),
             self.confirmations.next_turn(),
             self.retries.next_turn(),
             self.services.next_check(),
             self.witnesses.next_turn(now),
         ];
         let next = turns.into_iter().flatten().fold(now + IDLE, Moment::min);
-        // Pings that change nothing are judged in that turn, however late.
         let ended_by = next.saturating_sub(nanos(GRACE + JUDGE_DELAY));
         let end = self
             .flights
