@@ -13,7 +13,7 @@ use probe_common::{
     row::{PingAnswer, Row},
 };
 
-use super::{GRACE, Prober, deaths::Silent, prefetch};
+use super::{COUNT_DELAY, GRACE, Prober, deaths::Silent, prefetch};
 
 impl Prober {
     /// Judges every ping whose timeout ended before `read_until`, up to which all pongs have been read. Pings whose pongs may still be
@@ -42,8 +42,9 @@ impl Prober {
         }
     }
 
-    /// Returns whether judging a ping can change an opinion, as far as is known before its timeout.
-    pub(super) fn may_change_opinion(&self, flight: PingInFlight) -> bool {
+    /// Returns whether a ping must be judged on time: it may change an opinion, or the next pong would soon replace its round-trip
+    /// time in the row.
+    pub(super) fn is_urgent(&self, flight: PingInFlight) -> bool {
         let row = &self.observed.table.rows()[flight.target];
         let state = self.observed.target_states.get(flight.target);
         let is_as_before = match row.answer(flight.seq) {
@@ -52,7 +53,10 @@ impl Prober {
             // If its pong is still to come, the recovery is noticed a moment later.
             PingAnswer::None => state.state == State::Dead && state.missed > 0,
         };
-        !is_as_before || self.services.hosts.get(flight.target).is_some()
+        let class = &self.fleet.classes[row.class().get()];
+        !is_as_before
+            || class.interval < class.timeout + 2 * COUNT_DELAY
+            || self.services.hosts.get(flight.target).is_some()
     }
 
     /// Judges a ping whose timeout has ended. `has_failed`: the host answered it with a failure, so nothing else is to blame.

@@ -284,7 +284,7 @@ impl Prober {
         let ended_by = next.saturating_sub(nanos(GRACE + JUDGE_DELAY));
         let end = self
             .flights
-            .first_end(ended_by, |flight| self.may_change_opinion(flight));
+            .first_end(ended_by, |flight| self.is_urgent(flight));
         end.map_or(next, |end| end + GRACE + JUDGE_DELAY)
     }
 
