@@ -174,6 +174,19 @@ pub fn rules(written: &[Node], added: &Labels, filter: Option<&ListFilter<'_>>) 
     // The address is the name unless there is another one.
     rules
         .retain(|rule| !rule.is_copy(rule.target, rule.target) && !rule.is_copy(ADDRESS, "target"));
+    // Prometheus sends the job's `params` also if a rule has removed their labels.
+    for name in [MODULE, HOSTNAME] {
+        if let Some(value) = added.get(name)
+            && rules.iter().any(|rule| rule.target == name)
+        {
+            let mut fallback = WrittenRule::copy(&[name], name);
+            let value = quoted(&value.replace('$', "$$"));
+            fallback
+                .others
+                .push(format!("regex: '', replacement: {value}"));
+            rules.push(fallback);
+        }
+    }
     for rule in filter.into_iter().flat_map(ListFilter::rules) {
         rules.push(rule);
     }

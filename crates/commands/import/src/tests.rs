@@ -143,6 +143,19 @@ fn dns_name_can_be_the_virtual_host() {
     }
 }
 
+#[test]
+fn parameter_of_the_job_outlasts_a_rule_that_empties_its_label() {
+    let job = blackbox_job(
+        "params: {module: [http_2xx], hostname: [shop.test]}
+    static_configs: [{targets: [192.0.2.1]}]
+    file_sd_configs: [{files: [targets.json]}]",
+    );
+    let imported = import_blackbox(&job.replace("[vhost], regex: (.+),", "[vhost],"), "[]");
+    let (text, fallback) = (&imported.text, "regex: '', replacement: shop.test");
+    assert!(text.contains("host: shop.test"), "{text}");
+    assert!(text.rfind(fallback) > text.rfind("[vhost]"), "{text}");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 

@@ -223,6 +223,14 @@ impl<'a> ScrapeJob<'a> {
         let written = address.to_owned();
         if try_relabel(&self.rules, &mut labels).map_err(|error| error.to_string())? {
             labels.retain(|_, value| !value.is_empty());
+            // Prometheus sends the job's `params` also if a rule has removed their labels.
+            for (name, value) in self
+                .added
+                .iter()
+                .filter(|(name, _)| name.starts_with("__param_"))
+            {
+                labels.entry(name.clone()).or_insert_with(|| value.clone());
+            }
             self.targets.push(JobTarget {
                 written,
                 labels,
