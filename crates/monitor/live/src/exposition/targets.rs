@@ -11,7 +11,7 @@ use super::{
     text::{self, Text},
     up_to_target,
 };
-use crate::{readings::TargetReading, snapshot::Snapshot};
+use crate::{ranking::sort_by_rank, readings::TargetReading, snapshot::Snapshot};
 
 /// A family with one sample for each target.
 struct PerTarget {
@@ -31,6 +31,9 @@ pub const SERIES_PER_HISTOGRAM: usize = TARGET_RTT_BOUNDS_NS.len() + 3;
 /// With `detail: exceptions`, at most this many targets get all families. When a site dies, Prometheus would otherwise create a
 /// million series within one scrape, and page late.
 pub(super) const MOST_COMPLETE: usize = 5_000;
+
+/// With `detail: exceptions`, at most this many targets have any series of their own.
+pub(super) const MOST_EXCEPTIONS: usize = 50_000;
 
 const PER_TARGET: [PerTarget; 14] = [
     PerTarget {
@@ -202,7 +205,9 @@ const CERTIFICATE: PerTarget = PerTarget {
 pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
     let groups = &snapshot.fleet.groups;
     let after: Vec<_> = groups.iter().map(further_labels).collect();
-    let detailed = snapshot.detailed();
+    let detailed = snapshot
+        .detailed()
+        .map(|exceptions| longest_standing(snapshot, exceptions));
     // To iterate over the fleet takes most of the time, so it is done only once for all sparse families.
     let has_sparse = |reading: &TargetReading<'_>| {
         let mut families = SPARSE.iter();
@@ -259,6 +264,17 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
         }
     }
     Ok(())
+}
+
+/// Returns the exceptions that get series. The oldest verdicts come first, so that a large outage replaces no series.
+fn longest_standing(snapshot: &Snapshot<'_>, mut exceptions: Vec<TargetIndex>) -> Vec<TargetIndex> {
+    if exceptions.len() <= MOST_EXCEPTIONS {
+        return exceptions;
+    }
+    sort_by_rank(&mut exceptions, |&target| {
+        snapshot.verdict(target).since().0.into()
+    });
+    union(&[&exceptions[..MOST_EXCEPTIONS]])
 }
 
 /// Returns the exceptions that get all families. Hosts that answer come first, because the other values of a silent host stand still.

@@ -232,7 +232,7 @@ fn empty_fleet_has_metrics() {
 
 #[test]
 fn large_outage_has_few_series_for_each_host() {
-    let count = targets::MOST_COMPLETE + 100;
+    let count = targets::MOST_EXCEPTIONS + 1;
     let target = |number: usize| {
         Some(Target {
             name: Name::Given(format!("h{number}").into()),
@@ -252,9 +252,10 @@ fn large_outage_has_few_series_for_each_host() {
         } else {
             State::Dead
         };
+        let since = Moment(if index.0 == 7 { 1_000_000_000 } else { 0 });
         live.published
             .verdicts
-            .set(index, Verdict::new(state, &Cause::Missed(3), Moment(0)));
+            .set(index, Verdict::new(state, &Cause::Missed(3), since));
     }
     let text = text(&Exporter {
         live: live.into(),
@@ -265,8 +266,9 @@ fn large_outage_has_few_series_for_each_host() {
             .filter(|line| line.starts_with(family))
             .collect::<Vec<_>>()
     };
-    assert_eq!(series("heartprobe_target_up{").len(), count);
-    assert_eq!(series("heartprobe_target_state{").len(), count);
+    assert_eq!(series("heartprobe_target_up{").len(), count - 1);
+    assert_eq!(series("heartprobe_target_state{").len(), count - 1);
+    assert!(!text.contains("\"h7\""), "it has died last");
     let pings = series("heartprobe_target_pings_total{");
     assert_eq!(pings.len(), targets::MOST_COMPLETE);
     assert!(
