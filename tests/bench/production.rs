@@ -196,8 +196,13 @@ impl Setup<'_> {
             while start.elapsed() < PHASE {
                 thread::sleep(POLL);
                 let now = start.elapsed().as_secs_f64();
+                let is_outage = |line: &String| line.contains("hosts down");
                 let opened = outage.opened.is_none()
-                    && self.daemon.log().contains("incident opened: site=s0:");
+                    && self
+                        .daemon
+                        .lines_with("incident opened: site=s0:")
+                        .iter()
+                        .any(is_outage);
                 let pages = pages(&self.pager).into_iter();
                 outage.pages += pages.filter(|page| page.contains("site=s0:")).count();
                 outage.opened = outage.opened.or(opened.then_some(now));
