@@ -109,6 +109,15 @@ impl<'a> WrittenRule<'a> {
         }
     }
 
+    /// Returns the rule that gives a label this value if it is empty.
+    fn fallback(name: &'a str, value: &str) -> Self {
+        let value = quoted(&value.replace('$', "$$"));
+        Self {
+            others: vec![format!("regex: '', replacement: {value}")],
+            ..Self::copy(&[name], name)
+        }
+    }
+
     fn is_copy(&self, source: &str, target: &str) -> bool {
         self.others.is_empty() && self.source == [source] && self.target == target
     }
@@ -179,12 +188,7 @@ pub fn rules(written: &[Node], added: &Labels, filter: Option<&ListFilter<'_>>) 
         if let Some(value) = added.get(name)
             && rules.iter().any(|rule| rule.target == name)
         {
-            let mut fallback = WrittenRule::copy(&[name], name);
-            let value = quoted(&value.replace('$', "$$"));
-            fallback
-                .others
-                .push(format!("regex: '', replacement: {value}"));
-            rules.push(fallback);
+            rules.push(WrittenRule::fallback(name, value));
         }
     }
     for rule in filter.into_iter().flat_map(ListFilter::rules) {
@@ -197,13 +201,8 @@ pub fn rules(written: &[Node], added: &Labels, filter: Option<&ListFilter<'_>>) 
     let added = added
         .iter()
         .filter(|(name, _)| used.contains(name.as_str()));
-    let added = added.map(|(name, value)| {
-        let value = quoted(&value.replace('$', "$$"));
-        // A label of the list takes precedence.
-        format!(
-            "{{source_labels: [{name}], regex: '', replacement: {value}, target_label: {name}}}"
-        )
-    });
+    // A label of the list takes precedence.
+    let added = added.map(|(name, value)| WrittenRule::fallback(name, value).in_yaml());
     let mut rules: Vec<_> = added
         .chain(rules.iter().map(WrittenRule::in_yaml))
         .collect();
