@@ -14,12 +14,7 @@ mod storage;
 mod topic;
 mod watcher;
 
-use std::{
-    io,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use clap::ArgMatches;
 use heartprobe_cluster::topic::Topic;
@@ -46,7 +41,6 @@ const VIEW: View = View {
 #[derive(Default)]
 pub struct Certificates {
     board: Arc<CertificateBoard>,
-    folder: Option<PathBuf>,
     watcher: Option<Worker>,
 }
 
@@ -62,7 +56,6 @@ impl Feature for Certificates {
     ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
             self.board.list.store(storage::read(folder).await.into());
-            self.folder = Some(folder.to_owned());
             Ok(())
         })
     }
@@ -81,8 +74,8 @@ impl Feature for Certificates {
         monitor: &MonitorHandle,
         _config: &FeatureConfig,
     ) -> anyhow::Result<Routes> {
-        let saver = self
-            .folder
+        let saver = monitor
+            .storage
             .clone()
             .map(|folder| Saver::new(folder, self.board.list.load_full()));
         let watcher = Watcher::new(monitor.live.clone(), self.board.clone(), saver);
