@@ -14,6 +14,7 @@ use heartprobe_incidents::{
 };
 use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_live::snapshot::Live;
+use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{answer, parameters::StateList, selection::TargetMatcher};
@@ -66,16 +67,17 @@ async fn get_common(
 
 fn read(live: &Live, states: &StateList) -> CommonReport {
     let overview = live.overview();
-    // Why those in maintenance are down is known.
     let matcher = TargetMatcher {
         states: Some(states),
-        maintenance: Some(false),
         ..TargetMatcher::default()
     };
-    let bad = matcher.filter(&overview, matcher.candidates(&overview));
-    let bad: Vec<_> = bad
-        .filter(|&index| states.contains(overview.verdict(index).state()))
-        .collect();
+    // Why those in maintenance are down is known.
+    let is_wanted = |index: &TargetIndex| {
+        states.contains(overview.verdict(*index).state())
+            && !overview.maintenance.contains_key(index)
+    };
+    let candidates = matcher.candidates(&overview).map(|(index, _)| index);
+    let bad: Vec<_> = candidates.filter(is_wanted).collect();
     let question = Question {
         bad: &bad,
         explained: &[],
