@@ -137,7 +137,11 @@ impl Pong {
         now: u64,
     ) -> (Fate, Option<u32>) {
         let message = &self.message;
-        if self.probe != class.probe || row.address() != Some(source) {
+        // The target was removed while its ping was in flight.
+        let Some(address) = row.address() else {
+            return (Fate::Stale, None);
+        };
+        if self.probe != class.probe || address != source {
             return (Fate::Forged, None);
         }
         // Clocks of two CPUs may differ by some ns: never below zero.

@@ -114,6 +114,14 @@ fn source_must_be_the_pinged_address() {
 }
 
 #[test]
+fn pong_of_a_removed_target_is_stale() {
+    let row = row();
+    let seq = row.open();
+    row.clear();
+    assert_eq!(apply(&row, pong(seq, 100), 200), Fate::Stale);
+}
+
+#[test]
 fn current_and_previous_key_are_accepted() {
     let settings = settings();
     let message = pong(1, 0);
