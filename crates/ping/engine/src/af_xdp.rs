@@ -127,15 +127,14 @@ impl AfXdpEngine {
         // Withdrawn frames may still occupy the ring.
         let mut result = self.flush(&mut socket);
         let (at, first) = (clock::monotonic(), departures.len());
+        let mut frames = Vec::with_capacity(batch.targets.len());
         for &(target, ref hop) in &batch.targets {
             let Some(frame) = batch.frame(target, hop) else {
                 rest.push(target);
                 continue;
             };
             let seq = batch.sources.rows[target].open();
-            if result.is_ok() {
-                socket.queue(|to| frame.write(to, (target, seq), at.0));
-            }
+            frames.push((frame, (target, seq)));
             departures.push(Departure {
                 target,
                 seq,
@@ -143,7 +142,13 @@ impl AfXdpEngine {
                 left: true,
             });
         }
-        result = result.and_then(|()| self.flush(&mut socket));
+        // A second loop, because the atomic change that opens a ping would wait for the stores of the frame before it.
+        result = result.and_then(|()| {
+            for (frame, ping) in frames {
+                socket.queue(|to| frame.write(to, ping, at.0));
+            }
+            self.flush(&mut socket)
+        });
         let Err(error) = result else { return };
 
         let mut recovery = Recovery {

@@ -1,7 +1,6 @@
 //! Sends confirming pings to targets that seem silent. [`heartprobe_verdicts::confirm`] decides when.
 
-use std::collections::HashMap;
-
+use foldhash::HashMap;
 use heartprobe_fleet::Class;
 use heartprobe_os::clock::Clock;
 use heartprobe_rows::{

@@ -2,7 +2,7 @@
 //!
 //! Each interval has a wheel of slots that covers it once. A target keeps its slot for as long as it is configured, also over
 //! reloads. New targets get slots in a mixed order, which spreads them evenly over the interval, and separates neighbours (a
-//! rack, a network) in time, except for short runs in a very large fleet.
+//! rack, a network) in time, except for short runs in a large fleet.
 //!
 //! In a small fleet several slots are due together, because a wake-up costs more than a few pings.
 //!
@@ -38,7 +38,7 @@ const MOST_PINGS: usize = 4096;
 
 /// When the slots of a wheel have `DENSE` targets each, further targets join them in runs of `RUN`. The rows of so many targets
 /// do not fit into the CPU's caches, and consecutive rows share pages and cache lines.
-const DENSE: usize = 64;
+const DENSE: usize = 16;
 const RUN: usize = 16;
 
 /// The schedule of all targets.

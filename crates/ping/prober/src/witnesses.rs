@@ -2,12 +2,13 @@
 //! their reports prove.
 
 use std::{
-    collections::{HashMap, HashSet, VecDeque, hash_map::Entry},
+    collections::{HashSet, VecDeque},
     net::SocketAddr,
     sync::Arc,
     time::Duration,
 };
 
+use foldhash::HashMap;
 use heartprobe_rows::{
     engine::{Engine, WitnessReport},
     in_flight::PingInFlight,
@@ -81,11 +82,10 @@ impl Witnesses {
 
     /// Notes at `now` that a target answered ping `seq`.
     pub(super) fn answer(&mut self, target: TargetIndex, seq: u32, now: Moment) {
-        if !self.missed.is_empty()
-            && let Entry::Occupied(mut known) = self.missed.entry(target)
-            && known.get_mut().answer(seq, now)
+        if let Some(known) = self.missed.get_mut(&target)
+            && known.answer(seq, now)
         {
-            known.remove();
+            self.missed.remove(&target);
             if self.missed.is_empty() {
                 self.missed.shrink_to(KEPT);
             }
@@ -306,9 +306,10 @@ impl Prober {
                 && own.is_ipv4() == other.is_ipv4()
                 && own.is_loopback() == other.is_loopback()
         };
-        let is_pinged = fleet
-            .target(index)
-            .is_some_and(|target| fleet.class_of(target).pinged);
+        let is_pinged = || {
+            let target = fleet.target(index);
+            target.is_some_and(|target| fleet.class_of(target).pinged)
+        };
         let has_clock = || observed.table.clocks()[index].get().is_some();
         let rests = || {
             self.witnesses
@@ -316,10 +317,11 @@ impl Prober {
                 .get(&index)
                 .is_some_and(|&until| now < until)
         };
-        is_pinged
-            && observed.target_states.get(index).is_well()
-            && row.boot() != 0
+        // The row comes first, because each further array is another cache miss.
+        row.boot() != 0
             && row.address().is_some_and(is_other)
+            && is_pinged()
+            && observed.target_states.get(index).is_well()
             && has_clock()
             && !rests()
     }

@@ -33,7 +33,7 @@ pub struct RejectedPing {
 /// The last rejected ping of each target that does not answer.
 #[derive(Debug, Default)]
 pub struct Rejections {
-    last: HashMap<TargetIndex, LastRejection>,
+    last: foldhash::HashMap<TargetIndex, LastRejection>,
     /// When each address last reported a closed port. Hosts rate-limit their ICMP errors, so one error counts for all targets with
     /// that address and port.
     closed: HashMap<SocketAddr, Moment>,

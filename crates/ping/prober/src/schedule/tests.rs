@@ -216,13 +216,13 @@ proptest! {
 }
 
 #[test]
-fn very_large_fleet_is_spread_evenly_in_runs() {
+fn large_fleet_is_spread_evenly_in_runs() {
     let mut wheel = Wheel::new(100 * nanos(SHORTEST_SLOT), 0);
     let slots: Vec<_> = (0..100_000)
         .map(|target| wheel.insert(TargetIndex(target)))
         .collect();
     let mut runs = slots.chunk_by(u16::eq).map(<[u16]>::len);
-    assert!(runs.by_ref().take(6_400).all(|run| run == 1));
+    assert!(runs.by_ref().take(1_600).all(|run| run == 1));
     assert!(runs.all(|run| run == 16));
     assert!(
         wheel
