@@ -1,10 +1,12 @@
 //! Writes the text format of Prometheus (version 0.0.4) directly from a snapshot.
 //!
-//! All samples of a family must be together, so each family iterates over the fleet. The text is sent in chunks, and needs no
-//! memory for each target.
+//! All samples of a family must be together, so with `detail: all` each family iterates over the fleet. The text is sent in chunks,
+//! and needs no memory for each target.
 
+mod exceptions;
 mod incidents;
 mod services;
+mod target_families;
 mod targets;
 pub mod text;
 
@@ -37,8 +39,8 @@ use crate::{
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 pub use self::{
-    services::SERIES_PER_SERVICE,
-    targets::{SERIES_PER_HISTOGRAM, SERIES_PER_TARGET},
+    exceptions::MOST_EXCEPTIONS, services::SERIES_PER_SERVICE, target_families::SERIES_PER_TARGET,
+    targets::SERIES_PER_HISTOGRAM,
 };
 
 /// Series of a group: targets, services and changes by state, missed pings, and a histogram with its sum, count and last bucket.

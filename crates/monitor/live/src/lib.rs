@@ -21,6 +21,7 @@ pub mod ranking;
 pub mod readings;
 pub mod shared_fleet;
 pub mod snapshot;
+pub mod state_counts;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod verdicts;

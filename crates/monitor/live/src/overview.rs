@@ -13,11 +13,9 @@ use super::{
     readings::{ServiceReading, TargetReading, cause_with_service},
     shared_fleet::JudgedFleet,
     snapshot::{Live, Snapshot},
-    verdicts::Verdict,
+    state_counts::CountsByState,
+    verdicts::{Verdict, Verdicts},
 };
-
-/// How many targets or services each group has in each state: `[group][state as usize]`.
-pub type CountsByState = Vec<[u64; State::ALL.len()]>;
 
 /// The whole fleet at one moment. Verdicts are read on demand.
 #[derive(Debug)]
@@ -93,10 +91,7 @@ impl Overview<'_> {
     /// Returns the verdict on a target.
     #[inline]
     pub fn verdict(&self, target: TargetIndex) -> Verdict {
-        match &self.shared {
-            None => self.own.verdict(target),
-            Some((judged, _)) => judged.verdicts.get(target),
-        }
+        self.verdicts().get(target)
     }
 
     /// Returns the verdict on a service.
@@ -137,11 +132,15 @@ impl Overview<'_> {
 
     /// Returns the indexes that are not up, in ascending order, without reading the others. Free indexes are among them.
     pub fn other_than_up(&self) -> Vec<TargetIndex> {
-        let verdicts = match &self.shared {
+        self.verdicts().other_than_up(self.fleet.targets.len())
+    }
+
+    #[inline]
+    fn verdicts(&self) -> &Verdicts<TargetIndex> {
+        match &self.shared {
             None => &self.own.live.published.verdicts,
             Some((judged, _)) => &judged.verdicts,
-        };
-        verdicts.other_than_up(self.fleet.targets.len())
+        }
     }
 
     /// Returns whether a target is `unknown` because all of its parents are dead, or are behind dead ones themselves.
@@ -226,19 +225,8 @@ impl Overview<'_> {
 
     /// Counts targets by state.
     pub fn targets_by_state(&self) -> CountsByState {
-        let sizes = self.own.live.group_sizes.get(&self.fleet, || {
-            let mut sizes = vec![0; self.fleet.groups.len()];
-            for (_, target) in self.fleet.iter() {
-                sizes[self.fleet.class_of(target).group as usize] += 1;
-            }
-            sizes
-        });
-        let others = self.other_than_up().into_iter();
-        let mut counts = self.count(others.map(|index| (index, self.verdict(index))));
-        for (counts, size) in counts.iter_mut().zip(sizes.iter()) {
-            counts[State::Up as usize] += size - counts.iter().sum::<u64>();
-        }
-        counts
+        let counter = &self.own.live.whole_counter;
+        counter.count(&self.fleet, self.verdicts(), &[])
     }
 
     /// Counts the targets in maintenance by state.

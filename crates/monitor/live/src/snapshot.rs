@@ -11,7 +11,6 @@ use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_os::clock;
 use heartprobe_rows::{Observed, probers::ProberHealth, table::Table};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::verdict::State;
 use probe_common::{
     index::{RowIndex, ServiceIndex, TargetIndex},
     ports::Ports,
@@ -23,11 +22,11 @@ use crate::{
     events::Events,
     extension::Extensions,
     flapping::Flapping,
-    fleet_cache::FleetCache,
     incidents::IncidentBoard,
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
     shared_fleet::SharedFleet,
+    state_counts::{CountsByState, StateCounter},
     verdicts::{Verdict, Verdicts},
 };
 
@@ -59,8 +58,10 @@ pub struct Live {
     pub shared: OnceLock<SharedFleet>,
     /// What features add.
     pub extensions: Extensions,
-    /// The number of targets in each group of the whole fleet.
-    pub(crate) group_sizes: FleetCache<Vec<u64>>,
+    /// Counts the whole fleet.
+    pub(crate) whole_counter: StateCounter,
+    /// Counts this monitor's shard.
+    own_counter: StateCounter,
 }
 
 /// What the publisher has concluded. Only it writes here, once the state of the last run is restored.
@@ -138,7 +139,8 @@ impl Live {
             events: Events::default(),
             shared: OnceLock::new(),
             extensions: Extensions::default(),
-            group_sizes: FleetCache::default(),
+            whole_counter: StateCounter::default(),
+            own_counter: StateCounter::default(),
         }
     }
 
@@ -207,15 +209,10 @@ impl Snapshot<'_> {
         Duration::from_nanos(self.at.since(at))
     }
 
-    /// Counts the targets of each group that are not in maintenance: `[group][state as usize]`.
-    pub fn by_state(&self) -> Vec<[u64; State::ALL.len()]> {
-        let mut counts = vec![[0; State::ALL.len()]; self.fleet.groups.len()];
-        for (index, target) in self.fleet.iter() {
-            if !self.maintenance.contains_key(&index) {
-                let group = self.fleet.class_of(target).group as usize;
-                counts[group][self.verdict(index).state() as usize] += 1;
-            }
-        }
-        counts
+    /// Counts the targets that are not in maintenance.
+    pub fn by_state(&self) -> CountsByState {
+        let (live, excluded): (_, Vec<_>) = (self.live, self.maintenance.keys().copied().collect());
+        live.own_counter
+            .count(&self.fleet, &live.published.verdicts, &excluded)
     }
 }

@@ -232,7 +232,7 @@ fn empty_fleet_has_metrics() {
 
 #[test]
 fn large_outage_has_few_series_for_each_host() {
-    let count = targets::MOST_EXCEPTIONS + 1;
+    let count = exceptions::MOST_EXCEPTIONS + 1;
     let target = |number: usize| {
         Some(Target {
             name: Name::Given(format!("h{number}").into()),
@@ -270,7 +270,7 @@ fn large_outage_has_few_series_for_each_host() {
     assert_eq!(series("heartprobe_target_state{").len(), count - 1);
     assert!(!text.contains("\"h7\""), "it has died last");
     let pings = series("heartprobe_target_pings_total{");
-    assert_eq!(pings.len(), targets::MOST_COMPLETE);
+    assert_eq!(pings.len(), exceptions::MOST_COMPLETE);
     assert!(
         pings.last().unwrap().contains(&format!("\"h{}\"", slow.0)),
         "it answers"

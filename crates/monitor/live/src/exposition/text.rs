@@ -2,7 +2,7 @@
 
 use std::{
     io::{self, Write},
-    net::{IpAddr, Ipv4Addr},
+    net::IpAddr,
     sync::Arc,
 };
 
@@ -82,31 +82,13 @@ impl<'a> Text<'a> {
     /// Adds the value of a `target` label, escaped.
     #[inline]
     pub fn target(&mut self, label: Label<'_>) {
-        match label {
-            Label::Written(name) => escape(&mut self.buffer, name),
-            Label::Ip(IpAddr::V4(ip)) => self.ipv4(ip),
-            // Writing to memory does not fail. Addresses need no escaping.
-            Label::Ip(_) | Label::Socket(_) => {
-                let _ = write!(self.buffer, "{label}");
-            }
-        }
+        target(&mut self.buffer, label);
     }
 
     /// Adds the last labels of a line.
     #[inline]
     pub fn labels(&mut self, labels: &[(Arc<str>, Arc<str>)]) {
         end_labels(&mut self.buffer, labels);
-    }
-
-    /// Writes the same as `Display`, several times faster: otherwise it would take most of the time of a large scrape.
-    #[inline]
-    fn ipv4(&mut self, ip: Ipv4Addr) {
-        for (i, octet) in ip.octets().into_iter().enumerate() {
-            if i > 0 {
-                self.buffer.push(b'.');
-            }
-            self.number(octet);
-        }
     }
 
     /// Adds a ratio as the value.
@@ -156,6 +138,27 @@ fn start_line(name: &str, labels: &[(&str, &str)]) -> Vec<u8> {
         label(&mut line, label_name, value);
     }
     line
+}
+
+/// Appends the value of a `target` label, escaped.
+#[inline]
+pub(super) fn target(line: &mut Vec<u8>, label: Label<'_>) {
+    match label {
+        Label::Written(name) => escape(line, name),
+        // Several times faster than `Display`, which would take most of the time of a large scrape.
+        Label::Ip(IpAddr::V4(ip)) => {
+            for (i, octet) in ip.octets().into_iter().enumerate() {
+                if i > 0 {
+                    line.push(b'.');
+                }
+                line.extend_from_slice(itoa::Buffer::new().format(octet).as_bytes());
+            }
+        }
+        // Writing to memory does not fail. Addresses need no escaping.
+        Label::Ip(_) | Label::Socket(_) => {
+            let _ = write!(line, "{label}");
+        }
+    }
 }
 
 /// Appends the last labels of a line.

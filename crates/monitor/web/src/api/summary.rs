@@ -12,8 +12,7 @@ use heartprobe_fleet::Group;
 use heartprobe_http::problem::Problem;
 use heartprobe_incidents::Incident;
 use heartprobe_live::{
-    incidents::report::IncidentReport,
-    overview::{CountsByState, Overview},
+    incidents::report::IncidentReport, overview::Overview, state_counts::CountsByState,
 };
 use heartprobe_os::clock;
 use heartprobe_verdicts::verdict::State;
