@@ -15,14 +15,25 @@ use crate::quantiles::Histogram;
 ///
 /// # Errors
 /// Errors of `text`, lines that are not in the format, and samples for which `take` returns `None`.
-pub fn read(
+pub fn read(text: impl BufRead, take: impl FnMut(&Sample<'_>) -> Option<()>) -> io::Result<()> {
+    read_some(text, &[""], take)
+}
+
+/// Works like [`read`], but of the many samples `heartprobe_target_NAME` it parses only those whose `NAME` begins with one of `wanted`.
+pub fn read_some(
     mut text: impl BufRead,
+    wanted: &[&str],
     mut take: impl FnMut(&Sample<'_>) -> Option<()>,
 ) -> io::Result<()> {
     let mut buffer = String::new();
     while text.read_line(&mut buffer)? > 0 {
         let line = buffer.trim_end();
-        let is_sample = !line.is_empty() && !line.starts_with('#');
+        let is_wanted = |name: &str| wanted.iter().any(|wanted| name.starts_with(wanted));
+        let is_sample = !line.is_empty()
+            && !line.starts_with('#')
+            && line
+                .strip_prefix("heartprobe_target_")
+                .is_none_or(is_wanted);
         if is_sample && Sample::parse(line).as_ref().and_then(&mut take).is_none() {
             let what = format!("not a sample: {line:.80}");
             return Err(io::Error::new(io::ErrorKind::InvalidData, what));

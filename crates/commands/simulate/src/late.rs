@@ -8,7 +8,8 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
-    thread::JoinHandle,
+    thread::{self, JoinHandle},
+    time::Duration,
 };
 
 use heartprobe_agent::reflector::{OPTIONS, listen};
@@ -27,6 +28,9 @@ const BATCH: usize = 64;
 
 /// The longest time between two turns of the loop, ns.
 const IDLE: u64 = 1_000_000_000;
+
+/// The longest pause between two turns, ns. Without one the loop would wake for every ping and pong, and slow the monitor down.
+const PAUSE: u64 = 10_000_000;
 
 /// A running reflector for late hosts.
 pub struct LateHosts {
@@ -75,21 +79,19 @@ impl LateHosts {
         timeout: u64,
     ) -> io::Result<Self> {
         let (shared, waker) = (Arc::new(LateQueue::default()), Waker::new()?);
-        let thread = std::thread::Builder::new()
-            .name("late hosts".into())
-            .spawn({
-                let (shared, waker) = (shared.clone(), waker.clone());
-                move || {
-                    serve(
-                        &socket,
-                        probe,
-                        &reflector,
-                        [delay, timeout],
-                        &shared,
-                        &waker,
-                    )
-                }
-            })?;
+        let thread = thread::Builder::new().name("late hosts".into()).spawn({
+            let (shared, waker) = (shared.clone(), waker.clone());
+            move || {
+                serve(
+                    &socket,
+                    probe,
+                    &reflector,
+                    [delay, timeout],
+                    &shared,
+                    &waker,
+                )
+            }
+        })?;
         Ok(Self {
             shared,
             waker,
@@ -126,7 +128,9 @@ fn serve(
     let (mut inbox, mut outbox) = (Inbox::new(BATCH), Outbox::new());
     // All wait equally long, so they are due in the order of their arrival.
     let mut waiting: VecDeque<LatePong> = VecDeque::new();
+    let pause = Duration::from_nanos(PAUSE.min(delay.min(timeout - delay) / 16));
     while !shared.stop.load(Relaxed) {
+        thread::sleep(pause);
         let next = waiting.front().map_or(Moment(u64::MAX), |pong| pong.due);
         wait([socket], waker, next.min(clock::monotonic() + IDLE))?;
         while socket.receive(&mut inbox)? > 0 {
