@@ -29,8 +29,10 @@ use crate::cluster::ClusterView;
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// During a large outage that does not change, the pause is so many times as long as a step.
-const IDLE_PAUSE: u32 = 19;
+/// Steps take long in a large fleet. So the time between two is at least so many times that of a step: while verdicts change, up to
+/// [`IDLE_INTERVAL`], and while none does, up to four times that.
+const BUSY_FACTOR: u32 = 10;
+const IDLE_FACTOR: u32 = 19;
 
 /// How often the tracker reads all hosts that are not well, whatever has changed. A verdict that changes twice during a step could
 /// otherwise stay misread.
@@ -100,17 +102,16 @@ struct IncidentDriver {
 impl IncidentDriver {
     fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
         threads::lower_priority();
-        let (mut seen, mut idle_until) = (0, Instant::now());
+        let (mut seen, mut busy_until, mut idle_until) = (0, Instant::now(), Instant::now());
         while stopped.recv_timeout(BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
             let (sequence, began) = (self.live.whole_events().sequence(), Instant::now());
-            if std::mem::replace(&mut seen, sequence) != sequence
-                || self.tracker.is_waiting()
-                || self.gray.is_restoring()
-                || began >= idle_until
-            {
+            let is_busy = seen != sequence || self.tracker.is_waiting() || self.gray.is_restoring();
+            if began >= if is_busy { busy_until } else { idle_until } {
                 self.step();
-                idle_until =
-                    began + (began.elapsed() * IDLE_PAUSE).clamp(IDLE_INTERVAL, 4 * IDLE_INTERVAL);
+                let took = began.elapsed();
+                seen = sequence;
+                busy_until = began + (took * BUSY_FACTOR).min(IDLE_INTERVAL);
+                idle_until = began + (took * IDLE_FACTOR).clamp(IDLE_INTERVAL, 4 * IDLE_INTERVAL);
             }
         }
         if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {

@@ -27,6 +27,9 @@ const TRACED: usize = 2_000;
 /// A host counts as flapping for at most 20 minutes after its last outage.
 const FLAP_DECAY: Duration = Duration::from_mins(25);
 
+/// How often the loss or delay of an incident is measured while its members stay the same. That reads every member.
+const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
+
 /// A part of a lossy scope has its own cause if it loses this many times as much as the rest.
 const LOSS_FACTOR: u32 = 3;
 
@@ -110,7 +113,7 @@ impl Hosts {
             IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow
         ) {
             measure(step, open);
-            open.review_at(clock);
+            open.review_at(clock + MEASURE_INTERVAL);
         }
         touched
     }
