@@ -101,6 +101,17 @@ fn many_scattered_members_keep_an_incident_open() {
 }
 
 #[test]
+fn few_slow_hosts_in_each_of_several_sites_are_one_incident() {
+    let slow = |sites| (0..sites).flat_map(site).filter(|host| host % 33 == 1);
+    for (sites, expected) in [(1, "site=0"), (4, "other")] {
+        let mut world = World::new(fleet(12_000, false), 1);
+        world.harm(slow(sites), IncidentKind::Slow);
+        world.run(30);
+        assert_eq!(world.open(), [expected]);
+    }
+}
+
+#[test]
 fn hosts_that_boot_are_no_second_outage_unless_they_stay_zombies() {
     let mut world = world();
     world.kill(rack(7));

@@ -328,6 +328,8 @@ impl<'a> Assignment<'a> {
                 singles.clear();
             }
             self.join_restarts(topic, &mut findings, &mut singles, due, true);
+        } else {
+            self.overflow_scattered(topic, &mut findings, &mut singles, due);
         }
         for finding in findings
             .iter()

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     Headline, IncidentScope, Pattern,
+    search::Finding,
     text::{names, number},
     tracker::{
         Clock,
@@ -30,6 +31,12 @@ const LEAST_EARLIER: usize = 2;
 
 /// This many hosts that fail one by one within a wave have a common cause, even if they share nothing.
 const LEAST_TRICKLE: usize = 8;
+
+/// Fewer than one in so many hosts of a scope are a sliver of it.
+const SLIVER: u32 = 20;
+
+/// Slivers of this many scopes at once have no cause in those scopes.
+const LEAST_SLIVERS: usize = 3;
 
 /// How many hosts an overflow names.
 const OVERFLOW_NAMES: usize = 10;
@@ -182,6 +189,28 @@ impl Assignment<'_> {
                 ..self.draft(topic, IncidentScope::Other, hosts)
             };
             self.create(draft, hosts);
+        }
+    }
+
+    /// Moves several findings that each have only a sliver of their scope into the overflow, with the single hosts. Hosts that are slow or
+    /// lossy all over a large fleet seem to be in some sites only, while the others are still being judged.
+    pub fn overflow_scattered(
+        &mut self,
+        topic: &Topic,
+        findings: &mut Vec<Finding>,
+        singles: &mut Vec<TargetIndex>,
+        due: &[TargetIndex],
+    ) {
+        let is_sliver = |finding: &Finding| SLIVER * (finding.hosts.len() as u32) < finding.size;
+        if findings.iter().filter(|finding| is_sliver(finding)).count() < LEAST_SLIVERS {
+            return;
+        }
+        let slivers = findings.extract_if(.., |finding| is_sliver(finding));
+        let mut hosts: Vec<_> = slivers.flat_map(|finding| finding.hosts).collect();
+        hosts.append(singles);
+        sort(&mut hosts);
+        if has_any(&hosts, due) {
+            self.overflow(topic, &hosts);
         }
     }
 

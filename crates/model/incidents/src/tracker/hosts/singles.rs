@@ -172,8 +172,11 @@ impl Assignment<'_> {
                 || open.wave.is_spreading
                 || self.is_late(open, host);
             let is_parent = domains.is_parent_of_scope(host, headline.total);
+            // An overflow of a milder symptom takes the last hosts of the flood that opened it.
+            let is_open_to_it = headline.scope != IncidentScope::Other
+                || !topic.kind.is_outage() && self.is_late(open, host);
             (!topic.kind.is_outage() || is_likely && !is_parent && self.is_recent(host, window))
-                && headline.scope != IncidentScope::Other
+                && is_open_to_it
                 && open.member(host).is_none_or(|member| !member.is_affected)
                 && self.within(headline, hosts).len() == hosts.len()
         })
