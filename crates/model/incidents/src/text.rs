@@ -5,6 +5,9 @@ use probe_common::siphash::identity;
 
 use crate::{Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern};
 
+/// Begins the cause of an incident that names its hosts.
+pub(crate) const NAMELY: &str = "namely ";
+
 /// What texts and links depend on.
 #[derive(Clone, Debug)]
 pub struct Locale {
@@ -58,7 +61,7 @@ impl Locale {
         };
         if incident.down_before > 0 && incident.recovered.is_none() {
             summary = format!(
-                "{summary}; {} more down before",
+                "{summary}; {} more already down",
                 number(incident.down_before)
             );
         }
@@ -106,6 +109,10 @@ impl Locale {
             IncidentScope::Target(_) | IncidentScope::Other => format!("{} ", hosts(count)),
             _ => format!("{} of {} ", number(count), hosts(headline.total.max(count))),
         };
+        // Its first hosts no longer stand for an outage that has grown to most of its scope.
+        let is_outdated = headline.cause.starts_with(NAMELY)
+            && count >= 2 * headline.count
+            && 2 * count > headline.total;
         let scope = headline.scope_text();
         let among = format!(" ({})", hosts.trim_end());
         let among = if hosts.is_empty() { "" } else { &among };
@@ -115,7 +122,9 @@ impl Locale {
         {
             Some(loss @ Measurement::Loss { .. }) => format!("{scope} {loss}, {time}{among}"),
             Some(measured) => format!("{scope}: {measured}, {time}{among}"),
-            None if headline.cause.is_empty() => format!("{scope}: {hosts}{symptom} {time}"),
+            None if headline.cause.is_empty() || is_outdated => {
+                format!("{scope}: {hosts}{symptom} {time}")
+            }
             None => format!("{scope}: {hosts}{symptom} {time}, {}", headline.cause),
         }
     }

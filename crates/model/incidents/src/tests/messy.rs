@@ -113,6 +113,23 @@ pub fn web(numbers: std::ops::Range<u32>) -> impl Iterator<Item = u32> {
 }
 
 #[test]
+fn summary_drops_the_first_names_when_most_of_the_scope_is_down() {
+    let mut trial = Trial::new(&fleet(3_000, false));
+    trial.fail(141..147, None, MINUTE, Some(5 * MINUTE));
+    trial.fail(147..160, None, MINUTE + 20, Some(5 * MINUTE));
+    let pages = trial.run_until(DAY).pages();
+    assert_eq!(
+        pages,
+        ["rack=7: 6 of 20 hosts down, namely 141, 142, 143, 144, 145 and 146"]
+    );
+    let summary = &trial.ended[0].summary;
+    assert!(
+        summary.starts_with("rack=7: 19 of 20 hosts down") && !summary.contains("namely"),
+        "{summary}"
+    );
+}
+
+#[test]
 fn rack_pages_with_its_switch_however_long_after_its_first_hosts() {
     for later in [30, 5 * MINUTE, 21 * DAY] {
         let mut trial = Trial::new(&fleet(3_000, true));
@@ -122,7 +139,7 @@ fn rack_pages_with_its_switch_however_long_after_its_first_hosts() {
             trial.run_until(30 * DAY).pages(),
             [
                 "rack=7: 4 of 20 hosts down, namely 141, 142, 143 and 144",
-                "rack=7: 16 of 20 hosts down, behind 140; 4 more down before"
+                "rack=7: 16 of 20 hosts down, behind 140; 4 more already down"
             ]
         );
         let [(_, first), (paged, second)] = &trial.opened[..] else {

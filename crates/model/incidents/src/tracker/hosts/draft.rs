@@ -96,7 +96,8 @@ impl Assignment<'_> {
         }
         let is_part =
             2 * hosts.len() < total as usize || hosts.len() <= FEW && hosts.len() < total as usize;
-        (topic.kind.is_outage() && is_part).then(|| format!("namely {}", self.names(hosts, FEW)))
+        (topic.kind.is_outage() && is_part)
+            .then(|| format!("{}{}", text::NAMELY, self.names(hosts, FEW)))
     }
 
     /// Returns the names of the first `most` hosts.
