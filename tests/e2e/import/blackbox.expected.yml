@@ -1,4 +1,6 @@
-defaults: {probe: icmp, timeout: 4s, late_after: 4s}
+topology: [site]
+# With incident_after, a single host that reboots pages nobody. Racks and sites never wait.
+defaults: {probe: icmp, timeout: 4s, late_after: 4s, incident_after: 2m}
 groups:
   # prometheus: not imported: localhost:9090: blackbox_exporter does not probe it
   # node: not imported: web-1.example.org:9100: blackbox_exporter does not probe it

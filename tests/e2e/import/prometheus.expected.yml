@@ -1,4 +1,5 @@
-defaults: {probe: icmp, timeout: 4s, late_after: 4s}
+# With incident_after, a single host that reboots pages nobody. Racks and sites never wait.
+defaults: {probe: icmp, timeout: 4s, late_after: 4s, incident_after: 2m}
 groups:
   - name: prometheus
     targets:

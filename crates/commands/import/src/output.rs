@@ -20,6 +20,9 @@ pub const TIMEOUT: Duration = Duration::from_secs(4);
 /// The longest interval that a configuration can have.
 pub const LONGEST_INTERVAL: Duration = Duration::from_hours(1);
 
+/// Labels that name a place, from coarse to fine.
+const PLACES: [&str; 7] = ["region", "site", "datacenter", "dc", "room", "row", "rack"];
+
 /// All of it.
 pub struct ImportedConfig {
     groups: Vec<ImportedGroup>,
@@ -48,6 +51,8 @@ pub struct ImportedGroup {
     hosts: HashMap<String, usize>,
     names: HashSet<String>,
     noted: HashSet<String>,
+    /// Which of [`PLACES`] are among its labels.
+    has_places: [bool; PLACES.len()],
     /// The host of each name that the targets of its lists have.
     listed_names: HashMap<String, String>,
 }
@@ -278,6 +283,9 @@ impl ImportedGroup {
         for (name, value) in labels {
             if is_label_name(name) {
                 let name = unreserved(name, |name| labels.contains_key(name));
+                for (place, is_used) in PLACES.iter().zip(&mut self.has_places) {
+                    *is_used |= *place == name;
+                }
                 written.push(format!("{name}: {}", quoted(value)));
             } else {
                 self.note(format!("not imported: label {name}: {value}"));
@@ -310,6 +318,14 @@ impl fmt::Display for ImportedConfig {
         if self.dscp != 0 {
             writeln!(f, "dscp: {}", self.dscp)?;
         }
+        let is_used = |&at: &usize| self.groups.iter().any(|group| group.has_places[at]);
+        let places: Vec<_> = (0..PLACES.len())
+            .filter(is_used)
+            .map(|at| PLACES[at])
+            .collect();
+        if !places.is_empty() {
+            writeln!(f, "topology: [{}]", places.join(", "))?;
+        }
         let histogram = if self.histogram {
             ", rtt_histogram: target"
         } else {
@@ -318,7 +334,8 @@ impl fmt::Display for ImportedConfig {
         let timeout = show(TIMEOUT);
         writeln!(
             f,
-            "defaults: {{probe: icmp, timeout: {timeout}, late_after: {timeout}{histogram}}}\ngroups:"
+            "# With incident_after, a single host that reboots pages nobody. Racks and sites never wait.\n\
+             defaults: {{probe: icmp, timeout: {timeout}, late_after: {timeout}, incident_after: 2m{histogram}}}\ngroups:"
         )?;
         self.groups.iter().try_for_each(|group| group.fmt(f))
     }
@@ -433,6 +450,18 @@ mod tests {
         let config = ImportedConfig::new(vec![group], false).to_string();
         let targets = "      - a.example\n      - {name: c, address: b.example}\n";
         assert!(config.ends_with(targets), "{config}");
+    }
+
+    #[test]
+    fn labels_of_places_become_the_topology() {
+        let config = |names: &[&str]| {
+            let mut group = ImportedGroup::new("a");
+            let labels = names.iter().map(|&name| (name.to_owned(), "x".to_owned()));
+            group.add("192.0.2.1", None, &labels.collect());
+            ImportedConfig::new(vec![group], false).to_string()
+        };
+        assert!(config(&["rack", "role", "site"]).starts_with("topology: [site, rack]\n"));
+        assert!(!config(&["role"]).contains("topology"));
     }
 
     #[test]

@@ -136,7 +136,10 @@ mod tests {
             "{same}"
         );
         let different = import("0b0", "184");
-        assert!(different.starts_with("defaults:"), "{different}");
+        assert!(
+            different.starts_with("# With incident_after"),
+            "{different}"
+        );
         assert!(
             different.matches("    dscp: ").count() == 1 && different.contains("    dscp: 46\n"),
             "{different}"
