@@ -271,19 +271,23 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
             .iter()
             .map(|one| row([&one.group, "all"], &one.availability)),
     );
+    // The archive has no rows for targets.
+    let is_partial = (1..report.target_count).contains(&report.targets.len());
+    let targets = report.targets.iter();
+    let targets: Vec<_> = targets
+        .filter(|one| !is_partial || one.availability.down_seconds > 0.0)
+        .collect();
     rows.extend(
-        report
-            .targets
+        targets
             .iter()
             .map(|one| row([&one.id.group, &one.id.target], &one.availability)),
     );
     write_table(f, &rows, Alignment::Left)?;
-    // The archive has no rows for targets.
-    if (1..report.target_count).contains(&report.targets.len()) {
+    if is_partial && !targets.is_empty() {
         writeln!(
             f,
             "these are {} of {} targets; --csv prints all",
-            report.targets.len(),
+            targets.len(),
             report.target_count
         )?;
     }

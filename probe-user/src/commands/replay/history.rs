@@ -72,7 +72,7 @@ fn outages(events: &[PastEvent], fleet: &Fleet) -> Outages {
         let Some(host) = fleet.find(subject.target()) else {
             outages
                 .unknown
-                .extend(kind.map(|_| event.target.to_string()));
+                .extend(kind.map(|_| format!("{}/{}", event.group, event.target)));
             continue;
         };
         let key = (host, &event.service);

@@ -96,6 +96,7 @@ impl TryFrom<String> for StateList {
         let state = |word: &str| {
             State::from_name(word).ok_or_else(|| {
                 let advice = match did_you_mean(word, Self::words()) {
+                    _ if word == "down" => "hosts that are down are dead, or unknown if they are behind a dead parent; try dead,unknown".to_owned(),
                     Some(close) => format!("did you mean {close}?"),
                     None => format!("the states are {}", Self::words().join(", ")),
                 };
