@@ -5,8 +5,8 @@ use probe_common::maps::ProbeKind;
 use crate::{
     Plan,
     aims::Aims,
-    outage::simulate,
     progress,
+    simulation::{HEALTHY, Summary, simulate},
     table::{self, digits},
 };
 
@@ -19,21 +19,10 @@ const TARGETS: u32 = 100_000;
 /// What an echo request may cost of what a signed ping costs.
 const MOST: f64 = 1.1;
 
-/// What a simulation tells of the monitor.
-#[derive(Clone, Copy, Debug, PartialEq)]
-struct KindCost {
-    /// Pings a second.
-    rate: f64,
-    lost: f64,
-    /// Processor time of the monitor, and of the whole machine, µs a ping.
-    own: f64,
-    machine: f64,
-}
-
 /// Measures the kinds and prints table and aims.
 pub fn run(plan: &Plan) {
     let targets = plan.sizes.iter().copied().max().unwrap_or(1).min(TARGETS);
-    let mut best: [Option<KindCost>; ProbeKind::WORDS.len()] = Default::default();
+    let mut best: [Option<Summary>; ProbeKind::WORDS.len()] = Default::default();
     for _ in 0..ROUNDS {
         for ((kind, _), best) in ProbeKind::WORDS.into_iter().zip(&mut best) {
             progress(kind, targets);
@@ -80,45 +69,10 @@ pub fn run(plan: &Plan) {
     );
 }
 
-fn measure(plan: &Plan, kind: &str, targets: u32) -> Result<KindCost, String> {
+fn measure(plan: &Plan, kind: &str, targets: u32) -> Result<Summary, String> {
     let report = simulate(&format!(
-        "--interval=1s --targets={targets} --for={}s --probe={kind}",
+        "{HEALTHY} --interval=1s --targets={targets} --for={}s --probe={kind}",
         plan.window.as_secs()
     ))?;
-    cost(&report).ok_or_else(|| "no report".into())
-}
-
-/// Reads what the report of a simulation says.
-fn cost(report: &str) -> Option<KindCost> {
-    let line = |name: &str| report.lines().find_map(|line| line.strip_prefix(name));
-    let (_, rate) = line("pings ")?.split_once(", ")?;
-    let (own, machine) = line("CPU ")?.split_once("; ")?;
-    let number = |text: &str| text.split_whitespace().next()?.parse().ok();
-    let each = |text: &str| number(text.split_once(", ")?.1);
-    Some(KindCost {
-        rate: number(rate)?,
-        lost: number(line("lost ")?)?,
-        own: each(own)?,
-        machine: each(machine)?,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cost_is_read_from_the_report() {
-        let report = "pings      20999708, 1048592 a second; 10 unanswered as simulated\n\
-                      lost       3 that hosts answered\n\
-                      CPU        monitor 158.2% of a core, 1.51 us a ping; machine 181.0%, 1.73 us a ping\n";
-        let expected = KindCost {
-            rate: 1_048_592.0,
-            lost: 3.0,
-            own: 1.51,
-            machine: 1.73,
-        };
-        assert_eq!(cost(report), Some(expected));
-        assert_eq!(cost("error"), None);
-    }
+    Summary::read(&report).ok_or_else(|| "no report".into())
 }

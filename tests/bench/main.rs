@@ -11,6 +11,7 @@ mod bare;
 mod beats;
 mod connections;
 mod cost;
+mod faults;
 mod fleet;
 mod flood;
 mod history;
@@ -30,6 +31,7 @@ mod report;
 mod restart;
 mod rtt;
 mod scrape;
+mod simulation;
 mod table;
 
 use std::{env, fs, path::PathBuf, process::ExitCode, time::Duration};
@@ -58,7 +60,7 @@ struct Plan {
     reliability: bool,
 }
 
-const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only production|rate|probers|peers|connections|outage|history|report|archive|rtt|scrape|beats|flood|agent|mesh|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only production|faults|rate|probers|peers|connections|outage|history|report|archive|rtt|scrape|beats|flood|agent|mesh|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability";
 
@@ -162,8 +164,9 @@ fn progress(what: &str, targets: u32) {
 type Part = (&'static str, bool, fn(&Plan, Baseline));
 
 /// The parts that add nothing to the plot, in the order in which they run.
-const PARTS: [Part; 18] = [
+const PARTS: [Part; 19] = [
     ("production", true, |plan, _| production::run(plan)),
+    ("faults", true, |plan, _| faults::run(plan)),
     ("probers", true, |plan, _| probers::run(plan)),
     ("connections", true, |plan, _| connections::run(plan)),
     ("outage", false, |plan, _| outage::run(plan)),

@@ -4,9 +4,13 @@
 
 use std::time::Duration;
 
-use heartprobe_tests::daemon::heartprobe;
-
-use crate::{Plan, aims::Aims, fleet::Engine, progress};
+use crate::{
+    Plan,
+    aims::Aims,
+    fleet::Engine,
+    progress,
+    simulation::{HEALTHY, simulate},
+};
 
 const DEAD: u32 = 1_000;
 
@@ -22,7 +26,7 @@ pub fn run(plan: &Plan) {
     progress("an outage", targets);
     let seconds = targets.div_ceil(Engine::fastest().0.most());
     let report = simulate(&format!(
-        "--targets={targets} --for={}s --interval={seconds}s --outage={DEAD}@5s+{}s --look={}ms",
+        "{HEALTHY} --targets={targets} --for={}s --interval={seconds}s --outage={DEAD}@5s+{}s --look={}ms",
         10 + 10 * seconds,
         10 * seconds,
         LOOK.as_millis()
@@ -35,21 +39,6 @@ pub fn run(plan: &Plan) {
     let report = report.join("\n");
     println!("Outage: {DEAD} of {targets} hosts die at once\n\n{report}\n");
     println!("{}", Aims(aims(&report)));
-}
-
-/// Returns the report of a simulation with these arguments, in which no other host fails: every other change of a verdict is false.
-pub fn simulate(arguments: &str) -> Result<String, String> {
-    let all =
-        format!("simulate --timeout=900ms --dead=0 --flapping=0 --lossy=0 --late=0 {arguments}");
-    let output = heartprobe().args(all.split(' ')).output();
-    let output = output.map_err(|error| error.to_string())?;
-    let [printed, errors] =
-        [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
-    let Some((_, report)) = printed.split_once("\n\n") else {
-        let error = errors.lines().find(|line| line.starts_with("error"));
-        return Err(error.unwrap_or("no report").into());
-    };
-    Ok(report.to_owned())
 }
 
 /// Returns what the report tells of them.

@@ -128,7 +128,10 @@ fn measure(net: &Net, hosts: &mut Hosts, inventory: Inventory, bare: [f64; 2]) {
     let routes = repository("deploy/alertmanager/alertmanager.yml");
     let _alertmanager = alertmanager(namespace, &routes, data.path());
     let prometheus = Prometheus::start_with_config(namespace, &prometheus_config());
+    // The browser takes half a core to draw the map, which Prometheus would lack for the scrape.
+    rustix::process::nice(PRIORITY).expect("anybody may");
     let browser = Browser::start(namespace);
+    rustix::process::nice(-PRIORITY).expect("root may");
     browser.open(&format!("http://{}/", Daemon::web()));
     thread::sleep(SETTLE);
 

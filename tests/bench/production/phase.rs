@@ -18,6 +18,8 @@ pub struct Reading {
     at: Instant,
     counts: Counts,
     cpu: f64,
+    /// How long the monitor took to serve this scrape, s.
+    served: f64,
     /// CPU time by the name of the thread. Threads that end in between, such as those of requests, are missing.
     threads: BTreeMap<String, f64>,
     /// Healthy hosts that are neither `up` nor `pending`.
@@ -33,6 +35,8 @@ pub struct Phase {
     pub false_verdicts: usize,
     /// The longest scrape as Prometheus timed it, s, and its samples.
     pub scrape: [f64; 2],
+    /// The last scrape without Prometheus' own work, s.
+    served: f64,
     threads: BTreeMap<String, f64>,
     memory: u64,
 }
@@ -46,11 +50,8 @@ impl Reading {
             *threads.entry(name.to_owned()).or_default() += seconds;
         }
         let (text, mut counts, mut false_verdicts) = (daemon.metrics(), Counts::now(), 0);
-        let is_needed = |line: &&str| {
-            !line.starts_with("heartprobe_target_") || line.starts_with("heartprobe_target_state")
-        };
-        let lines: Vec<_> = text.lines().filter(is_needed).collect();
-        let read = metrics::read(lines.join("\n").as_bytes(), |sample| {
+        let served = at.elapsed().as_secs_f64();
+        let read = metrics::read_some(text.as_bytes(), &["state"], |sample| {
             if sample.name == "heartprobe_target_state" && sample.value as u8 > State::Up as u8 {
                 false_verdicts +=
                     usize::from(hosts.is_healthy(sample.label("target")?.parse().ok()?));
@@ -62,6 +63,7 @@ impl Reading {
             at,
             counts,
             cpu: cpu.expect("the monitor runs"),
+            served,
             threads,
             false_verdicts,
         }
@@ -86,6 +88,7 @@ impl Phase {
             cores: (after.cpu - before.cpu) / seconds,
             false_verdicts: after.false_verdicts,
             scrape,
+            served: after.served,
             threads: after.threads.iter().map(used).collect(),
             memory: usage::memory(daemon.id(), "VmRSS:"),
         }
@@ -120,7 +123,12 @@ pub fn table(phases: &[Phase]) -> Table {
     row("lag, 99th percentile", &|phase| {
         bound(phase.counts.lag.quantile(0.99))
     });
-    row("longest scrape", &|phase| time(phase.scrape[0]));
+    row("a scrape, as the monitor serves it", &|phase| {
+        time(phase.served)
+    });
+    row("longest scrape, as Prometheus times it", &|phase| {
+        time(phase.scrape[0])
+    });
     row("samples in a scrape", &|phase| digits(phase.scrape[1]));
     row("unsent pings", &|phase| phase.counts.unsent.to_string());
     row("false verdicts at the end", &|phase| {
