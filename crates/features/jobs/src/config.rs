@@ -96,7 +96,7 @@ impl JobSettings {
             if let Some(host) = job.host.as_ref().filter(|_| job.targets(fleet).is_empty()) {
                 writeln!(
                     f,
-                    "warning: job {}: {host} is no target, so its outages and maintenance do not silence the job",
+                    "warning: job {}: {host} is not a target, so its outages and maintenance do not silence the job",
                     job.name
                 )?;
             }

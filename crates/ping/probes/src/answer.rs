@@ -11,7 +11,7 @@ pub const MOST_SEARCHED: usize = 128 << 10;
 /// The statuses that send a client to their `Location`.
 const REDIRECTS: [u16; 5] = [301, 302, 303, 307, 308];
 
-/// An answer that is no failure.
+/// An answer that is not a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The expected one, with its status if the protocol has any.

@@ -23,7 +23,7 @@ const NAMED = {
 
 export const PERIODS = Object.keys(NAMED);
 
-/** The text is no period, or the time zone is unknown. */
+/** The text is not a period, or the time zone is unknown. */
 export class PeriodError extends Error {}
 
 /**

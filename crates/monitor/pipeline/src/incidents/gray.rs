@@ -115,7 +115,7 @@ impl GrayFailures {
         std::mem::take(&mut self.changed)
     }
 
-    /// Compares the conditions with those of the last search. A symptom that lasts keeps its time, and so is no change.
+    /// Compares the conditions with those of the last search. A symptom that lasts keeps its time, and so does not count as a change.
     fn note_changes(&mut self, mut before: HashMap<TargetIndex, HostCondition>) {
         for (&host, condition) in &mut self.conditions {
             match (before.remove(&host), condition) {

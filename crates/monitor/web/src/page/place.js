@@ -9,7 +9,7 @@ const place = document.querySelector('#place');
 /**
  * Shows the name of a group, a zone or a selection, after links to what contains it.
  * @param {{ group: string, label: string, since: string, until: string, isWall: boolean }} view
- * @param {string[][]} zone The labels of the zone from coarse to fine; none if the view is no zone.
+ * @param {string[][]} zone The labels of the zone from coarse to fine; none if the view is not a zone.
  */
 export function showPlace({ group, label, since, until, isWall }, zone) {
     const link = (name, selector) => element('a', { href: addressOf({ label: selector, since, until, isWall }) }, name);

@@ -19,7 +19,7 @@ use crate::{Headline, IncidentScope, Pattern, Severity, search::Finding};
 const MOST_TYPOS: usize = 2;
 
 /// A scope pages if at least one in so many of its hosts has never answered. In a large fleet even a site with 3 % of stale
-/// entries differs significantly from one with 2 %, but that is no outage.
+/// entries differs significantly from one with 2 %, but that is not an outage.
 const LEAST_STALE_FRACTION: u32 = 5;
 
 impl Assignment<'_> {
