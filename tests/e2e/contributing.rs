@@ -74,7 +74,7 @@ fn worked_examples_compile() {
     let copy = Copy::new(&root);
 
     copy.add_element(
-        "monitor/live/src/exposition/targets.rs",
+        "monitor/live/src/exposition/target_families.rs",
         "PER_TARGET",
         metric,
     );
