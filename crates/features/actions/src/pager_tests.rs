@@ -82,5 +82,7 @@ fn messy_weeks_hide_no_outage_and_page_little() {
 #[ignore = "takes minutes: cargo xtask simulate"]
 fn messy_weeks_at_full_size() {
     let weeks = env::var("HEARTPROBE_WEEKS").map_or(20, |weeks| weeks.parse().unwrap());
-    check(&[(1_000, weeks), (10_000, weeks / 2), (100_000, weeks / 10)]);
+    let mut sizes = vec![(1_000, weeks), (10_000, weeks / 2), (100_000, weeks / 10)];
+    sizes.retain(|&(_, weeks)| weeks > 0);
+    check(&sizes);
 }
