@@ -210,10 +210,13 @@ fn csv_has_all_rows() {
             scrape.sum("heartprobe_targets", &[("state", state)]) == 2_046
         })
     };
+    let listed = || printed(&net.monitor, "report").matches(" 198.19.").count();
     until("up");
+    assert_eq!(listed(), 0, "the table has no hosts that were never down");
     net.fleet
         .ip("route add blackhole 198.19.0.0/21 table local");
     until("dead");
+    assert!(poll(WITHIN, || (listed() >= 100).then_some(())).is_some());
     assert_eq!(
         printed(&net.monitor, "report --csv").lines().count(),
         2 + 2_046
