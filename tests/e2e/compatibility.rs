@@ -1,5 +1,5 @@
 //! What users of a released version rely on works in every later build. The files in `compatibility/` come from the builds of commits
-//! a0978bf (0.1.0) and 3ca598b6 (0.2.0): add to them, but change nothing that they have.
+//! a0978bf (0.1.0) and 3ca598b6 (0.2.0), and of 0.3.0: add to them, but change nothing that they have.
 
 use std::{
     fs,
