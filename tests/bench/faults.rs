@@ -76,10 +76,11 @@ fn measure(plan: &Plan) -> Result<(), String> {
 fn pair(plan: &Plan, hosts: u32, probers: &str) -> Result<Pair, String> {
     let run = |faults: &str| {
         progress("the cost of faults", hosts);
-        let report = simulate(&format!(
-            "{faults} --targets={hosts} --interval=2s --for={}s --with=engine:\taf-xdp --with=probers:\t{probers}",
-            plan.window.as_secs()
-        ))?;
+        let seconds = plan.window.as_secs();
+        let report = simulate(
+            &format!("{faults} --targets={hosts} --interval=2s --for={seconds}s"),
+            &["engine: af-xdp", &format!("probers: {probers}")],
+        )?;
         Summary::read(&report).ok_or_else(|| "no report".to_owned())
     };
     Ok([run(HEALTHY)?, run("")?])

@@ -70,9 +70,10 @@ pub fn run(plan: &Plan) {
 }
 
 fn measure(plan: &Plan, kind: &str, targets: u32) -> Result<Summary, String> {
-    let report = simulate(&format!(
+    let arguments = format!(
         "{HEALTHY} --interval=1s --targets={targets} --for={}s --probe={kind}",
         plan.window.as_secs()
-    ))?;
+    );
+    let report = simulate(&arguments, &[])?;
     Summary::read(&report).ok_or_else(|| "no report".into())
 }

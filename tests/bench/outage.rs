@@ -25,13 +25,13 @@ pub fn run(plan: &Plan) {
     let targets = plan.sizes.iter().copied().max().unwrap_or(DEAD).max(DEAD);
     progress("an outage", targets);
     let seconds = targets.div_ceil(Engine::fastest().0.most());
-    let report = simulate(&format!(
+    let arguments = format!(
         "{HEALTHY} --targets={targets} --for={}s --interval={seconds}s --outage={DEAD}@5s+{}s --look={}ms",
         10 + 10 * seconds,
         10 * seconds,
         LOOK.as_millis()
-    ));
-    let report = match report {
+    );
+    let report = match simulate(&arguments, &[]) {
         Ok(report) => report,
         Err(error) => return println!("Outage: not measured: {error}\n"),
     };

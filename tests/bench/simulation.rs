@@ -5,11 +5,12 @@ use heartprobe_tests::daemon::heartprobe;
 /// The arguments for a fleet without faults.
 pub const HEALTHY: &str = "--dead=0 --flapping=0 --lossy=0 --late=0";
 
-/// Returns the report of a simulation with these arguments. Spaces separate them, so a line of `--with` needs a tab.
-pub fn simulate(arguments: &str) -> Result<String, String> {
-    let all = format!("simulate --timeout=900ms {arguments}");
+/// Returns the report of a simulation. Spaces separate the `arguments`, and `settings` are lines of the monitor's configuration.
+pub fn simulate(arguments: &str, settings: &[&str]) -> Result<String, String> {
     let output = heartprobe()
-        .args(all.split(' ').filter(|argument| !argument.is_empty()))
+        .args(["simulate", "--timeout=900ms"])
+        .args(arguments.split_whitespace())
+        .args(settings.iter().map(|line| format!("--with={line}")))
         .output();
     let output = output.map_err(|error| error.to_string())?;
     let [printed, errors] =
