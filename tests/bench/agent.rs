@@ -34,10 +34,10 @@ const SETTLE: Duration = Duration::from_secs(7);
 
 /// Measures and prints.
 pub fn run(plan: &Plan) {
-    let window = if plan.only.is_some() {
-        WINDOW
-    } else {
+    let window = if plan.only.is_empty() {
         plan.window.max(EACH * 2)
+    } else {
+        WINDOW
     };
     let folder = folder();
     let mut rows = table::new(&["", "resident", "its own", "% of a core", "beats"]);

@@ -44,7 +44,8 @@ use crate::{cost::Baseline, fleet::Engine};
 struct Plan {
     sizes: Vec<u32>,
     window: Duration,
-    only: Option<String>,
+    /// The selected parts; empty: all.
+    only: Vec<String>,
     plot: Option<PathBuf>,
     /// Another build of the daemon, to be compared with this one.
     against: Option<PathBuf>,
@@ -60,16 +61,18 @@ struct Plan {
     reliability: bool,
 }
 
-const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only production|faults|rate|probers|peers|connections|outage|history|report|archive|rtt|scrape|beats|flood|agent|mesh|million|restart|api|page|cluster|kernel|votes] [--plot FILE.svg]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,PART…]] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
-       bench --reliability";
+       bench --reliability
+parts: production, faults, rate, probers, peers, connections, outage, history, report, archive, rtt, scrape, beats, flood, agent, mesh, million, restart, api, page, cluster
+parts that run only alone: kernel, votes";
 
 impl Plan {
     fn from_arguments(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
         let mut plan = Self {
             sizes: vec![],
             window: Duration::from_secs(15),
-            only: None,
+            only: vec![],
             plot: None,
             against: None,
             engine: None,
@@ -92,8 +95,10 @@ impl Plan {
                     plan.sizes = sizes.map_err(|_| USAGE)?;
                 }
                 "--only" => {
-                    let part = arguments.next().filter(|p| is_part(p));
-                    plan.only = Some(part.ok_or(USAGE)?);
+                    let parts = arguments
+                        .next()
+                        .filter(|parts| parts.split(',').all(is_part));
+                    plan.only = parts.ok_or(USAGE)?.split(',').map(Into::into).collect();
                 }
                 "--reliability" => plan.reliability = true,
                 "--plot" => plan.plot = Some(arguments.next().ok_or(USAGE)?.into()),
@@ -108,6 +113,9 @@ impl Plan {
                 }
                 _ => return Err(USAGE.into()),
             }
+        }
+        if plan.plot.is_some() && !plan.has("rate") && !plan.has("peers") {
+            return Err("--plot draws the parts rate and peers: add them to --only".into());
         }
         if plan.sizes.is_empty() {
             plan.sizes = match plan.against {
@@ -129,7 +137,7 @@ impl Plan {
 
     /// Returns whether it has time for the largest fleets.
     fn is_full(&self) -> bool {
-        self.only.is_some() || self.sizes.iter().any(|&size| size > 100_000)
+        !self.only.is_empty() || self.sizes.iter().any(|&size| size > 100_000)
     }
 
     /// Returns the largest of its sizes up to `most`, or `most` if all are larger.
@@ -145,7 +153,7 @@ impl Plan {
     }
 
     fn has(&self, part: &str) -> bool {
-        self.only.as_deref().is_none_or(|only| only == part)
+        self.only.is_empty() || self.only.iter().any(|only| only == part)
     }
 }
 
@@ -249,4 +257,28 @@ fn main() -> ExitCode {
         }
     }
     ExitCode::SUCCESS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(arguments: &str) -> Result<Plan, String> {
+        Plan::from_arguments(arguments.split(' ').map(Into::into))
+    }
+
+    #[test]
+    fn only_selects_several_parts() {
+        let selected = plan("--only rate,peers").unwrap();
+        let parts = ["rate", "peers", "mesh"].map(|part| selected.has(part));
+        assert_eq!(parts, [true, true, false]);
+        assert!(plan("--only rate,pears").is_err());
+    }
+
+    #[test]
+    fn plot_without_its_parts_is_refused() {
+        assert!(plan("--only mesh --plot a.svg").is_err());
+        assert!(plan("--only rate --plot a.svg").is_ok());
+        assert!(plan("--plot a.svg").is_ok());
+    }
 }

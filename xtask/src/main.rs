@@ -46,7 +46,7 @@ enum XtaskCommand {
     /// Measures what heartprobe costs, beside similar tools, and prints tables (needs root; about an hour)
     Bench {
         /// --quick: shorter, and without the million; --targets N[,N...]: numbers of targets;
-        /// --only PART: one part (--only alone lists them); --plot FILE.svg: draw the rates;
+        /// --only PART[,PART...]: these parts (--only alone lists them); --plot FILE.svg: draw the rates;
         /// --against COMMIT or PROGRAM: compare with that build instead (with --quick in five minutes), and with
         /// --emulated in an emulator that counts instructions;
         /// --reliability: count false alarms under faults instead, beside similar tools (twelve minutes)
