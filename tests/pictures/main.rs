@@ -18,7 +18,7 @@ use heartprobe_tests::{
 
 use crate::draw::{Panel, Series};
 
-/// What the pictures show: each host of the demo has its trouble in it.
+/// What the pictures show: more than one cycle of the demo's faults.
 const SHOWN: Duration = Duration::from_mins(2);
 
 /// Until Prometheus has scraped that long.

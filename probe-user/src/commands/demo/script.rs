@@ -11,7 +11,7 @@ pub enum HostBehaviour {
     Silent,
 }
 
-/// Each host has one problem in this time, at its own moment.
+/// A host has at most one problem in this time, at its own moment.
 const CYCLE: Duration = Duration::from_secs(90);
 
 /// The number of racks.
@@ -71,6 +71,9 @@ enum Fault {
 pub fn behaviour(number: u32, at: Duration, slow: Duration) -> HostBehaviour {
     let dice = mix(number.into());
     let well = HostBehaviour::Answers(Duration::from_micros(dice % 40 * (dice % 7) * 30));
+    // Other hosts fail in each cycle. The same ones would all be flapping after a few minutes.
+    let cycle = (at.as_millis() / CYCLE.as_millis()) as u64;
+    let dice = mix(u64::from(number) | cycle << 32);
     // The first problems come within seconds, so that new users see some at once.
     let begins = Duration::from_millis(dice / 100 % (CYCLE.as_millis() as u64 - 10_000))
         + Duration::from_secs(3);
@@ -162,6 +165,18 @@ mod tests {
                 "{host}"
             );
         }
+    }
+
+    #[test]
+    fn few_hosts_die_in_three_cycles_in_a_row() {
+        let dies = |host, cycle: u64| {
+            let silent =
+                |&at: &u64| behaviour(host, Duration::from_secs(at), SLOW) == HostBehaviour::Silent;
+            (cycle * 90..cycle * 90 + 90).filter(silent).count() > 5
+        };
+        let hosts = (0..SWITCHES.start).filter(|&host| rack(host) != OUTAGE.0);
+        let flapping = hosts.filter(|&host| (0..3).all(|cycle| dies(host, cycle)));
+        assert!(flapping.count() < 2);
     }
 
     #[test]
