@@ -64,6 +64,8 @@ pub struct IncidentLine {
     pub severity: Severity,
     /// The incident in one sentence.
     pub summary: String,
+    /// The highest number of hosts that were affected at once.
+    pub peak: u32,
     /// When its first symptom began, as in RFC 3339.
     pub since: String,
 }

@@ -83,7 +83,7 @@ fn write(f: &mut fmt::Formatter<'_>, clusters: &[ClusterSummary], monitor: &str)
                 .map(move |one| (one, &cluster.name))
         })
         .collect();
-    incidents.sort_by_key(|&(one, _)| std::cmp::Reverse((one.severity, &one.since)));
+    incidents.sort_by_key(|&(one, _)| std::cmp::Reverse((one.severity, one.peak > 1, &one.since)));
     incidents.truncate(NAMED);
     for (incident, cluster) in &incidents {
         writeln!(
@@ -142,4 +142,33 @@ fn row(cluster: &ClusterSummary) -> [String; 9] {
         cluster.open_incidents.to_string(),
         cluster.url.clone(),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn later_hosts_of_one_cluster_hide_no_rack_of_another() {
+        let cluster = |name: &str, count: usize, peak: u32, since: &str| {
+            let incident = json!({"severity": "critical", "summary": format!("{peak} down"), "peak": peak, "since": since});
+            serde_json::from_value(json!({
+                "name": name, "url": "", "state": "current", "seen": since, "archived": since, "age_seconds": 0,
+                "hosts": {"up": 0, "critical": 0, "down": 0, "unknown": 0, "maintenance": 0},
+                "open_incidents": count, "incidents": vec![incident; count],
+            }))
+            .unwrap()
+        };
+        let clusters = [
+            cluster("ams", NAMED, 1, "2026-12-01T03:05:00Z"),
+            cluster("fra", 1, 80, "2026-12-01T03:00:00Z"),
+        ];
+        let text = fmt::from_fn(|f| write(f, &clusters, "")).to_string();
+        assert!(
+            text.starts_with("critical fra: 80 down\ncritical ams: 1 down\n"),
+            "{text}"
+        );
+    }
 }

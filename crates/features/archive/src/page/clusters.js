@@ -14,7 +14,7 @@ const COUNTS = { up: 'Up', critical: 'Critical', down: 'Down', unknown: 'Unknown
 
 const page = document.querySelector('#page');
 
-/** @typedef {{ severity: string, summary: string, since: string, url: string }} Line */
+/** @typedef {{ severity: string, summary: string, peak: number, since: string, url: string }} Line */
 /** @typedef {{ name: string, url: string, state: string, seen: string, age_seconds: number, hosts: Record<string, number>,
  *     open_incidents: number, incidents: Line[] }} Cluster */
 
@@ -35,7 +35,8 @@ export function show({ clusters }) {
     const columns = ['State', 'Cluster', ...Object.values(COUNTS), 'Incidents', 'Last seen'];
     const incidents = clusters.flatMap((cluster) => cluster.incidents.map((incident) => ({ ...incident, cluster: cluster.name })));
     const rank = ({ severity }) => ['critical', 'warning', 'info'].indexOf(severity);
-    incidents.sort((one, other) => rank(one) - rank(other) || other.since.localeCompare(one.since));
+    const shared = ({ peak }) => Number(peak > 1);
+    incidents.sort((one, other) => rank(one) - rank(other) || shared(other) - shared(one) || other.since.localeCompare(one.since));
     const line = (incident) => [severityMark(incident), incident.cluster, link(incident.url, incident.summary), since(incident)];
     const more = clusters.reduce((sum, { open_incidents: open }) => sum + open, 0) - incidents.length;
     const rest = more > 0 ? `${number(more)} more are on the pages of their clusters.` : '';

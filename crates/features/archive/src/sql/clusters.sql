@@ -8,7 +8,8 @@ SELECT json_build_object('clusters', coalesce(json_agg(json_build_object(
 ) ORDER BY cluster), '[]'))::text
 FROM heartprobe.clusters, LATERAL (
     SELECT count(*), array_agg(
-        json_build_object('id', id, 'severity', severity, 'summary', summary, 'since', heartprobe_data.rfc3339(started), 'url', incidents.url)
-        ORDER BY array_position('{critical,warning}', severity), started DESC) AS lines
+        json_build_object('id', id, 'severity', severity, 'summary', summary, 'peak', peak,
+            'since', heartprobe_data.rfc3339(started), 'url', incidents.url)
+        ORDER BY array_position('{critical,warning}', severity), peak > 1 DESC, started DESC) AS lines
     FROM heartprobe.incidents WHERE incidents.cluster = clusters.cluster AND ended IS NULL AND recovered IS NULL AND kind <> 'cluster'
 ) lasting

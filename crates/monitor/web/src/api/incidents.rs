@@ -14,12 +14,12 @@ use axum::{
 use heartprobe_fleet::TargetId;
 use heartprobe_http::problem::Problem;
 use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Measurement};
-use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_live::{
     incidents::{
         RECENT, archive,
         report::{IncidentReport, rfc3339},
     },
+    ranking::sort_by_rank,
     readings::TargetReading,
 };
 use heartprobe_os::clock;
@@ -131,7 +131,8 @@ pub(super) fn router() -> Router<Arc<WebState>> {
 }
 
 /// Sorts incidents as people need them at `now`, and returns how many are new. The new ones lead, and older, recovered and ended ones
-/// follow. Open ones of the same rank are sorted by severity, and then the latest first. Ended ones keep their order.
+/// follow. Open ones of the same rank are sorted by severity, then with those of several hosts first, and then the latest first. Only the
+/// first few are shown, and single hosts must not push a rack out of sight. Ended ones keep their order.
 pub(super) fn new_first(incidents: &mut [Arc<Incident>], now: u64) -> usize {
     let is_new = |incident: &Incident| {
         let headline = &incident.headline;
@@ -143,7 +144,14 @@ pub(super) fn new_first(incidents: &mut [Arc<Incident>], now: u64) -> usize {
         let headline = &incident.headline;
         Reverse(headline.ended.is_none().then(|| {
             let lasts = incident.recovered.is_none();
-            (is_new(incident), lasts, headline.severity, headline.opened)
+            let is_shared = incident.peak > 1;
+            (
+                is_new(incident),
+                lasts,
+                headline.severity,
+                is_shared,
+                headline.opened,
+            )
         }))
     });
     incidents.partition_point(|incident| is_new(incident))
@@ -328,13 +336,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_incidents_lead_however_large_the_old_ones_are() {
+    fn new_incidents_lead_and_single_hosts_hide_no_rack() {
         let now = 100 * NEW_FOR.as_millis() as u64;
         let make = |(id, minutes, severity): (&str, u64, Severity)| {
             let mut incident = incident(id);
             incident.headline.opened = now - minutes * 60_000;
             incident.headline.severity = severity;
-            incident.affected = minutes as u32;
+            incident.affected = if id.ends_with("host") {
+                1
+            } else {
+                minutes as u32
+            };
+            incident.peak = incident.affected;
             incident.recovered = id.starts_with("recovered").then_some(now);
             incident.headline.ended = id.starts_with("ended").then_some(now);
             Arc::new(incident)
@@ -344,18 +357,19 @@ mod tests {
             ("this morning", 61, Severity::Critical),
             ("recovered", 2, Severity::Critical),
             ("rack", 30, Severity::Critical),
-            ("ticket", 1, Severity::Warning),
+            ("ticket", 3, Severity::Warning),
             ("host", 5, Severity::Critical),
+            ("latest host", 4, Severity::Critical),
             ("ended last", 9, Severity::Warning),
             ("ended first", 3, Severity::Critical),
         ]
         .map(make);
-        assert_eq!(new_first(&mut incidents, now), 3);
+        assert_eq!(new_first(&mut incidents, now), 4);
         assert_eq!(
             incidents
                 .map(|incident| incident.headline.id.clone())
                 .join(", "),
-            "host, rack, ticket, this morning, last week, recovered, ended last, ended first"
+            "rack, latest host, host, ticket, this morning, last week, recovered, ended last, ended first"
         );
     }
 }
