@@ -1,6 +1,11 @@
 //! An emulated machine: what is on it, what it does, and what came of that.
 
-use std::{fmt::Write as _, fs, path::Path, time::Duration, time::Instant};
+use std::{
+    fmt::Write as _,
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
@@ -107,11 +112,7 @@ impl<'a> Machine<'a> {
 
     /// Has it run a command of its shell, after those before.
     pub fn step(&mut self, title: &str, command: &str) {
-        self.steps += "step '";
-        self.steps += title;
-        self.steps += "' ";
-        self.steps += command;
-        self.steps += "\n";
+        self.steps += &step_line(title, command);
     }
 
     /// Boots it and waits until it is off; returns what each step printed. For what it runs in see [`Guest::boot`].
@@ -169,5 +170,26 @@ impl<'a> Machine<'a> {
         }
         ensure!(!outputs.is_empty(), "it had nothing to do");
         Ok(outputs)
+    }
+}
+
+/// Returns the line of shell script that runs a step.
+fn step_line(title: &str, command: &str) -> String {
+    format!("step '{}' {command}\n", title.replace('\'', r"'\''"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+    use crate::process;
+
+    #[test]
+    fn title_may_contain_an_apostrophe() {
+        let line = step_line("the agent's package", "true");
+        let script = format!("step() {{ echo \"$1: $2\"; }}\n{line}");
+        let printed = process::answer(Command::new("sh").args(["-c", &script]));
+        assert_eq!(printed.as_deref(), Some("the agent's package: true"));
     }
 }
