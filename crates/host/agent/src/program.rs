@@ -26,7 +26,6 @@ pub trait Program: clap::Parser {
 
 /// Runs the program: reads the command line, starts the log, and runs the command.
 pub fn main<P: Program>() -> ExitCode {
-    heartprobe_net::resolve::use_only_built_in_resolvers();
     memory::set_up();
     let cli = match P::try_parse() {
         Ok(cli) => cli,
