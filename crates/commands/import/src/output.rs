@@ -334,8 +334,8 @@ impl fmt::Display for ImportedConfig {
         let timeout = show(TIMEOUT);
         writeln!(
             f,
-            "# With incident_after, a single host that reboots pages nobody. Racks and sites never wait.\n\
-             defaults: {{probe: icmp, timeout: {timeout}, late_after: {timeout}, incident_after: 2m{histogram}}}\ngroups:"
+            "# With incident_after, a single host has time to come back. Half of a rack, site or group pages at once.\n\
+             defaults: {{probe: icmp, timeout: {timeout}, late_after: {timeout}, incident_after: 5m{histogram}}}\ngroups:"
         )?;
         self.groups.iter().try_for_each(|group| group.fmt(f))
     }

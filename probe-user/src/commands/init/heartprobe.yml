@@ -11,9 +11,9 @@ defaults:
   timeout: 1s             # a later answer does not count
   critical_after: 2       # missed in a row
   dead_after: 3           # missed in a row
-  # Not a default: a single host pages only when it has been down this long, so that a reboot wakes nobody.
-  # Racks and other shared outages, verdicts and actions never wait. See docs/routine.md.
-  incident_after: 2m
+  # Not a default: a single host has this long to come back before it pages, as after a reboot.
+  # Half of a rack, site or group pages at once. Verdicts and actions never wait. See docs/routine.md.
+  incident_after: 5m
 
 groups:
   - name: example
