@@ -21,6 +21,7 @@ pub mod fleet_digest;
 mod goodbye;
 pub mod gossip;
 mod handover;
+mod identity;
 mod incidents;
 pub mod json_message;
 pub mod leader;

@@ -9,6 +9,7 @@ mod discovery;
 mod follow;
 mod hop_finder;
 mod hops;
+mod identity;
 mod interfaces;
 mod link_check;
 mod load;
@@ -173,6 +174,7 @@ impl Daemon {
         };
         let mut monitor =
             start_monitor(&config, &fleet, capacity, kernel.as_ref(), metrics, beats)?;
+        identity::keep(monitor.live.identity.clone(), membership.as_ref(), storage).await;
         let feature_config = feature_config(&config);
         let topics = features.attach(&monitor.live, &feature_config);
         let cluster_keys = membership.as_ref().map(|cluster| cluster.keys.clone());

@@ -12,6 +12,7 @@ pub mod exposition;
 pub mod extension;
 pub mod flapping;
 pub mod fleet_cache;
+pub mod identity;
 pub mod incidents;
 pub mod leadership;
 pub mod maintenance;

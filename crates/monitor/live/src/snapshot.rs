@@ -22,6 +22,7 @@ use crate::{
     events::Events,
     extension::Extensions,
     flapping::Flapping,
+    identity::ClusterIdentity,
     incidents::IncidentBoard,
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
@@ -50,6 +51,8 @@ pub struct Live {
     pub last_whole_maintenance: ArcSwap<TargetsInMaintenance>,
     /// The incidents. Their tracker writes them, and other monitors announce theirs.
     pub incidents: Arc<IncidentBoard>,
+    /// The identity of this monitor's cluster, or its own outside of a cluster.
+    pub identity: Arc<ClusterIdentity>,
     /// The monitor's ports, set when its sockets are open.
     pub ports: OnceLock<Ports>,
     /// Every change of a verdict.
@@ -135,6 +138,7 @@ impl Live {
             last_maintenance: ArcSwap::default(),
             last_whole_maintenance: ArcSwap::default(),
             incidents: Arc::default(),
+            identity: Arc::default(),
             ports: OnceLock::new(),
             events: Events::default(),
             shared: OnceLock::new(),

@@ -80,6 +80,7 @@ impl ClusterVerdicts {
         let cluster_metrics = ClusterMetrics::new(metrics, &names, own);
         let share_size = cluster_metrics.share_size.clone();
         topics.insert(0, live.incidents.clone());
+        topics.push(live.identity.clone());
         topics.push(live.extensions.board::<heartprobe_history::HistoryTopic>());
         topics.push(
             live.extensions
