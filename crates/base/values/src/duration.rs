@@ -61,16 +61,17 @@ pub fn rounded(millis: u64) -> String {
     }
 }
 
+/// Returns a warning if a duration has the unit `M`: it means months, but people often mean minutes.
+pub fn warning(text: &str) -> Option<String> {
+    let mut units = text.split(|c: char| !c.is_alphabetic());
+    units
+        .any(|unit| unit == "M")
+        .then(|| format!("the unit \"M\" in {text:?} means months; write m for minutes, or months"))
+}
+
 /// Parses a duration.
 pub fn parse(text: &str) -> Result<Duration, DurationError> {
     use humantime::DurationError as Error;
-    // humantime reads `M` as months, but people mostly mean minutes.
-    if text
-        .split(|c: char| !c.is_alphabetic())
-        .any(|unit| unit == "M")
-    {
-        return Err(DurationError::AmbiguousUnit(text.into()));
-    }
     humantime::parse_duration(text).map_err(|error| match error {
         // `0` parses, so only other numbers come here.
         Error::UnknownUnit { unit, .. } if unit.is_empty() => {
@@ -98,12 +99,12 @@ mod tests {
     }
 
     #[test]
-    fn capital_m_is_neither_minutes_nor_months() {
+    fn capital_m_is_months_with_a_warning() {
         for text in ["10M", "10 M", "1h30M", "1M30s", "0.5M"] {
-            let error = parse(text).unwrap_err().to_string();
-            assert!(error.ends_with("write m for minutes, or months"), "{error}");
+            let plain = text.replace('M', "months");
+            assert_eq!(parse(text).unwrap(), parse(&plain).unwrap());
+            assert!(warning(text).is_some() && warning(&plain).is_none());
         }
-        assert!(parse("2months").is_ok());
     }
 
     #[test]

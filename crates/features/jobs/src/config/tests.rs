@@ -42,10 +42,6 @@ fn mistakes_in_jobs_and_maintenance_are_named() {
         ),
         ("jobs: [{every: 1h}]", "jobs[0].name: missing"),
         ("jobs: [{name: a, every: 367d}]", "out of range"),
-        (
-            "jobs: [{name: a, every: 1h, grace: 10M}]",
-            "write m for minutes",
-        ),
         ("jobs: [{name: a/b, every: 1h}]", "cannot contain /"),
         (
             "jobs: [{name: a, every: 1h}, {name: a, every: 2h}]",
