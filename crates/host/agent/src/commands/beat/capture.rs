@@ -2,6 +2,8 @@
 
 use std::{
     io::{self, PipeReader, Read as _, Write as _},
+    os::unix::process::CommandExt as _,
+    process::Stdio,
     sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
@@ -15,9 +17,9 @@ use tokio::{
     task::{JoinHandle, spawn_blocking},
 };
 
-use crate::beats::job::keep_tail;
+use crate::beats::job::{OUTPUT_LENGTH, keep_tail};
 
-/// How long processes that the command has left behind may keep its pipes open.
+/// How long the output of processes that the command has left behind still counts as the run's.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// The longest wait for output before the deadline is checked again.
@@ -39,9 +41,49 @@ pub(super) struct Capture {
 #[derive(Default)]
 pub(super) struct Captured {
     /// The end of both streams.
-    pub tail: Vec<u8>,
+    pub tail: Tail,
     /// Why a part of stdout was lost.
     pub error: Option<io::Error>,
+}
+
+/// The last kilobyte of each stream, and of both in the order of arrival.
+#[derive(Default)]
+pub(super) struct Tail {
+    stdout: Vec<u8>,
+    stderr: Vec<u8>,
+    both: Vec<u8>,
+}
+
+impl Tail {
+    fn push(&mut self, stream: &Stream, bytes: &[u8]) {
+        keep_tail(&mut self.both, bytes);
+        match stream {
+            Stream::Stdout => keep_tail(&mut self.stdout, bytes),
+            Stream::Stderr => keep_tail(&mut self.stderr, bytes),
+        }
+    }
+
+    /// Returns the kilobyte to report. If not all fits, each stream can claim half of it, and
+    /// stderr comes last, because chat messages show only the end.
+    pub fn into_bytes(self) -> Vec<u8> {
+        let Self {
+            mut stdout,
+            stderr,
+            both,
+        } = self;
+        if stdout.len() + stderr.len() <= OUTPUT_LENGTH {
+            return both;
+        }
+        if !stdout.ends_with(b"\n") {
+            stdout.push(b'\n');
+        }
+        let capacity = OUTPUT_LENGTH - stdout.len().min(OUTPUT_LENGTH / 2);
+        keep_tail(
+            &mut stdout,
+            &stderr[stderr.len().saturating_sub(capacity)..],
+        );
+        stdout
+    }
 }
 
 #[derive(PartialEq, Eq)]
@@ -93,7 +135,27 @@ fn copy(mut pipes: Vec<(Stream, PipeReader)>, deadline: &OnceLock<Instant>) -> C
             ready.next() != Some(true) || captured.pass_on(stream, pipe, &mut buffer)
         });
     }
+    for (stream, pipe) in pipes {
+        if let Err(error) = hand_over(&stream, pipe) {
+            tracing::warn!(
+                "cannot run cat: {error}; redirect the output of the processes that the job leaves running, or their next write fails"
+            );
+        }
+    }
     captured
+}
+
+/// Leaves a pipe to `cat`, which ends with the last writer. Without a reader, a daemon that the job
+/// has started would die of SIGPIPE.
+fn hand_over(stream: &Stream, pipe: PipeReader) -> io::Result<()> {
+    let to: Stdio = match stream {
+        Stream::Stdout => io::stdout().into(),
+        Stream::Stderr => io::stderr().into(),
+    };
+    let mut cat = std::process::Command::new("cat");
+    cat.stdin(pipe).stdout(to).stderr(Stdio::null());
+    // Like a daemon, it must outlive signals to the job's group, and keep no mount busy.
+    cat.process_group(0).current_dir("/").spawn().map(drop)
 }
 
 impl Captured {
@@ -104,7 +166,7 @@ impl Captured {
             Ok(length) => &buffer[..length],
             Err(error) => return error.kind() == io::ErrorKind::Interrupted,
         };
-        keep_tail(&mut self.tail, bytes);
+        self.tail.push(stream, bytes);
         if *stream == Stream::Stderr {
             // A full log is no reason to stop a backup.
             let _ = io::stderr().write_all(bytes);
@@ -115,4 +177,24 @@ impl Captured {
         self.error = stdout.write_all(bytes).and_then(|()| stdout.flush()).err();
         self.error.is_none()
     }
+}
+
+#[test]
+fn neither_stream_pushes_out_the_other() {
+    let report = |stderr: &str, stdout: &str| {
+        let mut tail = Tail::default();
+        tail.push(&Stream::Stderr, stderr.as_bytes());
+        tail.push(&Stream::Stdout, stdout.as_bytes());
+        String::from_utf8(tail.into_bytes()).unwrap()
+    };
+    let long = "x".repeat(5_000);
+    let part = |length: usize| &long[..length];
+    assert_eq!(report("full\n", "bye\n"), "full\nbye\n");
+    assert_eq!(report("", &long), part(1_024));
+    assert_eq!(report("full", &long), format!("{}\nfull", part(1_019)));
+    assert_eq!(report(&long, "bye\n"), format!("bye\n{}", part(1_020)));
+    assert_eq!(
+        report(&long, &long),
+        format!("{}\n{}", part(511), part(512))
+    );
 }

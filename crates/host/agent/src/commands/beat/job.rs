@@ -100,11 +100,11 @@ pub(super) async fn report(
         end.duration = began.elapsed().as_millis().try_into().ok();
     }
     let mut stop = stop_signal()?;
-    let Captured { mut tail, error } = match capture {
+    let Captured { tail, error } = match capture {
         None => Captured::default(),
         Some(capture) => tokio::select! {
             captured = capture.finish() => captured,
-            _ = stop.recv() => Captured { tail: Vec::new(), error: Some(std::io::ErrorKind::Interrupted.into()) },
+            _ = stop.recv() => Captured { error: Some(std::io::ErrorKind::Interrupted.into()), ..Captured::default() },
         },
     };
     if let Some(error) = error {
@@ -112,6 +112,7 @@ pub(super) async fn report(
         code = code.max(Some(1));
         end.outcome = code.map(Outcome::Exit);
     }
+    let mut tail = tail.into_bytes();
     if end.outcome == Some(Outcome::SUCCESS) {
         tail.clear();
     }
