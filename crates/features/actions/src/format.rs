@@ -75,16 +75,18 @@ impl<'a> Entry<'a> {
         shortened(&self.notice.report.summary)
     }
 
-    /// Returns the summary, followed by as much of the end of the output as fits.
+    /// Returns the summary, followed by as much of the end of the output as fits. The output is
+    /// quoted, so that none of its lines can pass for another incident.
     fn summary_and_output(&self) -> String {
         let summary = self.summary();
-        let room = LONGEST_TEXT.saturating_sub(summary.chars().count() + 1);
+        let room = LONGEST_TEXT.saturating_sub(summary.chars().count() + "\n> ".len());
         let Some(output) = self.notice.output.as_ref().filter(|_| room > 0) else {
             return summary;
         };
+        let output = output.replace('\n', "\n> ");
         match output.char_indices().rev().nth(room) {
-            Some((at, cut)) => format!("{summary}\n…{}", &output[at + cut.len_utf8()..]),
-            None => format!("{summary}\n{output}"),
+            Some((at, cut)) => format!("{summary}\n> …{}", &output[at + cut.len_utf8()..]),
+            None => format!("{summary}\n> {output}"),
         }
     }
 

@@ -56,6 +56,11 @@ fn every_format_has_the_end_of_the_output_within_its_limit() {
     ] {
         assert!(body(&format).contains("ä disk full"), "{format:?}");
     }
+    let text = body(&MessageFormat::Ntfy);
+    assert!(
+        text.starts_with("backup failed\n> …*") && text.ends_with("*\n> ä disk full"),
+        "{text}"
+    );
     assert!(MessageFormat::Discord.size(&event) <= MessageFormat::Discord.capacity());
 }
 
