@@ -201,7 +201,10 @@ fn table(windows: &[MaintenanceReport]) -> String {
         [
             window.id.clone(),
             window.hosts.clone(),
-            window.targets.to_string(),
+            window
+                .covers
+                .clone()
+                .unwrap_or_else(|| window.targets.to_string()),
             if window.until_up {
                 "up".to_owned()
             } else {

@@ -56,7 +56,7 @@ pub struct MaintenanceReport {
     /// The first ten of them.
     #[serde(default)]
     pub first: Vec<TargetId>,
-    /// For a new window that selects no targets: what it covers instead, such as `job db-1/backup`.
+    /// For a window that selects no targets: what it covers instead, such as `job db-1/backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub covers: Option<String>,
     /// When it begins.
@@ -86,7 +86,7 @@ pub struct MaintenanceReport {
 }
 
 impl MaintenanceReport {
-    fn new(window: &MaintenanceWindow, targets: &TargetSet, fleet: &Fleet) -> Self {
+    fn new(window: &MaintenanceWindow, targets: &TargetSet, fleet: &Fleet, live: &Live) -> Self {
         let first = targets.iter().take(NAMED);
         let cron = window.repeat().map(|repeat| &repeat.cron);
         Self {
@@ -103,7 +103,10 @@ impl MaintenanceReport {
             until: format_rfc3339_seconds(window.until).to_string(),
             reason: window.reason.clone(),
             until_up: window.is_until_up(),
-            covers: None,
+            covers: targets
+                .is_empty()
+                .then(|| covered_by(window, live, fleet))
+                .flatten(),
             warning: None,
             notices: Vec::new(),
         }
@@ -148,7 +151,8 @@ async fn list_maintenance(
     let live = &shared.web.exporter.live;
     let (windows, fleet) = (query.windows(&live.maintenance), live.whole_fleet());
     let windows = with_targets(&windows, &mut TargetSearch::new(&fleet)).into_iter();
-    let reports = windows.map(|(window, targets)| MaintenanceReport::new(window, &targets, &fleet));
+    let reports =
+        windows.map(|(window, targets)| MaintenanceReport::new(window, &targets, &fleet, live));
     answer(&reports.collect::<Vec<_>>())
 }
 
@@ -217,9 +221,12 @@ async fn begin_maintenance(
     live.overview();
     Ok(answer(&MaintenanceReport {
         warning: save_warning(&live.maintenance).await,
-        covers,
-        notices: doubt.into_iter().chain(left_out).collect(),
-        ..MaintenanceReport::new(first, &targets, &fleet)
+        notices: doubt
+            .into_iter()
+            .chain(left_out)
+            .chain(heartprobe_values::duration::warning(&request.r#for))
+            .collect(),
+        ..MaintenanceReport::new(first, &targets, &fleet, live)
     }))
 }
 
@@ -243,11 +250,25 @@ fn covered_by_features(
     match names.len() {
         _ if request.until_up => Err(RequestError::UntilUpWithoutHosts),
         0 => Err(RequestError::NothingSelected(plan.hosts)),
-        1..=NAMED => Ok(Some(names.join(", "))),
-        count => {
-            let first = names[..NAMED].join(", ");
-            Ok(Some(format!("{first} and {} more", count - NAMED)))
-        }
+        _ => Ok(Some(first_names(&names))),
+    }
+}
+
+/// Names the subjects of features that a window covers.
+fn covered_by(window: &MaintenanceWindow, live: &Live, fleet: &Fleet) -> Option<String> {
+    let selector = match &window.plan {
+        Some(plan) => &plan.selector,
+        None => &heartprobe_fleet::matchers::LabelMatchers::of_labels(&window.labels).ok()?,
+    };
+    let extensions = live.extensions.all();
+    let names = (extensions.iter()).find_map(|extension| extension.select(selector, fleet))?;
+    (!names.is_empty()).then(|| first_names(&names))
+}
+
+fn first_names(names: &[String]) -> String {
+    match names.len().saturating_sub(NAMED) {
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names[..NAMED].join(", ")),
     }
 }
 
@@ -356,7 +377,7 @@ async fn end_maintenance(
     let reports = ended.map(|(window, targets)| MaintenanceReport {
         warning: warning.clone(),
         notices: what_remains(window, &targets, &live.maintenance, &fleet),
-        ..MaintenanceReport::new(window, &targets, &fleet)
+        ..MaintenanceReport::new(window, &targets, &fleet, live)
     });
     Ok(answer(&reports.collect::<Vec<_>>()))
 }
