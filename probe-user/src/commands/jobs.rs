@@ -85,8 +85,9 @@ fn list(page: &JobPage) -> (String, bool) {
         ""
     };
     let table = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left));
+    let refusals = fmt::from_fn(|f| write_refusals(f, page));
     (
-        format!("{table}{more}"),
+        format!("{table}{more}{refusals}"),
         page.jobs.iter().all(|job| job.fault.is_none()),
     )
 }
@@ -128,6 +129,19 @@ fn with_runs(page: &JobPage) -> (String, bool) {
         ),
         is_well,
     )
+}
+
+fn write_refusals(f: &mut fmt::Formatter<'_>, page: &JobPage) -> fmt::Result {
+    for job in &page.jobs {
+        if let Some(refusal) = &job.refusal {
+            let (id, at, reason) = (&job.id, time(Some(&refusal.time)), &refusal.reason);
+            writeln!(
+                f,
+                "warning: a request for {id} was refused at {at}: {reason}"
+            )?;
+        }
+    }
+    Ok(())
 }
 
 fn write_outputs(f: &mut fmt::Formatter<'_>, page: &JobPage) -> fmt::Result {

@@ -68,6 +68,18 @@ pub struct JobReport {
     pub usual_seconds: Option<f64>,
     /// Its last 20 runs, the newest first.
     pub runs: Vec<JobRun>,
+    /// The last HTTP request that was refused in the time of these runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<JobRefusal>,
+}
+
+/// A refused HTTP request.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct JobRefusal {
+    /// When it arrived.
+    pub time: String,
+    /// What the monitor answered.
+    pub reason: String,
 }
 
 /// One run of a job.
@@ -145,6 +157,10 @@ impl From<JobReading> for JobReport {
             due: rfc3339(status.due),
             last_success: record.last_success.map(rfc3339),
             usual_seconds: record.usual_duration().map(seconds),
+            refusal: record.refusal().map(|refusal| JobRefusal {
+                time: rfc3339(refusal.time),
+                reason: refusal.reason.clone(),
+            }),
             runs: record
                 .runs()
                 .iter()

@@ -145,12 +145,12 @@ impl BeatListener {
             return UNKNOWN;
         };
         if method != Method::POST && self.jobs.job(subject).is_some_and(|job| job.is_post_only) {
-            return (
-                StatusCode::METHOD_NOT_ALLOWED,
-                "not recorded: this URL takes only POST; with curl, add -X POST",
-            );
+            let mistake = "not recorded: this URL takes only POST; with curl, add -X POST";
+            self.jobs.refuse(subject, mistake);
+            return (StatusCode::METHOD_NOT_ALLOWED, mistake);
         }
         if let Err(mistake) = signal {
+            self.jobs.refuse(subject, mistake);
             return (StatusCode::BAD_REQUEST, mistake);
         }
         let Ok(random) = random::epoch() else {

@@ -2,6 +2,7 @@
 
 mod maintenance;
 mod output;
+mod requests;
 mod unfinished;
 
 use std::{
@@ -13,7 +14,7 @@ use heartprobe_agent::beats::job::{Outcome, RunReport};
 use probe_common::{beat::BeatFate, siphash::identity};
 use serde::{Deserialize, Serialize};
 
-use self::output::RunOutput;
+use self::{output::RunOutput, requests::Refusal};
 use crate::{JobSchedule, WallClock, wall_clock::SET};
 
 /// How many runs are kept.
@@ -127,6 +128,9 @@ pub struct JobRecord {
     /// The end of the last earlier maintenance in which a run was due that never reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     excused_until: Option<u64>,
+    /// The last HTTP request that was refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    refusal: Option<Refusal>,
 }
 
 impl JobRecord {
@@ -347,6 +351,9 @@ impl JobRecord {
         }
         self.last_success = self.last_success.or(other.last_success);
         self.merge_output(other);
+        if let Some(Refusal { time, reason }) = &other.refusal {
+            self.refuse(reason, *time);
+        }
         self.trim();
     }
 
@@ -377,6 +384,10 @@ impl JobRecord {
             }),
             maintenance: (self.maintenance.as_ref()).map(|time| shift(time.start)..shift(time.end)),
             excused_until: self.excused_until.map(shift),
+            refusal: self.refusal.clone().map(|refusal| Refusal {
+                time: shift(refusal.time),
+                ..refusal
+            }),
             ..self.clone()
         }
     }

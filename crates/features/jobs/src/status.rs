@@ -31,10 +31,13 @@ pub enum JobState {
     Missed,
     /// It has run for longer than it may.
     Overrun,
+    /// A state that a monitor of a later release has reported.
+    #[serde(other)]
+    Unknown,
 }
 
 impl JobState {
-    /// All states.
+    /// All known states.
     pub const ALL: [Self; 6] = [
         Self::Pending,
         Self::Ok,
@@ -53,6 +56,7 @@ impl JobState {
             Self::Failed => "failed",
             Self::Missed => "missed",
             Self::Overrun => "overrun",
+            Self::Unknown => "unknown",
         }
     }
 }
@@ -124,7 +128,7 @@ impl JobStatus {
             .map(Run::first)
             .find(hangs);
         let failure = failure(schedule, record);
-        let (state, fault) = match hung.or(open.first().map(|run| run.first())) {
+        let (state, mut fault) = match hung.or(open.first().map(|run| run.first())) {
             Some(started) if now.saturating_sub(started) >= max_duration => {
                 let usual = record
                     .usual_duration()
@@ -155,6 +159,12 @@ impl JobStatus {
             None if record.last_success.is_none() => (JobState::Pending, None),
             None => (JobState::Ok, None),
         };
+        if let Some((fault, refusal)) = fault.as_mut().zip(record.refusal_since_last_run()) {
+            fault.text = format!(
+                "{}; its last request was refused ({})",
+                fault.text, refusal.reason
+            );
+        }
         let unended = record.runs().iter().filter(|run| run.ended.is_none());
         let changes = unended.map(|run| run.first().saturating_add(max_duration));
         let text_changes = match state {

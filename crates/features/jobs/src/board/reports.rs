@@ -47,14 +47,25 @@ impl JobBoard {
     /// no such job.
     pub fn receive_request(&self, job: [u64; 2], report: HttpReport) -> Option<(u32, u64)> {
         let (table, mut run) = (self.table.load(), 0);
-        let version = self.update(table.by_identity.get(&job)?, |record| {
+        let entry = table.by_identity.get(&job)?;
+        let version = self.update(entry, |record| {
             let now = (self.clock)().now;
-            run = record.receive_request(report.name, report.random, report.outcome, now);
+            let repeated = record.repeated_end(&report, &entry.job.schedule, now);
+            run = repeated.unwrap_or_else(|| {
+                record.receive_request(report.name, report.random, report.outcome, now)
+            });
             if report.has_output {
                 record.expect_output(run);
             }
         });
         Some((run, version))
+    }
+
+    /// Notes why a request was refused, because scripts rarely show the answer to anybody.
+    pub(crate) fn refuse(&self, job: [u64; 2], reason: &str) {
+        if let Some(entry) = self.table.load().by_identity.get(&job) {
+            self.update(entry, |record| record.refuse(reason, (self.clock)().now));
+        }
     }
 
     /// Records the output of a run, and returns the version that has it.

@@ -6,7 +6,49 @@ use probe_common::siphash::identity;
 const UNKNOWN_SUFFIX: &str =
     "invalid URL: expected /start, /fail or an exit status of 0 to 255 after the token";
 const MISPLACED_SUFFIX: &str = "invalid URL: /start, /fail or the exit status must come before the ?, as in /TOKEN/fail?rid=ID";
-const UNKNOWN_PARAMETER: &str = "invalid URL: unknown parameter; remove it, and report with /start, /fail or an exit status after the token";
+const UNCLEAR_RESULT: &str = "invalid URL: a parameter may report a failure; remove it, and report with /start, /fail or an exit status after the token";
+
+/// Parameters with free text, whose words mean nothing.
+const TEXTS: &[&str] = &["msg", "message"];
+
+/// Words in the names of parameters that hold a result, and the values that mean success there.
+const RESULTS: &[&str] = &[
+    "status",
+    "state",
+    "result",
+    "outcome",
+    "exit",
+    "exitcode",
+    "exitstatus",
+    "statuscode",
+    "returncode",
+    "code",
+    "rc",
+    "ret",
+    "retval",
+];
+const SUCCESSES: &[&str] = &[
+    "0",
+    "200",
+    "ok",
+    "up",
+    "success",
+    "successful",
+    "succeeded",
+    "complete",
+    "completed",
+    "done",
+    "finished",
+    "pass",
+    "passed",
+    "healthy",
+];
+
+/// Words that report a failure as a value, and as a name unless the value denies it.
+const FAILURES: &[&str] = &[
+    "fail", "failed", "failure", "failures", "err", "error", "errors", "down",
+];
+const DENIALS: &[&str] = &["0", "false", "no", "none"];
 
 /// What a URL says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,19 +105,58 @@ fn parameters(query: &str) -> impl Iterator<Item = (&str, &str)> {
 
 /// Returns what the query of a path for success says. Scripts for other monitors put the result there.
 fn outcome_in(query: &str) -> Result<Outcome, &'static str> {
-    let last = query.trim_end_matches('/').rsplit_once('/');
-    if last.is_some_and(|(_, suffix)| Signal::parse(suffix).is_some()) {
-        return Err(MISPLACED_SUFFIX);
+    let query = query.trim_end_matches('/').to_ascii_lowercase();
+    let query = query.strip_suffix("/0").unwrap_or(&query);
+    if parameters(query).any(|pair| matches!(pair, ("status", "down") | ("state", "fail"))) {
+        Ok(Outcome::Failed)
+    } else if has_suffix(query) {
+        Err(MISPLACED_SUFFIX)
+    } else if query.split('&').any(may_report_failure) {
+        Err(UNCLEAR_RESULT)
+    } else {
+        Ok(Outcome::SUCCESS)
     }
-    let mut outcome = Ok(Outcome::SUCCESS);
-    for parameter in parameters(query) {
-        match parameter {
-            ("status", "down") | ("state", "fail") => return Ok(Outcome::Failed),
-            ("rid" | "create" | "msg" | "ping", _) | ("status", "up") | ("state", "complete") => {}
-            _ => outcome = Err(UNKNOWN_PARAMETER),
+}
+
+/// Returns whether a script may have appended a suffix to a URL with a query, as in `$URL/$?`.
+fn has_suffix(query: &str) -> bool {
+    let Some((before, suffix)) = query.rsplit_once('/') else {
+        return false;
+    };
+    let (name, value) = parameters(before).last().unwrap_or_default();
+    let last_word = value.rsplit(['+', '%', '/']).next().unwrap_or_default();
+    match Signal::parse(suffix) {
+        None => false,
+        // Not the path in `dir=/var/log`.
+        Some(Signal::Log) => !value.starts_with('/'),
+        // Not the fraction in `msg=copied+3/3`.
+        Some(Signal::End(Outcome::Exit(_))) => {
+            !TEXTS.contains(&name) || last_word.parse::<u64>().is_err()
         }
+        Some(_) => true,
     }
-    outcome
+}
+
+/// Returns whether a parameter in lower case may say that the run has not succeeded.
+fn may_report_failure(parameter: &str) -> bool {
+    let Some((name, value)) = parameter.split_once('=') else {
+        return FAILURES.contains(&parameter) || parameter == "start";
+    };
+    let is_named = |words: &[&str]| {
+        name.split(['_', '-', '.', ':'])
+            .any(|word| words.contains(&word))
+    };
+    if TEXTS.contains(&name) || name == "rid" {
+        false
+    } else if is_named(FAILURES) {
+        !value.is_empty() && !DENIALS.contains(&value)
+    } else if is_named(RESULTS) {
+        !SUCCESSES.contains(&value)
+    } else {
+        FAILURES.contains(&value)
+            || value == "start"
+            || is_named(SUCCESSES) && DENIALS.contains(&value)
+    }
 }
 
 #[cfg(test)]
@@ -105,9 +186,28 @@ mod tests {
             ("/t?rid=ID/fail", Err(MISPLACED_SUFFIX)),
             ("/t?create=1/start", Err(MISPLACED_SUFFIX)),
             ("/t?rid=/3", Err(MISPLACED_SUFFIX)),
-            ("/t?state=run", Err(UNKNOWN_PARAMETER)),
-            ("/t?exit=3", Err(UNKNOWN_PARAMETER)),
-            ("/t?fail", Err(UNKNOWN_PARAMETER)),
+            ("/t?host=db-1", end(0)),
+            ("/t?status=ok", end(0)),
+            ("/t?Status=OK&exit_code=0&errors=0&error=", end(0)),
+            ("/t?msg=copied+3/3", end(0)),
+            ("/t?msg=copied%203/3", end(0)),
+            ("/t?msg=error&success=true", end(0)),
+            ("/t?dir=/var/log", end(0)),
+            ("/t?rid=ID/0", end(0)),
+            ("/t?1767225600", end(0)),
+            ("/t?host=db-1/3", Err(MISPLACED_SUFFIX)),
+            ("/t?msg=db-1/3", Err(MISPLACED_SUFFIX)),
+            ("/t?create=1/1", Err(MISPLACED_SUFFIX)),
+            ("/t?rid=ID/log", Err(MISPLACED_SUFFIX)),
+            ("/t?status=", Err(UNCLEAR_RESULT)),
+            ("/t?exitCode=1", Err(UNCLEAR_RESULT)),
+            ("/t?job_status=aborted", Err(UNCLEAR_RESULT)),
+            ("/t?success=false", Err(UNCLEAR_RESULT)),
+            ("/t?errors=2", Err(UNCLEAR_RESULT)),
+            ("/t?event=FAILED", Err(UNCLEAR_RESULT)),
+            ("/t?state=run", Err(UNCLEAR_RESULT)),
+            ("/t?exit=3", Err(UNCLEAR_RESULT)),
+            ("/t?fail", Err(UNCLEAR_RESULT)),
         ] {
             let (path, query) = url.split_once('?').unwrap_or((url, ""));
             let request = Request::parse(path, query);

@@ -40,7 +40,7 @@ export function show({ jobs, next }, view) {
         return;
     }
     const columns = ['State', 'Job', 'Schedule', 'Last runs', 'Due', 'Fault'];
-    const row = (job) => [mark(job), link(job), job.schedule, strip(job.runs), time(job.due), job.fault ?? ''];
+    const row = (job) => [mark(job), link(job), job.schedule, strip(job.runs), time(job.due), job.fault ?? (job.refusal ? `a request was refused on ${time(job.refusal.time)}` : '')];
     const none = view.job ? 'There is no such job.' : 'No job is configured.';
     const note = jobs.length === 0 ? none : next ? `These are the first ${LISTED}, those with a fault first.` : '';
     const faults = jobs.filter(({ fault }) => fault).length;
@@ -58,6 +58,7 @@ function showOne(job) {
         ['Due', time(job.due)],
         ['Last success', time(job.last_success)],
         ['Usually takes', took(job.usual_seconds)],
+        ...(job.refusal ? [['Refused request', `${time(job.refusal.time)}: ${job.refusal.reason}`]] : []),
     ];
     const row = (run) => [result(run), time(run.started), time(run.ended), took(run.duration_seconds)];
     showParts(page, [

@@ -74,3 +74,46 @@ fn failure_is_taken_from_a_monitor_whose_clock_is_behind() {
         .merge(&behind.record.shifted(2 * HOUR.cast_signed()));
     assert_eq!(own.says(30 * MINUTE), "failed: failed with status 2");
 }
+
+#[test]
+fn retried_end_is_no_new_run_but_the_next_end_with_its_name_is() {
+    let every = Trial::new(Rhythm::Every(Duration::from_mins(1)));
+    for mut job in [every, Trial::cron("* * * * *")] {
+        let run = job.record.receive_request(Some(7), 1, FAILURE, START);
+        for (name, outcome, delay, expected) in [
+            (Some(7), FAILURE, 12_000, Some(run)),
+            (Some(7), FAILURE, 59_000, None),
+            (Some(7), SUCCESS, 1_000, None),
+            (Some(7), None, 1_000, None),
+            (Some(8), FAILURE, 1_000, None),
+            (None, FAILURE, 1_000, None),
+        ] {
+            let report = crate::board::HttpReport {
+                name,
+                outcome,
+                ..Default::default()
+            };
+            let repeated = job
+                .record
+                .repeated_end(&report, &job.schedule, START + delay);
+            assert_eq!(repeated, expected, "{report:?} after {delay} ms");
+        }
+    }
+}
+
+#[test]
+fn refusal_explains_a_missed_run_on_all_monitors() {
+    let [mut own, mut peer] = [(); 2].map(|()| Trial::cron("0 * * * *"));
+    own.record.refuse("invalid URL", START + HOUR);
+    peer.record.merge(&own.record);
+    assert!(
+        peer.says(3 * HOUR)
+            .ends_with("; its last request was refused (invalid URL)")
+    );
+    peer.run(3 * HOUR, 0);
+    assert!(!peer.says(6 * HOUR).contains("refused") && peer.record.refusal().is_some());
+    for hour in 4..24 {
+        peer.run(hour * HOUR, 0);
+    }
+    assert_eq!(peer.record.refusal(), None);
+}
