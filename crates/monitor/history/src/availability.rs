@@ -21,6 +21,7 @@ use heartprobe_verdicts::{
 use probe_common::index::TargetIndex;
 
 use super::{
+    cause::CauseKind,
     clock::STEP,
     cohorts::{Cohort, SpanIndex, TargetPeriod, WholeFleet},
     copies::{self, CopyFile},
@@ -28,7 +29,7 @@ use super::{
     files::{DatedFile, STALE, dated_files},
     journal::{Journal, Span, SpanKind},
     names::TargetNumbers,
-    record::{DISCOVERED, PastEvent, Record},
+    record::{PastEvent, Record},
     roster::{self, Listing, Membership},
     splice::{Entry, Splice},
 };
@@ -59,21 +60,6 @@ pub struct FleetHistory {
     members: Arc<Membership>,
     damage: Vec<Damage>,
     whole: WholeFleet,
-}
-
-/// Returns the dead parent that the cause of an `unknown` verdict names. Events have their causes only as text.
-fn dead_parent(cause: &str) -> Option<&str> {
-    cause
-        .strip_prefix("behind ")?
-        .split(", which is dead")
-        .next()
-}
-
-/// Returns whether the cause of an `unknown` verdict is an outage: a dead parent, or a mass failure.
-fn is_cut_off(cause: &str) -> bool {
-    dead_parent(cause).is_some()
-        || cause.contains(" do not answer: suspect ")
-        || cause.starts_with("silent together")
 }
 
 impl FleetHistory {
@@ -234,13 +220,13 @@ impl FleetHistory {
         if event.service.is_some() || event.is_maintenance() {
             return;
         }
-        let is_cut_off = event.to == Some(State::Unknown) && is_cut_off(&event.cause);
+        let is_cut_off = event.to == Some(State::Unknown) && event.cause_kind().is_cut_off();
         let to = if is_cut_off {
             Some(State::Dead)
         } else {
             event.to
         };
-        let (mut cause, is_discovered) = (0, *event.cause == *DISCOVERED);
+        let (mut cause, is_discovered) = (0, event.cause_kind() == CauseKind::Discovered);
         if matches!(to, Some(State::Dead | State::Zombie)) {
             cause = *self
                 .cause_numbers
@@ -291,7 +277,8 @@ impl FleetHistory {
         }
         self.add_removed_before_roster();
         let of_parent = |cause: &str| {
-            let parents = dead_parent(cause)
+            let parents = CauseKind::of(cause)
+                .dead_parent()
                 .into_iter()
                 .flat_map(|name| self.numbers.named(name));
             parents

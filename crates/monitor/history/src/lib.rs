@@ -9,6 +9,7 @@
 mod availability;
 mod backlog;
 mod catch_up;
+mod cause;
 mod clock;
 mod cohorts;
 mod copies;
@@ -42,6 +43,7 @@ use heartprobe_verdicts::verdict::State;
 pub use self::{
     availability::{FleetHistory, outages::PastOutage},
     catch_up::HistoryTopic,
+    cause::CauseKind,
     cohorts::{Cohort, Labels, TargetPeriod},
     copies::add_copied_incidents,
     names::TargetNumbers,

@@ -48,7 +48,7 @@ pub(super) struct UnexplainedHosts {
 impl UnexplainedHosts {
     pub fn follow(&mut self, event: &PastEvent, fleet: &Fleet) {
         let is_unexplained =
-            event.to == Some(State::Unknown) && !event.cause.contains(", which is dead");
+            event.to == Some(State::Unknown) && event.cause_kind().dead_parent().is_none();
         if !is_unexplained && self.hosts.is_empty() {
             return;
         }

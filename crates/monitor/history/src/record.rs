@@ -164,10 +164,6 @@ impl Record {
     pub fn encode(&self) -> io::Result<Vec<u8>> {
         frame(&postcard::to_allocvec(self).map_err(|error| io::Error::other(error.to_string()))?)
     }
-
-    fn decode(frame: &mut [u8]) -> Option<Self> {
-        postcard::from_bytes(unframe(frame)?).ok()
-    }
 }
 
 /// Returns bytes with their checksum, ended by the only zero byte.
@@ -197,9 +193,19 @@ pub(super) fn visit(bytes: &mut [u8], mut take: impl FnMut(Record)) -> usize {
     let frames = bytes
         .split_inclusive_mut(|&byte| byte == 0)
         .filter(|frame| frame.ends_with(&[0]));
-    frames
-        .map(|frame| usize::from(Record::decode(frame).map(&mut take).is_none()))
-        .sum()
+    let mut damaged = 0;
+    for frame in frames {
+        match unframe(frame)
+            .filter(|record| !record.is_empty())
+            .map(postcard::from_bytes)
+        {
+            Some(Ok(record)) => take(record),
+            // The checksum is right, so a later release has written this type of record.
+            Some(Err(_)) => {}
+            None => damaged += 1,
+        }
+    }
+    damaged
 }
 
 /// Times as texts for people, and as numbers on disk.
@@ -251,6 +257,13 @@ mod tests {
     fn record_takes_about_fifty_bytes() {
         let size = event(1_767_225_600_000_000).encode().unwrap().len();
         assert!(size < 60, "{size}: docs/operating.md tells how many fit");
+    }
+
+    #[test]
+    fn records_and_fields_of_a_later_release_are_no_damage() {
+        let longer = [postcard::to_allocvec(&event(1)).unwrap(), vec![7]].concat();
+        let mut bytes = [frame(&[99, 1]).unwrap(), frame(&longer).unwrap()].concat();
+        assert_eq!(decode(&mut bytes), (vec![event(1)], 0));
     }
 
     proptest! {

@@ -382,7 +382,7 @@ fn causes_that_cut_hosts_off_are_recognised() {
         failures
             .iter()
             .chain(&others)
-            .all(|cause| is_cut_off(&cause.to_string()))
+            .all(|cause| crate::CauseKind::of(&cause.to_string()).is_cut_off())
     );
     assert!(
         [
@@ -391,6 +391,6 @@ fn causes_that_cut_hosts_off_are_recognised() {
             Cause::TooFewHeard(1, 3)
         ]
         .iter()
-        .all(|cause| !is_cut_off(&cause.to_string()))
+        .all(|cause| !crate::CauseKind::of(&cause.to_string()).is_cut_off())
     );
 }

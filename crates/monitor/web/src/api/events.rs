@@ -34,12 +34,29 @@ pub const CSV_HEAD: [&str; 7] = ["time", "group", "target", "service", "from", "
 #[derive(Debug, Serialize, Deserialize)]
 pub struct EventPage {
     /// The events.
+    #[serde(serialize_with = "with_behind")]
     pub events: Vec<PastEvent>,
     /// Where the next page begins, for `after`; `null`: this is the last one.
     pub next: Option<String>,
     /// Says from when on the events cover the whole fleet, if an older version recorded only its shard; otherwise `null`.
     #[serde(default)]
     pub missing: Option<String>,
+}
+
+/// Adds the field `behind` to the events that have it, so that no client needs to read their causes.
+fn with_behind<S: serde::Serializer>(events: &[PastEvent], to: S) -> Result<S::Ok, S::Error> {
+    #[derive(Serialize)]
+    struct Listed<'a> {
+        #[serde(flatten)]
+        event: &'a PastEvent,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        behind: bool,
+    }
+    to.collect_seq(events.iter().map(|event| Listed {
+        event,
+        behind: event.to == Some(State::Unknown)
+            && matches!(event.cause_kind(), history::CauseKind::Behind(_)),
+    }))
 }
 
 /// Which events of the past are asked for.

@@ -22,13 +22,13 @@ export function showChanges(events) {
     );
 }
 
-function row({ time, group, target, service, from, to, cause }) {
+function row({ time, group, target, service, from, to, cause, behind }) {
     if (!group) {
         const hosts = element('a', { href: addressOf({ page: 'maintenance' }) }, target);
         const cells = [hosts, cause.split(/[,:]/)[0], since({ since: time })];
         return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
     }
     const name = element('a', { href: addressOf({ group, target }) }, service ? `${target} ${service}` : target);
-    const cells = [name, from === to ? 'traced' : to ? stateMark(stateAfter({ to, cause })) : 'removed', since({ since: time })];
+    const cells = [name, from === to ? 'traced' : to ? stateMark(stateAfter({ to, behind })) : 'removed', since({ since: time })];
     return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
 }

@@ -25,11 +25,11 @@ export function shownState({ state, behind }) {
 
 /**
  * Returns the state in which a host is shown after a change.
- * @param {{ to: ?string, cause: string }} change
+ * @param {{ to: ?string, behind?: boolean }} change
  * @returns {?string}
  */
-export function stateAfter({ to, cause }) {
-    return shownState({ state: to, behind: to === 'unknown' && cause.startsWith('behind ') });
+export function stateAfter({ to, behind }) {
+    return shownState({ state: to, behind });
 }
 
 /**
