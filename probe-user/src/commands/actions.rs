@@ -207,6 +207,7 @@ impl TestArgs {
             affected: (!self.end).into(),
             peak: 1,
             total: 1,
+            withdrawn: 0,
             summary: format!(
                 "rack=test: a test of the action {}; nothing is down",
                 rule.name

@@ -14,7 +14,9 @@ use heartprobe_web::api::csv;
 use hyper::{
     Method, Request, Response, StatusCode, Uri,
     body::Bytes,
-    header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH},
+    header::{
+        ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH,
+    },
     http::request::Builder,
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -177,6 +179,7 @@ impl ApiClient {
         let request = request
             .uri(format!("{url}/api/v1/{path}"))
             .header(CONTENT_TYPE, "application/json")
+            .header(ACCEPT, "application/json")
             .header(ACCEPT_ENCODING, "gzip")
             .body(body)?;
         let answer = timeout(ANSWER_TIMEOUT, self.http.send(request, MAX_ANSWER));

@@ -162,7 +162,7 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
         Some(until) => {
             let open = match incident.ended {
                 Some(_) => "",
-                None if incident.summary.contains("not recovered") => ", silenced, not ended yet",
+                None if incident.has_withdrawn() => ", silenced, not ended yet",
                 None => ", recovered, not ended yet",
             };
             format!(

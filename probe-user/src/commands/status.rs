@@ -115,7 +115,11 @@ impl PluginStatus {
         let has_incident = |severity| {
             fleet.incidents.iter().any(|one| {
                 let is_path = one.mesh.is_some() || one.kind == IncidentKind::Partition;
-                let is_remote = is_path || one.kind == IncidentKind::Cluster;
+                let is_remote = is_path
+                    || matches!(
+                        one.kind,
+                        IncidentKind::Cluster | IncidentKind::Unwatched | IncidentKind::Unknown
+                    );
                 (matches!(one.kind, IncidentKind::Job | IncidentKind::Certificate)
                     || is_remote && one.until.is_none())
                     && one.severity == severity

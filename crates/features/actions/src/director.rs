@@ -40,7 +40,7 @@ use super::{
 };
 use crate::{
     metrics::{ActionMetrics, SuspendReason},
-    shared_orders::{AdminState, ReceiverId, SharedOrders, TargetOrders},
+    shared_orders::{AdminState, ReceiverId, SharedOrders},
 };
 
 /// How often verdicts are polled.
@@ -120,9 +120,11 @@ impl Director {
         runtime: Handle,
         notices: mpsc::Sender<FinishedDelivery>,
     ) -> std::io::Result<Self> {
+        let release = options.live.incidents.readable_by.get().copied();
         Ok(Self {
             metrics: Arc::new(ActionMetrics::new(&options.metrics)),
-            storage: ActionStorage::open(&options.folder, options.live.maintenance.clone())?,
+            storage: ActionStorage::open(&options.folder, options.live.maintenance.clone())?
+                .readable_by(release.unwrap_or_default()),
             events: options.live.whole_events().subscribe(),
             shared_orders: options.live.extensions.board(),
             options,
@@ -192,7 +194,7 @@ impl Director {
             }
             self.metrics.remove(&runner.rule.name);
             // A later rule of this name starts without them.
-            self.storage.write(runner.rule.name.clone(), Vec::new());
+            self.storage.write_orders(runner.rule.name.clone(), &[]);
             if runner.leads {
                 runner.retire(&overview, now);
                 save(runner, &self.storage);
@@ -222,19 +224,8 @@ impl Director {
         } else {
             &self.own_orders
         };
-        let before = self.storage.read(&rule.name);
-        let before = before.map(|text| serde_json::from_slice::<Vec<TargetOrders>>(&text));
-        match before.transpose() {
-            Ok(orders) => {
-                let orders = orders.into_iter().flatten();
-                orders.for_each(|orders| known.merge(orders));
-            }
-            Err(error) => {
-                tracing::warn!(rule = %rule.name,
-                    "action {}: cannot read what it did before: {error}; it starts without that",
-                    rule.name
-                );
-            }
+        for orders in self.storage.read_orders(&rule.name) {
+            known.merge(orders);
         }
         let earlier = self.runners.iter_mut();
         // This one waits until they have ended what they did.
@@ -324,7 +315,7 @@ impl Director {
                 return true;
             }
             storage::warn_of_unended(&runner.orders.left());
-            self.storage.write(runner.file(), Vec::new());
+            self.storage.write_orders(runner.file(), &[]);
             false
         });
         if Duration::from_nanos(now - self.saved) >= RULE_INTERVAL {
@@ -391,6 +382,6 @@ fn webhook(runner: &RuleRunner) -> Option<&Webhook> {
 /// Has the orders of a rule written, if they have changed.
 fn save(runner: &mut RuleRunner, storage: &ActionStorage) {
     if let Some(orders) = runner.save() {
-        storage.write(runner.file(), orders);
+        storage.write_orders(runner.file(), &orders);
     }
 }

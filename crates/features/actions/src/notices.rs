@@ -50,6 +50,7 @@ pub fn incident_event(
         | IncidentKind::Flapping
         | IncidentKind::Disputed
         | IncidentKind::Certificate => State::Critical,
+        IncidentKind::Unwatched | IncidentKind::Unknown => State::Unknown,
     };
     let event = ActionEvent::new(rule, action, &subject(&report.id), SystemTime::now());
     ActionEvent {

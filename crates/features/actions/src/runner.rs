@@ -309,7 +309,7 @@ impl RuleRunner {
     }
 
     /// Returns the orders as they are kept over a restart, if they have changed since the last call.
-    pub fn save(&mut self) -> Option<Vec<u8>> {
+    pub fn save(&mut self) -> Option<Vec<crate::shared_orders::TargetOrders>> {
         self.journal.save(&self.rule, &self.orders, self.is_retired)
     }
 

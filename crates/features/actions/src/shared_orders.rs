@@ -7,13 +7,17 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_incidents::{IncidentKind, Release};
 use heartprobe_live::events::Subject;
 use heartprobe_os::{clock, random};
 use heartprobe_time::Moment;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::event::{ActionEvent, ActionPhase};
+use crate::{
+    event::{ActionEvent, ActionPhase},
+    topic::PeerReleases,
+};
 
 /// The maximum number of finished entries that are kept. They stop a monitor that was away from bringing back old orders.
 const MOST_DONE: usize = 1_000;
@@ -92,6 +96,15 @@ impl TargetOrders {
         incident.is_some_and(|notice| notice.report.ended.is_some())
     }
 
+    /// Returns whether an older release can parse these orders.
+    pub fn is_readable_by(&self, release: Release) -> bool {
+        self.kind().is_none_or(|kind| release.knows(kind))
+    }
+
+    fn kind(&self) -> Option<IncidentKind> {
+        Some(self.newest.incident.as_ref()?.report.kind)
+    }
+
     /// Returns whether these orders replace `others` for the same target. They do if they are a later version from the same
     /// monitor, or if their monitor knew `others`. If neither monitor knew the other's version, both have led at once; then
     /// unfinished orders win, since ending an action twice does no harm. The end of an incident beats any start, and a delivered
@@ -122,6 +135,7 @@ pub struct SharedOrders {
     known: Mutex<KnownOrders>,
     /// The number of the last change.
     last: watch::Sender<u64>,
+    pub(crate) peers: PeerReleases,
 }
 
 #[derive(Debug, Default)]
@@ -154,6 +168,7 @@ impl Default for SharedOrders {
             id: random::bytes().map_or(0, u64::from_ne_bytes),
             known: Mutex::default(),
             last: watch::Sender::default(),
+            peers: PeerReleases::default(),
         }
     }
 }
@@ -197,6 +212,10 @@ impl SharedOrders {
 
     /// Merges what another monitor knows, or what this one knew before its restart.
     pub fn merge(&self, orders: TargetOrders) {
+        // This monitor never has such an incident, and would announce that it has ended.
+        if orders.kind() == Some(IncidentKind::Unknown) {
+            return;
+        }
         let mut known = self.known();
         let (heard, before) = match known.find(&orders) {
             Some(change) => {

@@ -9,12 +9,15 @@ use std::{
 };
 
 use heartprobe_feature::worker::Worker;
+use heartprobe_incidents::Release;
 use heartprobe_live::maintenance::{Hold, Maintenance};
 use heartprobe_os::files::replace_with;
 use heartprobe_storage::{
     failure_log::{FailureLog, Messages},
     file::replace,
 };
+use serde::Deserialize as _;
+use serde_json::{Value, json};
 
 use super::ActionRule;
 use crate::shared_orders::TargetOrders;
@@ -47,6 +50,8 @@ pub struct ActionStorage {
     shared: Arc<StorageState>,
     /// Each message wakes the thread. It writes the remaining changes when it is dropped.
     writer: Worker<()>,
+    /// The oldest release that must be able to read the files of rules.
+    readable_by: Release,
 }
 
 #[derive(Debug, Default)]
@@ -80,12 +85,63 @@ impl ActionStorage {
             maintenance,
             shared,
             writer,
+            readable_by: Release::default(),
         })
+    }
+
+    /// Sets the oldest release that must be able to read the orders after a rollback.
+    pub(crate) const fn readable_by(mut self, release: Release) -> Self {
+        self.readable_by = release;
+        self
     }
 
     /// Returns whether an operator holds all actions.
     pub fn is_held(&self) -> bool {
         self.maintenance.hold().is_held
+    }
+
+    /// Returns the saved orders of a rule. Unreadable orders are logged and skipped.
+    pub(crate) fn read_orders(&self, rule: &str) -> Vec<TargetOrders> {
+        let mut failure = None;
+        let mut orders = Vec::new();
+        for text in [rule, &later(rule)]
+            .iter()
+            .filter_map(|name| self.read(name))
+        {
+            let items = serde_json::from_slice(&text).and_then(|mut content: Value| {
+                let list = content.get_mut("orders").map(Value::take);
+                Vec::<Value>::deserialize(list.unwrap_or(content))
+            });
+            for item in items
+                .map_err(|error| failure = Some(error))
+                .unwrap_or_default()
+            {
+                orders.extend(
+                    TargetOrders::deserialize(&item).map_err(|error| failure = Some(error)),
+                );
+            }
+        }
+        if let Some(error) = failure {
+            tracing::warn!(
+                rule,
+                "action {rule}: cannot read what it did before: {error}; it starts without that"
+            );
+        }
+        orders
+    }
+
+    /// Replaces the orders that are saved under this name, without waiting for the disk.
+    pub(crate) fn write_orders(&self, name: Arc<str>, orders: &[TargetOrders]) {
+        let (known, newer): (Vec<_>, Vec<_>) =
+            (orders.iter()).partition(|orders| orders.is_readable_by(self.readable_by));
+        // In an object, because a bare list would be taken for the orders of a removed rule.
+        let newer = (!newer.is_empty()).then(|| json!({"orders": newer}).to_string());
+        self.write(later(&name), newer.unwrap_or_default().into_bytes());
+        // Texts and numbers alone always have a JSON form.
+        let known = serde_json::to_vec(&known)
+            .ok()
+            .filter(|_| !known.is_empty());
+        self.write(name, known.unwrap_or_default());
     }
 
     /// Returns what was written for a rule last, if there is anything.
@@ -202,6 +258,11 @@ fn decided(folder: &Path) -> Hold {
     last.unwrap_or_default()
 }
 
+/// Returns the name of the file for orders that an older release could not parse.
+fn later(name: &str) -> Arc<str> {
+    format!("{name}.later").into()
+}
+
 fn file(folder: &Path, name: &str) -> PathBuf {
     folder.join(format!("{name}.json"))
 }
@@ -294,6 +355,30 @@ mod tests {
         hold(folder.path(), false).unwrap();
         hold(folder.path(), false).unwrap();
         until(&|| !again.is_held());
+    }
+
+    #[test]
+    fn newer_kinds_are_saved_apart_and_an_unreadable_order_spoils_no_other() {
+        use heartprobe_incidents::IncidentKind::{Certificate, Down, Unwatched};
+        let orders = [Down, Certificate, Unwatched].map(crate::topic::tests::orders);
+        for (release, visible) in [(Release::V0_2, 1), (Release::V0_3, 2)] {
+            let folder = tempfile::tempdir().unwrap();
+            let open = || {
+                ActionStorage::open(folder.path(), Arc::default())
+                    .unwrap()
+                    .readable_by(release)
+            };
+            open().write_orders("page".into(), &orders);
+            let actions = folder.path().join("actions");
+            assert_eq!(
+                removed(&actions, |_| false),
+                [("page".into(), orders[..visible].to_vec())]
+            );
+            let file = file(&actions, "page");
+            let text = fs::read_to_string(&file).unwrap();
+            fs::write(file, text.replacen('[', r#"[{"newest": "later"},"#, 1)).unwrap();
+            assert_eq!(open().read_orders("page"), orders);
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::{
 use heartprobe_fleet::TargetId;
 use serde::{Deserialize, Serialize};
 
-use crate::{IncidentKind, IncidentScope, Measurement, Severity};
+use crate::{IncidentKind, IncidentScope, Measurement, Severity, release::or_default};
 
 /// How many members an incident names.
 const NAMED: usize = 200;
@@ -57,6 +57,7 @@ pub struct Headline {
     /// The dead service, for the kind `service`.
     pub service: Option<String>,
     /// What its hosts have in common.
+    #[serde(deserialize_with = "or_default")]
     pub scope: IncidentScope,
     /// The severity of its most important host.
     pub severity: Severity,
@@ -77,7 +78,7 @@ pub struct Headline {
     /// When it was closed.
     pub ended: Option<u64>,
     /// What else its members have in common.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub pattern: Pattern,
     /// The number of affected members when it opened; 0 if that is not known.
     #[serde(default)]
@@ -139,7 +140,7 @@ impl Headline {
 
     /// Returns whether its members are hosts, and not findings or a path.
     pub fn is_of_hosts(&self) -> bool {
-        self.scope.finding().is_none() && self.scope.path().is_none()
+        self.is_known() && self.scope.finding().is_none() && self.scope.path().is_none()
     }
 
     /// Returns whether it is about one host.
@@ -180,7 +181,7 @@ pub struct Incident {
     /// How `affected` changed, the oldest first.
     pub timeline: Vec<Milestone>,
     /// How bad it is or last was, for kinds that have a measure.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub measurement: Option<Measurement>,
     /// Why this is its scope.
     pub evidence: Evidence,

@@ -1,6 +1,6 @@
 //! What is wrong, and how urgent it is.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
 /// The symptom that the hosts of an incident share. Each kind explains those after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -30,11 +30,16 @@ pub enum IncidentKind {
     Cluster,
     /// A certificate expires soon. No host has this symptom.
     Certificate,
+    /// The monitor cannot watch some hosts or jobs. No host has this symptom.
+    Unwatched,
+    /// A kind that a later release has written. No incident opens with it.
+    #[serde(other)]
+    Unknown,
 }
 
 impl IncidentKind {
-    /// All kinds, the worst first.
-    pub const ALL: [Self; 12] = [
+    /// All known kinds, the worst first.
+    pub const ALL: [Self; 13] = [
         Self::Down,
         Self::Zombie,
         Self::Service,
@@ -47,7 +52,24 @@ impl IncidentKind {
         Self::Partition,
         Self::Cluster,
         Self::Certificate,
+        Self::Unwatched,
     ];
+
+    /// Returns the kind with this [name](Self::name).
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.name() == name)
+    }
+
+    /// Reads a filter of the API, where an unknown kind is a mistake.
+    pub fn deserialize_known<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Self>, D::Error> {
+        let name = String::deserialize(from)?;
+        Self::from_name(&name).map(Some).ok_or_else(|| {
+            let known = Self::ALL.map(Self::name).join("`, `");
+            D::Error::custom(format!(
+                "unknown variant `{name}`, expected one of `{known}`"
+            ))
+        })
+    }
 
     /// Returns the value of the `kind` label.
     pub const fn name(self) -> &'static str {
@@ -64,6 +86,8 @@ impl IncidentKind {
             Self::Partition => "partition",
             Self::Cluster => "cluster",
             Self::Certificate => "certificate",
+            Self::Unwatched => "unwatched",
+            Self::Unknown => "unknown",
         }
     }
 
@@ -75,7 +99,7 @@ impl IncidentKind {
     /// Returns whether its severity changes while the fault lasts. Each severity then has an incident of its own, because only a new
     /// alert pages.
     pub(crate) const fn escalates(self) -> bool {
-        matches!(self, Self::Certificate)
+        matches!(self, Self::Certificate | Self::Unwatched)
     }
 
     /// Returns its severity unless the configuration sets another.
@@ -86,7 +110,9 @@ impl IncidentKind {
             | Self::Service
             | Self::Job
             | Self::Partition
-            | Self::Cluster => Severity::Critical,
+            | Self::Cluster
+            | Self::Unwatched
+            | Self::Unknown => Severity::Critical,
             Self::Loss
             | Self::Mtu
             | Self::Flapping
@@ -105,7 +131,8 @@ pub enum Severity {
     Info,
     /// Can wait for office hours.
     Warning,
-    /// Pages.
+    /// Pages. A severity of a later release is read as this one, so that it hides nothing.
+    #[serde(other)]
     Critical,
 }
 

@@ -11,6 +11,7 @@ mod kind;
 pub mod loss;
 mod measurement;
 mod path;
+mod release;
 pub mod replay;
 mod scope;
 pub mod search;
@@ -25,6 +26,7 @@ pub use self::{
     kind::{IncidentKind, Severity},
     measurement::Measurement,
     path::{BrokenPath, MeshFindings, MeshScope, ZoneLabels},
+    release::Release,
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},
     tracker::{Changes, Role, SavedIncidents, Step, Tracker},

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{IncidentKind, MeshScope};
 
 /// What the hosts of an incident have in common. It is saved on disk, and sent to other monitors.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum IncidentScope {
     /// One host.
@@ -33,6 +33,11 @@ pub enum IncidentScope {
     Cluster(String),
     /// A certificate: `SUBJECT/FINGERPRINT`.
     Certificate(String),
+    /// Hosts or jobs that are not watched, by the id of the cause.
+    Unwatched(String),
+    /// A scope that a later release has written. No incident opens with it.
+    #[default]
+    Unknown,
 }
 
 impl IncidentScope {
@@ -49,6 +54,7 @@ impl IncidentScope {
         match kind {
             IncidentKind::Cluster => Self::Cluster(id),
             IncidentKind::Certificate => Self::Certificate(id),
+            IncidentKind::Unwatched => Self::Unwatched(id),
             _ => Self::Job(id),
         }
     }
@@ -56,7 +62,9 @@ impl IncidentScope {
     /// Returns the id of its finding, if a feature has reported it.
     pub fn finding(&self) -> Option<&str> {
         match self {
-            Self::Job(id) | Self::Cluster(id) | Self::Certificate(id) => Some(id),
+            Self::Job(id) | Self::Cluster(id) | Self::Certificate(id) | Self::Unwatched(id) => {
+                Some(id)
+            }
             _ => None,
         }
     }
@@ -91,6 +99,8 @@ impl fmt::Display for IncidentScope {
             Self::Job(job) => write!(f, "job={job}"),
             Self::Cluster(name) => write!(f, "cluster={name}"),
             Self::Certificate(id) => write!(f, "certificate={id}"),
+            Self::Unwatched(id) => write!(f, "unwatched={id}"),
+            Self::Unknown => f.write_str("unknown"),
             Self::Fleet => f.write_str("fleet"),
             Self::Other => f.write_str("other"),
         }

@@ -88,7 +88,9 @@ impl Locale {
                 IncidentKind::Job
                 | IncidentKind::Partition
                 | IncidentKind::Cluster
-                | IncidentKind::Certificate,
+                | IncidentKind::Certificate
+                | IncidentKind::Unwatched
+                | IncidentKind::Unknown,
                 _,
             ) => "failing".to_owned(),
             (IncidentKind::Flapping, _) => "flapping".to_owned(),

@@ -44,7 +44,8 @@ pub enum State {
     Dead = 4,
     /// The host lives, but one of its services is dead, or nothing answers on the port that is pinged.
     Zombie = 5,
-    /// The monitor itself cannot tell.
+    /// The monitor itself cannot tell. A state of a later release is read as this one.
+    #[serde(other)]
     Unknown = 6,
 }
 

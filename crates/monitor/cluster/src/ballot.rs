@@ -79,7 +79,13 @@ impl Ballot {
         bytes
     }
 
-    /// Returns the ballot that these bytes are, if they are one.
+    /// Returns whether a message is meant as a ballot.
+    pub const fn is_in(message: &[u8]) -> bool {
+        matches!(message, [0..=3, ..])
+    }
+
+    /// Returns the ballot that these bytes are, if they are one. A state of a later release counts
+    /// as `unknown`.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (&[flags, assignments], mut rest) = bytes.split_first_chunk()?;
         let mut by = Vec::new();
@@ -92,7 +98,7 @@ impl Ballot {
             rest = votes;
         }
         let (votes, rest) = rest.as_chunks::<VOTE>();
-        let is_valid = flags <= 3
+        let is_valid = Self::is_in(bytes)
             && by.len() <= AnnouncedShare::MOST_ASSIGNMENTS
             && by.iter().all(|by| by.members.len() <= MOST_MONITORS)
             && rest.is_empty()
@@ -101,21 +107,29 @@ impl Ballot {
             let state = match state {
                 NOT_OBSERVED => None,
                 state => Some(HeldState {
-                    state: *State::ALL.get(usize::from(state & !ALIVE))?,
+                    state: *State::ALL
+                        .get(usize::from(state & !ALIVE))
+                        .unwrap_or(&State::Unknown),
                     is_alive: state & ALIVE != 0,
                 }),
             };
             let subject = u64::from_be_bytes(subject);
-            Some(Vote { subject, state })
+            Vote { subject, state }
         };
-        let votes = votes.iter().map(vote).collect::<Option<_>>();
-        votes.filter(|_| is_valid).map(|votes| Self {
+        is_valid.then(|| Self {
             is_complete: flags & 1 != 0,
             share: AnnouncedShare {
                 by,
                 is_judged: flags & 2 != 0,
             },
-            votes,
+            votes: votes.iter().map(vote).collect(),
         })
     }
+}
+
+#[test]
+fn state_of_a_later_release_is_an_unknown_vote() {
+    let ballot = Ballot::decode(&[1, 0, 0, 0, 0, 0, 0, 0, 0, 5, 99]).unwrap();
+    let state = Some(State::Unknown.into());
+    assert_eq!(ballot.votes, [Vote { subject: 5, state }]);
 }

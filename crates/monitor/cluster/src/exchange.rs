@@ -395,6 +395,7 @@ impl VoteExchange {
         let number = self.streams[from].fetch_add(1, Relaxed) + 1;
         let is_last = || self.streams[from].load(Relaxed) == number;
         self.update(from, MemberStatus::open_stream);
+        self.topics.iter().for_each(|topic| topic.open_stream(from));
         (self.on_message)(PeerMessage::Silence(from));
         tracing::info!(
             "monitor {} is connected",
@@ -423,8 +424,17 @@ impl VoteExchange {
         }
     }
 
-    /// Takes in a message about maintenance or a topic, and returns whether it was one.
-    fn hear_topics(&self, from: usize, bytes: &[u8]) -> Result<bool, serde_json::Error> {
+    /// Takes in a message that is no ballot.
+    fn hear(&self, from: usize, bytes: &[u8]) -> anyhow::Result<()> {
+        if MemberStatus::is_in(bytes) {
+            let mut is_valid = false;
+            self.update(from, |member| is_valid = member.update(bytes));
+            return is_valid.then_some(()).context("invalid status");
+        }
+        if let Some(heard) = beats::decode(bytes) {
+            (self.on_message)(PeerMessage::Beats(from, heard?));
+            return Ok(());
+        }
         let mut message = TopicMessage::parse(from, bytes)?;
         if let Some(fields) = &message.fields {
             let offset = maintenance::hear(fields, &self.maintenance, SystemTime::now())?;
@@ -437,7 +447,7 @@ impl VoteExchange {
         for topic in &self.topics {
             is_known |= topic.hear(&message)?;
         }
-        Ok(is_known)
+        is_known.then_some(()).context("unknown type of message")
     }
 
     async fn receive_ballots(
@@ -446,7 +456,7 @@ impl VoteExchange {
         stream: &mut SealedStream,
         is_last: impl Fn() -> bool,
     ) -> anyhow::Result<Infallible> {
-        let key = stream.key;
+        let (key, mut has_warned) = (stream.key, false);
         loop {
             let since = Instant::now();
             let message = timeout(SILENCE, stream.receive())
@@ -456,18 +466,16 @@ impl VoteExchange {
             anyhow::ensure!(since.elapsed() < SILENCE, "no message for 3 s");
             let is_valid = self.membership.keys.borrow().contains(&key);
             anyhow::ensure!(is_valid, "its key is no longer valid");
-            if MemberStatus::is_in(message) {
-                let mut is_valid = false;
-                self.update(from, |member| is_valid = member.update(message));
-                anyhow::ensure!(is_valid, "invalid message");
-                continue;
-            }
-            if self.hear_topics(from, message).context("invalid message")? {
-                continue;
-            }
-            if let Some(heard) = beats::decode(message) {
-                let heard = heard.context("invalid message")?;
-                (self.on_message)(PeerMessage::Beats(from, heard));
+            if !Ballot::is_in(message) {
+                // Closing the stream would split the cluster, and give it two leaders.
+                if let Err(error) = self.hear(from, message)
+                    && !mem::replace(&mut has_warned, true)
+                {
+                    let name = &self.membership.members[from].name;
+                    tracing::warn!(
+                        "skipping unreadable messages of monitor {name}: {error:#}; upgrade all monitors to one version"
+                    );
+                }
                 continue;
             }
             let ballot = Ballot::decode(message).context("invalid message")?;

@@ -116,10 +116,12 @@ impl Topic for IncidentBoard {
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
         // A kind or scope of a later version is ignored.
         if let Some(heard) = message.carried::<Heard>() {
-            if let Some(incident) = heard.ended_incident {
+            if let Some(incident) = heard.ended_incident
+                && incident.headline.is_known()
+            {
                 self.hear_ended(incident);
             }
-            if let Some(headline) = heard.incident {
+            if let Some(headline) = heard.incident.filter(Headline::is_known) {
                 self.hear(headline, clock::monotonic());
             }
         }

@@ -473,7 +473,11 @@ proptest! {
     #[test]
     fn any_bytes_decode_without_panic(bytes: Vec<u8>) {
         if let Some(ballot) = Ballot::decode(&bytes) {
-            prop_assert_eq!(ballot.encode(), bytes);
+            let again = ballot.encode();
+            prop_assert_eq!(again.len(), bytes.len());
+            // Only the states of later releases change.
+            let is_kept = |(new, old): (&u8, &u8)| new == old || new & 0x7f == 6 && old & 0x7f > 6;
+            prop_assert!(again.iter().zip(&bytes).all(is_kept));
         }
     }
 

@@ -24,10 +24,13 @@ pub trait Topic: Send + Sync {
     /// Returns the announcer for a new stream to the monitor with this number.
     fn announcer(&self, to: usize) -> Box<dyn Announcer + '_>;
 
+    /// Notes a new stream from another monitor, which may now run another release.
+    fn open_stream(&self, _from: usize) {}
+
     /// Takes in a message, and returns whether it is a message of this topic alone.
     ///
     /// # Errors
-    /// If it is such a message, and invalid. That closes the stream.
+    /// If it is such a message, and invalid. The message is then skipped.
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error>;
 
     /// Notes that all messages that another monitor has sent so far have arrived, and until when that monitor counts as heard.

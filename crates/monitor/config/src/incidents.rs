@@ -89,10 +89,15 @@ fn read_topology(field: &Field<'_>) -> Vec<String> {
 
 fn read_rule(field: &Field<'_>, groups: &[Group]) -> Option<SeverityRule> {
     let keys = RuleKeys::read(field)?;
-    // Jobs and silent clusters have severities of their own.
+    // Jobs, silent clusters and unwatched hosts have severities of their own.
     let kinds = IncidentKind::ALL
         .into_iter()
-        .filter(|&kind| !matches!(kind, IncidentKind::Job | IncidentKind::Cluster))
+        .filter(|&kind| {
+            !matches!(
+                kind,
+                IncidentKind::Job | IncidentKind::Cluster | IncidentKind::Unwatched
+            )
+        })
         .map(|kind| (kind.name(), kind));
     let severity = keys.severity.required("write critical, warning or info");
     Some(SeverityRule {

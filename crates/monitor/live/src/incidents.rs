@@ -15,7 +15,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::{Domains, Headline, Incident, IncidentSettings};
+use heartprobe_incidents::{Domains, Headline, Incident, IncidentSettings, Release};
 use heartprobe_net::network::Network;
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
@@ -57,6 +57,8 @@ pub struct IncidentBoard {
     pub folder: OnceLock<PathBuf>,
     /// The address of the monitor's page, with which the links of incidents begin.
     pub page_url: OnceLock<String>,
+    /// The oldest release that must be able to read the storage after a rollback.
+    pub readable_by: OnceLock<Release>,
     current: watch::Sender<Arc<Incidents>>,
     scrapes: AtomicU64,
     heard: Mutex<HashMap<String, (Headline, Moment)>>,
@@ -195,7 +197,8 @@ impl IncidentBoard {
     }
 
     /// Notes the record of an incident that has ended on another monitor.
-    pub fn hear_ended(&self, incident: Incident) {
+    pub fn hear_ended(&self, mut incident: Incident) {
+        incident.headline.upgrade();
         let (current, mut missed) = (self.current(), self.missed());
         if current.lacks_end_of(&incident) && missed.len() < RECENT {
             missed.insert(incident.headline.id.clone(), incident.into());

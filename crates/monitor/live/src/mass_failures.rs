@@ -29,6 +29,8 @@ pub enum FailureScope {
     /// A gateway.
     Gateway,
     /// A group.
+    // One scope of a later release must not make all saved verdicts unreadable.
+    #[serde(other)]
     Group,
 }
 

@@ -60,13 +60,17 @@ pub async fn start(
         None => Default::default(),
     };
     let has_state = saved.is_some();
+    let readable_by = saved.as_ref().map(|saved| saved.readable_by);
+    let readable_by = *(live.incidents.readable_by).get_or_init(|| readable_by.unwrap_or_default());
     let (saved, paths) = saved.map(|saved| (saved.incidents, saved.paths)).unzip();
     let ids = ended.iter().map(|incident| incident.headline.id.clone());
     live.incidents.page_url.get_or_init(|| locale.url.clone());
     let tracker = Tracker::new(locale, saved, ids.collect());
     live.incidents.publish(tracker.open(), ended);
     let storage = folder
-        .map(|folder| IncidentStorage::start(folder, has_state.then(|| tracker.open())))
+        .map(|folder| {
+            IncidentStorage::start(folder, readable_by, has_state.then(|| tracker.open()))
+        })
         .transpose()?;
     let gray = GrayFailures::new(paths.unwrap_or_default(), &live, clock::unix_millis());
     let driver = IncidentDriver {

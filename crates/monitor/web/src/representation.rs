@@ -1,5 +1,7 @@
 //! Answers as they are sent: compressed for clients that accept it, and not again to those that have them already.
 
+mod old_commands;
+
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     io::{self, Write},
@@ -84,7 +86,10 @@ pub async fn represent(request: Request, next: Next) -> Response {
     }
     let (head, body) = answer.into_parts();
     match to_bytes(body, usize::MAX).await {
-        Ok(content) => Representation::new(head.headers, content).answer(&headers),
+        Ok(content) => {
+            let content = old_commands::adapt(&headers, &content).unwrap_or(content);
+            Representation::new(head.headers, content).answer(&headers)
+        }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }

@@ -5,7 +5,10 @@ use std::{sync::Arc, time::SystemTime};
 use heartprobe_live::events::Subject;
 use heartprobe_time::Moment;
 
-use crate::{ActionEvent, ActionPhase, ActionRule, Orders, shared_orders::SharedOrders};
+use crate::{
+    ActionEvent, ActionPhase, ActionRule, Orders,
+    shared_orders::{SharedOrders, TargetOrders},
+};
 
 /// One rule's part of the shared orders.
 pub struct Journal {
@@ -82,7 +85,7 @@ impl Journal {
         rule: &ActionRule,
         orders: &Orders,
         is_retired: bool,
-    ) -> Option<Vec<u8>> {
+    ) -> Option<Vec<TargetOrders>> {
         if !std::mem::take(&mut self.is_dirty) {
             return None;
         }
@@ -91,7 +94,6 @@ impl Journal {
         } else {
             self.shared.of(&rule.name)
         };
-        // Texts and numbers alone always have a JSON form.
-        serde_json::to_vec(&orders).ok()
+        Some(orders)
     }
 }

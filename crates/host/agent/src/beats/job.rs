@@ -29,7 +29,8 @@ const PART_LENGTH: usize = 24;
 pub enum Outcome {
     /// With this exit status; 0 is success.
     Exit(u8),
-    /// With a failure that has no status.
+    /// With a failure that has no status, or with an outcome of a later release.
+    #[serde(other)]
     Failed,
 }
 

@@ -89,11 +89,14 @@ fn visit(folder: &Path, take: &mut dyn FnMut(Incident) -> bool) -> io::Result<Ve
         let lines = text
             .rsplit(|&byte| byte == b'\n')
             .filter(|line| !line.is_empty());
-        let incidents = lines.map(serde_json::from_slice);
+        let incidents = lines.map(serde_json::from_slice::<Incident>);
         let goes_on = incidents
             .inspect(|read| is_damaged |= read.is_err())
             .flatten()
-            .all(&mut *take);
+            .all(|mut incident| {
+                incident.headline.upgrade();
+                take(incident)
+            });
         damage.extend(is_damaged.then(|| Damage::found(file, "ended incidents")));
         if !goes_on {
             break;

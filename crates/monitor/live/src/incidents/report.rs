@@ -27,6 +27,9 @@ pub struct IncidentReport {
     pub peak: u32,
     /// How many hosts its scope has.
     pub total: u32,
+    /// How many hosts went into maintenance or were removed, and so have not recovered.
+    #[serde(default)]
+    pub withdrawn: u32,
     /// The incident in one sentence.
     pub summary: String,
     /// The dead parent, the first measurement, the names of hosts, or the cause of a single host's verdict; may be empty.
@@ -55,6 +58,14 @@ pub struct IncidentReport {
     pub mesh: Option<[String; 2]>,
 }
 
+impl IncidentReport {
+    /// Returns whether hosts left the incident without a recovery. Monitors up to 0.3.0 say that
+    /// only in the summary.
+    pub fn has_withdrawn(&self) -> bool {
+        self.withdrawn > 0 || self.summary.contains(" not recovered, but in maintenance")
+    }
+}
+
 /// Returns a time in ms since the Unix epoch as in RFC 3339.
 pub fn rfc3339(time: u64) -> String {
     const LAST: u64 = 253_402_300_799_999;
@@ -73,6 +84,7 @@ impl From<&Incident> for IncidentReport {
             affected: incident.affected,
             peak: incident.peak,
             total: headline.total.max(incident.peak),
+            withdrawn: incident.withdrawn,
             summary: incident.summary.clone(),
             cause: headline.cause.clone(),
             measurement: incident.measurement.map(|measured| measured.to_string()),

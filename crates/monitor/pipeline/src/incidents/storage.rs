@@ -8,7 +8,7 @@ use std::{
 };
 
 use heartprobe_feature::worker::Worker;
-use heartprobe_incidents::{Changes, Incident, SavedIncidents, Tracker};
+use heartprobe_incidents::{Changes, Incident, Release, SavedIncidents, Tracker};
 use heartprobe_live::incidents::{RECENT, archive};
 use heartprobe_os::threads;
 use heartprobe_storage::{
@@ -16,7 +16,7 @@ use heartprobe_storage::{
     failure_log::{FailureLog, Messages},
     file::{ReadError, SavedFile},
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 use super::saved_paths::SavedPaths;
 
@@ -44,6 +44,9 @@ const INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Serialize)]
 pub struct OpenIncidents {
     format: u32,
+    /// The release that used the storage before this one, or else the oldest. No one form of an
+    /// open certificate incident suits both 0.2.0 and 0.3.0.
+    pub readable_by: Release,
     #[serde(flatten)]
     pub incidents: SavedIncidents,
     pub paths: SavedPaths,
@@ -55,15 +58,23 @@ impl OpenIncidents {
         #[derive(Deserialize)]
         struct OtherFields {
             format: u32,
+            readable_by: Option<Release>,
+            /// 0.2.0 always writes this field, and 0.3.0 never does.
+            jobs: Option<IgnoredAny>,
             #[serde(default)]
             paths: SavedPaths,
         }
 
-        let OtherFields { format, paths } =
-            FILE.parse_json(json, |other: &OtherFields| other.format)?;
+        let OtherFields {
+            format,
+            readable_by,
+            jobs,
+            paths,
+        } = FILE.parse_json(json, |other: &OtherFields| other.format)?;
         let incidents = serde_json::from_slice(json).map_err(ReadError::Json)?;
         Ok(Self {
             format,
+            readable_by: readable_by.unwrap_or(jobs.map_or(Release::V0_3, |_| Release::V0_2)),
             incidents,
             paths,
         })
@@ -93,6 +104,7 @@ pub struct IncidentStorage {
     writer: Worker<Batch>,
     /// The ended incidents of each batch that could not be written.
     results: mpsc::Receiver<Result<(), Vec<Arc<Incident>>>>,
+    readable_by: Release,
     is_writing: bool,
     /// The open incidents of the last write; `None`: it failed, or had paths.
     saved: Option<Vec<Arc<Incident>>>,
@@ -102,7 +114,11 @@ pub struct IncidentStorage {
 
 impl IncidentStorage {
     /// Starts the writing thread. `saved` holds the open incidents that are already on disk, or is `None` without a file.
-    pub fn start(folder: PathBuf, saved: Option<Vec<Arc<Incident>>>) -> io::Result<Self> {
+    pub fn start(
+        folder: PathBuf,
+        readable_by: Release,
+        saved: Option<Vec<Arc<Incident>>>,
+    ) -> io::Result<Self> {
         let (done, results) = mpsc::channel();
         let writer = Worker::start("incident-store", Duration::ZERO, move |inbox| {
             threads::lower_priority();
@@ -117,6 +133,7 @@ impl IncidentStorage {
         Ok(Self {
             writer,
             results,
+            readable_by,
             is_writing: false,
             saved,
             unsaved: Vec::new(),
@@ -164,7 +181,8 @@ impl IncidentStorage {
         self.is_writing = self.writer.send(Batch {
             open: OpenIncidents {
                 format: FILE.format,
-                incidents: tracker.save(),
+                readable_by: self.readable_by,
+                incidents: tracker.save().for_release(self.readable_by),
                 paths,
             },
             ended: std::mem::take(&mut self.unsaved),
@@ -188,8 +206,25 @@ impl IncidentStorage {
 /// Writes the ended incidents first, and clears them: after a crash in between, an incident that is in both files has ended.
 fn write(folder: &Path, open: &OpenIncidents, ended: &mut Vec<Arc<Incident>>) -> io::Result<()> {
     if !ended.is_empty() {
+        for incident in &mut *ended {
+            Arc::make_mut(incident).headline.downgrade(open.readable_by);
+        }
         archive::append(folder, ended)?;
         ended.clear();
     }
     FILE.replace_json(folder, open)
+}
+
+#[test]
+fn storage_stays_readable_by_the_release_that_wrote_it() {
+    for (fields, release) in [
+        (r#""jobs": []"#, Release::V0_2),
+        (r#""unanswered": []"#, Release::V0_3),
+        (r#""readable_by": "0.2.0""#, Release::V0_2),
+        (r#""readable_by": "9.0.0""#, Release::V0_3),
+    ] {
+        let json = format!(r#"{{"format": 1, "open": [], {fields}}}"#);
+        let file = OpenIncidents::parse(json.as_bytes()).unwrap();
+        assert_eq!(file.readable_by, release, "{fields}");
+    }
 }

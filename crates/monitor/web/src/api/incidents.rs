@@ -100,6 +100,7 @@ struct IncidentFilter {
     /// With a member in this group.
     group: Option<String>,
     /// Of this kind.
+    #[serde(default, deserialize_with = "IncidentKind::deserialize_known")]
     kind: Option<IncidentKind>,
     /// At most this many.
     #[serde(default)]

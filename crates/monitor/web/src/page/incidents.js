@@ -14,14 +14,12 @@ const LISTED = 500;
 /** The periods that the list offers. */
 const PERIODS = { '12h': '12 hours', '7d': '7 days', '30d': '30 days', '365d': 'a year' };
 
-/** What a summary says of hosts that have left their incident while they were down. */
-const WITHDRAWN = 'not recovered, but in maintenance or removed';
-
 const TIME = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
 
 const [headlines, page] = ['#headlines', '#page'].map((selector) => document.querySelector(selector));
 
 /** @typedef {{ id: string, kind: string, scope: string, severity: string, affected: number, peak: number, total: number, cause: string,
+ *     withdrawn: number,
  *     measurement: ?string, summary: string, labels: Record<string, string>, since: string, until: ?string, ended: ?string }} Incident */
 
 /**
@@ -29,8 +27,8 @@ const [headlines, page] = ['#headlines', '#page'].map((selector) => document.que
  * @param {Incident} incident
  * @returns {HTMLElement}
  */
-export function severityMark({ severity, until, ended, summary }) {
-    if (until && !ended && summary.includes(WITHDRAWN)) {
+export function severityMark({ severity, until, ended, withdrawn }) {
+    if (until && !ended && withdrawn > 0) {
         return element('span', { className: 'state unknown' }, 'silenced');
     }
     const colour = until ? 'up' : { critical: 'dead', warning: 'overloaded', info: 'unknown' }[severity];
@@ -46,7 +44,7 @@ export function symptom({ kind, scope, affected, peak, total, cause, measurement
     if (mesh || kind === 'partition') {
         return summary.slice(mesh || summary.startsWith(`${scope}: `) ? scope.length + 2 : 0).replace(/, (since|from) \d\d:.*/, '');
     }
-    if (kind === 'job' || kind === 'cluster' || kind === 'certificate') {
+    if (['job', 'cluster', 'certificate', 'unwatched', 'unknown'].includes(kind)) {
         return summary.replace(/; ended at .*/, '');
     }
     const isSingle = /^(target|service)=/.test(scope) && peak <= 1;

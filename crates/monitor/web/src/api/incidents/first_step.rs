@@ -67,6 +67,10 @@ pub(super) fn choose(incident: &Incident, members: impl Iterator<Item = (Probe, 
             "Replace the certificate on each target that still has it, and reload the server. If it should renew itself, read the log \
              of its ACME client. For an intermediate certificate, get the current chain from its authority."
         }
+        (IncidentKind::Unwatched, _) => {
+            "The monitor would not notice an outage here. Remove the cause that the summary names; the monitor's log has the details."
+        }
+        (IncidentKind::Unknown, _) => "A later version opened this incident. Upgrade this monitor.",
         (IncidentKind::Cluster, _) => {
             "Check whether the monitors of that cluster run, and whether they reach the database. To find its page, run: \
              heartprobe status --all-clusters"

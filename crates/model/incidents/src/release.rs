@@ -1,0 +1,194 @@
+//! Incidents as other releases read and write them.
+//!
+//! Releases up to 0.3.0 refuse a whole message, answer or file if one kind in it is new to them.
+//! They are therefore not given an incident that they would have to continue, and get it as a
+//! job's incident where they only display it.
+
+use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
+
+use crate::{Headline, IncidentKind, IncidentScope};
+
+/// A release that fails on unknown kinds. Later releases read every kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Release {
+    /// 0.2.0, the first release with incidents.
+    #[default]
+    #[serde(rename = "0.2.0")]
+    V0_2,
+    /// 0.3.0.
+    #[serde(rename = "0.3.0", other)]
+    V0_3,
+}
+
+impl Release {
+    /// Returns whether the release can parse this kind.
+    pub const fn knows(self, kind: IncidentKind) -> bool {
+        match kind {
+            IncidentKind::Down
+            | IncidentKind::Zombie
+            | IncidentKind::Service
+            | IncidentKind::Loss
+            | IncidentKind::Mtu
+            | IncidentKind::Flapping
+            | IncidentKind::Slow
+            | IncidentKind::Disputed
+            | IncidentKind::Job
+            | IncidentKind::Partition => true,
+            IncidentKind::Cluster | IncidentKind::Certificate => matches!(self, Self::V0_3),
+            IncidentKind::Unwatched | IncidentKind::Unknown => false,
+        }
+    }
+
+    /// Returns the kind that the release is shown. `job` stands in for newer kinds, because every
+    /// release prints a job's summary unchanged and counts its severity in `heartprobe status`.
+    pub const fn stand_in(self, kind: IncidentKind) -> IncidentKind {
+        if self.knows(kind) {
+            kind
+        } else {
+            IncidentKind::Job
+        }
+    }
+}
+
+impl Headline {
+    /// Returns whether this release knows the kind and the scope, and so can continue the incident.
+    pub fn is_known(&self) -> bool {
+        self.kind != IncidentKind::Unknown && self.scope != IncidentScope::Unknown
+    }
+
+    /// Replaces a kind that `release` cannot parse by the job `KIND: ID`.
+    pub fn downgrade(&mut self, release: Release) {
+        if !release.knows(self.kind) || !self.is_known() {
+            let id = self.scope.finding().unwrap_or_default();
+            self.scope = IncidentScope::Job(format!("{}: {id}", self.kind.name()));
+            self.kind = IncidentKind::Job;
+        }
+    }
+
+    /// Reverses [`Self::downgrade`].
+    pub fn upgrade(&mut self) {
+        if let IncidentScope::Job(job) = &self.scope
+            && let Some((kind, id)) = job.split_once(": ")
+            && let Some(kind) = IncidentKind::from_name(kind)
+            && !Release::V0_2.knows(kind)
+        {
+            (self.kind, self.scope) = (kind, IncidentScope::of_finding(kind, id.to_owned()));
+        }
+    }
+
+    /// Returns whether the incident opened for a round-trip time far above the usual one, and not
+    /// for late replies or load. Released monitors store and announce that only in the cause.
+    pub fn is_slower_than_usual(&self) -> bool {
+        self.kind == IncidentKind::Slow && self.cause.contains(" ms, usually ")
+    }
+}
+
+/// Reads a value, or returns the default for a variant that a later release has added.
+pub(crate) fn or_default<'de, D, T>(from: D) -> Result<T, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de> + Default,
+{
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Value<T> {
+        Known(T),
+        Unknown(IgnoredAny),
+    }
+    Ok(match Value::deserialize(from)? {
+        Value::Known(value) => value,
+        Value::Unknown(IgnoredAny) => T::default(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::{Incident, Measurement, Pattern, SavedIncidents, Severity, Tracker, text::Locale};
+
+    fn headline(kind: IncidentKind) -> Headline {
+        let scope = match kind {
+            IncidentKind::Down => IncidentScope::Gateway([192, 0, 2, 1].into()),
+            _ => IncidentScope::of_finding(kind, "a: b".into()),
+        };
+        Headline::draft(kind, scope, Severity::Warning, 1, 2)
+    }
+
+    fn of_later_release() -> Value {
+        let mut later = json!(Incident::new(headline(IncidentKind::Down)));
+        later["measurement"] = json!({"heat": {"kelvin": 350}});
+        later["headline"]["scope"] = json!({"aisle": [1, 2]});
+        for field in ["kind", "severity", "pattern", "new_field"] {
+            later["headline"][field] = "later".into();
+        }
+        later
+    }
+
+    #[test]
+    fn incident_of_a_later_release_is_read() {
+        let Incident {
+            headline,
+            measurement,
+            ..
+        } = serde_json::from_value(of_later_release()).unwrap();
+        assert_eq!(
+            (headline.kind, headline.scope),
+            (IncidentKind::Unknown, IncidentScope::Unknown)
+        );
+        assert_eq!(
+            (headline.severity, headline.pattern),
+            (Severity::Critical, Pattern::Outage)
+        );
+        assert_eq!(measurement, None);
+    }
+
+    #[test]
+    fn downgrade_is_reversible() {
+        for kind in IncidentKind::ALL {
+            let mut changed = headline(kind);
+            changed.downgrade(Release::V0_2);
+            assert!(Release::V0_2.knows(changed.kind));
+            changed.upgrade();
+            assert_eq!(changed, headline(kind));
+        }
+    }
+
+    #[test]
+    fn saved_incidents_hide_newer_kinds_and_lose_only_unknown_ones() {
+        use IncidentKind::{Certificate, Down, Job, Unwatched};
+        let kinds = [Down, Job, Certificate, Unwatched];
+        let incidents = kinds.map(|kind| json!(Incident::new(headline(kind))));
+        let open: Vec<_> = (incidents.into_iter().chain([of_later_release()]))
+            .map(|incident| json!({"incident": incident, "affected": [], "recovering": []}))
+            .collect();
+        let saved: SavedIncidents = serde_json::from_value(json!({"open": open})).unwrap();
+        for (release, visible) in [(Release::V0_2, 1), (Release::V0_3, 3)] {
+            let file = json!(saved.clone().for_release(release));
+            assert_eq!(file["open"].as_array().unwrap().len(), visible);
+            assert_eq!(file["jobs"].is_array(), release == Release::V0_2);
+            let locale = Locale {
+                zone: jiff::tz::TimeZone::UTC,
+                url: String::new(),
+            };
+            let tracker = Tracker::new(locale, serde_json::from_value(file).unwrap(), [].into());
+            let mut restored: Vec<_> = tracker.open().iter().map(|one| one.headline.kind).collect();
+            restored.sort();
+            assert_eq!(restored, kinds);
+        }
+    }
+
+    #[test]
+    fn unusual_delay_is_recognised() {
+        let mut slow = headline(IncidentKind::Slow);
+        slow.cause = "answers late, after 900 ms".into();
+        assert!(!slow.is_slower_than_usual());
+        slow.cause = Measurement::Slow {
+            micros: 9_000,
+            usual_micros: 300,
+        }
+        .to_string();
+        assert!(slow.is_slower_than_usual());
+    }
+}
