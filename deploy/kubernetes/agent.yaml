@@ -1,5 +1,5 @@
 # An agent on each node: it answers pings, checks what runs on the node, and sends heartbeats for what works. docs/kubernetes.md
-# describes how to create the key's Secret. Change the image, and the monitors.
+# describes how to create the key's Secret. Change the image, and the monitors. The namespace needs the Pod Security level `privileged`.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -19,6 +19,10 @@ metadata:
   name: heartprobe-agent
   labels: {app.kubernetes.io/name: heartprobe-agent}
 spec:
+  # Dead nodes count as unavailable, so with the default of 1 a single one stops every update.
+  updateStrategy:
+    rollingUpdate: {maxUnavailable: 34%}
+  minReadySeconds: 10
   selector:
     matchLabels: {app.kubernetes.io/name: heartprobe-agent}
   template:

@@ -27,8 +27,11 @@ monitor:
   nodeSelector: {}
   tolerations: []
 
+# Agents use the node's network, so their namespace needs the Pod Security level `privileged`.
 agent:
   enabled: true
+  # How many agents an update replaces at once. Dead nodes count too, and stop the update when they reach this number.
+  maxUnavailable: 34%
   # The image heartprobe-agent that you have pushed, with its tag. Without it the agents use `image`, which is several times as large.
   image: ""
   # agent.yml, see docs/agent.md. The chart adds `keys`, `monitors` and `socket`, where you set none.

@@ -30,6 +30,11 @@ metadata:
   name: {{ $name }}
   labels: {{- include "heartprobe.labels" . | nindent 4 }}
 spec:
+  updateStrategy:
+    # `helm upgrade --reuse-values` brings no new defaults.
+    rollingUpdate: {maxUnavailable: {{ $agent.maxUnavailable | default "34%" }}}
+  # An agent that crashes at its start stops the update.
+  minReadySeconds: 10
   selector:
     matchLabels: {{- include "heartprobe.labels" . | nindent 6 }}
       app.kubernetes.io/component: agent

@@ -120,7 +120,8 @@ spec:
             capabilities:
               drop: [ALL]
               {{- if $monitor.hostNetwork }}
-              add: [BPF, IPC_LOCK, NET_ADMIN, NET_RAW, PERFMON]
+              # DAC_OVERRIDE: for the files of earlier runs without hostNetwork, on volumes that ignore fsGroup.
+              add: [BPF, DAC_OVERRIDE, IPC_LOCK, NET_ADMIN, NET_RAW, PERFMON]
               {{- end }}
           volumeMounts:
             - {name: config, mountPath: /etc/heartprobe}
