@@ -34,6 +34,8 @@ pub enum TestPart {
     Kernels,
     /// What `cargo xtask package` builds: the image, the chart and the role in containers, arm64 and the package in an emulator; needs root
     Package,
+    /// The Helm chart against a Kubernetes control plane; needs root
+    Kubernetes,
     /// `cargo install --git` of the last commit; needs root
     Install,
     /// Licences and known vulnerabilities of the dependencies
@@ -85,6 +87,9 @@ pub fn run(root: &Path, only: Option<TestPart>, full: bool) -> Result<()> {
     }
     if wants(TestPart::Package) {
         run.packages()?;
+    }
+    if wants(TestPart::Kubernetes) {
+        run.step("chart on a control plane", TestRun::kubernetes)?;
     }
     if wants(TestPart::Install) {
         run.step("cargo install", TestRun::install)?;

@@ -4,8 +4,10 @@ pub mod arm64;
 pub mod chart;
 pub mod compose;
 mod container;
+mod control_plane;
 pub mod image;
 pub mod install;
+pub mod kubernetes;
 pub mod role;
 pub mod systemd;
 

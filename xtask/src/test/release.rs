@@ -53,6 +53,16 @@ impl TestRun<'_> {
         })
     }
 
+    pub fn kubernetes(&mut self) -> Result<StepResult> {
+        if !process::is_root() {
+            return self.cannot("its namespace needs root");
+        }
+        match trial::kubernetes::Programs::find(self.root) {
+            Ok(programs) => trial::kubernetes::run(self.root, programs).map(|()| StepResult::Done),
+            Err(error) => self.cannot(&format!("{error:#}")),
+        }
+    }
+
     pub fn install(&mut self) -> Result<StepResult> {
         if !process::is_root() {
             return self.cannot("its namespaces need root");
