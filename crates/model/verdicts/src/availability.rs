@@ -9,6 +9,9 @@ use super::verdict::State;
 /// How long a target that discovery adds has to answer for the first time, ms.
 pub const BOOT_TIME: u64 = 300_000;
 
+/// How long a monitor that has started may take to find a target down again, ms.
+const FIRST_VERDICT: u64 = 60_000;
+
 /// The time that one or more targets spent in each condition. Each moment counts in exactly one field.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Availability {
@@ -151,6 +154,9 @@ impl StateTimeline {
         if change.from.is_none() && self.at == 0 {
             self.state = None;
         }
+        if change.from == Some(State::Pending) {
+            self.bridge_gaps(gaps);
+        }
         self.pass_gaps(gaps);
         self.pass(change.from, change.at);
         (self.state, self.cause) = (change.to, change.cause);
@@ -176,6 +182,68 @@ impl StateTimeline {
     /// Returns when it was removed, if that is its last change.
     pub fn removed(&self) -> Option<u64> {
         self.state.is_none().then_some(self.at)
+    }
+
+    /// Lets an outage continue where the record changes between monitors that have just started,
+    /// which leaves an empty gap. The target was pending until then, and not up.
+    fn bridge_gaps(&mut self, gaps: &[Range<u64>]) {
+        let new = &gaps[self.gaps..];
+        let is_down = match self.state {
+            Some(State::Dead | State::Zombie) => true,
+            Some(State::Up | State::Overloaded) | None => false,
+            Some(_) => self.outage.1.is_some(),
+        };
+        for gap in new.iter().take_while(|_| is_down) {
+            let is_early_change = gap.is_empty() && gap.start <= self.at + FIRST_VERDICT;
+            if self.state == Some(State::Pending) && !is_early_change {
+                return;
+            }
+            self.pass(Some(State::Pending), gap.start);
+            (self.state, self.at) = (Some(State::Pending), self.at.max(gap.end));
+            self.gaps += 1;
+        }
+    }
+
+    /// If the target is down at `now`, returns from when on a removal would leave that uncounted:
+    /// from its addition if it still has time to boot, and otherwise from `now`.
+    pub fn uncounted_since(&self, now: u64) -> Option<u64> {
+        let boot = self.boot.filter(|&(deadline, _)| now <= deadline);
+        let since = boot.map_or(now, |(deadline, _)| deadline - BOOT_TIME);
+        matches!(self.state, Some(State::Dead | State::Zombie)).then_some(since)
+    }
+
+    /// Returns when the target was down, unknown or not configured.
+    pub fn not_up(&self) -> TimeSet {
+        self.stretches
+            .iter()
+            .map(|(time, _)| time.clone())
+            .collect()
+    }
+
+    /// Counts the target as down wherever it was unknown or not configured within `periods`. Call
+    /// it after [`Self::end`].
+    pub fn count_as_down(&mut self, periods: &TimeSet, cause: u32) {
+        for (time, condition) in std::mem::take(&mut self.stretches) {
+            if matches!(condition, Condition::Down { .. }) {
+                self.stretches.push((time, condition));
+                continue;
+            }
+            for part in periods.within(time.clone()) {
+                let outage = match self.stretches.last() {
+                    Some((before, Condition::Down { outage, .. })) if before.end == part.start => {
+                        *outage
+                    }
+                    _ => {
+                        self.outage.0 += 1;
+                        self.outage.0
+                    }
+                };
+                self.stretches
+                    .push((part, Condition::Down { outage, cause }));
+            }
+            let others = periods.gaps_within(time);
+            self.stretches.extend(others.map(|part| (part, condition)));
+        }
     }
 
     /// Skips new gaps. The target counts as up after a gap, unless the next change says otherwise.

@@ -126,6 +126,19 @@ fn outage_survives_a_restart_of_the_monitor() {
     assert_eq!((counted.unknown, counted.outages), (10, 2));
 }
 
+#[test]
+fn outage_survives_a_change_of_the_record_unless_the_target_had_time_to_answer() {
+    for (pending, outages) in [(3_000, 1), (FIRST_VERDICT + 1, 2)] {
+        let mut trial = Trial::with(&[(Up, Dead, 200)]);
+        let copy = 400 + pending;
+        trial.gaps.extend([300..400, copy..copy]);
+        trial.change(Some(Pending), Some(Dead), copy + 10);
+        trial.now = copy + 110;
+        let counted = trial.count(Dead, 0..trial.now);
+        assert_eq!((counted.down, counted.outages), (200, outages));
+    }
+}
+
 /// Returns the outages, the downtime and the unknown time of a target that is discovered at 1 s. Times are in s.
 fn after_discovery(changes: &[(State, Option<State>, u64)], now: u64) -> [u64; 3] {
     let mut trial = Trial::with(&[]);
