@@ -217,6 +217,8 @@ async fn begin_maintenance(
             format!("there are {MOST_WINDOWS} already; end one, or name a group or a label");
         return Err(Problem(StatusCode::CONFLICT, detail));
     }
+    let is_backdated = request.start.is_some() && first.since < now;
+    let backdated = is_backdated.then(|| "the start is in the past, but maintenance counts only from now: earlier downtime stays in reports".to_owned());
     // Verdicts know of the window once a reader has found its targets.
     live.overview();
     Ok(answer(&MaintenanceReport {
@@ -224,6 +226,7 @@ async fn begin_maintenance(
         notices: doubt
             .into_iter()
             .chain(left_out)
+            .chain(backdated)
             .chain(heartprobe_values::duration::warning(&request.r#for))
             .collect(),
         ..MaintenanceReport::new(first, &targets, &fleet, live)

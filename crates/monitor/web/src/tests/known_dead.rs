@@ -164,6 +164,31 @@ fn mistyped_label_silences_no_host_and_a_mistyped_value_is_named() {
 }
 
 #[test]
+fn maintenance_with_a_past_start_says_that_it_counts_from_now() {
+    let mut server = Server::start(site(0));
+    let past =
+        humantime::format_rfc3339_seconds(SystemTime::now() - Duration::from_mins(30)).to_string();
+    for (hosts, start, is_past) in [
+        ("4", &*past, true),
+        ("target!=4", &past, true),
+        ("4", "1m", false),
+    ] {
+        let added = add(
+            &server,
+            json!({"hosts": hosts, "for": "1h", "start": start}),
+        );
+        assert_eq!(
+            added["notices"]
+                .to_string()
+                .contains("counts only from now"),
+            is_past,
+            "{added}"
+        );
+    }
+    server.stop();
+}
+
+#[test]
 fn end_closes_overlapping_occurrences_and_says_what_remains() {
     let mut server = Server::start(site(0));
     // Thirty occurrences hold at a time.
