@@ -17,6 +17,7 @@ mod epochs;
 mod files;
 mod journal;
 mod names;
+mod outline;
 mod parents;
 mod ranks;
 pub mod record;
@@ -47,6 +48,7 @@ pub use self::{
     cohorts::{Cohort, Labels, TargetPeriod},
     copies::add_copied_incidents,
     names::TargetNumbers,
+    outline::HistoryOutline,
     parents::dead_parent,
     record::PastEvent,
     recorder::History,

@@ -21,6 +21,8 @@ pub struct PastOutage<'a> {
     pub is_planned: bool,
     /// How much of it counts as downtime, ms.
     pub downtime: u64,
+    /// When it counts as downtime, by the wall clock.
+    pub unplanned: TimeSet,
 }
 
 impl FleetHistory {
@@ -50,12 +52,14 @@ impl FleetHistory {
             let down: TimeSet = parts.iter().map(|(time, _)| time.clone()).collect();
             let wall: Vec<_> = self.epochs.wall_times(&down).within(0..u64::MAX).collect();
             let unplanned = maintenance.gaps_within(start..end);
+            let unplanned: TimeSet = unplanned.flat_map(|time| down.within(time)).collect();
             Some(PastOutage {
                 time: wall.first()?.start..wall.last()?.end,
                 is_open: Some(end) == last_end && !was_up(end, self.now),
                 cause: self.cause(*cause),
                 is_planned: maintenance.length_within(&(start..start + 1)) > 0,
-                downtime: unplanned.map(|time| down.length_within(&time)).sum(),
+                downtime: unplanned.length_within(&(start..end)),
+                unplanned: self.epochs.wall_times(&unplanned),
             })
         });
         outages.collect()
