@@ -11,7 +11,11 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, Origin, ServiceId};
-use heartprobe_live::{events::Subject, overview::SubjectReading, snapshot::Live};
+use heartprobe_live::{
+    events::{Subject, restates},
+    overview::SubjectReading,
+    snapshot::Live,
+};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_os::{clock, threads};
 use heartprobe_time::Moment;
@@ -279,6 +283,9 @@ impl Recorder {
             if past.time.abs_diff(time) >= STEP {
                 past.time = time;
             }
+            if event.is_restated {
+                past.id = 0;
+            }
             records.extend(self.encode(past)?);
             if records.len() >= BATCH {
                 return Ok(Next::Records(records));
@@ -321,17 +328,27 @@ impl Recorder {
         let mut records = Record::Start { at, known_until }.encode()?;
         let mut states = self.unwell();
         let fleet = self.live.whole_fleet();
+        let mut unwell = HashMap::new();
         if lost.is_some() || !fleet.unread.is_empty() {
-            let unwell = HistoryEnd::read(&self.folder.path)?.unwell;
+            unwell = HistoryEnd::read(&self.folder.path)?.unwell;
             states.extend(unlisted(&unwell, &fleet, lost.unwrap_or(at)));
             if let Some(lost) = lost {
-                states.extend(self.recovered(unwell, lost));
+                states.extend(self.recovered(&unwell, lost));
             }
         }
         states.sort_by_key(|event| event.time);
         // Changes during the gap become listed events. They reuse the ids of the missed events, of which there were at least as many.
         let newest = self.live.whole_events().sequence();
-        let in_gap = states.iter_mut().rev();
+        // With shards, a start dates the verdicts of the last run anew.
+        let is_sharded_start = !self.are_new_recorded && self.live.shared.get().is_some();
+        let is_restated = |event: &PastEvent| {
+            let states = unwell.get(&event.subject()).zip(event.to);
+            states.is_some_and(|(&last, new)| restates(last, new))
+        };
+        let in_gap = states
+            .iter_mut()
+            .rev()
+            .filter(|event| !(is_sharded_start && is_restated(event)));
         let in_gap = in_gap.filter(|event| lost.is_some_and(|lost| event.time >= lost));
         (0..=newest)
             .rev()
@@ -396,16 +413,16 @@ impl Recorder {
 
     /// Returns a recovery event for each subject that was `unwell` at `known_until` and is up now. Without that event, the outage
     /// would never end in the history.
-    fn recovered(&self, unwell: HashMap<Subject, State>, known_until: u64) -> Vec<PastEvent> {
+    fn recovered(&self, unwell: &HashMap<Subject, State>, known_until: u64) -> Vec<PastEvent> {
         let overview = self.live.overview();
-        let recovered = unwell.into_iter().filter_map(|(subject, before)| {
-            let known = overview.find(&subject)?;
+        let recovered = unwell.iter().filter_map(|(subject, &before)| {
+            let known = overview.find(subject)?;
             let state = known.verdict.state();
             let since = self.setting.wall(known.verdict.since());
             let time = since.max(known_until);
             let change = [Some(before), Some(state)];
             (state == State::Up)
-                .then(|| PastEvent::new(0, time, &subject, change, known.cause.to_string()))
+                .then(|| PastEvent::new(0, time, subject, change, known.cause.to_string()))
         });
         recovered.collect()
     }

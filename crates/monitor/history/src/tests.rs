@@ -70,6 +70,7 @@ fn publish(live: &Live, target: u32, [from, to]: [Option<State>; 2]) {
         to,
         cause: Cause::Missed(3),
         is_flapping: false,
+        is_restated: false,
     });
 }
 

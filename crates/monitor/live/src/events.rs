@@ -44,6 +44,15 @@ pub struct Event {
     pub cause: Cause,
     /// Whether the target or service is flapping. Its changes are then not logged.
     pub is_flapping: bool,
+    /// Whether it only [`restates`] what the last run has recorded. The history does not list it.
+    pub is_restated: bool,
+}
+
+/// Returns whether a `new` verdict after a start repeats the `last` one of the run before, or is a
+/// step on the way back to it.
+pub fn restates(last: State, new: State) -> bool {
+    let was_down = matches!(last, State::Dead | State::Zombie | State::Unknown);
+    new == last || was_down && matches!(new, State::Pending | State::Unknown | State::Critical)
 }
 
 /// The target or service of an event.

@@ -128,6 +128,7 @@ mod tests {
                     to: Some(to),
                     cause: Cause::Answers,
                     is_flapping: false,
+                    is_restated: false,
                 });
             }
         };

@@ -142,7 +142,7 @@ impl Publisher {
                 TURN_INTERVAL
             };
             match messages.recv_timeout(patience) {
-                Ok(PublisherMessage::UnwellBefore(unwell)) => self.last_run.unwell = unwell,
+                Ok(PublisherMessage::UnwellBefore(unwell)) => self.last_run.set_unwell(unwell),
                 Ok(PublisherMessage::Continued(targets)) => self.last_run.continued = targets,
                 Ok(PublisherMessage::Reports(reports)) => self.publish(reports),
                 Ok(PublisherMessage::Peer(message)) => self.receive(message),
@@ -429,6 +429,7 @@ impl Publisher {
             to,
             cause,
             is_flapping: false,
+            is_restated: false,
         })
     }
 

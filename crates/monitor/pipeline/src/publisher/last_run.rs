@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use heartprobe_live::events::Subject;
+use heartprobe_live::events::{Event, Subject, restates};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 
@@ -18,6 +18,8 @@ pub(super) struct LastRun {
     pub verdicts: RestoredVerdicts,
     /// The targets and services that were not up at the end of the history, and have not been judged since.
     pub unwell: HashMap<Subject, State>,
+    /// The same for the verdicts on the whole fleet of a sharded cluster, which are not restored.
+    unwell_in_whole_fleet: HashMap<Subject, State>,
     /// See [`PublisherMessage::Continued`](super::PublisherMessage::Continued).
     pub continued: Vec<bool>,
     /// The end of the grace period.
@@ -25,6 +27,27 @@ pub(super) struct LastRun {
 }
 
 impl LastRun {
+    pub fn set_unwell(&mut self, unwell: HashMap<Subject, State>) {
+        self.unwell_in_whole_fleet.clone_from(&unwell);
+        self.unwell = unwell;
+    }
+
+    /// Lets an event about the whole fleet continue the history: an outage that goes on is no news,
+    /// and a first answer ends one.
+    pub fn continue_history(&mut self, event: &mut Event) {
+        let Some(&last) = self.unwell_in_whole_fleet.get(&event.subject) else {
+            return;
+        };
+        event.is_restated = event.to.is_some_and(|new| restates(last, new));
+        if (event.from, event.to) == (Some(State::Pending), Some(State::Up)) {
+            event.from = Some(last);
+        }
+        // Each target is `unknown` until the other monitors are heard.
+        if !event.is_restated || event.to == Some(last) && last != State::Unknown {
+            self.unwell_in_whole_fleet.remove(&event.subject);
+        }
+    }
+
     /// Begins the grace period again.
     pub fn begin_grace(&mut self, now: Moment) {
         self.until = now + GRACE.as_nanos() as u64;

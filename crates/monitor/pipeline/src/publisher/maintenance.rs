@@ -100,6 +100,7 @@ fn publish(live: &Live, window: &MaintenanceWindow, text: &str) {
         to: None,
         cause: Cause::Maintenance(text.into()),
         is_flapping: false,
+        is_restated: false,
     };
     if let Some(shared) = live.shared.get() {
         shared.events.publish(event.clone());

@@ -219,7 +219,7 @@ impl Publisher {
     }
 
     fn publish_shared(
-        &self,
+        &mut self,
         judged: &JudgedFleet,
         number: TargetOrService,
         states: [Option<State>; 2],
@@ -227,7 +227,8 @@ impl Publisher {
     ) {
         let cause = self.shared_cause(judged, number, states[1].map(|_| verdict));
         let event = self.event(&judged.fleet, number, states, cause, verdict.since());
-        if let (Some(event), Some(shared)) = (event, self.live.shared.get()) {
+        if let (Some(mut event), Some(shared)) = (event, self.live.shared.get()) {
+            self.last_run.continue_history(&mut event);
             shared.events.publish(event);
         }
     }

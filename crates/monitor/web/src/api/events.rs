@@ -228,7 +228,8 @@ async fn find(
     let is_in_memory = recent
         .first()
         .is_some_and(|event| event.time / 1_000_000 < since && board.is_in_order_since(since));
-    let recent = recent.iter().rev().map(|event| PastEvent::from(&**event));
+    let recent = recent.iter().rev().filter(|event| !event.is_restated);
+    let recent = recent.map(|event| PastEvent::from(&**event));
     let recent = recent.filter(|event| copied.length_within(&(event.time..event.time + 1)) == 0);
     let mut events: Vec<_> = recent.filter(&is_wanted).take(limit + 1).collect();
     // Copies are only on disk, and can be newer than events in memory.

@@ -125,7 +125,7 @@ async fn get_target(
     let events = events
         .iter()
         .rev()
-        .filter(|event| *event.subject.target() == id);
+        .filter(|event| *event.subject.target() == id && !event.is_restated);
     let events = events.map(|event| PastEvent::from(&**event));
     detail.events = events.filter(PastEvent::is_news).take(EVENTS).collect();
     if let Some(cluster) = &shared.web.cluster {

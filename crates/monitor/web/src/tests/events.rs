@@ -21,6 +21,7 @@ fn publish(live: &Live, target: &str, from: verdict::State, to: verdict::State) 
         to: Some(to),
         cause: Cause::Missed(3),
         is_flapping: false,
+        is_restated: false,
     });
     live.events.sequence()
 }
