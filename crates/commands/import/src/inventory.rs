@@ -5,14 +5,14 @@ mod layout;
 use std::collections::HashSet;
 
 use heartprobe_fleet::relabel::Labels;
-use heartprobe_values::is_invisible;
 use ipnet::IpNet;
 
 use self::layout::{Layout, tables};
-use super::output::ImportedGroup;
-
-/// In the order in which they are tried: cells contain commas more often than tabs.
-const DELIMITERS: [u8; 4] = *b"\t;,|";
+use crate::{
+    output::ImportedGroup,
+    secrets::is_secret_heading,
+    table::{DELIMITERS, Row, split},
+};
 
 /// What is known of a file before it is read.
 #[derive(Clone, Copy)]
@@ -33,34 +33,24 @@ impl<'a> Expected<'a> {
     }
 }
 
-/// A row that is not empty.
-struct Row {
-    line: u64,
-    cells: Vec<String>,
+/// Returns the columns with passwords and the like.
+fn secret_columns(header: Option<&Row>) -> Vec<usize> {
+    let headings = header.into_iter().flat_map(|row| &row.cells).enumerate();
+    let secrets = headings.filter(|(_, heading)| is_secret_heading(heading));
+    secrets.map(|(column, _)| column).collect()
 }
 
-impl Row {
-    fn cell(&self, column: usize) -> &str {
-        self.cells.get(column).map_or("", String::as_str)
-    }
-
-    fn filled(&self) -> impl Iterator<Item = &str> {
-        self.cells
-            .iter()
-            .map(String::as_str)
-            .filter(|cell| !cell.is_empty())
-    }
-
-    /// Names it as not imported.
-    fn skip(&self, why: &str, group: &mut ImportedGroup) {
-        let cells = self.filled().collect::<Vec<_>>().join(", ");
-        group.note(format!("not imported: line {}: {cells}: {why}", self.line));
-    }
-
-    fn is_comment(&self) -> bool {
-        self.cell(0).starts_with('#')
-            && !self.cell(0)[1..].starts_with(|c: char| c.is_ascii_digit())
-    }
+/// Notes that a row is not imported. The cells of such a row may have shifted, so the note ends
+/// before the first column of `secrets`.
+fn skip(row: &Row, why: &str, secrets: &[usize], group: &mut ImportedGroup) {
+    let shown = 0..secrets.first().copied().unwrap_or(row.cells.len());
+    let cells = shown.map(|column| row.cell(column));
+    let cells: Vec<_> = cells.filter(|cell| !cell.is_empty()).collect();
+    group.note(format!(
+        "not imported: line {}: {}: {why}",
+        row.line,
+        cells.join(", ")
+    ));
 }
 
 /// Adds the hosts of a table to the group. Returns `false`, and adds nothing, if the text has only one column.
@@ -70,7 +60,12 @@ impl Row {
 pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Result<bool, String> {
     let mut has_columns = false;
     for delimiter in DELIMITERS {
-        let (rows, open_quote) = split(text, delimiter)?;
+        let (mut rows, open_quote) = split(text, delimiter);
+        let cells = rows.iter_mut().flat_map(|row| &mut row.cells);
+        cells
+            .filter(|cell| is_formula_error(cell))
+            .for_each(String::clear);
+        rows.retain(|row| row.filled().next().is_some());
         let tables = tables(&rows, expected);
         let layouts = tables
             .iter()
@@ -87,17 +82,17 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
                 .any(|row| !row.is_comment() && row.cells.len() > 1);
             continue;
         }
-        if let Some(line) = open_quote {
-            return Err(format!(
-                "line {line} opens a quote that takes in the rows below it; close the quote"
-            ));
+        if let Some(quote) = open_quote {
+            return Err(quote.to_string());
         }
         for (rows, layout) in tables.into_iter().zip(layouts) {
-            match layout {
-                Some(layout) => add_rows(rows, &layout, group),
-                None => rows
-                    .iter()
-                    .for_each(|row| row.skip("its table has no column of addresses", group)),
+            if let Some(layout) = layout {
+                add_rows(rows, &layout, group);
+                continue;
+            }
+            let secrets = secret_columns(rows.iter().find(|row| row.filled().count() > 1));
+            for row in rows {
+                skip(row, "its table has no column of addresses", &secrets, group);
             }
         }
         return Ok(true);
@@ -113,57 +108,6 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
     }
 }
 
-/// Returns the rows, and the line of the first one with a cell that contains further rows.
-fn split(text: &str, delimiter: u8) -> Result<(Vec<Row>, Option<u64>), String> {
-    let mut reader = csv::ReaderBuilder::new()
-        .delimiter(delimiter)
-        .has_headers(false)
-        .flexible(true)
-        .from_reader(text.as_bytes());
-    let (mut rows, mut open_quote) = (Vec::<Row>::new(), None);
-    for record in reader.records() {
-        let record = record.map_err(|error| error.to_string())?;
-        // The position is before the empty lines that precede the record.
-        let line = record.position().map_or(0, |position| {
-            let rest = text
-                .get(position.byte() as usize..)
-                .unwrap_or_default()
-                .bytes();
-            position.line() + rest.take_while(|&byte| byte == b'\n').count() as u64
-        });
-        let width = rows
-            .last()
-            .map_or(0, |row| row.cells.len())
-            .max(record.len());
-        let is_row = |line: &str| width > 1 && line.split(char::from(delimiter)).count() >= width;
-        if record
-            .iter()
-            .flat_map(|cell| cell.lines().skip(1))
-            .any(is_row)
-        {
-            open_quote = open_quote.or(Some(line));
-        }
-        let cells = record.iter().map(tidy).collect();
-        let row = Row { line, cells };
-        if row.filled().next().is_some() {
-            rows.push(row);
-        }
-    }
-    Ok((rows, open_quote))
-}
-
-/// Returns a cell on one line, with single spaces and without invisible characters. The error of a formula counts as empty.
-fn tidy(cell: &str) -> String {
-    if is_formula_error(cell.trim()) {
-        return String::new();
-    }
-    let words = cell.split(|c: char| c.is_whitespace() || is_invisible(c));
-    words
-        .filter(|word| !word.is_empty())
-        .collect::<Vec<_>>()
-        .join(" ")
-}
-
 /// Returns whether a spreadsheet shows this in place of a value: `#N/A`, `#REF!` or `#NAME?`, also in other languages.
 fn is_formula_error(cell: &str) -> bool {
     cell.strip_prefix('#').is_some_and(|rest| {
@@ -175,12 +119,18 @@ fn is_formula_error(cell: &str) -> bool {
 fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
     let header = layout.header.map(|header| &rows[header]);
     let width = rows.iter().map(|row| row.cells.len()).max().unwrap_or(0);
-    let names = label_names(header, width);
+    let (names, secrets) = (label_names(header, width), secret_columns(header));
     if let Some(header) = header {
         group.note(format!(
             "addresses are from the column {:?}",
             header.cell(layout.address)
         ));
+        for &column in &secrets {
+            let heading = header.cell(column);
+            group.note(format!(
+                "not imported: the column {heading:?}, because labels are public"
+            ));
+        }
     }
     for (index, row) in rows.iter().enumerate() {
         if Some(index) == layout.header || row.is_comment() && !layout.has_host(row) {
@@ -198,10 +148,10 @@ fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
             {
                 Err("it has more cells than there are headings".to_owned())
             }
-            _ => add_row(row, layout, &names, group),
+            _ => add_row(row, layout, &names, &secrets, group),
         };
         if let Err(what) = added {
-            row.skip(&what, group);
+            skip(row, &what, &secrets, group);
         }
     }
 }
@@ -210,6 +160,7 @@ fn add_row(
     row: &Row,
     layout: &Layout,
     names: &[String],
+    secrets: &[usize],
     group: &mut ImportedGroup,
 ) -> Result<(), String> {
     let address = row.cell(layout.address);
@@ -224,7 +175,9 @@ fn add_row(
         }
         _ => address.to_owned(),
     };
-    let is_label = |column| column != layout.address && Some(column) != layout.name;
+    let is_label = |column| {
+        column != layout.address && Some(column) != layout.name && !secrets.contains(&column)
+    };
     let cells = row.cells.iter().enumerate();
     let labels: Labels = cells
         .filter(|(column, cell)| is_label(*column) && !cell.is_empty())

@@ -15,6 +15,7 @@ mod refused;
 mod secrets;
 mod smokeping;
 mod smokeping_prober;
+pub mod table;
 
 use std::{
     collections::HashSet,

@@ -21,6 +21,19 @@ static SECRETS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
     .map(|(pattern, text)| (Regex::new(pattern).expect("a valid pattern"), text))
 });
 
+/// Headings such as `Root password`, `iLO PW` or `SNMP community`.
+static SECRET_HEADING: LazyLock<Regex> = LazyLock::new(|| {
+    let parts = "passw|passphrase|passcode|pwd|kennwort|mot.de.passe|contrase|secret|token|credential|community\
+        |(api|access|private|priv|ssh|auth|licen[cs]e|product|recovery|shared).?key|(root|admin)(pass|pw)";
+    let pattern = format!("(?i){parts}|(^|[^a-z])(pass|pw|psk|pin)($|[^a-z])");
+    Regex::new(&pattern).expect("a valid pattern")
+});
+
+/// Returns whether a column with this heading probably has secrets.
+pub fn is_secret_heading(heading: &str) -> bool {
+    SECRET_HEADING.is_match(heading)
+}
+
 /// Returns a line without passwords, tokens and the queries of URLs.
 pub fn hide(line: &str) -> String {
     SECRETS

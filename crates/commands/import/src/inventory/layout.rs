@@ -4,8 +4,11 @@ use std::{cmp::Reverse, net::IpAddr};
 
 use heartprobe_values::address;
 
-use super::{Expected, Row};
-use crate::fping;
+use super::Expected;
+use crate::{
+    fping,
+    table::{HEADER_WITHIN, Row, key},
+};
 
 /// Headings of addresses as [`key`] returns them, the best first.
 const ADDRESSES: [&str; 14] = [
@@ -51,9 +54,6 @@ const OTHER_DEVICES: [&str; 15] = [
 
 /// What people write in place of an address, as [`key`] returns it.
 const NO_ADDRESS: [&str; 7] = ["", "dhcp", "na", "none", "tbd", "unknown", "dynamic"];
-
-/// Titles and notes above the headings take no more rows than this.
-const HEADER_WITHIN: usize = 50;
 
 /// Where a table has what.
 pub struct Layout {
@@ -157,13 +157,6 @@ pub fn heads_addresses(row: &Row) -> bool {
         && row.filled().map(key).any(is_heading)
         && !row.is_comment()
         && !row.filled().any(is_host)
-}
-
-/// Returns a heading in lower case, with only its letters and digits.
-fn key(heading: &str) -> String {
-    heading
-        .to_lowercase()
-        .replace(|c: char| !c.is_alphanumeric(), "")
 }
 
 /// Returns the columns that have one of these headings, in the order of `known`.

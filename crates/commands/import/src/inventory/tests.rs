@@ -54,6 +54,30 @@ fn rows_without_a_host_get_a_comment_with_their_line() {
 }
 
 #[test]
+fn secrets_become_neither_labels_nor_comments() {
+    for heading in [
+        "Password",
+        "iLO PW",
+        "ansible_ssh_pass",
+        "SNMP community",
+        "ApiKey",
+    ] {
+        let table = format!(
+            "IP,{heading},Bypass\n192.0.2.1,sesame,on\nDHCP,sesame,\n192.0.2.3,se,same,on\n"
+        );
+        assert_eq!(
+            targets(&table, Expected::Table(None)),
+            [
+                &format!("# not imported: the column {heading:?}, because labels are public"),
+                "# not imported: line 3: DHCP: it has no address",
+                "# not imported: line 4: 192.0.2.3: it has more cells than there are headings",
+                "- {address: 192.0.2.1, labels: {bypass: on}}",
+            ]
+        );
+    }
+}
+
+#[test]
 fn address_column_is_found_by_heading_or_content() {
     for (table, target) in [
         (
