@@ -1,6 +1,7 @@
 //! How available targets were, from the events and the [roster](super::roster). Times are in ms since the Unix epoch, and
 //! [steady](super::clock) unless they are said to be by the wall clock.
 
+mod departures;
 pub(super) mod outages;
 
 use std::{
@@ -20,6 +21,7 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::TargetIndex;
 
+use self::departures::{Departure, LINGER};
 use super::{
     cause::CauseKind,
     clock::STEP,
@@ -60,6 +62,10 @@ pub struct FleetHistory {
     members: Arc<Membership>,
     damage: Vec<Damage>,
     whole: WholeFleet,
+    /// The removals of hosts that were down, by group.
+    departures: HashMap<Box<str>, Vec<Departure>>,
+    /// The downtime that these removals would hide, by target number.
+    hidden: HashMap<u32, TimeSet>,
 }
 
 impl FleetHistory {
@@ -91,7 +97,9 @@ impl FleetHistory {
             coverage: Coverage::default(),
             numbers: TargetNumbers::new(whole.fleet.clone()),
             timelines: HashMap::new(),
-            causes: Vec::new(),
+            causes: vec![departures::CAUSE.into()],
+            departures: HashMap::new(),
+            hidden: HashMap::new(),
             cause_numbers: HashMap::new(),
             planned: Vec::new(),
             spans: SpanIndex::default(),
@@ -99,8 +107,9 @@ impl FleetHistory {
             damage: Vec::new(),
             whole,
         };
-        // Start with the file that was current when the window began, or earlier if a target may still have been booting.
-        let since = window.start.saturating_sub(BOOT_TIME);
+        // Start with the file that was current when the window began, or earlier if a target may still have been booting,
+        // or may still count after its removal.
+        let since = window.start.saturating_sub(BOOT_TIME + LINGER);
         let files = &files[files
             .iter()
             .take_while(|file| file.time.end < since)
@@ -120,7 +129,7 @@ impl FleetHistory {
         let complete = history.read_roster(
             &roster::folder(folder),
             snapshot,
-            window.start + files[0].skew,
+            history.roster_since(window.start + files[0].skew),
         )?;
         let gaps: TimeSet = history
             .gaps
@@ -130,6 +139,7 @@ impl FleetHistory {
             .collect();
         history.recorded = gaps.gaps_within(0..history.now).collect();
         history.coverage = history.epochs.coverage(window, &history.recorded, now);
+        history.hidden = history.hidden_downtime(snapshot);
         Ok(history)
     }
 
@@ -238,6 +248,19 @@ impl FleetHistory {
         }
         let number = self.numbers.of_event(&event.group, &event.target);
         let timeline = self.timelines.entry(number).or_default();
+        // Discovery may drop a host before its verdict, so a silent one counts too.
+        let if_silent = (event.from == Some(State::Critical)).then_some(event.time);
+        if to.is_none()
+            && let Some(since) = timeline.uncounted_since(event.time).or(if_silent)
+        {
+            let departures = self.departures.entry(event.group).or_default();
+            departures.push(Departure {
+                number,
+                since,
+                changed: timeline.last_change(),
+                at: event.time,
+            });
+        }
         timeline.change(
             StateChange {
                 at: event.time,
@@ -292,7 +315,7 @@ impl FleetHistory {
     /// Returns until when the roster lists a target; `None`: it never does.
     fn member_until(&self, number: u32) -> Option<u64> {
         let current = self.numbers.fleet().target(TargetIndex(number));
-        let last = || self.spans.last_member_time(number);
+        let last = || Some(self.counts_until(number, self.spans.last_member_time(number)?));
         current.map(|_| u64::MAX).or_else(last)
     }
 
@@ -324,6 +347,9 @@ impl FleetHistory {
     fn timeline_of(&self, number: u32, state: State) -> (StateTimeline, TimeSet) {
         let mut timeline = self.timelines.get(&number).cloned().unwrap_or_default();
         timeline.end(state, self.now, &self.gaps);
+        if let Some(hidden) = self.hidden.get(&number) {
+            timeline.count_as_down(hidden, 0);
+        }
         let outages = timeline.outages();
         let planned = outages.flat_map(|(time, cause)| self.planned[cause as usize].within(time));
         let maintenance = self.spans.maintenance(number).chain(planned).collect();
@@ -380,6 +406,14 @@ impl FleetHistory {
 
     /// Returns all targets that count in the window. The `snapshot` is the one with which the history was read.
     pub fn cohorts<'a>(&'a self, snapshot: &Snapshot<'_>) -> impl Iterator<Item = Cohort<'a>> {
+        self.alike_targets(snapshot).filter_map(|(state, targets)| {
+            let periods = self.periods(targets[0], state);
+            (!periods.is_empty()).then_some(Cohort { targets, periods })
+        })
+    }
+
+    /// Returns each set of targets with the same past, and their state now.
+    fn alike_targets(&self, snapshot: &Snapshot<'_>) -> impl Iterator<Item = (State, Vec<u32>)> {
         let mut has_events = vec![false; self.numbers.len()];
         let mut eventful: Vec<_> = self.timelines.keys().copied().collect();
         eventful.sort_unstable();
@@ -397,10 +431,7 @@ impl FleetHistory {
         let eventful = eventful
             .into_iter()
             .map(move |number| (state(number), vec![number]));
-        eventful.chain(quiet).filter_map(|(state, targets)| {
-            let periods = self.periods(targets[0], state);
-            (!periods.is_empty()).then_some(Cohort { targets, periods })
-        })
+        eventful.chain(quiet)
     }
 
     fn periods(&self, number: u32, state: State) -> Vec<TargetPeriod<'_>> {
@@ -410,7 +441,8 @@ impl FleetHistory {
             .spans
             .periods(number, self.numbers.fleet(), &self.members);
         let periods = periods.into_iter().filter_map(|(time, labels)| {
-            let time = time.start.max(counted_until)..time.end.min(self.now);
+            let time =
+                time.start.max(counted_until)..self.counts_until(number, time.end).min(self.now);
             if time.is_empty() {
                 return None;
             }
