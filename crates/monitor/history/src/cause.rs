@@ -70,6 +70,22 @@ impl PastEvent {
     pub fn cause_kind(&self) -> CauseKind<'_> {
         CauseKind::of(&self.cause)
     }
+
+    /// If a maintenance window begins, returns its planned end in ms since the Unix epoch. That is
+    /// `u64::MAX` if it lasts for each host until the host is up.
+    pub fn maintenance_until(&self) -> Option<u64> {
+        let rest = self.cause.strip_prefix("maintenance begins, until ")?;
+        if rest.starts_with("each host is up") {
+            return Some(u64::MAX);
+        }
+        let until = humantime::parse_rfc3339(&rest[..=rest.find('Z')?]).ok()?;
+        Some(
+            until
+                .duration_since(std::time::UNIX_EPOCH)
+                .ok()?
+                .as_millis() as u64,
+        )
+    }
 }
 
 #[test]

@@ -103,6 +103,14 @@ impl HistoryBoard {
     }
 }
 
+/// Returns when the history in `folder` begins, ms since the Unix epoch; `None` if it is empty.
+///
+/// # Errors
+/// If the disk fails.
+pub fn beginning(folder: &Path) -> io::Result<Option<u64>> {
+    Ok(dated_files(folder)?.first().map(|file| file.time.start))
+}
+
 /// Says which part of the history from `since` on (ms since the Unix epoch) covers only one shard; `None` if no part does.
 pub fn describe_shard(live: &Live, since: u64) -> Option<String> {
     let whole_since = live
