@@ -2,7 +2,7 @@
 
 mod fleet;
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{collections::VecDeque, ops::Range, sync::Arc, time::Duration};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_time::Moment;
@@ -55,9 +55,19 @@ impl Replay {
         }
     }
 
+    /// Lets the monitor start with a history, to which only these hosts are new.
+    pub fn set_new_hosts(&mut self, hosts: Vec<TargetIndex>) {
+        self.fleet.new_hosts = Some(hosts);
+    }
+
     /// Adds an outage that has not begun yet, or begins now.
     pub fn add(&mut self, outage: &Outage) {
         self.fleet.add(outage);
+    }
+
+    /// Puts hosts into maintenance for a time that has not begun yet. `u64::MAX` is no end.
+    pub fn add_maintenance(&mut self, hosts: Arc<[TargetIndex]>, time: Range<u64>) {
+        self.fleet.add_maintenance(hosts, time);
     }
 
     /// Continues with another fleet, in which the remaining hosts have kept their numbers.

@@ -2,7 +2,8 @@
 
 use std::{
     cmp::Reverse,
-    collections::{BinaryHeap, HashMap},
+    collections::{BTreeMap, BinaryHeap},
+    ops::Range,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -26,16 +27,30 @@ struct Fault {
 }
 
 #[derive(Debug)]
+struct Window {
+    hosts: Arc<[TargetIndex]>,
+    end: u64,
+}
+
+#[derive(Debug)]
 pub(super) struct VirtualFleet {
     fleet: Arc<Fleet>,
     domains: OnceLock<Arc<Domains>>,
     time: u64,
-    /// The faults of each host that are not over.
-    faults: HashMap<TargetIndex, Vec<Fault>>,
+    /// The faults of each host that have begun and are not over. A step reads only these.
+    faults: BTreeMap<TargetIndex, Vec<Fault>>,
+    /// The later faults, by their beginning.
+    future: BTreeMap<u64, Vec<(TargetIndex, Fault)>>,
+    /// The hosts in maintenance, each with the end of its last window.
+    maintenance: BTreeMap<TargetIndex, u64>,
+    /// The later windows, by their beginning.
+    windows: BTreeMap<u64, Vec<Window>>,
     events: BinaryHeap<Reverse<(u64, TargetIndex)>>,
     changed: Vec<TargetIndex>,
     /// When the first step with the current fleet is due.
     reloaded: Option<u64>,
+    /// See [`FleetView::new_hosts`].
+    pub new_hosts: Option<Vec<TargetIndex>>,
 }
 
 impl VirtualFleet {
@@ -44,16 +59,25 @@ impl VirtualFleet {
             fleet: fleet.clone(),
             domains: OnceLock::new(),
             time,
-            faults: HashMap::new(),
+            faults: BTreeMap::new(),
+            future: BTreeMap::new(),
+            maintenance: BTreeMap::new(),
+            windows: BTreeMap::new(),
             events: BinaryHeap::new(),
             changed: Vec::new(),
             reloaded: None,
+            new_hosts: None,
         }
     }
 
     pub fn set_fleet(&mut self, fleet: &Arc<Fleet>) {
         (self.fleet, self.domains) = (fleet.clone(), OnceLock::new());
         self.faults.retain(|&host, _| fleet.target(host).is_some());
+        self.maintenance
+            .retain(|&host, _| fleet.target(host).is_some());
+        for faults in self.future.values_mut() {
+            faults.retain(|&(host, _)| fleet.target(host).is_some());
+        }
         self.reloaded = Some(self.time);
     }
 
@@ -104,12 +128,25 @@ impl VirtualFleet {
                 .chain(recovered)
                 .map(|time| Reverse((time, outage.host))),
         );
-        self.faults.entry(outage.host).or_default().push(fault);
+        let begins = fault.start.min(fault.silent);
+        self.future
+            .entry(begins)
+            .or_default()
+            .push((outage.host, fault));
+    }
+
+    pub fn add_maintenance(&mut self, hosts: Arc<[TargetIndex]>, time: Range<u64>) {
+        let window = Window {
+            hosts,
+            end: time.end,
+        };
+        self.windows.entry(time.start).or_default().push(window);
     }
 
     pub fn next_change(&self) -> Option<u64> {
         let next = self.events.peek().map(|Reverse((time, _))| *time);
-        next.into_iter().chain(self.reloaded).min()
+        let window = self.windows.keys().next().copied();
+        [next, window, self.reloaded].into_iter().flatten().min()
     }
 
     /// Lets time pass in which no step is due.
@@ -120,6 +157,18 @@ impl VirtualFleet {
     pub fn advance(&mut self, time: u64) {
         (self.time, self.reloaded) = (time, None);
         self.changed.clear();
+        for (host, fault) in take_due(&mut self.future, time) {
+            self.faults.entry(host).or_default().push(fault);
+        }
+        for Window { hosts, end } in take_due(&mut self.windows, time) {
+            for &host in hosts.iter() {
+                let last_end = self.maintenance.entry(host).or_default();
+                *last_end = end.max(*last_end);
+                self.changed.push(host);
+                self.events
+                    .extend((end < u64::MAX).then_some(Reverse((end, host))));
+            }
+        }
         while let Some(&Reverse((due, host))) = self.events.peek()
             && due <= time
         {
@@ -127,6 +176,12 @@ impl VirtualFleet {
             self.changed.push(host);
             if let Some(faults) = self.faults.get_mut(&host) {
                 faults.retain(|fault| fault.recovered > time);
+                if faults.is_empty() {
+                    self.faults.remove(&host);
+                }
+            }
+            if self.maintenance.get(&host).is_some_and(|&end| end <= time) {
+                self.maintenance.remove(&host);
             }
         }
     }
@@ -134,6 +189,15 @@ impl VirtualFleet {
     fn faults_of(&self, host: TargetIndex) -> impl Iterator<Item = &Fault> {
         self.faults.get(&host).into_iter().flatten()
     }
+}
+
+/// Removes and returns all that begins until `time`.
+fn take_due<T>(queue: &mut BTreeMap<u64, Vec<T>>, time: u64) -> Vec<T> {
+    let mut due = Vec::new();
+    while let Some(first) = queue.first_entry().filter(|first| *first.key() <= time) {
+        due.extend(first.remove());
+    }
+    due
 }
 
 impl FleetView for VirtualFleet {
@@ -147,11 +211,19 @@ impl FleetView for VirtualFleet {
     }
 
     fn unwell(&self) -> Vec<TargetIndex> {
-        self.faults.keys().copied().collect()
+        self.faults
+            .keys()
+            .chain(self.maintenance.keys())
+            .copied()
+            .collect()
     }
 
     fn changed(&self) -> Option<Vec<TargetIndex>> {
         Some(self.changed.clone())
+    }
+
+    fn new_hosts(&self) -> Option<Vec<TargetIndex>> {
+        self.new_hosts.clone()
     }
 
     fn has_answered(&self, host: TargetIndex) -> bool {
@@ -159,6 +231,9 @@ impl FleetView for VirtualFleet {
     }
 
     fn condition(&self, host: TargetIndex) -> HostCondition {
+        if self.maintenance.contains_key(&host) {
+            return HostCondition::Maintenance;
+        }
         let symptoms = self.faults_of(host).map(|fault| &fault.symptom);
         let symptoms = symptoms.filter(|symptom| symptom.since <= self.time);
         let is_silent = self.faults_of(host).any(|fault| fault.silent <= self.time);
