@@ -39,7 +39,8 @@ defaults:
   dead_after: 3           # missed in a row
   up_after: 1             # good in a row, to be up again
   confirm_interval: off   # or 500ms: ping a silent host again at once; detected within 7s, see docs/verdicts.md
-  incident_after: 0s      # or 5m: a single host has this long to come back before it pages, see docs/routine.md
+  # incident_after: 5m    # a lone host pages only when it has been down this long, see docs/incidents.md
+  # incident_backoff: 5m  # and this much longer after three pages for its group
   port: 4862              # UDP port of the reflectors
 
 groups:

@@ -174,6 +174,8 @@ pub struct Class {
     pub history: Option<bool>,
     /// How long a single target or service must be down before its incident opens.
     pub incident_after: Duration,
+    /// How much longer its targets wait while their group is in backoff.
+    pub incident_backoff: Duration,
 }
 
 impl Default for Class {
@@ -204,6 +206,7 @@ impl Default for Class {
             mtu_every: 12,
             history: None,
             incident_after: Duration::ZERO,
+            incident_backoff: Duration::from_mins(5),
         }
     }
 }

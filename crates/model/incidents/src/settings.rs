@@ -19,6 +19,8 @@ pub struct IncidentSettings {
     pub max_open: usize,
     /// The first rule that matches a host sets its severity.
     pub severities: Vec<SeverityRule>,
+    /// The label that names who is paged for a host. Each owner gets incidents of its own.
+    pub owner_label: Option<String>,
     /// The loss above which a scope has an incident, in percent.
     pub loss_threshold: u8,
     /// When a host is slower than usual.
@@ -55,6 +57,7 @@ impl Default for IncidentSettings {
             resolve_after: Duration::from_mins(5),
             max_open: 100,
             severities: Vec::new(),
+            owner_label: None,
             loss_threshold: 2,
             slow: SlowPolicy::default(),
         }

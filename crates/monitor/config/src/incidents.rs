@@ -15,7 +15,7 @@ use super::{
 
 keys!(
     IncidentKeys: resolve_after, max_open, severities, loss_threshold, slow_factor, slow_margin,
-    slow_after
+    slow_after, owner_label
 );
 keys!(RuleKeys: groups, labels, kinds, severity);
 
@@ -48,6 +48,13 @@ pub(super) fn read(top: &TopKeys<'_>, groups: &[Group]) -> IncidentSettings {
             .loss_threshold
             .percent(1)
             .unwrap_or(default.loss_threshold),
+        owner_label: keys.owner_label.parse(|name| match name {
+            "target" | "service" => {
+                Err(format!("{name} names no owner; write a label such as team"))
+            }
+            _ if is_label_name(name) => Ok(name.to_owned()),
+            _ => Err(INVALID_NAME.to_owned()),
+        }),
         slow: read_slow(&keys),
         severities: keys.severities.list(|rule| read_rule(rule, groups)),
         ..default

@@ -101,3 +101,30 @@ fn settings_of_incidents_are_read() {
         (&[IncidentKind::Down][..], Severity::Info)
     );
 }
+
+#[test]
+fn backoff_follows_the_interval_unless_a_host_pages_at_once() {
+    for (keys, seconds) in [
+        ("", 300),
+        ("interval: 2s", 120),
+        ("interval: 1m, incident_after: 2m", 300),
+        ("incident_after: 0s", 0),
+        ("incident_after: 0s, incident_backoff: 1m", 60),
+    ] {
+        let text = format!("groups: [{{name: a, targets: [192.0.2.1], {keys}}}]");
+        let fleet = read(&text).unwrap().take_fleet(|_| None);
+        let class = fleet.class_of(fleet.iter().next().unwrap().1);
+        assert_eq!(class.incident_backoff.as_secs(), seconds, "{keys}");
+    }
+}
+
+#[test]
+fn owner_is_named_by_a_label() {
+    let owner = |name| {
+        let text =
+            format!("{{groups: [{{name: a, targets: []}}], incidents: {{owner_label: {name}}}}}");
+        read(&text).map(|config| config.incidents.owner_label)
+    };
+    assert_eq!(owner("team"), Ok(Some("team".to_owned())));
+    assert!(owner("on call").is_err() && owner("target").is_err());
+}
