@@ -55,6 +55,8 @@ pub(crate) enum Extent {
     Host(TargetIndex),
     /// The hosts that are in all of these.
     Domains(Vec<Domain>),
+    /// Labels that too few hosts have to be in the index.
+    Labels(Vec<(String, String)>),
     Empty,
 }
 
@@ -264,12 +266,6 @@ impl Domains {
             .is_some_and(|domain| self.all[domain].size as usize <= 2 * hosts)
     }
 
-    /// Returns whether most hosts of a scope with `total` hosts can be behind this parent.
-    pub(crate) fn is_parent_of_scope(&self, parent: TargetIndex, total: u32) -> bool {
-        self.as_parent(parent)
-            .is_some_and(|domain| 2 * self.all[domain].size > total)
-    }
-
     /// Returns the narrowest label or network that has all these hosts, or else the fleet.
     pub(crate) fn narrowest(&self, hosts: &[TargetIndex], topology: &[String]) -> IncidentScope {
         let mut common: Vec<_> = hosts
@@ -299,11 +295,35 @@ impl Domains {
         narrowest.map_or(IncidentScope::Fleet, |(_, scope)| scope.clone())
     }
 
-    /// Returns the number of hosts in a domain.
-    pub(crate) fn size_of(&self, scope: &IncidentScope) -> u32 {
-        self.numbers
-            .get(scope)
-            .map_or(0, |&domain| self.all[domain].size)
+    /// Returns the number of hosts in a scope.
+    pub(crate) fn size(&self, extent: &Extent) -> u32 {
+        match extent {
+            Extent::Domains(domains) if domains.len() == 1 => self.all[domains[0]].size,
+            _ => self.hosts_of(extent).len() as u32,
+        }
+    }
+
+    fn hosts_of(&self, extent: &Extent) -> Vec<TargetIndex> {
+        match extent {
+            Extent::Domains(all) => self.hosts_in(&|own| all.iter().all(|one| own.contains(one))),
+            _ => {
+                let hosts = self.fleet.iter().map(|(host, _)| host);
+                hosts.filter(|&host| self.contains(extent, host)).collect()
+            }
+        }
+    }
+
+    /// Returns one label of a scope if that selects the same hosts, as a unique rack name does.
+    pub(crate) fn simplify(&self, scope: &IncidentScope) -> IncidentScope {
+        let IncidentScope::Labels(labels) = scope else {
+            return scope.clone();
+        };
+        let size = self.size(&self.extent(scope));
+        let mut single = labels
+            .iter()
+            .map(|(name, value)| IncidentScope::label(name, value));
+        let same = single.find(|one| self.size(&self.extent(one)) == size);
+        same.unwrap_or_else(|| scope.clone())
     }
 
     pub(crate) fn extent(&self, scope: &IncidentScope) -> Extent {
@@ -314,7 +334,8 @@ impl Domains {
                 let domains = labels
                     .iter()
                     .map(|(name, value)| find(&IncidentScope::label(name, value)));
-                domains.collect::<Option<_>>().map(Extent::Domains)
+                let domains = domains.collect::<Option<_>>();
+                Some(domains.map_or_else(|| Extent::Labels(labels.clone()), Extent::Domains))
             }
             scope => find(scope).map(|domain| Extent::Domains(vec![domain])),
         };
@@ -325,12 +346,21 @@ impl Domains {
         match extent {
             Extent::Host(only) => *only == host,
             Extent::Domains(domains) => domains.iter().all(|domain| self.of(host).contains(domain)),
+            Extent::Labels(labels) => self.fleet.target(host).is_some_and(|target| {
+                (labels.iter())
+                    .all(|(name, value)| self.fleet.label_of(target, name) == Some(value))
+            }),
             Extent::Empty => false,
         }
     }
 
-    /// Returns the number of hosts in a scope, and the labels that all of them have.
-    pub(crate) fn describe(&self, extent: &Extent) -> (u32, BTreeMap<String, String>) {
+    /// Returns the labels that all hosts of a scope have.
+    pub(crate) fn shared_labels(&self, extent: &Extent) -> BTreeMap<String, String> {
+        self.labels_of(&self.hosts_of(extent))
+    }
+
+    /// Returns the labels that all these hosts have. `group` counts as one.
+    pub(crate) fn labels_of(&self, hosts: &[TargetIndex]) -> BTreeMap<String, String> {
         let fleet = &*self.fleet;
         let labels_of = |target: &'_ Target| -> Vec<(Arc<str>, Arc<str>)> {
             let group = ("group".into(), fleet.group_of(target).name.clone());
@@ -340,17 +370,10 @@ impl Domains {
                 .chain([group])
                 .collect()
         };
-        let hosts: Vec<&Target> = match extent {
-            Extent::Host(host) => fleet.target(*host).into_iter().collect(),
-            Extent::Domains(domains) => {
-                let hosts = self.hosts_in(&|own| domains.iter().all(|domain| own.contains(domain)));
-                hosts
-                    .into_iter()
-                    .filter_map(|host| fleet.target(host))
-                    .collect()
-            }
-            Extent::Empty => Vec::new(),
-        };
+        let hosts: Vec<_> = hosts
+            .iter()
+            .filter_map(|&host| fleet.target(host))
+            .collect();
         let mut shared = hosts
             .first()
             .map(|first| labels_of(first))
@@ -366,6 +389,6 @@ impl Domains {
         let shared = shared
             .iter()
             .map(|(name, value)| (name.to_string(), value.to_string()));
-        (hosts.len() as u32, shared.collect())
+        shared.collect()
     }
 }

@@ -10,7 +10,7 @@ use std::{
 use heartprobe_fleet::TargetId;
 use serde::{Deserialize, Serialize};
 
-use crate::{IncidentKind, IncidentScope, Measurement, Severity, release::or_default};
+use crate::{IncidentKind, IncidentScope, Measurement, Rule, Severity, release::or_default};
 
 /// How many members an incident names.
 const NAMED: usize = 200;
@@ -30,7 +30,7 @@ pub enum Pattern {
     Outage,
     /// They are stale inventory.
     NeverAnswered,
-    /// They restart one after another.
+    /// They came back before their deadline.
     Restarts,
     /// They are in two zones that different monitors miss.
     Monitors,
@@ -71,7 +71,7 @@ pub struct Headline {
     pub total: u32,
     /// The dead parent, the first measurement, the names of a few hosts, or the cause of a single host's verdict; may be empty.
     pub cause: String,
-    /// The labels that all hosts of its scope share.
+    /// The labels that its first hosts share.
     pub labels: BTreeMap<String, String>,
     /// The address of its page.
     pub url: String,
@@ -89,6 +89,15 @@ pub struct Headline {
     /// The ids of the earlier incidents whose members it includes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub absorbs: Vec<String>,
+    /// The rule that opened it.
+    #[serde(default)]
+    pub rule: Rule,
+    /// How many hosts of its shared scope were out of service when it opened, in any incident.
+    #[serde(default)]
+    pub down: u32,
+    /// The end of `cause` that gives the total, such as `now 70 of 741 down`; may be empty.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub tally: String,
 }
 
 impl Headline {
@@ -118,6 +127,9 @@ impl Headline {
             count: 0,
             wave: 0,
             absorbs: Vec::new(),
+            rule: Rule::Immediate,
+            down: 0,
+            tally: String::new(),
         }
     }
 
@@ -129,6 +141,17 @@ impl Headline {
             }
             (scope, _) => scope.to_string(),
         }
+    }
+
+    /// Returns the cause without the total, which holds only for the moment of the page.
+    pub fn lasting_cause(&self) -> &str {
+        let cause = self.cause.strip_suffix(&self.tally).unwrap_or(&self.cause);
+        cause.trim_end_matches("; ")
+    }
+
+    /// Orders scopes from narrow to wide.
+    pub(crate) const fn width(&self) -> (bool, u32) {
+        (self.scope.is_unbounded(), self.total)
     }
 
     /// Returns whether both describe the same outage.
@@ -189,7 +212,7 @@ pub struct Incident {
     pub follows: Vec<Reference>,
     /// The incidents of members that did not recover with the others.
     pub successors: Vec<Reference>,
-    /// How many further hosts behind its dead parent were down before it opened.
+    /// How many further hosts behind its dead parent were down before. Only 0.3.0 sets it.
     #[serde(default)]
     pub down_before: u32,
     /// How often its members went down again together. For a rolling restart, how many hosts restarted.

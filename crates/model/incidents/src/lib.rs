@@ -1,4 +1,4 @@
-//! Groups the verdicts on hosts into incidents, one for each cause. `docs/incidents-reference.md` has the rules.
+//! Groups the verdicts on hosts into incidents, one for each cause. `docs/incidents.md` has the rules.
 //!
 //! [`search`] finds the scope that explains a set of hosts, among the failure [`Domains`] of a fleet. The [`Tracker`] opens and ends
 //! incidents. [`loss`] finds scopes that lose pings, and [`replay`] runs the tracker in virtual time. The crate does no I/O and has no clock.
@@ -10,9 +10,11 @@ mod incident;
 mod kind;
 pub mod loss;
 mod measurement;
+mod paging;
 mod path;
 mod release;
 pub mod replay;
+mod rule;
 mod scope;
 pub mod search;
 mod settings;
@@ -25,8 +27,10 @@ pub use self::{
     incident::{Evidence, Headline, Incident, LabelValues, Milestone, Pattern, Reference},
     kind::{IncidentKind, Severity},
     measurement::Measurement,
+    paging::{Paging, PagingIndex, PagingState},
     path::{BrokenPath, MeshFindings, MeshScope, ZoneLabels},
     release::Release,
+    rule::Rule,
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},
     tracker::{Changes, Role, SavedIncidents, Step, Tracker},

@@ -65,12 +65,18 @@ impl Locale {
                 number(incident.down_before)
             );
         }
-        summary += &afterword(incident);
-        let recovery = incident.eased.map(|eased| {
+        let afterword = afterword(incident);
+        let is_withdrawn = incident.withdrawn > 0;
+        let recovery = incident.eased.filter(|_| !is_withdrawn).map(|eased| {
             let part = if incident.affected > 0 { "mostly " } else { "" };
             format!("{part}recovered at {}", self.time_of_day(eased))
         });
-        let notes: Vec<_> = repeats.into_iter().chain(recovery).collect();
+        let notes: Vec<_> = repeats
+            .into_iter()
+            .chain(recovery)
+            .chain(afterword.clone())
+            .collect();
+        let summary = [vec![summary], afterword].concat().join("; ");
         (incident.summary, incident.note) = (summary, notes.join("; "));
     }
 
@@ -99,6 +105,9 @@ impl Locale {
         };
         let since = &headline.since_text;
         let (count, time) = match incident.recovered {
+            Some(_) if incident.withdrawn >= incident.peak.max(1) => {
+                (incident.peak, format!("since {since}"))
+            }
             Some(until) => (
                 incident.peak,
                 format!("from {since} to {}", self.time_of_day(until)),
@@ -115,6 +124,12 @@ impl Locale {
         let is_outdated = headline.cause.starts_with(NAMELY)
             && count >= 2 * headline.count
             && 2 * count > headline.total;
+        let is_as_paged = incident.timeline.len() <= 1 && incident.recovered.is_none();
+        let cause = if is_as_paged {
+            &headline.cause
+        } else {
+            headline.lasting_cause()
+        };
         let scope = headline.scope_text();
         let among = format!(" ({})", hosts.trim_end());
         let among = if hosts.is_empty() { "" } else { &among };
@@ -124,10 +139,10 @@ impl Locale {
         {
             Some(loss @ Measurement::Loss { .. }) => format!("{scope} {loss}, {time}{among}"),
             Some(measured) => format!("{scope}: {measured}, {time}{among}"),
-            None if headline.cause.is_empty() || is_outdated => {
+            None if cause.is_empty() || is_outdated => {
                 format!("{scope}: {hosts}{symptom} {time}")
             }
-            None => format!("{scope}: {hosts}{symptom} {time}, {}", headline.cause),
+            None => format!("{scope}: {hosts}{symptom} {time}, {cause}"),
         }
     }
 }
@@ -150,10 +165,10 @@ fn repeats(incident: &Incident) -> Option<String> {
 }
 
 /// Returns what became of the members that did not recover.
-fn afterword(incident: &Incident) -> String {
+fn afterword(incident: &Incident) -> Vec<String> {
     let withdrawn = (incident.withdrawn > 0).then(|| {
         let count = number(incident.withdrawn);
-        format!("; {count} not recovered, but in maintenance or removed")
+        format!("{count} not recovered, but in maintenance or removed")
     });
     let successors = incident.successors.iter().map(|next| {
         match next.kind.filter(|&kind| kind != incident.headline.kind) {
@@ -163,7 +178,7 @@ fn afterword(incident: &Incident) -> String {
     });
     let successors: Vec<_> = successors.collect();
     let successors =
-        (!successors.is_empty()).then(|| format!("; continued as {}", successors.join(" and ")));
+        (!successors.is_empty()).then(|| format!("continued as {}", successors.join(" and ")));
     withdrawn.into_iter().chain(successors).collect()
 }
 

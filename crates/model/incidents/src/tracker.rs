@@ -2,8 +2,9 @@
 //!
 //! All incidents have one life cycle, in [`ledger`] and [`open`]. At each step [`hosts`], [`findings`] and [`paths`] report the status
 //! of their members, and draft incidents for failures that none explains. Incidents without members end last, so a host that stays
-//! down has its next incident before its previous one ends.
+//! down has its next incident before its previous one ends. [`contract`] says when hosts must page.
 
+mod contract;
 mod findings;
 mod hosts;
 mod ledger;
@@ -11,17 +12,16 @@ mod monitors;
 mod open;
 mod paths;
 mod saved;
+mod thresholds;
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use heartprobe_fleet::TargetId;
 use heartprobe_time::Moment;
 
 pub use self::saved::SavedIncidents;
 use self::{findings::Findings, hosts::Hosts, ledger::Ledger, paths::Paths};
-use crate::{FleetView, Headline, Incident, IncidentSettings, text::Locale};
-
-/// A longer time between two steps is a pause of the monitor, and counts only this much.
-const LONGEST_STEP: Duration = Duration::from_secs(5);
+use crate::{FleetView, Headline, Incident, IncidentSettings, PagingIndex, text::Locale};
 
 /// How much longer than the leader a follower waits before it opens an incident.
 const FOLLOWER_DELAY: Duration = Duration::from_secs(2);
@@ -29,7 +29,7 @@ const FOLLOWER_DELAY: Duration = Duration::from_secs(2);
 /// How long a monitor that was paused or could not judge listens to the others before it opens an incident.
 const CATCH_UP: Duration = Duration::from_secs(3);
 
-/// A reading of the tracker's clock, which runs only while the monitor can judge.
+/// A reading of the tracker's monotonic clock, which continues across restarts.
 type Clock = Duration;
 
 /// The clock starts here, so that it can express times before the start.
@@ -38,7 +38,7 @@ const START: Clock = Duration::from_hours(48);
 /// What a monitor may do at a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It cannot judge, so it opens and ends nothing, and its timers stand still.
+    /// It cannot judge, so it opens and ends no incident of hosts.
     Unable,
     /// It belongs to no cluster.
     Alone,
@@ -87,20 +87,24 @@ pub struct Tracker {
     hosts: Hosts,
     findings: Findings,
     paths: Paths,
-    /// The last step, if the monitor could judge then.
+    /// The last step of this run.
     last: Option<Moment>,
+    /// The last step of any run, by the tracker's clock and in ms since the Unix epoch.
+    last_times: Option<(Clock, u64)>,
 }
 
 impl Tracker {
     /// Continues with what the last run saved, if anything, and with the ids of its ended incidents.
     pub fn new(locale: Locale, saved: Option<SavedIncidents>, ended: VecDeque<String>) -> Self {
-        let (open, unanswered) = saved.map(SavedIncidents::restore).unzip();
+        let last_times = saved.as_ref().and_then(|saved| saved.clock);
+        let (open, hosts) = saved.map(SavedIncidents::restore).unzip();
         Self {
             ledger: Ledger::new(locale, open.unwrap_or_default(), ended),
-            hosts: Hosts::new(unanswered),
+            hosts: hosts.map(Hosts::restore).unwrap_or_default(),
             findings: Findings::default(),
             paths: Paths::default(),
             last: None,
+            last_times,
         }
     }
 
@@ -112,7 +116,25 @@ impl Tracker {
 
     /// Returns what the next run needs.
     pub fn save(&self) -> SavedIncidents {
-        SavedIncidents::new(&self.ledger.open, self.hosts.unanswered())
+        let hosts = self.hosts.save(self.last_times.unwrap_or_default());
+        SavedIncidents::new(&self.ledger.open, hosts, self.last_times)
+    }
+
+    /// Returns a number that changes whenever the state of a host in [`Self::save`] or
+    /// [`Self::paging`] may have changed.
+    pub const fn revision(&self) -> u64 {
+        self.hosts.revision
+    }
+
+    /// Returns for each host that is down whether it has paged.
+    pub fn paging(&self) -> PagingIndex {
+        let (_, time) = self.last_times.unwrap_or_default();
+        self.hosts.paging(&self.ledger, time)
+    }
+
+    /// Returns the host that has stayed unannounced for the longest time.
+    pub fn longest_wait(&self) -> Option<(TargetId, Duration)> {
+        self.hosts.longest_wait(self.ledger.clock)
     }
 
     /// Returns each open incident with all its hosts.
@@ -131,35 +153,37 @@ impl Tracker {
 
     /// Returns whether a failure waits for its incident, so that the next step should come soon.
     pub fn is_waiting(&self) -> bool {
-        self.hosts.next_due(self.ledger.clock) == Some(self.ledger.clock)
-            || self.findings.is_waiting()
+        let soon = self.ledger.clock + thresholds::MAX_GATHER;
+        self.hosts.next_due().is_some_and(|due| due <= soon) || self.findings.is_waiting()
     }
 
-    /// Returns the time until the next timer expires: zero if a host waits for its incident, and `None` if nothing happens until a
-    /// host changes.
+    /// Returns the time until the next timer expires; `None` if nothing happens until a host changes.
     pub(crate) fn time_to_next_timer(&self) -> Option<Duration> {
         let clock = self.ledger.clock;
         let reviews = self.ledger.open.iter().filter_map(|open| open.next_review);
-        let next = reviews.chain(self.hosts.next_due(clock)).min()?;
+        let next = reviews.chain(self.hosts.next_due()).min()?;
         Some(next.saturating_sub(clock))
     }
 
     /// Lets virtual time pass until `now` without a step. Otherwise the next step would take the gap for a pause of the monitor.
     pub(crate) fn idle_until(&mut self, now: Moment) {
-        if let Some(last) = self.last.replace(now) {
-            self.ledger.clock += Duration::from_nanos(now.since(last));
+        if let Some(last) = &mut self.last {
+            self.ledger.clock += Duration::from_nanos(now.since(std::mem::replace(last, now)));
         }
     }
 
     /// Advances to the next moment.
     pub fn step(&mut self, step: &Step<'_>) -> Changes {
         let ledger = &mut self.ledger;
-        if step.role == Role::Unable {
-            (self.last, ledger.interrupted) = (None, ledger.clock);
-            return Changes::default();
+        match (self.last.replace(step.now), self.last_times) {
+            (Some(last), _) => advance(ledger, Duration::from_nanos(step.now.since(last))),
+            (None, Some((clock, time))) => ledger.resume(clock + step.age_of(time), step),
+            (None, None) => ledger.resume(START, step),
         }
-        if let Some(last) = self.last.replace(step.now) {
-            advance(ledger, Duration::from_nanos(step.now.since(last)));
+        self.last_times = Some((ledger.clock, step.time));
+        if step.role == Role::Unable {
+            ledger.interrupted = ledger.clock;
+            return Changes::default();
         }
         ledger.delay = match step.role {
             Role::Alone => Some(Duration::ZERO),
@@ -168,9 +192,9 @@ impl Tracker {
             Role::Follower | Role::Unable => Some(FOLLOWER_DELAY),
         };
 
-        self.hosts.follow_fleet(step, ledger);
+        let moved = self.hosts.follow_fleet(step, ledger);
         let orphans = ledger.hear_peers(step);
-        self.hosts.review(step, ledger, &orphans);
+        self.hosts.review(step, ledger, moved, &orphans);
         let covered = self.paths.explain(step, ledger, &self.hosts);
         self.hosts.assign(step, ledger, &covered);
         self.findings.step(step, ledger);
@@ -182,7 +206,7 @@ impl Tracker {
 fn advance(ledger: &mut Ledger, elapsed: Duration) {
     // A pause would use up a follower's delay before it has heard the leader. Slow steps must not extend the catch-up for ever.
     let was_paused = elapsed > FOLLOWER_DELAY && !is_catching_up(ledger);
-    ledger.clock += elapsed.min(LONGEST_STEP);
+    ledger.clock += elapsed;
     if was_paused {
         ledger.interrupted = ledger.clock;
     }

@@ -16,7 +16,7 @@ pub trait FleetView {
     /// Returns its failure domains. Asked only while a host lacks an incident, since indexing a large fleet takes time.
     fn domains(&self) -> Arc<Domains>;
 
-    /// Returns at least all hosts that are silent or have a symptom.
+    /// Returns at least all hosts that are silent, have a symptom or are in maintenance.
     fn unwell(&self) -> Vec<TargetIndex>;
 
     /// Returns the hosts whose condition may have changed since the last step; `None`: any may have.
@@ -32,6 +32,11 @@ pub trait FleetView {
     /// Returns whether a new host that counts as well has answered. In a cluster it counts as well until the others know it.
     fn has_answered(&self, _host: TargetIndex) -> bool {
         true
+    }
+
+    /// Returns whether a host is known to have answered since it was listed, whatever its condition.
+    fn has_ever_answered(&self, _host: TargetIndex) -> bool {
+        false
     }
 
     /// Returns the names of the monitors that miss a disputed host.

@@ -15,7 +15,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::{Domains, Headline, Incident, IncidentSettings, Release};
+use heartprobe_incidents::{Domains, Headline, Incident, IncidentSettings, PagingIndex, Release};
 use heartprobe_net::network::Network;
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
@@ -51,6 +51,8 @@ const MOST_HEARD: usize = 100_000;
 pub struct IncidentBoard {
     /// The configuration.
     pub settings: ArcSwap<IncidentSettings>,
+    /// Whether each host that is down has paged.
+    pub paging: ArcSwap<PagingIndex>,
     /// The routes by which gateways are named.
     pub network: ArcSwap<Network>,
     /// The folder of the [`archive`], if there is one.

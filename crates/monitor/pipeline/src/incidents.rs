@@ -172,6 +172,7 @@ impl IncidentDriver {
         } else {
             view.find_changes(&mut self.finder, &changed);
         }
+        let revision = self.tracker.revision();
         let mut changes = self.tracker.step(&Step {
             view: &view,
             settings: &settings,
@@ -188,6 +189,9 @@ impl IncidentDriver {
             storage.save(&self.tracker, &changes, &|| self.gray.save(&self.live));
         }
         log(&changes);
+        if self.tracker.revision() != revision {
+            board.paging.store(self.tracker.paging().into());
+        }
         board.publish(self.tracker.open(), changes.ended);
     }
 }

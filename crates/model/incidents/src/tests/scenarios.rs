@@ -200,7 +200,7 @@ fn incident_outlasts_a_restart_while_the_list_of_its_hosts_is_unread() {
 }
 
 #[test]
-fn new_causes_page_while_a_recovered_site_is_still_open_but_its_relapse_does_not() {
+fn parts_of_a_site_that_relapse_page_before_its_alert_ends() {
     let mut world = world();
     for _ in 0..2 {
         world.kill(site(0));
@@ -212,8 +212,9 @@ fn new_causes_page_while_a_recovered_site_is_still_open_but_its_relapse_does_not
         world.kill(cause);
         world.run(22);
     }
-    assert_eq!(world.paged(), ["site=0", "target=all/505", "rack=7"]);
-    assert_eq!(world.monitors[0].tracker.open()[0].affected, 0);
+    assert_eq!(world.paged(), ["site=0"]);
+    world.run(260);
+    assert_eq!(world.open(), ["rack=7", "target=all/505"]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use heartprobe_fleet::Fleet;
@@ -134,7 +135,7 @@ pub struct World {
     symptoms: BTreeMap<u32, (IncidentKind, u64)>,
 }
 
-fn tracker(saved: Option<SavedIncidents>, ended: &[Arc<Incident>]) -> Tracker {
+pub fn tracker(saved: Option<SavedIncidents>, ended: &[Arc<Incident>]) -> Tracker {
     let locale = Locale {
         zone: TimeZone::UTC,
         url: "http://monitor".into(),
@@ -150,7 +151,15 @@ fn tracker(saved: Option<SavedIncidents>, ended: &[Arc<Incident>]) -> Tracker {
 }
 
 impl World {
-    pub fn new(fleet: Arc<Fleet>, monitors: usize) -> Self {
+    /// Turns the backoff off, so that each symptom needs its incident at once.
+    pub fn new(mut fleet: Arc<Fleet>, monitors: usize) -> Self {
+        for class in &mut Arc::make_mut(&mut fleet).classes {
+            class.incident_backoff = Duration::ZERO;
+        }
+        Self::with_backoff(fleet, monitors)
+    }
+
+    pub fn with_backoff(fleet: Arc<Fleet>, monitors: usize) -> Self {
         let monitor = |_| Monitor {
             tracker: tracker(None, &[]),
             ended: Vec::new(),
@@ -399,14 +408,7 @@ impl World {
                 .unwrap();
             assert_eq!(first.headline, *headline, "rule 3");
             for host in members.into_iter().map(|member| self.hosts.name(member)) {
-                // A rolling restart explains every stage of a restart.
-                let is_restart = headline.pattern == Pattern::Restarts;
-                let kind = if is_restart {
-                    IncidentKind::Down
-                } else {
-                    headline.kind
-                };
-                incidents_of.entry(host).or_default().push(kind);
+                incidents_of.entry(host).or_default().push(headline.kind);
                 if self
                     .symptoms
                     .get(&host)
@@ -417,7 +419,8 @@ impl World {
             }
         }
         // A follower first waits for the leader, and a monitor that was away for the others.
-        let limit = INTERVAL + if is_alone { 1_500 } else { 3_500 };
+        let backoff = self.hosts.fleet.classes[0].incident_backoff.as_millis() as u64;
+        let limit = backoff + INTERVAL + if is_alone { 1_500 } else { 3_500 };
         for (host, &(kind, since)) in &self.symptoms {
             let kinds = incidents_of.get(host).map_or(&[][..], |kinds| kinds);
             let is_explained =

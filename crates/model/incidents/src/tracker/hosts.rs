@@ -1,83 +1,66 @@
-//! Findings about hosts.
+//! Incidents of hosts.
 //!
-//! Each step notes whose condition has changed ([`troubles`]), reviews the incidents that this or a timer concerns ([`review`]), and
-//! assigns the hosts that no incident explains ([`waiting`], [`assign`]). So the work follows the changes, not the standing failures.
+//! Each step notes whose condition has changed ([`troubles`], [`inventory`]), and reviews the
+//! incidents that this or a timer concerns ([`review`]). Hosts that no incident explains are
+//! [`waiting`]. The rules in [`outages`], [`tickets`] and [`milder`] decide on their incidents, and
+//! [`assign`] applies the decisions.
 
 mod adopt;
 mod assign;
+mod departed;
 mod draft;
-mod growth;
-mod newcomers;
-mod rate;
+mod inventory;
+mod milder;
+mod outages;
 mod review;
-mod routine;
-mod simultaneous;
-mod singles;
+mod scopes;
+mod status;
 mod tickets;
 mod troubles;
 mod waiting;
 
-use std::{collections::HashSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
+use foldhash::HashMap;
 use heartprobe_fleet::{Class, Fleet};
 use probe_common::index::TargetIndex;
 
+pub(super) use self::inventory::SavedHosts;
 use self::{
-    assign::Assignment, newcomers::Newcomers, rate::FailureRate, review::Flap, routine::Routines,
-    troubles::Troubles, waiting::Waiting,
+    assign::Assignment,
+    inventory::Inventory,
+    review::Flap,
+    tickets::Restarts,
+    troubles::Troubles,
+    waiting::{Need, Stage, Topic, Waiting},
 };
 use super::{
     Clock, Step,
+    contract::{Contract, Standing},
     ledger::Ledger,
-    open::{Claim, OpenIncident, Subject},
+    open::{Claim, Subject},
 };
-use crate::{HostCondition, IncidentKind};
+use crate::{HostCondition, IncidentKind, IncidentSettings, Pattern};
 
-/// Hosts that fall silent within this many intervals failed simultaneously.
-const SIMULTANEOUS: u32 = 2;
-
-/// A wave is over when no host has joined it for this many intervals.
-const WAVE: u32 = 12;
-
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Hosts {
     fleet: Arc<Fleet>,
+    settings: IncidentSettings,
+    inventory: Inventory,
     troubles: Troubles,
-    newcomers: Newcomers,
     waiting: Waiting,
-    routines: Routines,
-    rate: FailureRate,
+    contract: Contract,
+    restarts: Restarts,
     flaps: Vec<Flap>,
-    /// The hosts to read at the next review, whatever the view says has changed.
-    stale: Vec<TargetIndex>,
-    /// The setting at the last review.
-    resolve_after: Duration,
+    /// When this monitor first heard of each incident that other monitors offer.
+    heard: HashMap<String, Clock>,
+    /// When a leader must next apply the rules.
+    wake: Option<Clock>,
+    /// Increases whenever the state of a host may have changed.
+    pub revision: u64,
 }
 
 impl Hosts {
-    /// `unanswered` has the keys of the hosts that never answered in the last run; `None`: no run has left its state.
-    pub fn new(unanswered: Option<HashSet<u64>>) -> Self {
-        Self {
-            fleet: Arc::default(),
-            troubles: Troubles::default(),
-            newcomers: Newcomers::new(unanswered),
-            waiting: Waiting::default(),
-            routines: Routines::default(),
-            rate: FailureRate::default(),
-            flaps: Vec::new(),
-            stale: Vec::new(),
-            resolve_after: Duration::ZERO,
-        }
-    }
-
-    /// Returns the keys of the hosts that are known not to have answered.
-    pub fn unanswered(&self) -> Vec<u64> {
-        let hosts = self.troubles.iter();
-        let hosts = hosts.filter(|(_, trouble)| trouble.grace.is_some());
-        let keys = hosts.filter_map(|(host, _)| Some(self.fleet.key_of(self.fleet.target(host)?)));
-        keys.chain(self.newcomers.awaited()).collect()
-    }
-
     /// Returns the hosts that miss pings but are not dead yet.
     pub fn silent(&self) -> impl Iterator<Item = TargetIndex> {
         let hosts = self.troubles.iter();
@@ -93,73 +76,54 @@ impl Hosts {
 
     /// Returns the hosts with this symptom that no incident of hosts explains.
     pub fn waiting_with(&self, kind: IncidentKind) -> impl Iterator<Item = TargetIndex> {
-        self.waiting.with_symptom(kind)
+        self.waiting.hosts.iter().filter_map(move |(&host, own)| {
+            (own.topic.kind == kind && own.since.is_some()).then_some(host)
+        })
     }
 
-    /// Returns when a waiting host next needs a step.
-    pub fn next_due(&self, clock: Clock) -> Option<Clock> {
-        self.waiting.next_due(clock)
+    /// Returns when the next step is needed, unless a host changes.
+    pub fn next_due(&self) -> Option<Clock> {
+        self.wake.into_iter().chain(self.inventory.recount).min()
     }
 
-    /// Finds the known hosts in a new fleet. Members that are no longer configured leave their incidents.
-    pub fn follow_fleet(&mut self, step: &Step<'_>, ledger: &mut Ledger) {
-        if Arc::ptr_eq(&self.fleet, step.view.fleet()) {
-            return;
-        }
-        let old = std::mem::replace(&mut self.fleet, step.view.fleet().clone());
-        let (new, clock) = (&*self.fleet, ledger.clock);
-        let follow = |host| follow(&old, new, host);
-        for (host, trouble) in self.troubles.follow(follow) {
-            // An autoscaler stops its hosts before it removes them, which is as routine as a reboot.
-            self.routines.note(&old, host, &trouble, clock);
-        }
-        self.waiting.follow(follow);
-        self.newcomers.follow(step, &old, clock);
-        for open in &mut ledger.open {
-            if open.headline().is_of_hosts() {
-                self.stale.extend(follow_members(open, new, follow));
-                let since_growth = step.age_of(open.incident.last_growth());
-                open.wave
-                    .last_arrival
-                    .get_or_insert(clock.saturating_sub(since_growth));
-                open.review_at(clock);
-            }
-        }
+    fn note_change(&mut self, clock: Clock) {
+        self.wake = Some(self.wake.map_or(clock, |wake| wake.min(clock)));
+        self.revision += 1;
     }
 
-    /// Reads the conditions that have changed, and reviews the incidents that they or a timer concern. `orphans` have lost their
-    /// incident to a decision of another monitor.
-    pub fn review(&mut self, step: &Step<'_>, ledger: &mut Ledger, orphans: &[TargetIndex]) {
+    /// Reads the conditions that have changed, and reviews the incidents that they or a timer
+    /// concern. `touched` hosts are read in any case. `orphans` have lost their incident to a
+    /// decision of another monitor.
+    pub fn review(
+        &mut self,
+        step: &Step<'_>,
+        ledger: &mut Ledger,
+        mut touched: Vec<TargetIndex>,
+        orphans: &[TargetIndex],
+    ) {
         let clock = ledger.clock;
-        let mut candidates = std::mem::take(&mut self.stale);
-        candidates.extend(self.newcomers.judge(step, &mut self.troubles));
-        let mut touched = candidates.clone();
-        if let Some(changed) = step.view.changed() {
-            candidates.extend(changed);
-        } else {
-            candidates.extend(step.view.unwell());
-            candidates.extend(self.troubles.iter().map(|(host, _)| host));
-        }
+        let mut up = self.judge_new(step, &mut touched);
+        let mut candidates = step.view.changed().unwrap_or_else(|| {
+            let known = self.troubles.iter().map(|(host, _)| host);
+            known.chain(step.view.unwell()).collect()
+        });
+        candidates.extend(&touched);
         sort(&mut candidates);
         for host in candidates {
-            if !self.newcomers.is_unjudged(host)
-                && let Some(before) = self.troubles.read(step, host, clock)
-            {
-                if !self.troubles.is_out(host) {
-                    self.routines.note(&self.fleet, host, &before, clock);
-                }
+            let was_new = self.troubles.history(host).is_new();
+            if self.inventory.unjudged(host).is_none() && self.troubles.read(step, host, clock) {
+                up.extend((was_new && !self.troubles.history(host).is_new()).then_some(host));
                 touched.push(host);
             }
         }
         sort(&mut touched);
+        self.troubles.sweep(clock, step.settings.resolve_after);
+        let is_recounted = self.count_removed(&up, clock);
 
-        let resolve_after = step.settings.resolve_after;
-        let is_reloaded =
-            std::mem::replace(&mut self.resolve_after, resolve_after) != resolve_after;
         let changed = touched.clone();
         self.flaps.retain(|flap| flap.is_relevant(clock));
         for open in &mut ledger.open {
-            let is_due = is_reloaded || open.next_review.is_some_and(|due| due <= clock);
+            let is_due = open.next_review.is_some_and(|due| due <= clock);
             if (is_due || open.has_any(&changed)) && open.headline().is_of_hosts() {
                 touched.extend(self.review_incident(step, open, clock));
             }
@@ -167,57 +131,117 @@ impl Hosts {
         }
         touched.extend(orphans);
         sort(&mut touched);
-
-        let explained = release_explained(ledger, &touched);
-        for host in touched {
-            let trouble = self
-                .troubles
-                .get(host)
-                .filter(|_| !explained.contains(&host));
-            self.waiting.note(host, trouble, clock);
+        if is_recounted || !touched.is_empty() || !up.is_empty() {
+            self.classify(ledger, &touched);
+            self.contract.watch_groups(clock);
+            self.note_change(clock);
         }
-        self.waiting.mark_orphans(orphans);
+        for host in orphans {
+            if let Some(own) = self.waiting.hosts.get_mut(host)
+                && own.need == Need::Failure
+            {
+                own.need = Need::Orphan;
+            }
+        }
     }
 
-    /// Gives the waiting hosts their incidents. `covered` hosts, in ascending order, are explained by a broken path.
+    /// Updates which of these sorted hosts wait for an incident, and their standing in the census.
+    fn classify(&mut self, ledger: &mut Ledger, hosts: &[TargetIndex]) {
+        let (fleet, clock, claims) = (self.fleet.clone(), ledger.clock, claims(ledger, hosts));
+        for &host in hosts {
+            let (claim, trouble) = (claims.get(&host).copied(), self.troubles.get(host));
+            let topic = Topic::of_condition(self.troubles.condition(host));
+            let is_out = topic.as_ref().is_some_and(|own| own.kind.is_outage());
+            let is_explained = matches!(claim, Some((Claim::Explains, _)));
+            match topic.zip(trouble).filter(|_| !is_explained) {
+                Some((topic, trouble)) => self.waiting.note(host, topic, trouble, clock),
+                None => self.waiting.remove(&fleet, host, clock),
+            }
+            if let Some((own, _)) = self.waiting.hosts.get_mut(&host).zip(claim) {
+                own.need = Need::StillDown;
+            }
+            let history = trouble.map(|own| own.history);
+            let history = history
+                .or(self.inventory.unjudged(host))
+                .unwrap_or_default();
+            let is_unsure = history.is_new() || trouble.is_some_and(|own| own.failed.is_some());
+            let standing = match (claim, self.waiting.get(host)) {
+                _ if *self.troubles.condition(host) == HostCondition::Maintenance => {
+                    Standing::Maintenance
+                }
+                _ if !is_out && !is_unsure => Standing::Up,
+                (Some((_, Pattern::NeverAnswered)), _) => Standing::Stale,
+                (Some(_), _) => Standing::Announced,
+                (None, Some(own)) if own.is_unannounced(clock) => match own.stage {
+                    Stage::Gathering => Standing::Gathering,
+                    _ => Standing::Unannounced,
+                },
+                (None, _) => Standing::Pending,
+            };
+            let (before, group) = (self.contract.census.standing(host), group_of(&fleet, host));
+            self.contract.census.set(host, standing);
+            match (standing, history.downtime.since()) {
+                (Standing::Gathering | Standing::Announced, Some(death)) if !history.is_new() => {
+                    let audience = self.audience(host);
+                    self.contract.note_death((group, &audience), death, clock);
+                }
+                // On its way up, a host may pass through a time without a verdict.
+                (Standing::Up | Standing::Pending, _) if before == Standing::Unannounced => {
+                    self.restarts.expect(&fleet, host, clock);
+                }
+                _ => {}
+            }
+            if standing == Standing::Up {
+                self.restarts.note_up(&fleet, host, clock);
+            }
+        }
+    }
+
+    /// Gives the waiting hosts their incidents. `covered` hosts, in ascending order, are explained
+    /// by a broken path.
     pub fn assign(&mut self, step: &Step<'_>, ledger: &mut Ledger, covered: &[TargetIndex]) {
         if !covered.is_empty() {
             for open in &mut ledger.open {
                 for (host, claim) in open.among(covered) {
-                    if claim == Claim::Leaving {
+                    if claim.is_leaving() {
                         open.members.remove(&Subject::Host(host));
                         open.is_changed = true;
                     }
                 }
             }
         }
-        self.waiting.cover(covered, ledger.clock);
-        let mut assignment = Assignment {
+        if self.waiting.cover(covered, ledger.clock) {
+            self.note_change(ledger.clock);
+        }
+        Assignment {
             step,
+            now: ledger
+                .clock
+                .saturating_sub(ledger.delay.unwrap_or_default()),
             ledger,
             hosts: self,
-        };
-        assignment.adopt_offers();
-        assignment.assign_waiting();
-        assignment.page_growth();
+        }
+        .run();
     }
 }
 
-/// Returns those of these sorted hosts that an incident explains, and takes them out of the incidents that they are leaving.
-fn release_explained(ledger: &mut Ledger, hosts: &[TargetIndex]) -> HashSet<TargetIndex> {
-    let (mut explained, mut leaving) = (std::collections::HashMap::new(), Vec::new());
-    for (at, open) in ledger
-        .open
-        .iter()
-        .enumerate()
-        .filter(|(_, open)| open.has_any(hosts))
-    {
+/// Returns those of these sorted hosts that an incident counts, with its claim and its pattern.
+/// Takes explained hosts out of the incidents that they are leaving.
+fn claims(ledger: &mut Ledger, hosts: &[TargetIndex]) -> HashMap<TargetIndex, (Claim, Pattern)> {
+    let (mut explained, mut leaving) = (HashMap::default(), Vec::new());
+    let mut claims = HashMap::default();
+    for (at, open) in ledger.open.iter().enumerate() {
+        if !open.has_any(hosts) {
+            continue;
+        }
         for (host, claim) in open.among(hosts) {
-            match claim {
-                Claim::Explains => drop(explained.insert(host, at)),
-                Claim::Leaving => leaving.push((host, at)),
-                Claim::None => {}
+            if claim == Claim::Explains {
+                explained.insert(host, at);
+                claims.insert(host, (claim, open.headline().pattern));
+            } else if claim == Claim::StillDown {
+                claims.entry(host).or_insert((claim, Pattern::Outage));
             }
+            leaving.extend(claim.is_leaving().then_some((host, at)));
         }
     }
     for (host, at) in leaving {
@@ -226,62 +250,28 @@ fn release_explained(ledger: &mut Ledger, hosts: &[TargetIndex]) -> HashSet<Targ
             ledger.open[at].hand_over(Subject::Host(host), &successor.headline);
         }
     }
-    explained.into_keys().collect()
-}
-
-/// Renumbers the members of an incident, and returns those that it has found again after a restart.
-fn follow_members(
-    open: &mut OpenIncident,
-    fleet: &Fleet,
-    follow: impl Fn(TargetIndex) -> Option<TargetIndex>,
-) -> Vec<TargetIndex> {
-    let mut restored = Vec::new();
-    for (subject, member) in std::mem::take(&mut open.members) {
-        let next = match subject {
-            Subject::Host(host) => follow(host).map(Subject::Host),
-            Subject::Key(key) => {
-                let host = fleet.find_key(key);
-                restored.extend(host);
-                host.map(Subject::Host)
-                    .or((!fleet.unread.is_empty()).then_some(subject))
-            }
-        };
-        if let Some(subject) = next {
-            open.members.insert(subject, member);
-        } else {
-            open.withdraw(member.is_affected.into());
-            open.is_changed = true;
-        }
-    }
-    restored
-}
-
-/// Returns the number in the `to` fleet of a host of the `from` fleet. Most hosts keep theirs, which is cheap to check.
-fn follow(from: &Fleet, to: &Fleet, host: TargetIndex) -> Option<TargetIndex> {
-    let target = from.target(host)?;
-    let is_same = to.target(host).is_some_and(|other| {
-        other.label() == target.label() && to.group_of(other).name == from.group_of(target).name
-    });
-    if is_same {
-        return Some(host);
-    }
-    to.find_key(from.key_of(target))
+    claims
 }
 
 fn class_of(fleet: &Fleet, host: TargetIndex) -> Option<&Class> {
     Some(fleet.class_of(fleet.target(host)?))
 }
 
-fn interval_of(fleet: &Fleet, host: TargetIndex) -> Duration {
-    class_of(fleet, host).map_or(Duration::ZERO, |class| class.interval)
+fn group_of(fleet: &Fleet, host: TargetIndex) -> &str {
+    let target = fleet.target(host);
+    target.map_or("", |target| &fleet.group_of(target).name)
 }
 
-/// Returns the longest time from a host's death to its verdict.
-fn detection_time(class: &Class) -> Duration {
-    class.time_to_miss(class.policy.dead_after)
+fn interval_of(fleet: &Fleet, host: TargetIndex) -> Duration {
+    class_of(fleet, host).map_or(Duration::ZERO, |class| class.interval)
 }
 
 fn sort(hosts: &mut Vec<TargetIndex>) {
     hosts.sort_unstable();
     hosts.dedup();
+}
+
+/// Returns whether a sorted list has a host.
+fn has(hosts: &[TargetIndex], host: TargetIndex) -> bool {
+    hosts.binary_search(&host).is_ok()
 }

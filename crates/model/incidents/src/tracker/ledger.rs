@@ -19,7 +19,7 @@ const RACE: Duration = Duration::from_secs(30);
 const REMEMBERED: usize = 1_000;
 
 /// `max_open` limits the incidents that opened within this time.
-pub(super) const BURST: Duration = Duration::from_mins(5);
+const BURST: Duration = Duration::from_mins(5);
 
 /// Bounds the series and the announcements. It holds the standing failures of 100,000 hosts.
 const MOST_STANDING: usize = 3_000;
@@ -92,7 +92,7 @@ impl Ledger {
             self.end(open, step.time);
         }
         foreign.retain(|peer| !self.open.iter().any(|open| open.headline().is_alike(peer)));
-        foreign.sort_by_key(|peer| (peer.scope.is_unbounded(), peer.total, peer.opened, &peer.id));
+        foreign.sort_by_cached_key(|peer| (peer.width(), peer.scope_text(), peer.opened, &peer.id));
         for peer in foreign {
             // Of two monitors that raced, the first wins.
             if !self.offers.iter().any(|offer| offer.is_alike(peer)) {
@@ -106,7 +106,9 @@ impl Ledger {
     pub fn adopt(&mut self, fits: impl Fn(&Headline) -> bool) -> Option<usize> {
         let offer = self.offers.iter().position(fits)?;
         let headline = self.offers.remove(offer);
-        Some(self.push(headline))
+        let at = self.push(headline);
+        self.open[at].is_adopted = true;
+        Some(at)
     }
 
     /// Opens an incident of this monitor's own, and returns its position.
@@ -118,6 +120,40 @@ impl Ledger {
         }
         let alike = self.adopt(|offer| offer.is_alike(&draft));
         alike.unwrap_or_else(|| self.push(self.locale.complete(draft)))
+    }
+
+    /// Opens an incident that no monitor can mistake for a known one, and returns its position.
+    pub fn create_distinct(&mut self, mut draft: Headline) -> usize {
+        let known = self
+            .open
+            .iter()
+            .map(OpenIncident::headline)
+            .chain(&self.offers);
+        let earlier = known.filter(|own| {
+            (own.kind, &own.scope) == (draft.kind, &draft.scope)
+                && (draft.scope.has_waves()
+                    || (own.severity, &own.service) == (draft.severity, &draft.service))
+        });
+        draft.wave = earlier.map(|own| own.wave + 1).max().unwrap_or(0);
+        self.push(self.locale.complete(draft))
+    }
+
+    /// Returns the incidents that began here within `window` with their positions, the newest first.
+    pub fn recent(&self, window: Duration) -> impl Iterator<Item = (usize, &OpenIncident)> {
+        let open = self.open.iter().enumerate().rev();
+        open.take_while(move |(_, open)| self.clock.saturating_sub(open.began) <= window)
+    }
+
+    /// Continues the `clock` of the last run at the first step, and dates the restored incidents.
+    pub fn resume(&mut self, clock: Clock, step: &Step<'_>) {
+        (self.clock, self.interrupted) = (clock, clock);
+        for open in &mut self.open {
+            let date = |time| clock.saturating_sub(step.age_of(time));
+            (open.began, open.opened) = (clock, date(open.headline().opened));
+            if open.headline().is_of_hosts() {
+                open.wave.last_arrival = Some(date(open.incident.last_growth()));
+            }
+        }
     }
 
     fn push(&mut self, headline: Headline) -> usize {
@@ -135,10 +171,13 @@ impl Ledger {
     pub fn has_room(&self, step: &Step<'_>, is_single: bool) -> bool {
         let most = step.settings.max_open;
         let reserve = if is_single { most / 10 } else { 0 };
-        let recent = self.open.iter().map(OpenIncident::headline).filter(|own| {
-            own.scope != IncidentScope::Other
-                && Duration::from_millis(own.opened.abs_diff(step.time)) < BURST
-        });
+        let recent = self
+            .recent(BURST)
+            .map(|(_, open)| open.headline())
+            .filter(|own| {
+                own.scope != IncidentScope::Other
+                    && Duration::from_millis(own.opened.abs_diff(step.time)) < BURST
+            });
         recent.count() + reserve < most
             && self.open.len() < MOST_STANDING + if is_single { 0 } else { most }
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Fleet, Target};
 use probe_common::index::TargetIndex;
 
 use super::{Clock, START};
@@ -19,7 +19,7 @@ const LEAST_GROWTH: u32 = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
     Host(TargetIndex),
-    /// By its key: a job, a path, or a host that the fleet lacks while a list of targets is unread.
+    /// By its key: a job, a path, a host that the fleet lacks, or one that has restarted.
     Key(u64),
 }
 
@@ -28,8 +28,8 @@ pub(super) enum Subject {
 pub(super) enum Status {
     /// It has the incident's symptom.
     Failing,
-    /// It has the symptom again after the incident recovered, so the cause may be another.
-    Relapsed,
+    /// It is out of service, but the incident is not urgent enough for it, or has another owner.
+    Unannounced,
     /// It has a milder symptom, which the incident explains for as long as it would wait for a relapse.
     Milder {
         is_affected: bool,
@@ -37,7 +37,7 @@ pub(super) enum Status {
     /// Its recovery cannot be observed.
     Unclear,
     Well,
-    /// It went into maintenance.
+    /// It went into maintenance, or was removed.
     Withdrawn,
 }
 
@@ -48,23 +48,32 @@ pub(super) enum Claim {
     Explains,
     /// The member stays until it has another incident.
     Leaving,
+    /// Like `Leaving`, for a host that this incident has announced.
+    StillDown,
+}
+
+impl Claim {
+    pub const fn is_leaving(self) -> bool {
+        matches!(self, Self::Leaving | Self::StillDown)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Member {
     /// Identifies it in the next run.
     pub key: u64,
-    pub joined: Clock,
+    /// Whether it joined as a zombie, so that this symptom is part of the outage.
+    pub is_zombie: bool,
     pub is_affected: bool,
     pub claim: Claim,
-    well_since: Option<Clock>,
+    pub well_since: Option<Clock>,
 }
 
 impl Member {
-    pub const fn new(key: u64, joined: Clock, is_affected: bool) -> Self {
+    pub const fn new(key: u64, is_affected: bool) -> Self {
         Self {
             key,
-            joined,
+            is_zombie: false,
             is_affected,
             claim: Claim::Explains,
             well_since: None,
@@ -74,36 +83,27 @@ impl Member {
 
 /// How the failures of an incident arrive.
 #[derive(Clone, Copy, Debug, Default)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "each is an observation of its own"
-)]
 pub(super) struct Wave {
-    /// When a member last joined; `None` for a restored incident until the first step.
+    /// When a member last joined.
     pub last_arrival: Option<Clock>,
-    /// Whether failures arrived in steps, so that more are to be expected.
-    pub is_spreading: bool,
     /// Whether a later incident includes its members, and takes new ones in its place.
     pub is_absorbed: bool,
-    /// Whether the steps were whole scopes, such as one rack after another.
-    pub has_parts: bool,
-    /// Whether members have joined since its size was last compared with its page.
-    pub has_grown: bool,
-    /// Whether nearly all members have been well since the last time that most were down.
-    pub has_ebbed: bool,
-    /// Whether most members are down, including those that are down again.
-    pub is_relapsing: bool,
-    /// Whether zombies are part of its outage.
-    pub is_mixed: bool,
 }
 
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct OpenIncident {
     pub incident: Arc<Incident>,
     pub members: BTreeMap<Subject, Member>,
     pub wave: Wave,
     /// When this monitor opened, adopted or restored it.
     pub began: Clock,
+    /// When it paged, which is earlier if it was adopted or restored.
+    pub opened: Clock,
+    /// Whether another monitor opened it during this run.
+    pub is_adopted: bool,
+    /// Whether nearly all members have been well since the last time that most were down.
+    pub has_ebbed: bool,
     /// When a timer of it expires.
     pub next_review: Option<Clock>,
     /// Since when at most half as many members are affected as at its peak.
@@ -124,6 +124,7 @@ impl OpenIncident {
         Self {
             is_new: true,
             began: clock,
+            opened: clock,
             ..Self::restore(Incident::new(headline), BTreeMap::new())
         }
     }
@@ -134,6 +135,9 @@ impl OpenIncident {
             members,
             wave: Wave::default(),
             began: START,
+            opened: START,
+            is_adopted: false,
+            has_ebbed: false,
             next_review: None,
             recovered: None,
             // Release 0.2.0 did not record it, and its past growth must not page now.
@@ -172,7 +176,7 @@ impl OpenIncident {
     /// Returns the hosts that are affected, and are not about to leave.
     pub fn affected(&self) -> impl Iterator<Item = TargetIndex> {
         self.hosts()
-            .filter(|(_, member)| member.is_affected && member.claim != Claim::Leaving)
+            .filter(|(_, member)| member.is_affected && !member.claim.is_leaving())
             .map(|(host, _)| host)
     }
 
@@ -213,9 +217,12 @@ impl OpenIncident {
     /// Returns whether new failures can join it: it has not recovered, and the last one arrived within `window`.
     pub fn is_live(&self, clock: Clock, window: Duration) -> bool {
         let is_recent = |last: Clock| clock.saturating_sub(last) <= window;
-        self.recovered.is_none()
-            && !self.wave.is_absorbed
-            && self.wave.last_arrival.is_some_and(is_recent)
+        self.takes_hosts() && self.wave.last_arrival.is_some_and(is_recent)
+    }
+
+    /// Returns whether it has neither recovered nor been succeeded.
+    pub const fn takes_hosts(&self) -> bool {
+        self.recovered.is_none() && !self.wave.is_absorbed
     }
 
     /// Returns whether it has become so much larger than its page said that a successor must page again.
@@ -234,19 +241,54 @@ impl OpenIncident {
 
     /// Adds a failing member. Returns whether it is new.
     pub fn add(&mut self, subject: Subject, key: u64, clock: Clock) -> bool {
-        (self.is_changed, self.wave.has_grown) = (true, true);
+        self.is_changed = true;
         self.review_at(clock);
-        let before = self.members.insert(subject, Member::new(key, clock, true));
+        let before = self.members.insert(subject, Member::new(key, true));
         before.is_none()
     }
 
-    pub fn add_host(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
-        let Some(target) = fleet.target(host) else {
-            return;
-        };
-        if !self.add(Subject::Host(host), fleet.key_of(target), clock) {
+    pub fn add_host(&mut self, fleet: &Fleet, host: TargetIndex, is_zombie: bool, clock: Clock) {
+        if let Some(target) = fleet.target(host) {
+            self.add(Subject::Host(host), fleet.key_of(target), clock);
+            (self.members.entry(Subject::Host(host))).and_modify(|own| own.is_zombie = is_zombie);
+            self.note_target(fleet, target);
+        }
+    }
+
+    /// Renumbers the hosts for a new fleet. `follow` takes their old numbers, and `find` the old
+    /// keys of the others. A host that the fleet lacks stays by its key, since it may return.
+    pub fn follow_fleet(
+        &mut self,
+        fleet: &Fleet,
+        follow: impl Fn(TargetIndex) -> Option<TargetIndex>,
+        find: impl Fn(u64) -> Option<TargetIndex>,
+    ) {
+        if self.headline().pattern == Pattern::Restarts {
             return;
         }
+        for (subject, mut member) in std::mem::take(&mut self.members) {
+            let kept = match subject {
+                Subject::Host(host) => follow(host),
+                Subject::Key(_) => None,
+            };
+            let found = kept.map_or_else(|| find(member.key), |_| None);
+            if let Some(target) = found.and_then(|host| fleet.target(host))
+                && let key = fleet.key_of(target)
+                && key != member.key
+            {
+                self.edit().members.retain(|id| id.key() != member.key);
+                self.note_target(fleet, target);
+                member.key = key;
+            }
+            let subject = kept
+                .or(found)
+                .map_or(Subject::Key(member.key), Subject::Host);
+            self.members.insert(subject, member);
+        }
+    }
+
+    /// Records the name and the labels of a member.
+    pub fn note_target(&mut self, fleet: &Fleet, target: &Target) {
         let incident = self.edit();
         let labels = fleet.all_labels_of(target);
         incident.note_labels(
@@ -291,15 +333,26 @@ impl OpenIncident {
         let (mut next_expiry, mut is_changed) = (None::<Clock>, false);
         self.members.retain(|&subject, member| {
             let (status, before) = (status(subject, member), *member);
+            // A host that fails after `linger` has not relapsed, even if no step came in between.
+            if let (Subject::Host(host), Status::Failing) = (subject, status)
+                && !member.is_affected
+                && member
+                    .well_since
+                    .is_some_and(|since| since + linger < clock)
+            {
+                touched.push(host);
+                is_changed = true;
+                return false;
+            }
             member.well_since = match status {
-                Status::Failing | Status::Relapsed | Status::Unclear => None,
+                Status::Failing | Status::Unannounced | Status::Unclear => None,
                 _ => member.well_since.or(Some(clock)),
             };
             let expiry = member.well_since.map(|since| since + linger);
             let is_expired = expiry.is_some_and(|expiry| expiry <= clock);
             (member.is_affected, member.claim) = match status {
                 Status::Failing => (true, Claim::Explains),
-                Status::Relapsed => (false, Claim::Leaving),
+                Status::Unannounced => (member.is_affected, Claim::Leaving),
                 Status::Milder { is_affected } if is_expired => (is_affected, Claim::Leaving),
                 Status::Milder { is_affected } => (is_affected, Claim::Explains),
                 Status::Unclear => (member.is_affected, Claim::None),
@@ -366,6 +419,7 @@ impl OpenIncident {
             incident.eased = None;
         }
         let keys = self.members.values().filter(|member| member.is_affected);
+        let keys = keys.filter(|_| incident.headline.pattern != Pattern::Restarts);
         incident.keys = keys.map(|member| member.key).collect();
         locale.describe(incident, &self.detail);
         self.is_changed = false;

@@ -1,11 +1,12 @@
 //! What a tracker leaves for the next run. It is saved on disk: add fields with a default, and rename none.
 
-use std::collections::HashSet;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use super::{
     Clock, findings,
+    hosts::SavedHosts,
     open::{Member, OpenIncident, Subject},
     paths,
 };
@@ -18,9 +19,14 @@ pub struct SavedIncidents {
     /// The open incidents that an older release could not parse. It ignores this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     later: Vec<SavedIncident>,
-    /// The keys of hosts that have never answered.
+    /// The keys of hosts that have never answered, for release 0.3.0.
     #[serde(default)]
     unanswered: Vec<u64>,
+    #[serde(default)]
+    hosts: Option<SavedHosts>,
+    /// The tracker's clock at its last step, and that time in ms since the Unix epoch.
+    #[serde(default)]
+    pub(super) clock: Option<(Clock, u64)>,
     /// Release 0.2.0 keeps the incidents of jobs and paths apart, and without members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     jobs: Vec<Incident>,
@@ -34,10 +40,16 @@ struct SavedIncident {
     incident: Incident,
     affected: Vec<u64>,
     recovering: Vec<u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    well_since: BTreeMap<u64, Clock>,
 }
 
 impl SavedIncidents {
-    pub(super) fn new(open: &[OpenIncident], unanswered: Vec<u64>) -> Self {
+    pub(super) fn new(
+        open: &[OpenIncident],
+        hosts: SavedHosts,
+        clock: Option<(Clock, u64)>,
+    ) -> Self {
         let save = |open: &OpenIncident| {
             let keys = |is_affected: bool| {
                 let members = open.members.values();
@@ -50,11 +62,18 @@ impl SavedIncidents {
                 incident: Incident::clone(&open.incident),
                 affected: keys(true),
                 recovering: keys(false),
+                well_since: open
+                    .members
+                    .values()
+                    .filter_map(|own| Some((own.key, own.well_since?)))
+                    .collect(),
             }
         };
         Self {
             open: open.iter().map(save).collect(),
-            unanswered,
+            unanswered: hosts.unanswered(),
+            hosts: Some(hosts),
+            clock,
             ..Self::default()
         }
     }
@@ -76,21 +95,28 @@ impl SavedIncidents {
         self
     }
 
-    /// Returns the open incidents, and the keys of hosts that have never answered.
-    pub(super) fn restore(self) -> (Vec<OpenIncident>, HashSet<u64>) {
+    /// Returns the open incidents, and what is known of hosts.
+    pub(super) fn restore(self) -> (Vec<OpenIncident>, SavedHosts) {
         let migrated = self.jobs.into_iter().chain(self.mesh).map(migrate);
         let all = self.open.into_iter().chain(self.later).chain(migrated);
         let known = all.filter(|saved| saved.incident.headline.is_known());
         let open = known.map(|saved| {
+            let well_since = &saved.well_since;
             let members = |keys: Vec<u64>, is_affected| {
-                let member = move |key| Member::new(key, Clock::ZERO, is_affected);
+                let member = move |key| Member {
+                    well_since: well_since.get(&key).copied(),
+                    ..Member::new(key, is_affected)
+                };
                 keys.into_iter()
                     .map(move |key| (Subject::Key(key), member(key)))
             };
             let members = members(saved.affected, true).chain(members(saved.recovering, false));
             OpenIncident::restore(saved.incident, members.collect())
         });
-        (open.collect(), self.unanswered.into_iter().collect())
+        let hosts = self
+            .hosts
+            .unwrap_or_else(|| SavedHosts::of_unanswered(&self.unanswered));
+        (open.collect(), hosts)
     }
 }
 
@@ -104,5 +130,6 @@ fn migrate(incident: Incident) -> SavedIncident {
         incident,
         affected,
         recovering,
+        well_since: BTreeMap::new(),
     }
 }

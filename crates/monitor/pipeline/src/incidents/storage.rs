@@ -108,6 +108,8 @@ pub struct IncidentStorage {
     is_writing: bool,
     /// The open incidents of the last write; `None`: it failed, or had paths.
     saved: Option<Vec<Arc<Incident>>>,
+    /// The tracker's revision at the last write.
+    revision: u64,
     unsaved: Vec<Arc<Incident>>,
     last: Instant,
 }
@@ -136,6 +138,7 @@ impl IncidentStorage {
             readable_by,
             is_writing: false,
             saved,
+            revision: 0,
             unsaved: Vec::new(),
             last: Instant::now(),
         })
@@ -160,7 +163,7 @@ impl IncidentStorage {
     /// Saves the last state when the monitor ends.
     pub fn save_last(&mut self, tracker: &Tracker, paths: &dyn Fn() -> SavedPaths) {
         self.wait(WRITE_TIMEOUT);
-        // Hosts that are still booting are saved too, and change no incident.
+        // The next run continues the tracker's clock.
         self.saved = None;
         if self.begin(tracker, paths) {
             self.wait(WRITE_TIMEOUT);
@@ -173,7 +176,12 @@ impl IncidentStorage {
             return false;
         }
         let (open, paths) = (tracker.open(), paths());
-        if self.unsaved.is_empty() && paths.is_empty() && self.saved.as_ref() == Some(&open) {
+        let is_same = std::mem::replace(&mut self.revision, tracker.revision()) == self.revision;
+        if is_same
+            && self.unsaved.is_empty()
+            && paths.is_empty()
+            && self.saved.as_ref() == Some(&open)
+        {
             return false;
         }
         // Paths change with each ping, and the file must not keep the last of them.

@@ -101,7 +101,13 @@ impl<'a> LiveView<'a> {
                 return Cut::None;
             };
             match self.overview.verdict(parent).state() {
-                State::Dead if self.overview.maintenance.contains_key(&parent) => Cut::Maintenance,
+                // A switch that is known dead may only ignore pings, so it covers no host.
+                State::Dead
+                    if (self.overview.maintenance.get(&parent))
+                        .is_some_and(|window| !window.is_until_up()) =>
+                {
+                    Cut::Maintenance
+                }
                 State::Dead => Cut::Outage,
                 State::Unknown => self.cut(parent),
                 _ => Cut::None,
@@ -216,7 +222,8 @@ impl FleetView for LiveView<'_> {
             self.flapping
                 .iter()
                 .chain(&self.disputed)
-                .chain(self.gray.conditions.keys()),
+                .chain(self.gray.conditions.keys())
+                .chain(self.overview.maintenance.keys()),
         );
         unwell
     }
@@ -233,6 +240,11 @@ impl FleetView for LiveView<'_> {
     fn has_answered(&self, host: TargetIndex) -> bool {
         let own = self.overview.reading(host);
         own.is_none_or(|own| !own.class.pinged || own.opinion().is_up())
+    }
+
+    fn has_ever_answered(&self, host: TargetIndex) -> bool {
+        let is_up = self.overview.verdict(host).state().is_up();
+        is_up || (self.overview.reading(host)).is_some_and(|own| own.pongs() > 0)
     }
 
     fn missed_by(&self, host: TargetIndex) -> Option<Arc<str>> {

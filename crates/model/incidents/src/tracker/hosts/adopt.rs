@@ -1,108 +1,254 @@
-//! Takes over the incidents of other monitors. They announce only headlines, so each monitor finds the members itself.
+//! Finds the hosts that belong to an incident that has already paged, here or on another monitor.
+//! Monitors announce only headlines, but by rule 4 the scope and the time imply the members.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
+use foldhash::HashMap;
 use probe_common::index::TargetIndex;
 
-use super::{assign::Assignment, sort, troubles::Trouble, waiting::Topic};
-use crate::{Headline, IncidentScope, Pattern, tracker::open::OpenIncident};
+use super::{
+    assign::{Assignment, Decision},
+    class_of, interval_of, sort,
+    troubles::Past,
+    waiting::{Need, Stage, Topic},
+};
+use crate::{
+    Headline, IncidentKind, IncidentScope, Pattern, Rule,
+    tracker::{
+        CATCH_UP, Clock,
+        open::OpenIncident,
+        thresholds::{MAX_SKEW, OUTAGE_INTERVALS},
+    },
+};
 
-/// A host can belong to an incident that opened this much before its verdict. For as long after an interruption, a monitor does
-/// not trust the times of its verdicts.
-const SLACK: Duration = Duration::from_mins(1);
+/// Returns whether a page reported at least half of a shared scope as down.
+fn reported_half(headline: &Headline) -> bool {
+    !headline.is_single() && (1..=2 * headline.down.max(headline.count)).contains(&headline.total)
+}
 
 impl Assignment<'_> {
-    pub fn adopt_offers(&mut self) {
-        let offers = self
-            .ledger
-            .offers
-            .iter()
-            .filter(|offer| offer.is_of_hosts());
-        let offers: Vec<_> = offers.cloned().collect();
-        let mut rest = &offers[..];
-        while let [first, ..] = rest {
-            // A monitor that was away cannot tell the waves of one scope apart. Each then gets all hosts, and so none ends early.
-            let is_same = |other: &&Headline| {
-                other.scope == first.scope
-                    || other.scope.is_unbounded() && first.scope.is_unbounded()
+    /// The contract's second exception: returns whether a host failed in time to belong to a page.
+    fn failed_with(&self, headline: &Headline, opened: Clock, host: TargetIndex) -> bool {
+        let intervals = OUTAGE_INTERVALS * u32::from(reported_half(headline));
+        let failed = self.hosts.troubles.get(host).and_then(|own| own.failed);
+        failed.is_none_or(|failed| failed <= opened + interval_of(self.fleet(), host) * intervals)
+    }
+
+    /// Returns whether a host may have failed at any time while this monitor was not watching. If
+    /// the guess that follows is wrong, the monitors that were watching page for the host.
+    fn is_undated(&self, host: TargetIndex) -> bool {
+        let watching = self.ledger.interrupted + CATCH_UP + interval_of(self.fleet(), host);
+        self.hosts.troubles.get(host).is_some_and(|own| {
+            own.history.past == Past::Unknown || own.failed.is_some_and(|failed| failed <= watching)
+        })
+    }
+
+    /// Returns for how long after a page the verdict on a host of its outage can arrive.
+    fn verdict_window(&self, host: TargetIndex) -> Duration {
+        class_of(self.fleet(), host).map_or(Duration::ZERO, |class| {
+            class.time_to_miss(class.policy.dead_after) + class.interval * OUTAGE_INTERVALS
+        })
+    }
+
+    /// Adds hosts to the incident of their outage, without a page.
+    pub fn join_paged_outages(&mut self) {
+        let (waiting, clock) = (self.hosts.waiting.iter(), self.ledger.clock);
+        let waiting = waiting.filter(|(_, own)| own.stage == Stage::Gathering && own.hold <= clock);
+        let (mut hosts, mut window) = (Vec::new(), Duration::ZERO);
+        let mut machines: HashMap<_, Vec<_>> = HashMap::default();
+        for (host, own) in waiting {
+            hosts.push(host);
+            machines
+                .entry(self.machine(&own.topic, host))
+                .or_default()
+                .push(host);
+            window = match own.need {
+                Need::Orphan | Need::StillDown => Duration::MAX,
+                _ => window.max(self.verdict_window(host)),
             };
-            let same;
-            (same, rest) = rest.split_at(rest.iter().take_while(is_same).count());
-            let members: Vec<_> = same.iter().map(|offer| self.members_of(offer)).collect();
-            for (offer, hosts) in same.iter().zip(members) {
-                let is_confirmed = hosts
-                    .iter()
-                    .any(|&host| self.hosts.troubles.symptom(host).is_some());
-                if is_confirmed && let Some(at) = self.ledger.adopt(|own| own.id == offer.id) {
-                    self.start(at, &hosts);
+        }
+        let recent = self.ledger.recent(window).filter(|(_, open)| {
+            !hosts.is_empty() && open.takes_hosts() && open.headline().is_of_hosts()
+        });
+        let mut recent: Vec<_> = recent.map(|(at, _)| at).collect();
+        recent.sort_by_key(|&at| self.ledger.open[at].headline().width());
+        for at in recent {
+            let (open, headline) = (&self.ledger.open[at], self.ledger.open[at].headline());
+            let mut members = if headline.is_single() {
+                let machine = open
+                    .affected()
+                    .next()
+                    .map(|own| self.machine(&Topic::of(headline), own));
+                machine
+                    .and_then(|machine| machines.get(&machine).cloned())
+                    .unwrap_or_default()
+            } else {
+                self.within(headline, &hosts)
+            };
+            members
+                .retain(|&host| self.hosts.reaches(headline, host) && self.belongs_to(open, host));
+            if !members.is_empty() {
+                self.join(at, &members);
+            }
+        }
+    }
+
+    fn belongs_to(&self, open: &OpenIncident, host: TargetIndex) -> bool {
+        let (headline, past) = (open.headline(), self.hosts.troubles.history(host).past);
+        let Some(own) = self
+            .hosts
+            .waiting
+            .get(host)
+            .filter(|_| open.member(host).is_none())
+        else {
+            return false;
+        };
+        // A firewall that rejects probes sends too few errors for all hosts behind it.
+        let is_rejected =
+            (headline.kind, own.topic.kind) == (IncidentKind::Down, IncidentKind::Zombie);
+        let is_recent = self.ledger.clock <= open.opened + self.verdict_window(host);
+        let was_missed = open.is_adopted && open.opened <= self.ledger.interrupted;
+        let has_one_cause = reported_half(headline)
+            || !headline.scope.is_unbounded() && headline.rule != Rule::Backoff;
+        match own.need {
+            _ if !own.topic.matches(headline) && !is_rejected => false,
+            _ if headline.pattern != Pattern::Outage => {
+                headline.pattern == Pattern::NeverAnswered && was_missed && past == Past::Unknown
+            }
+            _ if !own.topic.kind.is_outage() => {
+                let is_late = self.ledger.clock <= open.opened + self.verdict_window(host) / 4;
+                is_late || reported_half(headline) || own.need == Need::Orphan
+            }
+            _ if was_missed && past != Past::NeverAnswered && self.is_undated(host) => true,
+            _ if !self.failed_with(headline, open.opened, host) => false,
+            Need::NeverAnswered => is_recent && headline.rule == Rule::HalfUnanswered,
+            Need::Failure if past == Past::Unknown && headline.rule == Rule::ColdStart => is_recent,
+            Need::Failure => is_recent && has_one_cause,
+            Need::Orphan | Need::StillDown => has_one_cause,
+        }
+    }
+
+    /// Takes over the incidents of other monitors.
+    pub fn adopt_offers(&mut self) {
+        let (clock, before) = (self.ledger.clock, std::mem::take(&mut self.hosts.heard));
+        let mut offers = self.ledger.offers.clone();
+        offers.retain(|offer| offer.is_of_hosts() && offer.pattern != Pattern::Restarts);
+        let heard = |offer: &Headline| before.get(&offer.id).copied().unwrap_or(clock);
+        self.hosts.heard = offers
+            .iter()
+            .map(|offer| (offer.id.clone(), heard(offer)))
+            .collect();
+        // A monitor that was away cannot tell the incidents of one scope apart. Each then gets all
+        // hosts, and so none ends early.
+        for same in offers.chunk_by(|one, other| {
+            one.scope == other.scope || one.scope.is_unbounded() && other.scope.is_unbounded()
+        }) {
+            let found: Vec<_> = same
+                .iter()
+                .map(|own| self.reconstruct(own, heard(own)))
+                .collect();
+            for (offer, (decision, opened)) in same.iter().zip(found) {
+                let has_verdict = |&host: &TargetIndex| self.hosts.troubles.symptom(host).is_some();
+                if (decision.hosts.iter().any(has_verdict) || !decision.removed.is_empty())
+                    && let Some(at) = self.ledger.adopt(|own| own.id == offer.id)
+                {
+                    self.start(at, &decision, opened);
                 }
             }
         }
-        self.place_orphans();
     }
 
-    fn members_of(&self, offer: &Headline) -> Vec<TargetIndex> {
-        let (topic, troubles) = (Topic::of(offer), &self.hosts.troubles);
-        let is_fresh = self.step.age_of(offer.opened) <= SLACK;
-        let waiting = self.hosts.waiting.of(&topic).filter(|&(host, own)| {
-            let is_undated = own.is_orphan
-                || own.since.unwrap_or(self.ledger.clock) <= self.ledger.interrupted + SLACK;
-            let is_in_time = troubles.symptom(host).map_or(is_fresh, |symptom| {
-                Duration::from_millis(symptom.since.saturating_sub(offer.opened)) <= SLACK
-            });
-            let is_booting = !own.is_alone
-                && own
-                    .hold
-                    .is_some_and(|hold| hold > self.ledger.clock + SLACK);
-            match offer.pattern {
-                Pattern::NeverAnswered => troubles.has_never_answered(host) || is_undated,
-                Pattern::Restarts => troubles.get(host).is_some_and(Trouble::may_be_restart),
-                _ => is_undated || is_in_time && !is_booting,
-            }
-        });
-        let mut hosts: Vec<_> = waiting.map(|(host, _)| host).collect();
+    /// Returns the decision behind another monitor's incident, and its time on this one's clock.
+    fn reconstruct(&self, offer: &Headline, heard: Clock) -> (Decision, Clock) {
+        let (topic, troubles, clock) = (Topic::of(offer), &self.hosts.troubles, self.ledger.clock);
+        let by_wall_clock = clock.saturating_sub(self.step.age_of(offer.opened));
+        let is_news =
+            heard > self.ledger.interrupted + CATCH_UP && heard <= by_wall_clock + MAX_SKEW;
+        let opened = if is_news { heard } else { by_wall_clock };
+        let is_member = |&host: &TargetIndex| {
+            let history = troubles.history(host);
+            let is_in_time =
+                self.failed_with(offer, opened, host) || !is_news && self.is_undated(host);
+            let has_booted = history.boot <= clock + CATCH_UP;
+            Topic::of_condition(troubles.condition(host)).as_ref() == Some(&topic)
+                && self.hosts.reaches(offer, host)
+                && match offer.rule {
+                    _ if offer.pattern == Pattern::NeverAnswered => {
+                        has_booted && history.past != Past::Answered
+                    }
+                    _ if offer.is_single() => true,
+                    Rule::NoneUp | Rule::HalfUnanswered | Rule::Unknown if !is_news => is_in_time,
+                    Rule::NoneUp => true,
+                    Rule::HalfUnanswered | Rule::Unknown => is_in_time && has_booted,
+                    _ => is_in_time && has_booted && history.past != Past::NeverAnswered,
+                }
+        };
+        let mut hosts = Vec::new();
         if let IncidentScope::Target(id) = &offer.scope {
-            // The host may already be in a wider incident here. The incident that names it must still continue after a failover.
-            let has_symptom = |&host: &TargetIndex| {
-                (troubles.symptom(host))
-                    .is_some_and(|own| (own.kind, &own.service) == (topic.kind, &topic.service))
-            };
-            hosts = self
-                .fleet()
-                .find(id)
-                .filter(has_symptom)
-                .into_iter()
-                .collect();
+            hosts.extend(self.fleet().find(id).filter(is_member));
+            let machine = hosts.first().map(|&host| self.machine(&topic, host));
+            let twins = machine.map(|_| self.hosts.waiting.select(&topic, |_| true));
+            let twins = twins.into_iter().flatten();
+            hosts.extend(
+                twins
+                    .filter(|&own| Some(self.machine(&topic, own)) == machine)
+                    .filter(is_member),
+            );
+        } else {
+            let mut candidates = self.hosts.waiting.select(&topic, |_| true);
+            // The hosts may be in another incident here. This one must still reach the leader's
+            // actions, and survive a failover.
+            let is_overdue = clock >= heard + CATCH_UP && offer.pattern == Pattern::Outage;
+            let counts_stale = matches!(offer.rule, Rule::NoneUp | Rule::HalfUnanswered);
+            if is_overdue || counts_stale {
+                let all = troubles.iter().map(|(host, _)| host);
+                candidates.extend(all.filter(|&host| {
+                    if troubles.has_never_answered(host) {
+                        counts_stale
+                    } else {
+                        is_overdue
+                    }
+                }));
+            }
+            candidates.retain(is_member);
+            sort(&mut candidates);
+            hosts = self.within(offer, &candidates);
+            if offer.pattern == Pattern::Outage {
+                hosts.extend(self.causes_of(&hosts, &candidates));
+            }
         }
-        let mut hosts = self.within(offer, &hosts);
         if !offer.absorbs.is_empty() {
-            let absorbed = (self.ledger.open.iter())
-                .filter(|open| offer.absorbs.contains(&open.headline().id));
+            let absorbed = self.ledger.open.iter();
+            let absorbed = absorbed.filter(|open| offer.absorbs.contains(&open.headline().id));
             hosts.extend(absorbed.flat_map(OpenIncident::affected));
         }
         sort(&mut hosts);
-        hosts
+        let mut decision = Decision::new(offer.rule, &topic, offer.scope.clone(), hosts);
+        if is_news && clock < heard + MAX_SKEW && offer.rule.counts_removed() {
+            let notified = self.hosts.audience_of(offer);
+            decision.removed = self.removed_in(&offer.scope);
+            decision.removed.retain(|(_, host)| {
+                host.audience.owner == notified.owner && host.audience.severity <= notified.severity
+            });
+        }
+        (decision, opened)
     }
 
-    /// Moves the hosts whose incident another monitor has ended into an open one that covers them, so that they do not page again.
-    fn place_orphans(&mut self) {
-        for topic in self.hosts.waiting.topics() {
-            let orphans = self
-                .hosts
-                .waiting
-                .of(&topic)
-                .filter(|(_, own)| own.is_orphan);
-            let mut orphans: Vec<_> = orphans.map(|(host, _)| host).collect();
-            if orphans.is_empty() {
-                continue;
-            }
-            for at in self.outages(&topic, |open| open.recovered.is_none()) {
-                let hosts = self.within(self.ledger.open[at].headline(), &orphans);
-                orphans.retain(|host| hosts.binary_search(host).is_err());
-                self.join(at, &hosts);
-                let open = &mut self.ledger.open[at];
-                open.paged += hosts.len() as u32;
-            }
-        }
+    /// Returns the `candidates` that the search adds to a scope: its parents, and their other hosts.
+    fn causes_of(&self, hosts: &[TargetIndex], candidates: &[TargetIndex]) -> Vec<TargetIndex> {
+        let domains = self.domains();
+        let mut parents: BTreeSet<_> = hosts
+            .iter()
+            .flat_map(|&own| domains.ancestors(own))
+            .collect();
+        parents
+            .retain(|&own| super::has(candidates, own) && domains.serves_mostly(own, hosts.len()));
+        let is_related = |&host: &TargetIndex| {
+            domains
+                .ancestors(host)
+                .chain([host])
+                .any(|own| parents.contains(&own))
+        };
+        candidates.iter().copied().filter(is_related).collect()
     }
 }

@@ -1,116 +1,224 @@
 //! Writes the headline and the evidence of a new incident of hosts.
 
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use probe_common::index::TargetIndex;
 
-use super::{assign::Assignment, troubles::Trouble, waiting::Topic};
+use super::{
+    assign::{Assignment, Decision},
+    has,
+    waiting::Topic,
+};
 use crate::{
-    Headline, IncidentKind, IncidentScope, Reference, Severity, text,
-    tracker::open::{OpenIncident, REFERENCES},
+    Headline, IncidentKind, IncidentScope, Pattern, Reference, Rule, Severity, text,
+    tracker::{
+        contract::Standing,
+        open::{OpenIncident, REFERENCES},
+        thresholds::MAX_NAMES,
+    },
 };
 
-/// A page names its hosts if there are at most this many, or if its scope does not tell which they are.
-pub(super) const FEW: usize = 8;
-
 impl Assignment<'_> {
-    /// Returns the headline for these hosts, without an id.
-    pub fn draft(&self, topic: &Topic, scope: IncidentScope, hosts: &[TargetIndex]) -> Headline {
-        let (Topic { kind, service }, step) = (topic, self.step);
+    /// Returns the headline for the hosts of one owner, without an id.
+    pub fn draft(&self, decision: &Decision) -> Headline {
+        let Decision {
+            rule,
+            topic,
+            scope,
+            hosts,
+            ..
+        } = decision;
+        let (kind, step, domains) = (topic.kind, self.step, self.domains());
+        let removed = || decision.removed.iter().map(|(_, host)| host);
         let measured = step
             .view
-            .measure(*kind, hosts)
-            .filter(|_| scope != IncidentScope::Other);
-        let usual = measured.and_then(|measured| measured.severity(&scope));
+            .measure(kind, hosts)
+            .filter(|_| *scope != IncidentScope::Other);
+        let usual = measured.and_then(|measured| measured.severity(scope));
         let usual = usual.unwrap_or(kind.default_severity());
         let severities = hosts
             .iter()
-            .map(|&host| step.settings.severity(self.fleet(), host, *kind, usual));
-        let domains = self.domains();
-        let extent = domains.extent(&scope);
-        let (mut total, mut labels) = domains.describe(&extent);
-        match &scope {
-            IncidentScope::Target(id) => {
-                labels.insert("target".to_owned(), id.target.to_string());
+            .map(|&host| step.settings.severity(self.fleet(), host, kind, usual));
+        let severities = severities.chain(removed().map(|host| host.audience.severity));
+        let severity = severities.max().unwrap_or(Severity::Info);
+        let (pattern, severity) = match (rule, scope) {
+            (Rule::Restarts, _) => (Pattern::Restarts, severity.min(Severity::Warning)),
+            (Rule::NeverAnswered, IncidentScope::Fleet) => {
+                (Pattern::NeverAnswered, severity.min(Severity::Warning))
             }
-            IncidentScope::Other => {}
-            _ => {
-                total += hosts
-                    .iter()
-                    .filter(|&&host| !domains.contains(&extent, host))
-                    .count() as u32;
-            }
+            _ => (Pattern::Outage, severity),
+        };
+
+        let (extent, mut inside) = (domains.extent(scope), hosts.clone());
+        inside.retain(|&host| scope.is_unbounded() || domains.contains(&extent, host));
+        let count = (hosts.len() + removed().len()) as u32;
+        let total = match scope {
+            IncidentScope::Target(_) => 1,
+            IncidentScope::Other => 0,
+            _ => domains.size(&extent) + count - inside.len() as u32,
+        };
+        // A dead parent outside the scope would take the scope's own labels away.
+        let mut labels =
+            self.shared_labels(if inside.is_empty() { hosts } else { &inside }, decision);
+        if pattern != Pattern::Outage || *scope == IncidentScope::Other && !kind.is_outage() {
+            // Any host of the scope may join later.
+            let shared = domains.shared_labels(&extent);
+            labels.retain(|name, _| {
+                shared.contains_key(name) || step.settings.owner_label.as_ref() == Some(name)
+            });
         }
+        if let IncidentScope::Target(id) = scope {
+            labels.insert("target".to_owned(), id.target.to_string());
+        }
+        let service = topic.service.as_deref().map(str::to_owned);
         labels.extend(
             service
-                .as_deref()
-                .map(|service| ("service".to_owned(), service.to_owned())),
+                .clone()
+                .map(|service| ("service".to_owned(), service)),
         );
-        let cause = measured.map(|measured| measured.to_string());
-        let cause = cause.or_else(|| self.cause(topic, &scope, total, hosts));
+        let cause = pattern.ticket().map(str::to_owned);
+        let cause = cause.or_else(|| measured.map(|measured| measured.to_string()));
         let symptoms = hosts
             .iter()
             .filter_map(|&host| self.hosts.troubles.symptom(host));
-        let since = symptoms.map(|own| own.since).fold(step.time, u64::min);
+        let times = symptoms
+            .map(|own| own.since)
+            .chain(removed().map(|host| host.since));
         Headline {
-            service: service.as_deref().map(str::to_owned),
+            service,
             total,
-            count: hosts.len() as u32,
-            cause: cause.unwrap_or_default(),
+            count,
+            cause: cause
+                .or_else(|| self.cause(decision, total))
+                .unwrap_or_default(),
             labels,
+            pattern,
+            rule: *rule,
             ..Headline::draft(
-                *kind,
-                scope,
-                severities.max().unwrap_or(Severity::Info),
-                since,
+                kind,
+                scope.clone(),
+                severity,
+                times.fold(step.time, u64::min),
                 step.time,
             )
         }
     }
 
-    fn cause(
+    /// Returns the labels that these hosts and the removed ones of a decision share, with `group`.
+    fn shared_labels(
         &self,
-        topic: &Topic,
-        scope: &IncidentScope,
-        total: u32,
         hosts: &[TargetIndex],
-    ) -> Option<String> {
-        let parent = self
-            .dead_parent(topic, hosts)
-            .and_then(|(parent, _)| self.fleet().target(parent));
-        if let Some(parent) = parent {
-            return Some(format!("behind {}", parent.label()));
+        decision: &Decision,
+    ) -> BTreeMap<String, String> {
+        let mut removed = decision.removed.iter().map(|(_, host)| &host.labels);
+        let mut shared = match hosts {
+            [] => removed.next().cloned().unwrap_or_default(),
+            _ => self.domains().labels_of(hosts),
+        };
+        for labels in removed {
+            shared.retain(|name, value| labels.get(name) == Some(value));
         }
-        if let IncidentScope::Target(id) = scope {
-            // With the other kinds the verdict is `up`, and its cause says nothing.
-            let is_telling = topic.kind.is_outage() || topic.kind == IncidentKind::Slow;
-            let cause = self.step.view.cause(self.fleet().find(id)?);
-            return cause.filter(|_| is_telling).map(|cause| cause.to_string());
-        }
-        if topic.kind == IncidentKind::Down
-            && hosts
-                .iter()
-                .all(|&host| self.hosts.troubles.has_never_answered(host))
-        {
-            return Some("none of them has answered yet".to_owned());
-        }
-        let is_part =
-            2 * hosts.len() < total as usize || hosts.len() <= FEW && hosts.len() < total as usize;
-        (topic.kind.is_outage() && is_part)
-            .then(|| format!("{}{}", text::NAMELY, self.names(hosts, FEW)))
+        shared
     }
 
-    /// Returns the names of the first `most` hosts.
-    pub fn names(&self, hosts: &[TargetIndex], most: usize) -> String {
-        let name = |&host| {
-            self.fleet()
-                .target(host)
-                .map(|target| target.label().to_string())
+    fn cause(&self, decision: &Decision, total: u32) -> Option<String> {
+        let Decision { topic, hosts, .. } = decision;
+        let parent = self
+            .dead_parent(topic, hosts)
+            .and_then(|(own, _)| self.fleet().target(own));
+        Some(match (&decision.scope, decision.rule, parent) {
+            (IncidentScope::Other, ..) => format!("newest: {}", self.names(decision)),
+            (.., Some(parent)) => format!("behind {}", parent.label()),
+            (IncidentScope::Target(id), ..) => {
+                // With the other kinds the verdict is `up`, and its cause says nothing.
+                let is_telling = topic.kind.is_outage() || topic.kind == IncidentKind::Slow;
+                let cause = self.step.view.cause(self.fleet().find(id)?);
+                cause.filter(|_| is_telling)?.to_string()
+            }
+            (_, Rule::NoneUp, _) => "no host of the group has been up for five minutes".to_owned(),
+            _ if !decision.removed.is_empty() => format!(
+                "{}{}; {} removed from the inventory while down",
+                text::NAMELY,
+                self.names(decision),
+                text::number(decision.removed.len() as u32)
+            ),
+            _ if topic.kind == IncidentKind::Down
+                && (hosts.iter()).all(|&host| self.hosts.troubles.history(host).is_new()) =>
+            {
+                "none of them has answered yet".to_owned()
+            }
+            _ => {
+                let (count, total) = (hosts.len(), total as usize);
+                let is_part = 2 * count < total || count <= MAX_NAMES && count < total;
+                let names = (topic.kind.is_outage() && is_part).then(|| self.names(decision));
+                format!("{}{}", text::NAMELY, names?)
+            }
+        })
+    }
+
+    /// Names the hosts that are news, and among them first those that may wait the least.
+    fn names(&self, decision: &Decision) -> String {
+        let fleet = self.fleet();
+        let mut targets: Vec<_> = decision
+            .hosts
+            .iter()
+            .filter_map(|&host| Some((host, fleet.target(host)?)))
+            .collect();
+        targets.sort_by_cached_key(|&(host, target)| {
+            let class = fleet.class_of(target);
+            let is_news = self.hosts.waiting.get(host).is_some();
+            (
+                Reverse(is_news),
+                class.incident_after + class.incident_backoff,
+            )
+        });
+        let name = |at: usize| match targets.get(at) {
+            Some((_, target)) => target.label().to_string(),
+            None => decision.removed[at - targets.len()].1.id.target.to_string(),
         };
         text::names(
-            hosts.iter().map(|host| name(host).unwrap_or_default()),
-            most,
+            (0..targets.len() + decision.removed.len()).map(name),
+            MAX_NAMES,
         )
+    }
+
+    /// Rule 4: adds how many hosts of the scope are down in all. For one host that is its group.
+    pub fn add_total(&self, draft: &mut Headline, own: &Decision, whole: &Decision) {
+        use Standing::{Announced, Stale, Unannounced, Unanswered};
+        let (census, number) = (&self.hosts.contract.census, text::number);
+        if let IncidentScope::Target(id) = &own.scope {
+            let name = &id.group;
+            let group = census.find(&IncidentScope::label("group", name));
+            if let Some(group) = group.map(|at| &census[at]).filter(|own| own.listed() > 1) {
+                let down = group
+                    .count(&[Unannounced, Unanswered, Announced, Stale])
+                    .max(1);
+                draft.tally = format!(
+                    "now {} of {} down in {name}",
+                    number(down),
+                    number(group.listed())
+                );
+            }
+        } else {
+            let domains = self.domains();
+            let extent = domains.extent(&own.scope);
+            let others = self.hosts.troubles.iter().filter(|&(host, trouble)| {
+                (trouble.is_out() || has(&whole.hosts, host))
+                    && (own.scope.is_unbounded() || domains.contains(&extent, host))
+                    && !has(&own.hosts, host)
+            });
+            draft.down = draft.count + others.count() as u32;
+            let total = Some(draft.total).filter(|&total| total > 0);
+            if draft.down > draft.count || total.is_none() {
+                let total = total.unwrap_or(domains.hosts).max(draft.down);
+                draft.tally = format!("now {} of {} down", number(draft.down), number(total));
+            }
+        }
+        // Alert rules show the cause, also those that users have copied from an earlier release.
+        let parts = [&*draft.cause, &draft.tally]
+            .into_iter()
+            .filter(|part| !part.is_empty());
+        draft.cause = parts.collect::<Vec<_>>().join("; ");
     }
 
     /// Returns the outermost dead parent that cuts off most of these hosts, and how many.
@@ -145,52 +253,19 @@ impl Assignment<'_> {
             .filter(|(_, count)| 2 * *count as usize >= hosts.len())
     }
 
-    /// Gives a new incident its evidence and its first members.
-    pub fn start(&mut self, at: usize, hosts: &[TargetIndex]) {
+    pub fn add_evidence(&mut self, at: usize, decision: &Decision) {
         let (fleet, headline) = (self.fleet(), self.ledger.open[at].headline());
-        let parent = self
-            .dead_parent(&Topic::of(headline), hosts)
-            .filter(|_| headline.pattern.ticket().is_none());
-        let (follows, measured) = (
-            self.earlier_parts(headline),
-            self.step.view.measure(headline.kind, hosts),
-        );
-        let absorbed =
-            (self.ledger.open.iter()).filter(|open| headline.absorbs.contains(&open.headline().id));
-        let has_parts = absorbed
-            .map(|open| u32::from(!open.headline().is_single()) + u32::from(open.wave.has_parts))
-            .sum::<u32>()
-            > 1;
-        let (is_spreading, age) = (
-            !headline.absorbs.is_empty(),
-            self.step.age_of(headline.opened),
-        );
-        let down_before = parent.map_or(0, |(parent, _)| self.down_before(parent, hosts));
-        let open = &mut self.ledger.open[at];
-        (open.wave.is_spreading, open.wave.has_parts) = (is_spreading, has_parts);
-        let incident = open.edit();
+        let parent = self.dead_parent(&decision.topic, &decision.hosts);
+        let parent = parent.filter(|_| headline.pattern.ticket().is_none());
+        let follows = self.earlier_parts(headline);
+        let measured = self.step.view.measure(headline.kind, &decision.hosts);
+        let incident = self.ledger.open[at].edit();
         (incident.follows, incident.measurement) = (follows, measured);
+        incident.evidence.elsewhere = decision.elsewhere;
         if let Some((parent, behind)) = parent {
             incident.evidence.parent = fleet.target(parent).map(|parent| fleet.id_of(parent));
-            (incident.evidence.behind, incident.down_before) = (behind, down_before);
+            incident.evidence.behind = behind;
         }
-        self.join(at, hosts);
-        // The wave of an adopted incident may be long over, and its growth is for the monitor that saw it to judge.
-        let open = &mut self.ledger.open[at];
-        open.wave.last_arrival = Some(open.began.saturating_sub(age));
-        open.paged = open.paged.max(hosts.len() as u32);
-    }
-
-    /// Counts the other hosts behind a dead parent that are out of service. Otherwise "76 of 81" reads as five survivors.
-    fn down_before(&self, parent: TargetIndex, hosts: &[TargetIndex]) -> u32 {
-        let domains = self.domains();
-        let is_other = |(host, trouble): &(TargetIndex, &Trouble)| {
-            trouble.out_since.is_some()
-                && self.hosts.waiting.get(*host).is_none()
-                && hosts.binary_search(host).is_err()
-                && domains.ancestors(*host).any(|own| own == parent)
-        };
-        self.hosts.troubles.iter().filter(is_other).count() as u32
     }
 
     /// Returns the open incidents that a new one includes, or that have most of their hosts in its scope.

@@ -4,39 +4,26 @@ use std::time::Duration;
 
 use probe_common::index::TargetIndex;
 
-use super::{Hosts, SIMULTANEOUS, class_of, draft::FEW, troubles::Troubles};
+use super::{Hosts, waiting::Topic};
 use crate::{
-    Headline, HostCondition, IncidentKind, IncidentScope, Measurement, Pattern, Severity,
+    Headline, HostCondition, IncidentKind, Measurement, Pattern, Rule, Severity,
     search::{Question, search},
     tracker::{
         Clock, Step,
         open::{Claim, Member, OpenIncident, Status, Subject},
+        thresholds::{
+            BACKOFF_QUIET, FLAP_DECAY, LOSS_FACTOR, MAX_GATHER, MAX_NAMES, MAX_SUCCESSORS,
+            MAX_TRACED, TRACE_TIME,
+        },
     },
 };
 
-/// Members that stay down get at most this many incidents of their own, since each pages. If they need more, the incident stays open.
-const MOST_SUCCESSORS: usize = 2;
-
-/// An incident that opens later than this after its first verdict consists of hosts that stayed down after an earlier incident.
-const LONGEST_DETECTION: Duration = Duration::from_mins(1);
-
-/// For how long a trace of a member may still arrive, and how many members are asked for one.
-const TRACE_TIME: Duration = Duration::from_mins(3);
-const TRACED: usize = 2_000;
-
-/// A host counts as flapping for at most 20 minutes after its last outage.
-const FLAP_DECAY: Duration = Duration::from_mins(25);
-
-/// How often the loss or delay of an incident is measured while its members stay the same. That reads every member.
-const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
-
-/// A part of a lossy scope has its own cause if it loses this many times as much as the rest.
-const LOSS_FACTOR: u32 = 3;
-
-/// A scope whose incident has reported that it went down repeatedly. The milder symptoms that this causes need no incident.
+/// Hosts whose incident has reported that they went down repeatedly. The milder symptoms that this
+/// causes need no incident.
 #[derive(Debug)]
 pub(super) struct Flap {
-    pub scope: IncidentScope,
+    /// In ascending order.
+    pub hosts: Vec<TargetIndex>,
     last: Clock,
 }
 
@@ -68,174 +55,137 @@ impl Hosts {
         open: &mut OpenIncident,
         clock: Clock,
     ) -> Vec<TargetIndex> {
-        let (incident, resolve_after) = (open.incident.clone(), step.settings.resolve_after);
-        let headline = &incident.headline;
-        let reading = Reading {
-            headline,
-            troubles: &self.troubles,
-            // A host that fails again after the recovery may have another cause.
-            doubts_relapse: headline.pattern != Pattern::Outage
-                || open.recovered.is_some() && !headline.is_single(),
-            has_flapped: has_flapped(open),
-            is_mixed: open.wave.is_mixed,
-        };
-        let mut touched =
-            open.refresh(
-                (clock, step.time),
-                resolve_after,
-                |subject, member| match subject {
-                    Subject::Host(host) if !self.newcomers.is_unjudged(host) => {
-                        reading.status(host, member)
-                    }
-                    _ => Status::Unclear,
-                },
-            );
-        let failing: Vec<_> = open
-            .affected()
-            .filter(|&host| reading.has_symptom(host))
-            .collect();
-        let leaving = match headline.pattern {
-            Pattern::Restarts => self.overdue(open, failing, clock),
-            Pattern::NeverAnswered | Pattern::Monitors => Vec::new(),
-            Pattern::Outage => {
-                self.count_repeats(open, (clock, step.time));
-                outgrown(step, open, failing, clock)
-            }
-        };
-        for &host in &leaving {
-            if let Some(member) = open.members.get_mut(&Subject::Host(host)) {
-                member.claim = Claim::Leaving;
-            }
+        let (incident, now) = (open.incident.clone(), (clock, step.time));
+        let (headline, has_flapped) = (&incident.headline, has_flapped(open));
+        if headline.pattern == Pattern::Restarts {
+            let end = open.wave.last_arrival.unwrap_or(clock) + BACKOFF_QUIET;
+            let status = if clock < end {
+                Status::Unclear
+            } else {
+                Status::Well
+            };
+            open.refresh(now, Duration::ZERO, |_, _| status);
+            open.review_at(end);
+            return Vec::new();
         }
-        touched.extend(leaving);
+        let is_group_down = headline.rule == Rule::NoneUp
+            && (self.contract.groups_with_none_up())
+                .any(|(group, due)| due <= clock && incident.groups.contains(group));
+        let mut has_removed = false;
+        let mut touched = open.refresh(now, step.settings.resolve_after, |subject, member| {
+            let Subject::Host(host) = subject else {
+                has_removed = true;
+                let departure = self.inventory.departed.0.get(&member.key);
+                return if is_group_down
+                    || member.is_affected && departure.is_some_and(|own| own.removed.is_some())
+                {
+                    Status::Failing
+                } else if self.fleet.unread.is_empty() || !member.is_affected {
+                    Status::Withdrawn
+                } else {
+                    Status::Unclear
+                };
+            };
+            self.status(headline, has_flapped, host, member)
+        });
+        if has_removed {
+            open.review_at(clock + MAX_GATHER);
+        }
+        if headline.pattern != Pattern::Outage {
+            return touched;
+        }
+        self.count_repeats(open, now);
+        let topic = Some(Topic::of(headline));
+        let mut failing: Vec<_> = open.affected().collect();
+        failing.retain(|&host| {
+            self.troubles.symptom(host).is_some()
+                && Topic::of_condition(self.troubles.condition(host)) == topic
+        });
+        let claim = if headline.kind.is_outage() {
+            Claim::StillDown
+        } else {
+            Claim::Leaving
+        };
+        for host in outgrown(step, open, failing, clock) {
+            (open.members.entry(Subject::Host(host))).and_modify(|member| member.claim = claim);
+            touched.push(host);
+        }
         if matches!(
             headline.kind,
             IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow
         ) {
             measure(step, open);
-            open.review_at(clock + MEASURE_INTERVAL);
+            open.review_at(clock + Duration::from_secs(1));
         }
         touched
     }
 
-    /// Counts how often most members went down again. They then belong to the incident again: the cause is the same.
-    fn count_repeats(&mut self, open: &mut OpenIncident, (clock, time): (Clock, u64)) {
-        let is_relapsed = |member: &Member| !member.is_affected && member.claim == Claim::Leaving;
-        let is_failing = |(host, member): &(TargetIndex, &Member)| {
-            member.is_affected
-                || is_relapsed(member)
-                    && self
-                        .troubles
-                        .symptom(*host)
-                        .is_none_or(|own| own.kind.is_outage())
+    /// Translates the condition of a host for one incident.
+    fn status(
+        &self,
+        headline: &Headline,
+        has_flapped: bool,
+        host: TargetIndex,
+        member: &Member,
+    ) -> Status {
+        let (kind, is_ticket) = (headline.kind, headline.pattern == Pattern::NeverAnswered);
+        let condition = match self.inventory.unjudged(host) {
+            Some(_) => &HostCondition::Unknown,
+            None => self.troubles.condition(host),
         };
-        let (failing, peak) = (
-            open.hosts().filter(is_failing).count() as u32,
-            open.incident.peak,
-        );
+        let unclear = if member.is_affected || !kind.is_outage() {
+            Status::Unclear
+        } else {
+            Status::Well
+        };
+        let Some(topic) = Topic::of_condition(condition) else {
+            let is_out = self
+                .troubles
+                .get(host)
+                .is_some_and(super::troubles::Trouble::is_out);
+            return match condition {
+                HostCondition::Maintenance => Status::Withdrawn,
+                // A host that was renamed or listed again keeps its state until its next verdict.
+                HostCondition::Unknown if is_out && kind.is_outage() && !is_ticket => {
+                    Status::Failing
+                }
+                HostCondition::Unknown => unclear,
+                _ => Status::Well,
+            };
+        };
+        match topic.kind {
+            _ if is_ticket && !self.troubles.has_never_answered(host) => Status::Well,
+            // Something worse hides whether it has recovered.
+            own if own < kind && !matches!(condition, HostCondition::Suspect(_)) => unclear,
+            own if own == kind && !topic.matches(headline) => Status::Well,
+            own if own.is_outage() && !self.reaches(headline, host) => Status::Unannounced,
+            own if own == kind || own == IncidentKind::Zombie && member.is_zombie => {
+                Status::Failing
+            }
+            IncidentKind::Flapping if has_flapped => Status::Well,
+            _ if matches!(condition, HostCondition::Suspect(_)) => Status::Well,
+            // A host that boots is a zombie until its services have started.
+            own => Status::Milder {
+                is_affected: own.is_outage(),
+            },
+        }
+    }
+
+    /// Counts how often most members went down again.
+    fn count_repeats(&mut self, open: &mut OpenIncident, (clock, time): (Clock, u64)) {
+        let (failing, peak) = (open.count() + open.incident.withdrawn, open.incident.peak);
         if !open.headline().kind.is_outage() || peak == 0 {
             return;
         }
         if 4 * failing < peak {
-            open.wave.has_ebbed = true;
-        } else if 2 * failing > peak && std::mem::take(&mut open.wave.has_ebbed) {
+            open.has_ebbed = true;
+        } else if 2 * failing > peak && std::mem::take(&mut open.has_ebbed) {
             let incident = open.edit();
             (incident.repeats, incident.repeated) = (incident.repeats + 1, time);
-            open.wave.last_arrival = Some(clock);
             if has_flapped(open) {
-                let scope = open.headline().scope.clone();
-                self.flaps.retain(|flap| flap.scope != scope);
-                self.flaps.push(Flap { scope, last: clock });
-            }
-        }
-        open.wave.is_relapsing = 2 * failing > peak;
-    }
-
-    /// Returns the hosts of a rolling restart that have not come back in time.
-    fn overdue(
-        &mut self,
-        open: &mut OpenIncident,
-        mut failing: Vec<TargetIndex>,
-        clock: Clock,
-    ) -> Vec<TargetIndex> {
-        let fleet = &*self.fleet;
-        let deadline = |host: TargetIndex| {
-            let (target, trouble) = (fleet.target(host)?, self.troubles.get(host)?);
-            let patience = self
-                .routines
-                .patience(&fleet.group_of(target).name, fleet.class_of(target));
-            Some(if trouble.is_overdue {
-                Clock::ZERO
-            } else {
-                trouble.out_since? + patience
-            })
-        };
-        let first = failing.iter().filter_map(|&host| deadline(host)).min();
-        // Hosts that went down together leave together, so that they are one incident.
-        let is_leaving = |host: &mut TargetIndex| {
-            let window = class_of(fleet, *host)
-                .map_or(Duration::ZERO, |class| class.interval * SIMULTANEOUS);
-            first.is_some_and(|first| first <= clock)
-                && deadline(*host).is_some_and(|own| own <= clock + window)
-        };
-        let leaving: Vec<_> = failing.extract_if(.., is_leaving).collect();
-        if let Some(next) = failing.into_iter().filter_map(deadline).min() {
-            open.review_at(next);
-        }
-        for &host in &leaving {
-            if let Some(trouble) = self.troubles.get_mut(host) {
-                trouble.is_overdue = true;
-            }
-        }
-        leaving
-    }
-}
-
-/// Translates the conditions of hosts for one incident.
-struct Reading<'a> {
-    headline: &'a Headline,
-    troubles: &'a Troubles,
-    doubts_relapse: bool,
-    has_flapped: bool,
-    is_mixed: bool,
-}
-
-impl Reading<'_> {
-    fn has_symptom(&self, host: TargetIndex) -> bool {
-        let headline = self.headline;
-        self.troubles.symptom(host).is_some_and(|own| {
-            (own.kind, own.service.as_deref()) == (headline.kind, headline.service.as_deref())
-                // A host that restarts passes through several symptoms.
-                || headline.pattern == Pattern::Restarts && own.kind.is_outage()
-                || self.is_mixed && own.kind == IncidentKind::Zombie
-        })
-    }
-
-    fn status(&self, host: TargetIndex, member: &Member) -> Status {
-        let (kind, condition) = (self.headline.kind, self.troubles.condition(host));
-        let is_failing = match condition {
-            HostCondition::Suspect(suspected) => *suspected == kind,
-            HostCondition::Silent => kind == IncidentKind::Down,
-            _ => self.has_symptom(host),
-        };
-        match condition {
-            _ if is_failing && self.doubts_relapse && !member.is_affected => Status::Relapsed,
-            _ if is_failing => Status::Failing,
-            HostCondition::Symptom(own)
-                if own.kind == IncidentKind::Flapping && self.has_flapped =>
-            {
-                Status::Well
-            }
-            // A host that boots is a zombie until its services have started: that is no second outage.
-            HostCondition::Symptom(own) if own.kind > kind => Status::Milder {
-                is_affected: own.kind.is_outage(),
-            },
-            // Something worse hides whether it has recovered.
-            HostCondition::Symptom(own) if own.kind < kind => Status::Unclear,
-            HostCondition::Silent | HostCondition::Unknown => Status::Unclear,
-            HostCondition::Maintenance => Status::Withdrawn,
-            HostCondition::Symptom(_) | HostCondition::Suspect(_) | HostCondition::Well => {
-                Status::Well
+                let hosts: Vec<_> = open.hosts().map(|(host, _)| host).collect();
+                self.flaps.retain(|flap| flap.hosts != hosts);
+                self.flaps.push(Flap { hosts, last: clock });
             }
         }
     }
@@ -286,15 +236,12 @@ fn has_escalated(step: &Step<'_>, open: &OpenIncident, members: &[TargetIndex]) 
 /// Returns whether a few narrower scopes explain the members that have not recovered.
 fn has_other_causes(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIndex]) -> bool {
     let (headline, peak) = (open.headline(), open.incident.peak as usize);
-    let is_of_stragglers = headline.count as usize <= FEW
-        && Duration::from_millis(headline.opened.saturating_sub(headline.since))
-            > step.settings.resolve_after.max(LONGEST_DETECTION);
-    // Its page has named the hosts, and another one would add nothing.
-    if stragglers.is_empty()
-        || peak <= 2
-        || is_of_stragglers
-        || headline.is_single() && open.incident.evidence.behind == 0
-    {
+    // Its page has named the hosts or has blamed no scope, so another one would add nothing.
+    let is_final = match headline.rule {
+        Rule::StillDown => headline.count as usize <= MAX_NAMES,
+        rule => matches!(rule, Rule::Backoff | Rule::NoneUp),
+    };
+    if stragglers.is_empty() || peak <= 2 || is_final || headline.is_single() {
         return false;
     }
     let question = Question {
@@ -303,12 +250,12 @@ fn has_other_causes(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIn
         topology: &step.settings.topology,
         is_plain: false,
         prefers_wider: true,
-        most: MOST_SUCCESSORS + 1,
+        most: MAX_SUCCESSORS + 1,
     };
     let (findings, singles) = search(&step.view.domains(), &question);
     // Scattered hosts get one incident together, which names them.
-    singles.len() <= (peak / 10).clamp(1, FEW)
-        && findings.len() + singles.len().min(1) <= MOST_SUCCESSORS
+    singles.len() <= (peak / 10).clamp(1, MAX_NAMES)
+        && findings.len() + singles.len().min(1) <= MAX_SUCCESSORS
         && findings
             .iter()
             .all(|finding| 2 * finding.size <= open.incident.peak)
@@ -374,7 +321,7 @@ pub(super) fn note_trace(step: &Step<'_>, open: &mut OpenIncident, clock: Clock)
         && open.headline().kind == IncidentKind::Down
         && open.incident.evidence.path.is_none()
     {
-        let path = (open.affected().take(TRACED))
+        let path = (open.affected().take(MAX_TRACED))
             .find_map(|host| Some(step.view.cause(host)?.path_end()?.to_string()));
         if path.is_some() {
             open.edit().evidence.path = path;

@@ -1,197 +1,145 @@
-//! Routine work is a ticket: hosts that restart in turn, and hosts that have never answered.
+//! Tickets for hosts that have never answered, and for hosts that came back unannounced.
 
 use std::collections::BTreeMap;
 
-use heartprobe_fleet::Origin;
+use heartprobe_fleet::{Fleet, Origin};
 use probe_common::index::TargetIndex;
 
 use super::{
-    assign::{Assignment, has_any},
-    routine::Routine,
-    simultaneous::LEAST_SIMULTANEOUS,
-    sort,
-    troubles::Trouble,
-    waiting::Topic,
+    assign::{Assignment, Decision},
+    group_of, has, sort,
+    waiting::{Need, Stage, Topic},
 };
-use crate::{Headline, IncidentScope, Pattern, Severity, search::Finding};
+use crate::{
+    IncidentScope, Rule,
+    tracker::{
+        Clock,
+        contract::is_emergency,
+        open::Subject,
+        thresholds::{BACKOFF_QUIET, MAX_SKEW, MAX_TYPOS, MIN_SHARED_HOSTS},
+    },
+};
 
-/// Up to this many configured hosts that never answered get an incident each, because they are probably typos.
-const MOST_TYPOS: usize = 2;
+/// The hosts that no ticket of restarts counts yet, by their keys.
+#[derive(Debug, Default)]
+pub(super) struct Restarts {
+    /// Since when unannounced hosts have been without a symptom.
+    expected: BTreeMap<u64, Clock>,
+    back: BTreeMap<u64, Clock>,
+    has_news: bool,
+}
 
-/// A scope pages if at least one in so many of its hosts has never answered. In a large fleet even a site with 3 % of stale
-/// entries differs significantly from one with 2 %, but that is not an outage.
-const LEAST_STALE_FRACTION: u32 = 5;
-
-impl Assignment<'_> {
-    /// Moves the hosts that restart in turn into the ticket of their group. It runs before and after [`Self::merge_simultaneous`].
-    pub fn join_restarts(
-        &mut self,
-        topic: &Topic,
-        findings: &mut Vec<Finding>,
-        singles: &mut Vec<TargetIndex>,
-        due: &[TargetIndex],
-        is_merged: bool,
-    ) {
-        let (fleet, clock) = (self.fleet(), self.ledger.clock);
-        let group_of = |host| {
+impl Restarts {
+    pub fn expect(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
+        (self.expected).extend(
             fleet
                 .target(host)
-                .map_or("", |target| &*fleet.group_of(target).name)
-        };
-        let mut failing: BTreeMap<&str, usize> = BTreeMap::new();
-        for &host in findings
-            .iter()
-            .flat_map(|finding| &finding.hosts)
-            .chain(&*singles)
-        {
-            let is_new = self
-                .hosts
-                .waiting
-                .get(host)
-                .is_some_and(|own| !own.is_alone);
-            *failing.entry(group_of(host)).or_default() += usize::from(is_new);
-        }
-        failing.retain(|group, &mut count| {
-            let routine = self
-                .hosts
-                .routines
-                .of(group, clock)
-                .filter(|routine| routine.is_established());
-            // After a restart or a failover only the ticket remembers the routine.
-            let usual = routine.map(Routine::batch_size).or_else(|| {
-                let ticket = self.ticket(
-                    Pattern::Restarts,
-                    &IncidentScope::label("group", group),
-                    None,
-                )?;
-                Some(self.ledger.open[ticket].incident.peak as usize)
-            });
-            // Far more hosts at once than before are an outage again.
-            usual.is_some_and(|usual| count <= 3 * usual + 2)
-        });
-        let is_routine = |&host: &TargetIndex| {
-            failing.contains_key(group_of(host))
-                && self
-                    .hosts
-                    .troubles
-                    .get(host)
-                    .is_some_and(Trouble::may_be_restart)
-        };
-        // A failure that hit many hosts of other groups at this moment also explains the hosts of a restarting group.
-        if singles.iter().filter(|host| !is_routine(host)).count() >= LEAST_SIMULTANEOUS
-            && !is_merged
-        {
-            return;
-        }
-        let is_batch = |finding: &mut Finding| {
-            finding.hosts.iter().all(is_routine)
-                && self.dead_parent(topic, &finding.hosts).is_none()
-        };
-        let mut restarting: Vec<_> = findings
-            .extract_if(.., is_batch)
-            .flat_map(|finding| finding.hosts)
-            .collect();
-        restarting.extend(singles.extract_if(.., |host| is_routine(host)));
-        restarting.retain(|host| due.binary_search(host).is_ok());
-        sort(&mut restarting);
-        for group in failing.keys() {
-            let hosts = restarting
-                .iter()
-                .copied()
-                .filter(|&host| group_of(host) == *group);
-            let hosts: Vec<_> = hosts.collect();
-            self.join_ticket(
-                topic,
-                Pattern::Restarts,
-                IncidentScope::label("group", group),
-                &hosts,
-            );
-        }
+                .map(|target| (fleet.key_of(target), clock)),
+        );
     }
 
-    fn ticket(
-        &self,
-        pattern: Pattern,
-        scope: &IncidentScope,
-        topic: Option<&Topic>,
-    ) -> Option<usize> {
-        self.ledger.open.iter().rposition(|open| {
-            let own = open.headline();
-            own.pattern == pattern
-                && own.scope == *scope
-                && topic.is_none_or(|topic| topic.matches(own))
+    pub fn note_up(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
+        let target = fleet.target(host).filter(|_| !self.expected.is_empty());
+        if let Some((key, _)) =
+            target.and_then(|own| self.expected.remove_entry(&fleet.key_of(own)))
+        {
+            self.back.insert(key, clock);
+            self.has_news = true;
+        }
+    }
+}
+
+impl Assignment<'_> {
+    fn unanswered(&self) -> Vec<TargetIndex> {
+        self.hosts.waiting.select(&Topic::DOWN, |own| {
+            own.need == Need::NeverAnswered && own.stage > Stage::Gathering
         })
     }
 
-    fn join_ticket(
-        &mut self,
-        topic: &Topic,
-        pattern: Pattern,
-        scope: IncidentScope,
-        hosts: &[TargetIndex],
-    ) {
-        let same_symptom = (pattern == Pattern::NeverAnswered).then_some(topic);
-        if let Some(at) = self.ticket(pattern, &scope, same_symptom) {
-            self.join(at, hosts);
-        } else if !hosts.is_empty() {
-            let draft = self.draft(topic, scope, hosts);
-            let ticket = Headline {
-                pattern,
-                severity: draft.severity.min(Severity::Warning),
-                cause: pattern.ticket().unwrap_or_default().to_owned(),
-                ..draft
-            };
-            self.create(ticket, hosts);
+    /// Rule 3, for the scopes that the search finds among hosts that have never answered.
+    pub fn unanswered_scopes(&self) -> Vec<Decision> {
+        let hosts = self.unanswered();
+        if hosts.len() < MIN_SHARED_HOSTS as usize {
+            return Vec::new();
         }
+        let findings = self.find(&Topic::DOWN, &hosts).0.into_iter();
+        let findings = findings.filter(|own| is_emergency(own.hosts.len() as u32, own.size));
+        findings
+            .map(|own| Decision::of(Rule::HalfUnanswered, &Topic::DOWN, own))
+            .collect()
     }
 
-    /// Assigns hosts that have never answered: a scope pages, a few in a written configuration alert by name, and the rest is a ticket.
-    pub fn explain_unanswered(&mut self, topic: &Topic, bad: &[TargetIndex], due: &[TargetIndex]) {
-        let (mut findings, mut singles) = self.find(topic, bad);
-        let is_scattered = |finding: &mut Finding| {
-            LEAST_STALE_FRACTION * (finding.hosts.len() as u32) < finding.size
-                && self.dead_parent(topic, &finding.hosts).is_none()
-        };
-        singles.extend(
-            findings
-                .extract_if(.., is_scattered)
-                .flat_map(|finding| finding.hosts),
-        );
-        sort(&mut singles);
-        for finding in findings
-            .iter()
-            .filter(|finding| has_any(&finding.hosts, due))
+    /// A few new hosts in the configuration file alert by name, and all others share a ticket.
+    pub fn never_answered(&self) -> Vec<Decision> {
+        let mut stale = self.unanswered();
+        if stale.is_empty() {
+            return Vec::new();
+        }
+        let mut written = stale.clone();
+        written.retain(|&host| {
+            (self.fleet().target(host)).is_some_and(|target| target.origin == Origin::Configured)
+        });
+        let decide = |scope, hosts| Decision::new(Rule::NeverAnswered, &Topic::DOWN, scope, hosts);
+        let mut typos = self.machines(&Topic::DOWN, &written);
+        if typos.len() > MAX_TYPOS {
+            typos.clear();
+        } else {
+            stale.retain(|&host| !has(&written, host));
+        }
+        let typos = typos
+            .into_iter()
+            .map(|hosts| decide(self.scope_of_machine(&hosts), hosts));
+        typos.chain([decide(IncidentScope::Fleet, stale)]).collect()
+    }
+
+    /// Counts the hosts that came back in a ticket of their group. The ticket holds no host back.
+    pub fn report_restarts(&mut self) {
+        let (fleet, clock, restarts) = (self.fleet(), self.ledger.clock, &mut self.hosts.restarts);
+        restarts
+            .expected
+            .retain(|_, since| clock < *since + MAX_SKEW);
+        if !std::mem::take(&mut restarts.has_news) {
+            return;
+        }
+        restarts
+            .back
+            .retain(|_, since| clock < *since + BACKOFF_QUIET);
+        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for host in self
+            .hosts
+            .restarts
+            .back
+            .keys()
+            .filter_map(|&key| fleet.find_key(key))
         {
-            self.place(topic, finding);
+            let key = (group_of(fleet, host), self.hosts.audience(host).owner);
+            groups.entry(key).or_default().push(host);
         }
-        let is_written = |hosts: &Vec<TargetIndex>| {
-            let target = self.fleet().target(hosts[0]);
-            target.is_some_and(|target| target.origin == Origin::Configured)
-        };
-        let machines = self.machines(topic, &singles);
-        let (mut typos, mut stale): (Vec<_>, Vec<_>) = machines.into_iter().partition(is_written);
-        if typos.len() > MOST_TYPOS || self.has_just_found_stale_hosts(topic, bad[0]) {
-            stale.append(&mut typos);
-        }
-        for hosts in typos.into_iter().filter(|hosts| has_any(hosts, due)) {
-            if let Some(at) = self.incident_of_machine(topic, &hosts) {
-                self.join(at, &hosts);
-            } else if self.ledger.has_room(self.step, true) {
-                self.create_single(topic, &hosts);
-            } else {
-                stale.push(hosts);
+        for ((group, _), mut hosts) in groups {
+            sort(&mut hosts);
+            let scope = IncidentScope::label("group", group);
+            let decision = Decision::new(Rule::Restarts, &Topic::DOWN, scope, hosts);
+            let (draft, hosts) = (self.draft(&decision), decision.hosts);
+            let known = self.standing_incident(&draft).or_else(|| {
+                self.ledger.adopt(|offer| {
+                    (offer.pattern, &offer.scope) == (draft.pattern, &draft.scope)
+                        && self.hosts.reaches(offer, hosts[0])
+                })
+            });
+            let is_enough = hosts.len() >= MIN_SHARED_HOSTS as usize;
+            let Some(at) = known.or_else(|| is_enough.then(|| self.ledger.create_distinct(draft)))
+            else {
+                continue;
+            };
+            let open = &mut self.ledger.open[at];
+            open.wave.last_arrival = Some(clock);
+            for target in hosts.iter().filter_map(|&host| fleet.target(host)) {
+                let key = fleet.key_of(target);
+                self.hosts.restarts.back.remove(&key);
+                open.edit().repeats += u32::from(open.add(Subject::Key(key), key, clock));
+                open.edit().repeated = self.step.time;
+                open.note_target(fleet, target);
             }
         }
-        let mut stale = stale.concat();
-        sort(&mut stale);
-        if has_any(&stale, due) {
-            self.join_ticket(topic, Pattern::NeverAnswered, IncidentScope::Fleet, &stale);
-        }
-    }
-
-    /// Returns whether the ticket of stale hosts is still filling, so that a host is only the last of them to be judged.
-    fn has_just_found_stale_hosts(&self, topic: &Topic, host: TargetIndex) -> bool {
-        let ticket = self.ticket(Pattern::NeverAnswered, &IncidentScope::Fleet, Some(topic));
-        ticket.is_some_and(|at| self.is_late(&self.ledger.open[at], host))
     }
 }

@@ -1,52 +1,139 @@
-//! The hosts that are not well, and since when.
+//! The hosts that are not well or have just been down, and since when.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use foldhash::HashMap;
+use heartprobe_fleet::Class;
 use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize};
 
+use super::class_of;
 use crate::{
     HostCondition, IncidentKind, Symptom,
-    tracker::{Clock, Step},
+    tracker::{
+        Clock, Step,
+        contract::Downtime,
+        thresholds::{MAX_GATHER, MEMORY},
+    },
 };
 
-/// What is known of a host since it was last well.
+/// Whether a host has ever answered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Past {
+    NeverAnswered,
+    /// It has been down since a start without history.
+    Unknown,
+    #[default]
+    #[serde(other)]
+    Answered,
+}
+
+/// What a host keeps when it is renamed or listed again, and across a restart.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct History {
+    pub past: Past,
+    /// Until when it may be booting; zero once it has been up.
+    #[serde(skip_serializing_if = "Duration::is_zero")]
+    pub boot: Clock,
+    pub downtime: Downtime,
+}
+
+impl History {
+    /// Returns whether the host has not been up since it was listed.
+    pub const fn is_new(&self) -> bool {
+        !self.boot.is_zero()
+    }
+
+    /// Returns when a host in a crash loop stops waiting for others. Each of its outages may be
+    /// shorter than that wait.
+    pub fn overdue(&self, class: &Class) -> Option<Clock> {
+        let overdue = self.downtime.reaches(class.incident_after + MAX_GATHER);
+        overdue.filter(|_| self.downtime.is_repeated())
+    }
+
+    pub const fn note_answer(&mut self) {
+        (self.past, self.boot) = (Past::Answered, Clock::ZERO);
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Trouble {
     pub condition: HostCondition,
-    /// Its last symptom, dated from its first appearance. A host behind a dead parent gets a new verdict when the parent returns.
+    /// Its last symptom, dated from its first appearance. A host behind a dead parent gets a new
+    /// verdict when the parent returns.
     pub symptom: Option<Symptom>,
-    /// Since when it has been out of service.
-    pub out_since: Option<Clock>,
-    /// For a host that has never answered: until when it may still be booting.
-    pub grace: Option<Clock>,
-    /// Whether its outage has a known cause, a dead parent or maintenance, and so says nothing about restarts.
-    pub is_explained: bool,
-    /// Whether it has been down too long for a restart.
-    pub is_overdue: bool,
+    /// When it missed the first ping of its outage.
+    pub failed: Option<Clock>,
+    pub history: History,
 }
 
 impl Trouble {
-    const WELL: Self = Self {
-        condition: HostCondition::Well,
-        symptom: None,
-        out_since: None,
-        grace: None,
-        is_explained: false,
-        is_overdue: false,
-    };
+    pub const fn new(condition: HostCondition, history: History) -> Self {
+        Self {
+            condition,
+            symptom: None,
+            failed: history.downtime.since(),
+            history,
+        }
+    }
 
-    /// Returns whether its outage can be a routine restart.
-    pub const fn may_be_restart(&self) -> bool {
-        !self.is_explained && !self.is_overdue
+    /// Returns whether its last verdict put it out of service.
+    pub const fn is_out(&self) -> bool {
+        self.history.downtime.since().is_some()
+    }
+
+    /// Returns whether it can be forgotten. The margin covers the time to detect a failure.
+    fn is_over(&self, clock: Clock, resolve_after: Duration) -> bool {
+        self.condition == HostCondition::Well
+            && !(self.history.downtime).counts_at(clock, resolve_after + MEMORY)
+    }
+
+    fn update(&mut self, step: &Step<'_>, class: &Class, clock: Clock) {
+        let since_first_miss = |pings| class.time_to_miss(pings).saturating_sub(class.interval);
+        let symptom = match &self.condition {
+            HostCondition::Unknown => return,
+            HostCondition::Silent => {
+                let missed = since_first_miss(u32::from(class.policy.critical_after).max(2));
+                self.failed.get_or_insert(clock.saturating_sub(missed));
+                return;
+            }
+            HostCondition::Symptom(symptom) => Some(symptom),
+            _ => None,
+        };
+        let is_same = |last: &Symptom| {
+            symptom.is_some_and(|own| (last.kind, &last.service) == (own.kind, &own.service))
+        };
+        self.symptom = (self.symptom.take().filter(is_same)).or_else(|| symptom.cloned());
+        let Some(outage) = symptom.filter(|symptom| symptom.kind.is_outage()) else {
+            self.failed = None;
+            self.history.downtime.end(clock);
+            if self.condition != HostCondition::Maintenance {
+                self.history.note_answer();
+            }
+            return;
+        };
+        let verdict = clock.saturating_sub(step.age_of(outage.since));
+        let mut missed = since_first_miss(class.policy.dead_after.max(2));
+        if outage.kind != IncidentKind::Down {
+            self.history.past = Past::Answered;
+        }
+        // Heartbeats do not follow the interval of pings.
+        if outage.service.is_some() || !class.services.is_empty() {
+            missed = missed.min(MAX_GATHER);
+        }
+        let failed = *self.failed.get_or_insert(verdict.saturating_sub(missed));
+        (self.history.downtime).begin(verdict, failed, step.settings.resolve_after);
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
-    all: HashMap<TargetIndex, Trouble>,
+    pub all: HashMap<TargetIndex, Trouble>,
     /// The hosts with the symptom `disputed`.
     pub disputed: BTreeSet<TargetIndex>,
+    next_sweep: Clock,
 }
 
 impl Troubles {
@@ -61,6 +148,10 @@ impl Troubles {
     pub fn condition(&self, host: TargetIndex) -> &HostCondition {
         self.get(host)
             .map_or(&HostCondition::Well, |trouble| &trouble.condition)
+    }
+
+    pub fn history(&self, host: TargetIndex) -> History {
+        self.get(host).map(|own| own.history).unwrap_or_default()
     }
 
     /// Returns the symptom that a host has now.
@@ -78,82 +169,64 @@ impl Troubles {
         }
     }
 
-    /// Returns whether a host is out of service, or in maintenance, which hides whether it is.
-    pub fn is_out(&self, host: TargetIndex) -> bool {
-        self.get(host).is_some_and(|trouble| {
-            trouble.out_since.is_some() || trouble.condition == HostCondition::Maintenance
-        })
-    }
-
     pub fn has_never_answered(&self, host: TargetIndex) -> bool {
-        self.get(host)
-            .is_some_and(|trouble| trouble.grace.is_some())
+        self.history(host).past == Past::NeverAnswered
     }
 
-    pub fn get_mut(&mut self, host: TargetIndex) -> Option<&mut Trouble> {
-        self.all.get_mut(&host)
-    }
-
-    pub fn mark_unanswered(&mut self, host: TargetIndex, grace: Clock) {
-        self.all.entry(host).or_insert(Trouble::WELL).grace = Some(grace);
-    }
-
-    /// Reads the condition of a host. If it has changed, returns what was known before.
-    pub fn read(&mut self, step: &Step<'_>, host: TargetIndex, clock: Clock) -> Option<Trouble> {
+    /// Reads the condition of a host, and returns whether it has changed.
+    pub fn read(&mut self, step: &Step<'_>, host: TargetIndex, clock: Clock) -> bool {
+        let Some(class) = class_of(step.view.fleet(), host) else {
+            return false;
+        };
         let condition = step.view.condition(host);
-        if condition == *self.condition(host) {
-            return None;
+        let mut is_changed = condition != *self.condition(host);
+        // Maintenance, or a pause of the tracker, can hide that a new host was up.
+        let may_hide = match &condition {
+            HostCondition::Symptom(own) => own.kind == IncidentKind::Down,
+            other => *other == HostCondition::Maintenance,
+        };
+        if let Some(own) = self
+            .all
+            .get_mut(&host)
+            .filter(|own| may_hide && own.history.is_new())
+            && step.view.has_ever_answered(host)
+        {
+            own.history.note_answer();
+            is_changed = true;
         }
-        let before = self.all.remove(&host).unwrap_or(Trouble::WELL);
-        self.disputed.remove(&host);
-        let mut next = before.clone();
-        match &condition {
-            HostCondition::Well => return Some(before),
-            HostCondition::Symptom(symptom) => {
-                let is_same =
-                    |last: &Symptom| (last.kind, &last.service) == (symptom.kind, &symptom.service);
-                next.symptom = next
-                    .symptom
-                    .filter(is_same)
-                    .or_else(|| Some(symptom.clone()));
-                if symptom.kind.is_outage() {
-                    let since = clock.saturating_sub(step.age_of(symptom.since));
-                    next.out_since.get_or_insert(since);
-                } else {
-                    next = Trouble {
-                        symptom: next.symptom,
-                        ..Trouble::WELL
-                    };
-                }
-                self.disputed
-                    .extend((symptom.kind == IncidentKind::Disputed).then_some(host));
-            }
-            HostCondition::Suspect(_) => next = Trouble::WELL,
-            HostCondition::Maintenance => next.is_explained = true,
-            HostCondition::Unknown | HostCondition::Silent => {}
+        if !is_changed {
+            return false;
         }
-        self.all.insert(host, Trouble { condition, ..next });
-        Some(before)
+        let trouble = (self.all.entry(host))
+            .or_insert_with(|| Trouble::new(HostCondition::Well, History::default()));
+        trouble.condition = condition;
+        trouble.update(step, class, clock);
+        if trouble.is_over(clock, step.settings.resolve_after) {
+            self.all.remove(&host);
+        }
+        if (self.symptom(host)).is_some_and(|own| own.kind == IncidentKind::Disputed) {
+            self.disputed.insert(host);
+        } else {
+            self.disputed.remove(&host);
+        }
+        true
     }
 
-    /// Renumbers the hosts, and returns those that were removed by their old numbers.
-    pub fn follow(
-        &mut self,
-        follow: impl Fn(TargetIndex) -> Option<TargetIndex>,
-    ) -> Vec<(TargetIndex, Trouble)> {
-        let mut removed = Vec::new();
-        for (host, trouble) in std::mem::take(&mut self.all) {
-            match follow(host) {
-                Some(host) => drop(self.all.insert(host, trouble)),
-                None => removed.push((host, trouble)),
-            }
+    /// Forgets the hosts that have long been well, now and then.
+    pub fn sweep(&mut self, clock: Clock, resolve_after: Duration) {
+        if self.next_sweep <= clock {
+            self.next_sweep = clock + MEMORY;
+            self.all.retain(|_, own| !own.is_over(clock, resolve_after));
+            self.all.shrink_to_fit();
         }
-        self.disputed = self
-            .disputed
-            .iter()
-            .filter_map(|&host| follow(host))
+    }
+
+    /// Renumbers the hosts, and drops the removed ones.
+    pub fn follow(&mut self, follow: impl Fn(TargetIndex) -> Option<TargetIndex>) {
+        let all = std::mem::take(&mut self.all).into_iter();
+        self.all = all
+            .filter_map(|(host, own)| Some((follow(host)?, own)))
             .collect();
-        removed.sort_unstable_by_key(|(host, _)| *host);
-        removed
+        self.disputed = self.disputed.iter().copied().filter_map(follow).collect();
     }
 }

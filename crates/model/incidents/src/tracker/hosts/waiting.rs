@@ -1,18 +1,18 @@
-//! Hosts without an incident, and how long they wait for others that fail with them.
+//! Hosts without an incident, and the seconds for which they wait for others that fail with them.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use heartprobe_fleet::Class;
+use heartprobe_fleet::{Class, Fleet, TargetId};
 use probe_common::index::TargetIndex;
 
-use super::{SIMULTANEOUS, WAVE, detection_time, troubles::Trouble};
-use crate::{Headline, HostCondition, IncidentKind, tracker::Clock};
-
-/// All hosts of a failure are known when none has arrived for this long, or for their interval if that is shorter.
-const QUIET: Duration = Duration::from_millis(750);
-
-/// The wait for a failure that keeps growing, unless its hosts need longer to be noticed.
-const LONGEST_WAIT: Duration = Duration::from_secs(4);
+use super::troubles::{History, Past, Trouble};
+use crate::{
+    Headline, HostCondition, IncidentKind,
+    tracker::{
+        Clock,
+        thresholds::{GATHER_QUIET, MAX_GATHER},
+    },
+};
 
 /// A symptom, without its host and its time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,11 +22,27 @@ pub(super) struct Topic {
 }
 
 impl Topic {
+    pub const DOWN: Self = Self {
+        kind: IncidentKind::Down,
+        service: None,
+    };
+
     pub fn of(headline: &Headline) -> Self {
         Self {
             kind: headline.kind,
             service: headline.service.as_deref().map(Into::into),
         }
+    }
+
+    /// Returns the symptom that a host has, or is about to have.
+    pub fn of_condition(condition: &HostCondition) -> Option<Self> {
+        let (kind, service) = match condition {
+            HostCondition::Symptom(own) => (own.kind, own.service.clone()),
+            HostCondition::Silent => (IncidentKind::Down, None),
+            HostCondition::Suspect(kind) => (*kind, None),
+            _ => return None,
+        };
+        Some(Self { kind, service })
     }
 
     /// Returns whether an incident is about hosts with this symptom.
@@ -37,81 +53,123 @@ impl Topic {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    /// Other hosts of its outage may still be without a verdict.
+    Gathering,
+    /// The search for a shared cause is due.
+    Gathered,
+    /// It waits for its deadline.
+    Searched,
+}
+
+/// Why a host needs an incident.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    Failure,
+    NeverAnswered,
+    /// Another monitor has ended its incident.
+    Orphan,
+    /// The other hosts of its incident have recovered.
+    StillDown,
+}
+
 /// A host that no incident explains.
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
     pub topic: Topic,
+    pub need: Need,
+    pub stage: Stage,
     /// Since when it has waited with its symptom; `None`: it is only silent, or suspect.
     pub since: Option<Clock>,
-    /// Until then it opens no incident: it may be booting, or waits for `incident_after`.
-    pub hold: Option<Clock>,
-    /// Whether it was found to have failed alone.
-    pub is_alone: bool,
-    /// Whether another monitor has ended its incident.
-    pub is_orphan: bool,
+    /// Until then it may be booting, or has a milder symptom that a flapping scope explains.
+    pub hold: Clock,
     /// Whether a broken path explains it.
     is_covered: bool,
 }
 
+impl Candidate {
+    /// Returns whether the contract owes it a page at `clock`, or will after its verdict.
+    pub fn is_unannounced(&self, clock: Clock) -> bool {
+        self.topic.kind.is_outage()
+            && matches!(self.need, Need::Failure | Need::Orphan)
+            && self.hold <= clock
+    }
+
+    fn waited(&self, clock: Clock) -> Option<Duration> {
+        let since = self.since.filter(|_| self.is_unannounced(clock))?;
+        Some(clock.saturating_sub(since.max(self.hold)))
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
-    hosts: BTreeMap<TargetIndex, Candidate>,
+    pub hosts: BTreeMap<TargetIndex, Candidate>,
     /// When a host with each kind of symptom last arrived.
-    arrivals: [Clock; IncidentKind::ALL.len()],
+    arrivals: BTreeMap<IncidentKind, Clock>,
+    /// The longest of the waits that are over.
+    longest: Option<(Duration, TargetId)>,
 }
 
 impl Waiting {
-    /// Notes the trouble of a host; `None`: it has none that lacks an incident.
-    pub fn note(&mut self, host: TargetIndex, trouble: Option<&Trouble>, clock: Clock) {
+    /// Notes the trouble of a host that lacks an incident.
+    pub fn note(&mut self, host: TargetIndex, topic: Topic, trouble: &Trouble, clock: Clock) {
         let before = self.hosts.remove(&host);
-        let Some(trouble) = trouble else {
-            return;
-        };
-        let (kind, service, since) = match &trouble.condition {
-            HostCondition::Symptom(own) => (own.kind, own.service.clone(), Some(clock)),
-            HostCondition::Silent => (IncidentKind::Down, None, None),
-            HostCondition::Suspect(kind) => (*kind, None, None),
-            HostCondition::Well | HostCondition::Maintenance | HostCondition::Unknown => return,
-        };
-        let topic = Topic { kind, service };
-        let candidate = if let Some(before) = before.filter(|before| before.topic == topic) {
-            Candidate {
-                since: since.map(|now| before.since.unwrap_or(now)),
-                ..before
-            }
-        } else {
-            self.arrivals[kind as usize] = clock;
+        // A change from one kind of outage to another does not restart the wait.
+        let outage = before
+            .as_ref()
+            .filter(|own| own.topic.kind.is_outage() && trouble.is_out());
+        let since = outage.and_then(|own| own.since);
+        let before = before.filter(|own| own.topic == topic);
+        let mut own = before.unwrap_or_else(|| {
+            self.arrivals.insert(topic.kind, clock);
             Candidate {
                 topic,
+                need: Need::Failure,
+                stage: Stage::Gathering,
                 since,
-                hold: trouble.grace.filter(|&grace| grace > clock),
-                is_alone: false,
-                is_orphan: false,
+                hold: Clock::ZERO,
                 is_covered: false,
             }
+        });
+        own.hold = trouble.history.boot;
+        own.need = match own.need {
+            _ if trouble.history.past == Past::NeverAnswered => Need::NeverAnswered,
+            Need::Orphan => Need::Orphan,
+            _ => Need::Failure,
         };
-        self.hosts.insert(host, candidate);
-    }
-
-    pub fn mark_orphans(&mut self, orphans: &[TargetIndex]) {
-        for host in orphans {
-            self.hosts
-                .entry(*host)
-                .and_modify(|own| own.is_orphan = true);
+        // A dead host that answers a ping now and then is still out of service.
+        if matches!(trouble.condition, HostCondition::Symptom(_))
+            || trouble.is_out() && own.since.is_some()
+        {
+            own.since.get_or_insert(clock);
+        } else {
+            (own.since, own.stage) = (None, Stage::Gathering);
         }
+        self.hosts.insert(host, own);
     }
 
     /// Notes which hosts a broken path explains. Their wait starts again when it no longer does.
-    pub fn cover(&mut self, covered: &[TargetIndex], clock: Clock) {
+    /// Returns whether that has changed.
+    pub fn cover(&mut self, covered: &[TargetIndex], clock: Clock) -> bool {
+        let mut is_changed = false;
         for (host, own) in &mut self.hosts {
-            own.is_covered = covered.binary_search(host).is_ok();
-            if own.is_covered {
+            let is_covered = covered.binary_search(host).is_ok();
+            is_changed |= std::mem::replace(&mut own.is_covered, is_covered) != is_covered;
+            if is_covered {
                 own.since = Some(clock);
             }
         }
+        is_changed
     }
 
-    pub fn follow(&mut self, follow: impl Fn(TargetIndex) -> Option<TargetIndex>) {
+    pub fn follow(
+        &mut self,
+        old: &Fleet,
+        follow: impl Fn(TargetIndex) -> Option<TargetIndex>,
+        clock: Clock,
+    ) {
+        self.longest = self.longest(old, clock);
         let hosts = std::mem::take(&mut self.hosts).into_iter();
         self.hosts = hosts
             .filter_map(|(host, own)| Some((follow(host)?, own)))
@@ -122,26 +180,43 @@ impl Waiting {
         self.hosts.get(&host)
     }
 
-    pub fn get_mut(&mut self, host: TargetIndex) -> Option<&mut Candidate> {
-        self.hosts.get_mut(&host)
+    pub fn remove(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
+        let waited = self.hosts.remove(&host).and_then(|own| own.waited(clock));
+        if waited > self.longest.as_ref().map(|longest| longest.0) {
+            self.longest = waited.zip(fleet.target(host).map(|target| fleet.id_of(target)));
+        }
     }
 
-    pub fn remove(&mut self, host: TargetIndex) {
-        self.hosts.remove(&host);
+    /// Returns the longest time that a host has been unannounced.
+    pub fn longest(&self, fleet: &Fleet, clock: Clock) -> Option<(Duration, TargetId)> {
+        let waits = self
+            .iter()
+            .filter_map(|(host, own)| Some((own.waited(clock)?, host)));
+        let longest = waits.max();
+        let longest =
+            longest.and_then(|(time, host)| Some((time, fleet.id_of(fleet.target(host)?))));
+        longest.max(self.longest.clone())
     }
 
-    pub fn with_symptom(&self, kind: IncidentKind) -> impl Iterator<Item = TargetIndex> {
+    /// Returns the hosts that wait with a symptom, or are about to, in ascending order.
+    pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &Candidate)> {
         let hosts = self.hosts.iter();
-        hosts.filter_map(move |(&host, own)| {
-            (own.topic.kind == kind && own.since.is_some()).then_some(host)
-        })
+        hosts.filter_map(|(&host, own)| (!own.is_covered).then_some((host, own)))
+    }
+
+    /// Returns the `wanted` hosts with a symptom, in ascending order.
+    pub fn select(&self, topic: &Topic, wanted: impl Fn(&Candidate) -> bool) -> Vec<TargetIndex> {
+        let hosts = self
+            .iter()
+            .filter(|(_, own)| own.topic == *topic && wanted(own));
+        hosts.map(|(host, _)| host).collect()
     }
 
     /// Returns the symptoms that hosts wait with, the worst first.
     pub fn topics(&self) -> Vec<Topic> {
         let mut topics = Vec::new();
-        for own in self.hosts.values() {
-            if !own.is_covered && !topics.contains(&own.topic) {
+        for (_, own) in self.iter() {
+            if !topics.contains(&own.topic) {
                 topics.push(own.topic.clone());
             }
         }
@@ -149,56 +224,31 @@ impl Waiting {
         topics
     }
 
-    /// Returns the hosts that wait with a symptom, or are about to, in ascending order.
-    pub fn of(&self, topic: &Topic) -> impl Iterator<Item = (TargetIndex, &Candidate)> {
-        let hosts = self.hosts.iter();
-        hosts.filter_map(move |(&host, own)| {
-            (own.topic == *topic && !own.is_covered).then_some((host, own))
-        })
-    }
-
-    /// Returns when a host next needs a step. That is `clock` if a host only waits for others that may fail with it.
-    pub fn next_due(&self, clock: Clock) -> Option<Clock> {
-        let hosts = self
-            .hosts
-            .values()
-            .filter(|own| own.since.is_some() && !own.is_covered);
-        hosts.map(|own| own.hold.unwrap_or(clock).max(clock)).min()
-    }
-
-    /// Returns when a host has waited long enough for the scope of its failure to be visible; `None` if it has no symptom yet.
-    pub fn due(&self, own: &Candidate, class: &Class) -> Option<Clock> {
+    /// Returns when the scope of a host's failure is visible; `None` if it has no symptom yet.
+    pub fn gathered(&self, own: &Candidate, class: &Class, history: &History) -> Option<Clock> {
         let (since, kind) = (own.since?, own.topic.kind);
-        // Hosts that fail together are pinged up to an interval apart. By default all are critical before the first is dead.
+        // Hosts that fail together are pinged up to an interval apart. By default all are
+        // critical before the first is dead.
         let notice = match kind {
             IncidentKind::Down => {
                 let critical = class.time_to_miss(class.policy.critical_after.into());
-                let warning = detection_time(class).saturating_sub(critical);
-                class.interval.saturating_sub(warning) * 4 / 5
+                let warning = class.time_to_miss(class.policy.dead_after);
+                (class.interval).saturating_sub(warning.saturating_sub(critical)) * 4 / 5
             }
             // Another monitor may see that zones are cut apart, and needs time to say so.
-            IncidentKind::Disputed => class.interval.min(LONGEST_WAIT) * 2 + LONGEST_WAIT * 2,
-            _ => class.interval.min(LONGEST_WAIT) * 4 / 5,
+            IncidentKind::Disputed => class.interval.min(MAX_GATHER) * 2 + MAX_GATHER * 2,
+            _ => class.interval.min(MAX_GATHER) * 4 / 5,
         };
-        let complete = self.arrivals[kind as usize].max(since) + QUIET.min(class.interval);
-        let latest = since + LONGEST_WAIT.min(class.interval.max(QUIET));
-        Some(
-            complete
-                .min(latest)
-                .max(since + notice)
-                .max(own.hold.unwrap_or_default()),
-        )
-    }
-}
-
-impl Candidate {
-    /// Returns whether it is evidence for the scope of other failures at `clock`. An earlier failure says nothing about them.
-    pub fn is_evidence(&self, class: &Class, clock: Clock) -> bool {
-        let is_recent = self
-            .since
-            .is_some_and(|since| clock <= since + class.interval * WAVE);
-        self.hold
-            .is_none_or(|hold| hold <= clock + class.interval * SIMULTANEOUS)
-            || self.is_alone && is_recent
+        let last = self
+            .arrivals
+            .get(&kind)
+            .map_or(since, |&last| last.max(since));
+        let complete = last + GATHER_QUIET.min(class.interval);
+        let latest = since + MAX_GATHER.min(class.interval.max(GATHER_QUIET));
+        let gathered = complete.min(latest).max(since + notice);
+        let overdue = history
+            .overdue(class)
+            .map_or(gathered, |overdue| overdue.max(since));
+        Some(gathered.min(overdue).max(own.hold))
     }
 }

@@ -1,0 +1,125 @@
+//! Whether a host that is down has paged, and otherwise when it will.
+
+use std::sync::Arc;
+
+use foldhash::HashMap;
+use heartprobe_fleet::Fleet;
+use probe_common::index::TargetIndex;
+
+use crate::{Incident, Severity};
+
+/// Whether somebody has been notified of a host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PagingState {
+    /// A critical incident counts it.
+    Paged,
+    /// A less urgent incident counts it.
+    Ticket,
+    /// It is unannounced.
+    Waiting,
+    /// It is in maintenance, or may be booting.
+    Excused,
+}
+
+impl PagingState {
+    /// Returns its name in the API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Paged => "paged",
+            Self::Ticket => "ticket",
+            Self::Waiting => "waiting",
+            Self::Excused => "excused",
+        }
+    }
+}
+
+/// The paging state of one host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Paging {
+    /// Whether somebody has been notified.
+    pub state: PagingState,
+    /// Why, as a clause.
+    pub reason: String,
+    /// The deadline of a waiting host, ms since the Unix epoch.
+    pub due: Option<u64>,
+    /// The incident that counts the host.
+    pub incident: Option<Arc<Incident>>,
+    /// The severity of that incident, or of the one that a waiting host will get.
+    pub severity: Severity,
+}
+
+/// What a host waits for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Wait {
+    Gathering,
+    Deadline,
+    Backoff,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Entry {
+    Counted(Arc<Incident>),
+    Waiting(Wait, u64, Severity),
+    Maintenance,
+    Booting,
+}
+
+/// The paging states of all hosts that are out of service, at one moment.
+#[derive(Debug, Default)]
+pub struct PagingIndex {
+    pub(crate) fleet: Arc<Fleet>,
+    pub(crate) entries: HashMap<TargetIndex, Entry>,
+}
+
+impl PagingIndex {
+    /// Returns the state of the host with this [key](Fleet::key_of).
+    pub fn get(&self, key: u64) -> Option<Paging> {
+        let host = self.fleet.find_key(key)?;
+        let paging = |state, reason: &str, severity| Paging {
+            state,
+            reason: reason.to_owned(),
+            due: None,
+            incident: None,
+            severity,
+        };
+        let excused = |reason| paging(PagingState::Excused, reason, Severity::Info);
+        Some(match self.entries.get(&host)? {
+            Entry::Counted(incident) => {
+                let headline = &incident.headline;
+                let state = match headline.severity {
+                    Severity::Critical => PagingState::Paged,
+                    _ => PagingState::Ticket,
+                };
+                Paging {
+                    incident: Some(incident.clone()),
+                    ..paging(state, headline.rule.explanation(), headline.severity)
+                }
+            }
+            &Entry::Waiting(wait, due, severity) => {
+                let group = &self.fleet.group_of(self.fleet.target(host)?).name;
+                let sent = match severity {
+                    Severity::Critical => "pages",
+                    _ => "tickets",
+                };
+                let reason = match wait {
+                    Wait::Gathering => "the monitor is gathering the hosts of this outage",
+                    Wait::Deadline => "the host has not been down for incident_after yet",
+                    Wait::Backoff => &format!("group {group} is in backoff after three {sent}"),
+                };
+                Paging {
+                    due: Some(due),
+                    ..paging(PagingState::Waiting, reason, severity)
+                }
+            }
+            Entry::Maintenance => excused("the host or its dead parent is in maintenance"),
+            Entry::Booting => excused("the host is new, and has five minutes to boot"),
+        })
+    }
+
+    /// Returns the keys of the unannounced hosts.
+    pub fn waiting(&self) -> impl Iterator<Item = u64> {
+        let waiting = self.entries.iter();
+        let waiting = waiting.filter(|(_, entry)| matches!(entry, Entry::Waiting(..)));
+        waiting.filter_map(|(&host, _)| Some(self.fleet.key_of(self.fleet.target(host)?)))
+    }
+}

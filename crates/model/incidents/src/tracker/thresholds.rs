@@ -1,0 +1,67 @@
+//! The thresholds of incidents about hosts. None is learned.
+
+use std::time::Duration;
+
+// The paging contract.
+
+/// So many pages for a group within [`MEMORY`] start its backoff.
+pub const BACKOFF_PAGES: usize = 3;
+/// The backoff ends when no host of the group has died for this long.
+pub const BACKOFF_QUIET: Duration = Duration::from_mins(10);
+/// How long pages count towards a backoff or a spreading outage, and removed hosts for rule 3.
+pub const MEMORY: Duration = Duration::from_mins(30);
+/// The fewest hosts that are an emergency in a group, and in any other failure domain.
+pub const MIN_GROUP_HOSTS: u32 = 2;
+pub const MIN_SHARED_HOSTS: u32 = 3;
+/// So many hosts are an emergency if they are a tenth of their domain.
+pub const MANY_HOSTS: u32 = 100;
+/// After so many zones of a wider zone have paged, further ones page as the wider zone.
+pub const SPREADING_ZONES: usize = 3;
+/// Hosts that die within this many intervals can belong to one outage.
+pub const OUTAGE_INTERVALS: u32 = 12;
+/// A group pages when it has had no host up for this long.
+pub const NONE_UP: Duration = Duration::from_mins(5);
+/// How long a removed host is recognised if it is listed again.
+pub const RELISTING: Duration = Duration::from_hours(24);
+
+// Gathering the verdicts of one outage.
+
+/// An outage is complete when no host has joined it for this long.
+pub const GATHER_QUIET: Duration = Duration::from_millis(750);
+/// The longest wait for an outage that keeps growing.
+pub const MAX_GATHER: Duration = Duration::from_secs(4);
+/// The longest wait for the verdicts on silent hosts that share no scope.
+pub const MAX_VERDICT_WAIT: Duration = Duration::from_secs(11);
+
+// What an incident says.
+
+/// So many machines that fail within two intervals have one cause. Each 100,000 hosts add one.
+pub const MIN_SIMULTANEOUS: usize = 4;
+/// So many scopes that partly fail at once have one cause.
+pub const MIN_PARTIAL_SCOPES: usize = 3;
+/// How many hosts a page names.
+pub const MAX_NAMES: usize = 8;
+/// Hosts that stay down get at most this many incidents. Otherwise their incident stays open.
+pub const MAX_SUCCESSORS: usize = 2;
+/// Up to this many new configured hosts that do not answer alert by name, as probable typos.
+pub const MAX_TYPOS: usize = 2;
+/// For how long the trace of a member may still arrive, and how many members are asked for one.
+pub const TRACE_TIME: Duration = Duration::from_mins(3);
+pub const MAX_TRACED: usize = 2_000;
+
+// Milder symptoms.
+
+/// More unrelated hosts than this share the incident `other`, whatever `max_open` allows.
+pub const FLOOD_HOSTS: usize = 100;
+/// A host counts as flapping for at most 20 minutes after its last outage.
+pub const FLAP_DECAY: Duration = Duration::from_mins(25);
+/// One loss rate has another cause than a second if it is this many times as high.
+pub const LOSS_FACTOR: u32 = 3;
+
+// Bounds.
+
+/// By how much the clocks of two monitors, or the refreshes of two lists, may differ.
+pub const MAX_SKEW: Duration = Duration::from_mins(1);
+/// How many removed hosts are remembered, and how many of them count for rule 3.
+pub const MAX_DEPARTED: usize = 100_000;
+pub const MAX_REMOVED: usize = 10_000;
