@@ -1,9 +1,11 @@
 //! The guarantees, and the choice of scopes, in virtual time.
 
+mod contract;
 mod fleet;
 mod jobs;
 mod loss;
 mod messy;
+mod paging;
 mod routine;
 mod rules;
 mod scenarios;

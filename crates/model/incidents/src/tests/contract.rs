@@ -1,0 +1,205 @@
+//! Holds one or three monitors to the paging contract, in arbitrary histories.
+//! `HEARTPROBE_SEEDS=FIRST..END` selects others.
+
+mod checker;
+mod fleet;
+
+use std::{collections::BTreeMap, env, time::Duration};
+
+use heartprobe_time::Moment;
+use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng, seq::IndexedRandom as _};
+
+use self::{
+    checker::{Checker, Page},
+    fleet::RandomFleet,
+};
+use super::world::tracker;
+use crate::{Headline, Incident, IncidentSettings, Role, Severity, SeverityRule, Step, Tracker};
+
+/// The length of a history, in seconds.
+const LENGTH: u64 = 3_000;
+
+struct History {
+    random: SmallRng,
+    fleet: RandomFleet,
+    settings: IncidentSettings,
+    monitors: Vec<Tracker>,
+    leader: usize,
+    /// The monitor that is cut off from the others.
+    away: Option<usize>,
+    ended: BTreeMap<String, Headline>,
+    firing: BTreeMap<String, Page>,
+    checker: Checker,
+    /// Changes each page on its way to the pager, to test the checker.
+    garble: fn(&mut Page),
+}
+
+impl History {
+    fn new(seed: u64) -> Self {
+        let mut random = SmallRng::seed_from_u64(seed);
+        let has_owners = random.random_bool(0.25);
+        Self {
+            fleet: RandomFleet::new(&mut random, has_owners),
+            settings: IncidentSettings {
+                topology: vec!["site".into(), "rack".into()],
+                resolve_after: Duration::from_secs(*[0, 60, 300, 300].choose(&mut random).unwrap()),
+                max_open: *[2, 100, 100, 100].choose(&mut random).unwrap(),
+                owner_label: has_owners.then(|| "team".into()),
+                severities: vec![SeverityRule {
+                    groups: Vec::new(),
+                    labels: [("critical".into(), "0".into())].into(),
+                    kinds: Vec::new(),
+                    severity: Severity::Warning,
+                }],
+                ..IncidentSettings::default()
+            },
+            monitors: (0..[3, 1, 1][seed as usize % 3])
+                .map(|_| tracker(None, &[]))
+                .collect(),
+            leader: 0,
+            away: None,
+            ended: BTreeMap::new(),
+            firing: BTreeMap::new(),
+            checker: Checker::default(),
+            garble: |_| {},
+            random,
+        }
+    }
+
+    fn play(mut self) -> Result<(), String> {
+        let rate = *[0.005, 0.02, 0.02, 0.1].choose(&mut self.random).unwrap();
+        self.fleet.reload();
+        while self.fleet.now < LENGTH {
+            self.fleet.tick();
+            self.step();
+            self.checker.resolve_after = self.settings.resolve_after.as_secs();
+            let (now, hosts) = (self.fleet.now, &self.fleet.hosts);
+            (self.checker.check(now, hosts, &self.firing))
+                .map_err(|fault| format!("{fault} at {now}"))?;
+            if self.random.random_bool(rate) {
+                self.fleet.disturb(&mut self.random);
+            } else if now > 20 && self.random.random_bool(0.002) {
+                self.disturb_monitors();
+            }
+        }
+        Ok(())
+    }
+
+    /// In a cluster, the last monitor keeps its storage and its connection.
+    fn disturb_monitors(&mut self) {
+        let count = self.monitors.len();
+        let (number, event) = (
+            self.random.random_range(0..count),
+            self.random.random_range(0..8),
+        );
+        println!("{}: event {event} of monitor {number}", self.fleet.now);
+        self.checker.note_restart();
+        match event {
+            0 if count == 1 => {
+                (self.monitors[0], self.checker) = (tracker(None, &[]), Checker::default());
+                self.firing.clear();
+                self.fleet.forget();
+            }
+            0 if number + 1 < count => self.monitors[number] = tracker(None, &[]),
+            1 | 2 if number + 1 < count => (self.away, self.leader) = (Some(number), number + 1),
+            3 | 4 if count > 1 => (self.away, self.leader) = (None, number),
+            _ => {
+                let saved = serde_json::to_string(&self.monitors[number].save()).unwrap();
+                self.monitors[number] = tracker(serde_json::from_str(&saved).unwrap(), &[]);
+            }
+        }
+    }
+
+    fn step(&mut self) {
+        let mut peers = Vec::new();
+        for (number, monitor) in self.monitors.iter().enumerate() {
+            if self.monitors.len() > 1 && self.away != Some(number) {
+                let open = monitor.open().into_iter();
+                peers.extend(open.map(|own| {
+                    self.ended
+                        .get(&own.headline.id)
+                        .unwrap_or(&own.headline)
+                        .clone()
+                }));
+            }
+        }
+        for number in 0..self.monitors.len() {
+            let role = match self.monitors.len() {
+                1 => Role::Alone,
+                _ if self.away == Some(number) => Role::Unable,
+                _ if self.leader == number => Role::Leader,
+                _ => Role::Follower,
+            };
+            let now = self.fleet.now;
+            let changes = self.monitors[number].step(&Step {
+                view: &self.fleet,
+                settings: &self.settings,
+                now: Moment(now * 1_000_000_000),
+                time: now * 1_000,
+                role,
+                peers: &peers,
+            });
+            for own in changes.opened.iter().chain(&changes.ended) {
+                let (
+                    Headline {
+                        id, rule, ended, ..
+                    },
+                    page,
+                ) = (&own.headline, self.page(own));
+                println!("{now}: monitor {number}: {id} {rule:?} {ended:?} {page:?}");
+                // As in the shipped rules, one monitor opens an alert, and one ends it.
+                if ended.is_some() {
+                    self.ended.insert(id.clone(), own.headline.clone());
+                    self.firing.remove(id);
+                } else if !self.ended.contains_key(id) {
+                    self.firing.entry(id.clone()).or_insert(page);
+                }
+            }
+        }
+    }
+
+    fn page(&self, incident: &Incident) -> Page {
+        let mut page = Page {
+            time: self.fleet.now,
+            kind: incident.headline.kind.name(),
+            is_critical: incident.headline.severity == Severity::Critical,
+            owner: incident.headline.labels.get("team").cloned(),
+            text: incident.summary.clone(),
+            hosts: incident
+                .keys
+                .iter()
+                .map(|key| self.fleet.keys[key])
+                .collect(),
+        };
+        (self.garble)(&mut page);
+        page
+    }
+}
+
+#[test]
+fn contract_holds_in_arbitrary_histories() {
+    let seeds = env::var("HEARTPROBE_SEEDS").unwrap_or("0..120".to_owned());
+    let (first, end) = seeds.split_once("..").unwrap();
+    let faults = (first.parse().unwrap()..end.parse().unwrap())
+        .filter_map(|seed| Some(format!("seed {seed}: {}", History::new(seed).play().err()?)));
+    let faults: Vec<_> = faults.collect();
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+#[test]
+fn checker_notices_a_breach_of_each_rule() {
+    let notices = |rule: &str, breach: fn(&mut History)| {
+        let is_noticed = |seed| {
+            let mut history = History::new(seed);
+            breach(&mut history);
+            history.play().is_err_and(|fault| fault.starts_with(rule))
+        };
+        assert!((0..120).any(is_noticed), "{rule}");
+    };
+    notices("rule 1", |history| history.fleet.extra_waits = [15, 0]);
+    notices("rule 2", |history| history.fleet.extra_waits = [0, 15]);
+    notices("rule 3", |history| history.settings.topology.clear());
+    notices("rule 4", |history| {
+        history.garble = |page| page.text = page.text.replace("now ", "#")
+    });
+}
