@@ -1,7 +1,8 @@
-//! Messy weeks, from the outages to the pager. The oracle sees only the text of each page, and knows the true causes.
+//! Messy weeks, from the outages to the pager. They measure noise. The tests of the crate
+//! `incidents` hold the tracker to the paging contract.
 
 mod fleet;
-mod oracle;
+mod noise;
 mod pagers;
 mod week;
 
@@ -10,7 +11,7 @@ use std::env;
 use heartprobe_incidents::{IncidentSettings, replay::Replay, text::Locale};
 use heartprobe_time::calendar::TimeZone;
 
-use self::{oracle::Score, pagers::Pagers, week::Week};
+use self::{noise::Score, pagers::Pagers, week::Week};
 
 /// Plays one week, and returns the score of the pager that did worst.
 fn play(hosts: u32, seed: u64) -> Score {
@@ -38,7 +39,7 @@ fn play(hosts: u32, seed: u64) -> Score {
     let mut received: Vec<_> = pagers.received().collect();
     received.dedup_by_key(|(_, pages)| *pages);
     let scores = received.into_iter().map(|(name, pages)| {
-        let mut score = oracle::score(&week, pages);
+        let mut score = noise::score(&week, pages);
         for text in score.faults.iter_mut().chain(&mut score.noisy) {
             *text = format!("{hosts} hosts, seed {seed}, {name}: {text}");
         }
@@ -70,11 +71,12 @@ fn check(weeks: &[(u32, u64)]) {
         "{total_text}"
     );
     assert!(total.at_once.within(1) >= 0.9, "{total_text}");
+    assert!(total.racks.within(4) >= 0.9, "{total_text}");
     assert!(total.reboots.most() <= 5, "{total_text}");
 }
 
 #[test]
-fn messy_weeks_hide_no_outage_and_page_little() {
+fn messy_weeks_page_little() {
     check(&[(1_000, 3), (3_000, 1)]);
 }
 

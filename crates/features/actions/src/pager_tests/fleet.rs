@@ -130,10 +130,10 @@ impl Layout {
         fleet
     }
 
-    /// Returns the fleet with these hosts of the autoscaler.
+    /// Returns the fleet with these hosts of the autoscaler, whose last eight are always listed.
     pub fn fleet(&self, extra: &[u32]) -> Arc<Fleet> {
         let mut fleet = self.whole.clone();
-        for host in self.scaled().filter(|host| !extra.contains(host)) {
+        for host in self.scaled().take(12).filter(|host| !extra.contains(host)) {
             fleet.targets[host as usize] = None;
         }
         fleet.into()

@@ -34,6 +34,8 @@ pub enum Sort {
     /// Other hosts that fail at once.
     Burst,
     Steps,
+    /// One rack after another. By the contract, three page by name before their site does.
+    Racks,
     Reboot,
 }
 
@@ -208,7 +210,7 @@ impl Week {
                 let racks = (0..self.random.random_range(2..6))
                     .map(|step| (rack + step * sites) % (self.layout.racks / sites * sites));
                 (
-                    Sort::Steps,
+                    Sort::Racks,
                     (0..)
                         .zip(racks)
                         .map(|(step, rack)| (time + step * pause.min(50), whole(rack)))
@@ -267,7 +269,9 @@ impl Week {
     fn autoscale(&mut self) {
         for day in (BEGIN..END - DAY).step_by(DAY as usize) {
             let mut time = day + self.random.random_range(0..DAY / 4);
-            let mut listed: Vec<_> = self.layout.scaled().take(6).collect();
+            // A host that an outage has counted would get no time to boot on the next day.
+            let hosts = self.layout.scaled().skip((day / DAY % 2) as usize * 6);
+            let mut listed: Vec<_> = hosts.take(6).collect();
             self.reloads.push((time, listed.clone()));
             for host in listed.clone() {
                 self.outage(host, time..time + 60, false);

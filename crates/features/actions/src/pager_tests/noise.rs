@@ -1,4 +1,4 @@
-//! Judges the pages of a week by their text and the true causes. It knows nothing of the tracker.
+//! Counts the pages of each true cause, by their text alone.
 
 use std::fmt;
 
@@ -8,15 +8,8 @@ use super::{
     week::{Cause, Sort, Week},
 };
 
-/// The seconds within which a rack or a site pages, and within which any other outage does.
+/// The seconds within which a rack or a site pages.
 const RACK_DEADLINE: u64 = 22;
-const DEADLINE: u64 = 28;
-
-/// A death in a group that is rebooting pages once it is overdue.
-const REBOOT_DEADLINE: u64 = 900;
-
-/// A wave lasts so many seconds after its last strike.
-const WAVE: u64 = 60 + 16;
 
 /// How many pages each of some causes got.
 #[derive(Debug, Default)]
@@ -40,9 +33,8 @@ pub struct Score {
     pub shared: Counts,
     pub at_once: Counts,
     pub reboots: Counts,
-    /// The causes that struck inside the scope of a page while its outage was still spreading, and got no page of their own.
-    pub in_wave: usize,
-    /// Hidden outages, and pages without a cause.
+    pub racks: Counts,
+    /// Late racks and sites, and pages without a cause.
     pub faults: Vec<String>,
     /// The causes with more pages than their sort should have.
     pub noisy: Vec<String>,
@@ -50,9 +42,10 @@ pub struct Score {
 
 impl Score {
     pub fn add(&mut self, other: &Self) {
-        (self.pages, self.in_wave) = (self.pages + other.pages, self.in_wave + other.in_wave);
+        self.pages += other.pages;
         self.faults.extend_from_slice(&other.faults);
         self.noisy.extend_from_slice(&other.noisy);
+        self.racks.0.extend(&other.racks.0);
         self.all.0.extend(&other.all.0);
         self.shared.0.extend(&other.shared.0);
         self.at_once.0.extend(&other.at_once.0);
@@ -72,14 +65,14 @@ impl fmt::Display for Score {
         write!(
             f,
             "{} pages; at most three for {} causes, and for {} shared ones; one for {} that struck at once; \
-             at most {} for each of {} rolling reboots; {} causes joined a wave",
+             at most {} for each of {} rolling reboots; at most four for {} series of racks",
             self.pages,
             percent(&self.all, 3),
             percent(&self.shared, 3),
             percent(&self.at_once, 1),
             self.reboots.most(),
             self.reboots.0.len(),
-            self.in_wave
+            percent(&self.racks, 4),
         )
     }
 }
@@ -96,6 +89,7 @@ struct Reading<'a> {
 impl<'a> Reading<'a> {
     fn new((time, text): &'a Page) -> Self {
         let (scope, rest) = text.split_once(": ").unwrap();
+        let rest = rest.split("; ").next().unwrap();
         let is_single = scope.starts_with("target=") || scope.starts_with("service=");
         let names = match rest.split_once("namely ").or(rest.split_once("newest: ")) {
             _ if is_single => scope.split('/').nth(1).unwrap(),
@@ -142,16 +136,6 @@ impl<'a> Reading<'a> {
                     .contains(&(name, value.parse().unwrap())),
             })
     }
-
-    /// Returns whether it can be about most of these hosts. A sample is enough.
-    fn covers_most(&self, layout: &Layout, hosts: &[u32]) -> bool {
-        let sample = hosts.iter().step_by(hosts.len().div_ceil(50));
-        2 * sample
-            .clone()
-            .filter(|&&host| self.covers(layout, host))
-            .count()
-            > sample.count()
-    }
 }
 
 /// Returns the cause that a page is about: the one that has just struck its hosts, or else the one that keeps most of them down.
@@ -187,7 +171,8 @@ pub fn score(week: &Week, pages: &[Page]) -> Score {
         ..Score::default()
     };
     let mut own = vec![Vec::new(); week.causes.len()];
-    for page in &pages {
+    // The first page is that of the start without history, for the stale inventory.
+    for page in &pages[1..] {
         match cause_of(week, page) {
             Some(cause) => own[cause].push(page),
             None => score.faults.push(format!(
@@ -205,6 +190,7 @@ pub fn score(week: &Week, pages: &[Page]) -> Score {
         match cause.sort {
             Sort::Reboot => score.reboots.0.push(own.len() + 1),
             Sort::Single | Sort::Stuck => {}
+            Sort::Racks => score.racks.0.push(own.len()),
             Sort::Steps => score.shared.0.push(own.len()),
             Sort::Rack | Sort::Site | Sort::Burst => {
                 score.shared.0.push(own.len());
@@ -213,7 +199,7 @@ pub fn score(week: &Week, pages: &[Page]) -> Score {
         }
         if own.len()
             > match cause.sort {
-                Sort::Reboot => 4,
+                Sort::Reboot | Sort::Racks => 4,
                 Sort::Steps => 3,
                 _ => 1,
             }
@@ -232,30 +218,20 @@ pub fn score(week: &Week, pages: &[Page]) -> Score {
                     .collect::<Vec<_>>()
             ));
         }
-        if cause.sort == Sort::Reboot {
+        if matches!(cause.sort, Sort::Reboot | Sort::Racks) {
             continue;
         }
         score.all.0.push(own.len());
-        if is_announced(week, cause, &pages) {
-            continue;
-        }
-        if is_in_wave(week, cause, &pages) {
-            score.in_wave += 1;
-        } else {
-            let strikes: Vec<_> = cause
-                .strikes
-                .iter()
-                .map(|(time, hosts)| (time, hosts.len(), hosts[0]))
-                .collect();
-            let near = between(
-                &pages,
-                strikes[0].0.saturating_sub(300),
-                strikes[0].0 + REBOOT_DEADLINE,
-            );
-            let near: Vec<_> = near.iter().map(|page| (page.time, page.text)).collect();
+        let (start, hosts) = &cause.strikes[0];
+        let in_time = between(&pages, *start, start + RACK_DEADLINE);
+        let is_counted = |&host: &u32| in_time.iter().any(|page| page.covers(&week.layout, host));
+        if matches!(cause.sort, Sort::Rack | Sort::Site) && !hosts.iter().all(is_counted) {
+            let near = between(&pages, start - 1_800, start + 600).iter();
+            let near: Vec<_> = near.map(|page| (page.time, page.text)).collect();
             score.faults.push(format!(
-                "hidden: {:?} {strikes:?}; pages: {near:#?}",
-                cause.sort
+                "late: {} hosts from {} on at {start}: {near:#?}",
+                hosts.len(),
+                hosts[0]
             ));
         }
     }
@@ -265,63 +241,4 @@ pub fn score(week: &Week, pages: &[Page]) -> Score {
 fn between<'a, 'b>(pages: &'a [Reading<'b>], from: u64, to: u64) -> &'a [Reading<'b>] {
     &pages[pages.partition_point(|page| page.time < from)
         ..pages.partition_point(|page| page.time <= to)]
-}
-
-/// A cause is announced if a quarter of its first strike pages in time, a single host by name, and its pages give a quarter of its size.
-fn is_announced(week: &Week, cause: &Cause, pages: &[Reading<'_>]) -> bool {
-    let (layout, (start, first)) = (&week.layout, &cause.strikes[0]);
-    let is_rebooting = |other: &Cause| {
-        other.sort == Sort::Reboot
-            && !other.strikes.is_empty()
-            && (other.start..other.end + 1_200).contains(start)
-            && first
-                .iter()
-                .any(|&host| layout.group_of(host) == layout.group_of(other.strikes[0].1[0]))
-    };
-    let deadline = match cause.sort {
-        Sort::Rack | Sort::Site => RACK_DEADLINE,
-        _ if cause.sort == Sort::Stuck || week.causes.iter().any(is_rebooting) => REBOOT_DEADLINE,
-        _ => DEADLINE,
-    };
-    let in_time = between(pages, *start, start + deadline);
-    if let (Sort::Single | Sort::Stuck, &[host]) = (cause.sort, &first[..]) {
-        return in_time.iter().any(|page| page.named.contains(&host));
-    }
-    let covered = |host: &&u32| in_time.iter().any(|page| page.covers(layout, **host));
-    let last = cause.strikes.last().unwrap().0;
-    let about = between(pages, *start, last + deadline + 120)
-        .iter()
-        .filter(|page| {
-            cause
-                .strikes
-                .iter()
-                .any(|(_, hosts)| hosts.iter().take(50).any(|&host| page.covers(layout, host)))
-        });
-    let size: usize = cause.strikes.iter().map(|(_, hosts)| hosts.len()).sum();
-    4 * first.iter().take(50).filter(covered).count() >= first.len().min(50)
-        && 4 * about.map(|page| page.count).sum::<usize>() >= size
-}
-
-/// Returns whether a cause struck in the scope of a page while the cause of that page was still striking.
-fn is_in_wave(week: &Week, cause: &Cause, pages: &[Reading<'_>]) -> bool {
-    let (start, hosts) = &cause.strikes[0];
-    let others = week
-        .causes
-        .iter()
-        .filter(|other| !std::ptr::eq(*other, cause) && other.sort != Sort::Reboot);
-    others.into_iter().any(|other| {
-        let is_striking = other
-            .strikes
-            .iter()
-            .any(|(time, _)| (time.saturating_sub(16)..=time + WAVE).contains(start));
-        is_striking
-            && between(pages, other.strikes[0].0, start + DEADLINE)
-                .iter()
-                .any(|page| {
-                    page.covers_most(&week.layout, &other.strikes[0].1)
-                        && hosts
-                            .iter()
-                            .all(|&host| page.has_in_scope(&week.layout, host))
-                })
-    })
 }
