@@ -157,6 +157,7 @@ impl Hosts {
         let has_debts = gone
             .iter()
             .any(|(_, own)| own.history.downtime.since().is_some());
+        self.inventory.departed.expire(clock);
         self.inventory.departed.0.extend(gone);
         (self.fleet, self.settings) = (new.clone(), step.settings.clone());
         let follow = |host| follow(&old, new, host);
