@@ -24,7 +24,7 @@ const WITHIN: Duration = Duration::from_secs(40);
 const BEATS: &str = "127.0.0.1:9863";
 
 /// The token of a job that has come from healthchecks.
-const UUID: &str = "5bf66975-d4c7-4bf5-bcc8-b8d8a82ea278";
+pub const UUID: &str = "5bf66975-d4c7-4bf5-bcc8-b8d8a82ea278";
 
 fn beat(host: &str, job: &str, command: &[&str]) -> Command {
     let mut beat = heartprobe();
@@ -51,14 +51,14 @@ fn run(net: &Net, mut beat: Command) -> (Option<i32>, String) {
 }
 
 #[track_caller]
-fn until_job(daemon: &Daemon<'_>, name: &str, state: &str) -> Value {
+pub fn until_job(daemon: &Daemon<'_>, name: &str, state: &str) -> Value {
     let job = || json(daemon, &format!("jobs?name={name}"))["jobs"][0].clone();
     poll(WITHIN, || Some(job()).filter(|job| job["state"] == state))
         .unwrap_or_else(|| panic!("not {state}: {:#}\n{}", job(), daemon.log()))
 }
 
 /// Returns the program, which also listens for heartbeats by HTTP.
-fn listening() -> Command {
+pub fn listening() -> Command {
     let mut shell = Command::new("sh");
     shell
         .args([
@@ -70,7 +70,7 @@ fn listening() -> Command {
     shell
 }
 
-fn write_secrets(folder: &Path) {
+pub fn write_secrets(folder: &Path) {
     fs::write(
         folder.join("url-secret"),
         "0123456789abcdef0123456789abcdef\n",
@@ -93,7 +93,7 @@ fn path_of(namespace: &Namespace, folder: &Path, name: &str) -> String {
         .to_owned()
 }
 
-fn curl(namespace: &Namespace, path: &str) -> u16 {
+pub fn curl(namespace: &Namespace, path: &str) -> u16 {
     http::post(
         namespace,
         BEATS.parse().unwrap(),
@@ -232,6 +232,8 @@ fn output_of_a_selected_job_reaches_only_the_rule_that_asks() {
         added.contains(&format!("these are: job {HOST}/dump")),
         "{added}"
     );
+    let listed = printed(&net.monitor, "maintenance list");
+    assert!(listed.contains(&format!("job {HOST}/dump")), "{listed}");
     failing();
     assert_eq!(until_job(&daemon, "dump", "ok")["maintenance"], true);
 }
