@@ -83,6 +83,7 @@ mod simulate;
 mod simulation;
 mod stamp;
 mod storage_0_2_0;
+mod storage_0_3_0;
 mod tarball;
 mod top;
 mod trace;

@@ -45,11 +45,11 @@ fn released(name: &str) -> PathBuf {
         .join(name)
 }
 
-fn run(command: &mut Command) {
+pub fn run(command: &mut Command) {
     assert!(command.status().unwrap().success(), "{command:?}");
 }
 
-fn replace_in(file: &Path, old: &str, new: &str) {
+pub fn replace_in(file: &Path, old: &str, new: &str) {
     let text = fs::read_to_string(file).unwrap();
     assert!(text.contains(old), "{old}: {text}");
     fs::write(file, text.replace(old, new)).unwrap();
@@ -105,7 +105,7 @@ fn resume(net: &Net, files: tempfile::TempDir) -> (Process, Daemon<'_>) {
 
 /// Asserts that an answer has all that the released one had. It may have more fields.
 #[track_caller]
-fn assert_has(answer: &Value, released: &Value, place: &str) {
+pub fn assert_has(answer: &Value, released: &Value, place: &str) {
     match released {
         Value::Object(fields) => {
             for (name, field) in fields {
@@ -127,7 +127,7 @@ fn assert_has(answer: &Value, released: &Value, place: &str) {
 }
 
 /// Waits until a healthy host has been sent so many more pings.
-fn let_pings_pass(daemon: &Daemon<'_>, pings: u64) {
+pub fn let_pings_pass(daemon: &Daemon<'_>, pings: u64) {
     let sent = |scrape: &Scrape| scrape.pings("198.19.3.2").unwrap();
     let enough = sent(&daemon.scrape()) + pings;
     daemon.until("more pings", WITHIN, |scrape| sent(scrape) >= enough);
