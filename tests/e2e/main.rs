@@ -75,6 +75,7 @@ mod receive_outages;
 mod reload;
 mod reports;
 mod restarts;
+mod rolling_upgrade;
 mod same_targets;
 mod selectors;
 mod services;

@@ -5,6 +5,7 @@ mod lint;
 mod release;
 mod steps;
 mod suites;
+mod upgrade;
 
 use std::{panic::resume_unwind, path::Path, thread};
 
@@ -26,6 +27,8 @@ pub enum TestPart {
     Unit,
     /// The daemon in network namespaces; most of these tests need root
     E2e,
+    /// A rolling upgrade from the previous release, which is built from git, and a rollback; needs root
+    Upgrade,
     /// Two minutes of faults; needs root
     Soak,
     /// A short `cargo xtask simulate`
@@ -74,6 +77,9 @@ pub fn run(root: &Path, only: Option<TestPart>, full: bool) -> Result<()> {
             let title = format!("end-to-end tests with engine: {engine}");
             run.step(&title, |run| run.e2e_with(engine, check))?;
         }
+    }
+    if wants(TestPart::Upgrade) {
+        run.step("upgrade and rollback", TestRun::upgrade)?;
     }
     if wants(TestPart::Soak) {
         run.step("soak", TestRun::soak)?;
