@@ -1,5 +1,6 @@
-//! A target's address as the table and the programs hold it: 16 bytes, IPv4 as an IPv4-mapped IPv6 address
-//! (RFC 4291 §2.5.5.2), in two words in memory order, so that a comparison is two word compares.
+//! A target's address as the table and the programs hold it: 16 bytes, IPv4 as an IPv4-mapped IPv6
+//! address (RFC 4291 §2.5.5.2), in two words in memory order, so that a comparison is two word
+//! compares.
 
 use core::net::{IpAddr, Ipv6Addr};
 
@@ -38,7 +39,7 @@ impl Address {
         }
     }
 
-    /// Returns the address as the standard library has it: an IPv4-mapped one as IPv4.
+    /// Converts to an [`IpAddr`]. An IPv4-mapped address becomes IPv4.
     pub fn ip(self) -> IpAddr {
         let bits = (u64::from_be(self.0[0]) as u128) << 64 | u64::from_be(self.0[1]) as u128;
         Ipv6Addr::from_bits(bits).to_canonical()

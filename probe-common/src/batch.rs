@@ -1,8 +1,10 @@
-//! The pings that a prober hands to the transmit program, and the result of each: one batch for each CPU.
+//! The pings that a prober hands to the transmit program, and the result of each: one batch for
+//! each CPU.
 //!
-//! The prober writes the targets and runs the program, which takes them one by one on the same CPU, so no lock is needed.
-//! The program records the ping that it opened for each target. Two programs at the kernel's tracepoints then record what
-//! the interface did with it, so that a ping that never left does not count as sent:
+//! The prober writes the targets and runs the program, which takes them one by one on the same CPU,
+//! so no lock is needed. The program records the ping that it opened for each target. Two programs
+//! at the kernel's tracepoints then record what the interface did with it, so that a ping that
+//! never left does not count as sent:
 //!
 //! ```text
 //! due       a b c d e f g h              e has no next hop: it got no ping
@@ -18,16 +20,16 @@ use crate::{
     word::AtomicU32,
 };
 
-/// The most targets in a batch: it then fills four pages.
+/// The maximum number of targets in a batch, which then fills four memory pages.
 pub const MAX_TARGETS: usize = 1020;
 
-/// Stands for no target: the frame leaves as user space made it, to test whether the interface accepts it.
+/// A placeholder target. Its frame is redirected unchanged, to test whether the driver accepts it.
 pub const TRIAL: TargetIndex = TargetIndex(u32::MAX);
 
 /// Bytes of metadata in front of a live frame, by which the program recognises it.
 pub const LIVE_MARK: usize = 4;
 
-/// The most frames that the kernel hands to an interface at a time (`DEV_MAP_BULK_SIZE` of net/xdp.h).
+/// The maximum number of frames per call of `ndo_xdp_xmit` (`DEV_MAP_BULK_SIZE` of net/xdp.h).
 const BULK: u32 = 16;
 
 /// One CPU's pings.
@@ -53,7 +55,7 @@ const _: () = assert!(size_of::<Batch>() == 4 * 4096);
 pub struct Ping {
     target: AtomicU32,
     seq: AtomicU32,
-    /// Why the interface dropped it: an errno, 0 = it did not.
+    /// The errno with which the driver dropped the ping, or 0.
     error: AtomicU32,
 }
 
@@ -86,7 +88,7 @@ impl Default for Batch {
 
 /// The transmit program's side.
 impl Batch {
-    /// Returns the interface that all leave by.
+    /// Returns the egress interface of the batch.
     #[inline(always)]
     pub fn interface(&self) -> InterfaceIndex {
         InterfaceIndex(self.interface.load(Relaxed))
@@ -104,13 +106,13 @@ impl Batch {
         Some(TargetIndex(due.load(Relaxed)))
     }
 
-    /// Returns the place for the next ping.
+    /// Returns the entry for the next ping.
     #[inline(always)]
     pub fn free(&self) -> Option<&Ping> {
         self.pings.get(self.opened.load(Relaxed) as usize)
     }
 
-    /// Records a ping in the free place, just before its frame is handed to the interface.
+    /// Records a ping in the entry from [`Self::free`], just before its frame is redirected.
     #[inline(always)]
     pub fn record(&self, free: &Ping, target: TargetIndex, seq: u32) {
         free.target.store(target.0, Relaxed);
@@ -120,10 +122,10 @@ impl Batch {
     }
 }
 
-/// The tracepoints' side. They also see frames of others, but never while one of this batch is on its way: from the program
-/// to the interface nothing else that hands over frames runs on the CPU.
+/// The tracepoints' side. They also fire for other XDP programs, but never while frames of this
+/// batch are pending: nothing else redirects frames on this CPU between the program and the flush.
 impl Batch {
-    /// The interface took `sent` frames and dropped as many as `dropped` after them, for `errno`.
+    /// Records that the driver accepted `sent` frames, and dropped the next `dropped` with `errno`.
     #[inline(always)]
     pub fn settle(&self, sent: u32, dropped: u32, errno: u32) {
         let settled = self.settled.load(Relaxed);
@@ -141,7 +143,7 @@ impl Batch {
         self.settled.store(settled + sent + dropped, Relaxed);
     }
 
-    /// Removes the newest ping, which could not be handed to the interface, and returns its target and sequence number.
+    /// Removes the newest ping because its redirect failed. Returns its target and sequence number.
     #[inline(always)]
     pub fn refuse(&self, errno: u32) -> Option<(TargetIndex, u32)> {
         let newest = self.opened.load(Relaxed).wrapping_sub(1);
@@ -177,23 +179,23 @@ impl Batch {
         self.taken.load(Relaxed)
     }
 
-    /// Returns why a ping could not be handed to the interface: an errno, 0 = all were.
+    /// Returns the errno of the last failed redirect, or 0 if none failed.
     pub fn refusal(&self) -> u32 {
         self.refusal.load(Relaxed)
     }
 
-    /// Returns whether the interface has answered for every ping.
+    /// Returns whether the driver has reported a result for every ping.
     pub fn is_settled(&self) -> bool {
         self.settled.load(Relaxed) == self.opened.load(Relaxed)
     }
 
-    /// Returns what became of each of `targets`, with which the batch was filled.
+    /// Returns the result for each of `targets`, which must be the list given to [`Self::fill`].
     pub fn outcomes<'a>(
         &'a self,
         targets: &'a [TargetIndex],
     ) -> impl Iterator<Item = (TargetIndex, SendResult)> + 'a {
         let opened = self.opened.load(Relaxed) as usize;
-        // The pings are in the order of the targets that got one.
+        // The pings are in the order of `targets`, but some targets have none.
         let mut pings = self.pings.iter().take(opened).peekable();
         targets.iter().map(move |&target| {
             let is_its = |ping: &&Ping| ping.target.load(Relaxed) == target.0;

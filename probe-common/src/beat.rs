@@ -1,4 +1,4 @@
-//! The rules by which a beat is judged: one source for the XDP program and for the daemon's sockets.
+//! Validates and records beats. The eBPF programs and the daemon's sockets share this code.
 
 pub use crate::beat_fate::BeatFate;
 use crate::{
@@ -7,14 +7,14 @@ use crate::{
     wire::{Kind, Message, Packet},
 };
 
-/// How many beats met each [`BeatFate`]: `[fate as usize]`.
+/// Counts of beats, indexed by [`BeatFate`].
 pub type BeatFates = [u64; BeatFate::ALL.len()];
 
-/// The beat's sender has no session, or wants one with another timeout: that is for the daemon to decide.
+/// The sender has no open session, or requests another timeout. The daemon must handle the beat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoSession;
 
-/// A message that carries one of our keys' tags and is a beat.
+/// A beat with a valid tag.
 #[derive(Clone, Copy, Debug)]
 pub struct Beat {
     message: Message,
@@ -42,7 +42,8 @@ impl Beat {
         &self.message
     }
 
-    /// Returns whether the daemon has to see it: it asks for an ack, reports a failure, or announces a restart.
+    /// Returns whether the daemon has to see it: it asks for an ack, reports a failure, or
+    /// announces a restart.
     #[inline(always)]
     pub const fn is_for_daemon(&self) -> bool {
         let message = &self.message;
@@ -55,8 +56,8 @@ impl Beat {
         [self.message.received, self.message.sent]
     }
 
-    /// Records it in its service's row, if its sender has the session that is open there. `now` is the monotonic time (ns)
-    /// at which it was received.
+    /// Records the beat in its service's row, if its sender owns the open session. `now` is the
+    /// receive time, in ns of the monotonic clock.
     #[inline(always)]
     pub fn apply(&self, row: &Row, now: u64) -> Result<BeatFate, NoSession> {
         // The row may have been given to another service since its number was looked up.

@@ -1,22 +1,22 @@
-//! What became of a beat. Refusals carry it, so it is part of the wire format.
+//! The result of validating a beat. Refusals carry it, so it is part of the wire format.
 
-/// What became of a beat. The discriminant is its place in [`BeatFates`](crate::beat::BeatFates).
+/// The result of validating a beat. The discriminant indexes [`BeatFates`](crate::beat::BeatFates).
 #[repr(u32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BeatFate {
-    /// It counts.
+    /// Accepted.
     Ok = 0,
-    /// It had come before.
+    /// Already received.
     Duplicate = 1,
-    /// Too far behind the newest one, or of a sender that had ended before another began.
+    /// Older than the anti-replay window, or from a sender that has been replaced.
     Stale = 2,
     /// Wrong tag.
     Forged = 3,
     /// Not a beat at all: wrong length, magic or kind, or without an epoch.
     Malformed = 4,
-    /// Of a service that this monitor does not know.
+    /// For a service that this monitor does not know.
     Stranger = 5,
-    /// Of a second sender that beats under the same name, while the session of another one is open.
+    /// From a second sender with the same name, while the first sender's session is open.
     Rival = 6,
 }
 
@@ -50,7 +50,7 @@ impl BeatFate {
         Self::ALL.get(number as usize).copied()
     }
 
-    /// Returns whether the monitor has recorded the beat, now or before: then its sender may be told so.
+    /// Returns whether the monitor has recorded the beat, now or earlier, and may acknowledge it.
     pub const fn is_recorded(self) -> bool {
         matches!(self, Self::Ok | Self::Duplicate)
     }

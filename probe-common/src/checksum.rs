@@ -1,12 +1,12 @@
-//! The Internet checksum (RFC 1071) of what a program writes into a packet.
+//! The Internet checksum (RFC 1071), for packets that heartprobe builds or rewrites.
 //!
-//! Words are summed as they are in memory: the sum does not care for byte order (RFC 1071 §2 B), so a checksum of this
-//! module is stored as it is.
+//! The sum is independent of byte order (RFC 1071 §2 B). Words are therefore summed in memory
+//! order, and the result is stored without a byte swap.
 
 use crate::address::Address;
 pub use crate::sizes::{DATAGRAM, UDP_HEADER};
 
-/// UDP's number among the protocols of IP.
+/// The IP protocol number of UDP.
 pub const UDP: u8 = 17;
 
 /// A ones' complement sum of up to 2³¹ words.
@@ -28,7 +28,7 @@ impl Sum {
         self.with(!word)
     }
 
-    /// Returns the sum in 32 bits, as the kernel's helpers take it.
+    /// Folds the sum to 32 bits, which is the `__wsum` that BPF helpers take.
     #[inline(always)]
     pub const fn partial(self) -> u32 {
         let sum = (self.0 >> 32) + (self.0 & 0xffff_ffff);
@@ -44,11 +44,12 @@ impl Sum {
     }
 }
 
-/// Returns the UDP checksum (RFC 768, RFC 8200 §8.1) of a datagram of `length` bytes, whose payload has the sum `payload`. Over IPv4 and IPv6
-/// alike: an IPv4-mapped address has the sum of its IPv4 address, for 0xffff counts as nothing.
+/// Returns the UDP checksum (RFC 768, RFC 8200 §8.1) of a datagram of `length` bytes, whose payload
+/// has the sum `payload`. It also works for IPv4-mapped addresses, because their prefix 0xffff is
+/// zero in ones' complement.
 #[inline(always)]
 pub fn udp(ends: [(Address, u16); 2], length: u16, payload: Sum) -> u16 {
-    // The length stands both in the pseudo header and in the UDP header.
+    // The length occurs both in the pseudo-header and in the UDP header.
     let mut sum = payload
         .with((UDP as u16).to_be() as u64)
         .with(length.to_be() as u64)
@@ -57,16 +58,16 @@ pub fn udp(ends: [(Address, u16); 2], length: u16, payload: Sum) -> u16 {
         sum = sum.with(a).with(b).with(port.to_be() as u64);
     }
     match sum.checksum() {
-        // Zero would say that there is none.
+        // On the wire, 0 means that there is no checksum.
         0 => 0xffff,
         checksum => checksum,
     }
 }
 
-/// Returns what `checksum` becomes when a 16-bit word under it changes from `old` to `new` (RFC 1624, equation 3).
+/// Updates `checksum` for a 16-bit word that changes from `old` to `new` (RFC 1624, equation 3).
 #[inline(always)]
 pub const fn updated(checksum: u16, old: u16, new: u16) -> u16 {
-    // Complemented in 16 bits, so that no lane above them is set.
+    // Complement before widening, so that the upper 48 bits stay zero.
     Sum(!checksum as u64)
         .with(!old as u64)
         .with(new as u64)

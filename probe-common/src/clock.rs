@@ -1,17 +1,18 @@
-//! Compares a host's clock with the monitor's, and measures the delay of each direction, by the host's times in its pongs.
+//! Compares a host's clock with the monitor's, and measures the delay of each direction, by the
+//! host's times in its pongs.
 //!
-//! A ping leaves at t1 and its pong arrives at t4 by the monitor's clock; the host received it at t2 and answered at t3 by its own
-//! (RFC 5905, section 8). Where the monitor's times are monotonic and the host's count from the Unix epoch, the difference of
-//! the monitor's own two clocks, `wall` below, leads from the one to the other.
+//! A ping leaves at t1 and its pong arrives at t4, by the monitor's monotonic clock. The host
+//! receives the ping at t2 and replies at t3, by its real-time clock (RFC 5905, section 8). The
+//! parameter `wall` is the offset from the monitor's monotonic clock to its real-time clock.
 
 use core::sync::atomic::Ordering::Relaxed;
 
 use crate::word::AtomicU64;
 
-/// The times of a host's newest pong, in two words; beside the [`Row`](crate::row::Row) of its target.
+/// The timestamps of a host's newest pong. There is one for each [`Row`](crate::row::Row).
 ///
-/// Each word has one writer at a time, the receiver of the pong. A reader may meet the words of two pongs: then the delay back is
-/// off by as much as their round trips differ.
+/// Only the receiver of a pong writes it. A reader may combine the words of two pongs, which skews
+/// the return delay by the difference of their round-trip times.
 #[repr(C, align(16))]
 #[derive(Debug, Default)]
 pub struct HostClock {
@@ -23,20 +24,20 @@ pub struct HostClock {
 
 const _: () = assert!(size_of::<HostClock>() == 16);
 
-/// The times of one ping and its pong, as far as they are known without the monitor's own clocks.
+/// The timestamps of one ping and its pong, before the monitor's clock offset is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Exchange {
     /// The ping's sequence number.
     pub seq: u32,
     /// t2 - t1, ns modulo 2^64: from the monitor's monotonic clock to the host's real-time clock.
     pub there: u64,
-    /// (t4 - t1) - (t3 - t2), ns: the time that both ways took together.
+    /// (t4 - t1) - (t3 - t2), ns: the round-trip time without the host's processing time.
     pub delay: u32,
 }
 
 impl Exchange {
-    /// Of a pong with a round-trip time (ns) that came for a ping sent at `time`; `None` if it tells no times, or such as cannot
-    /// be: a host cannot have had the ping for longer than it was away, and the year 2262 is far.
+    /// Creates the exchange for a ping that was sent at `time`; all times are in ns. Returns `None`
+    /// if the host's timestamps are missing, later than the year 2262, or further apart than `rtt`.
     #[inline(always)]
     pub fn new(seq: u32, time: u64, received: u64, sent: u64, rtt: u32) -> Option<Self> {
         let held = sent.wrapping_sub(received);
@@ -51,25 +52,26 @@ impl Exchange {
         })
     }
 
-    /// Returns how long the ping took to the host, ns, if both clocks were right. `wall` (ns) added to the monitor's monotonic
-    /// clock gives its real-time clock.
+    /// Returns how long the ping took to the host, ns, if both clocks were right. `wall` (ns) added
+    /// to the monitor's monotonic clock gives its real-time clock.
     pub fn forward(self, wall: u64) -> i64 {
         self.there.wrapping_sub(wall) as i64
     }
 
-    /// Returns how long the pong took back, ns, in the same way.
+    /// Returns the one-way delay of the pong, ns. See [`Self::forward`].
     pub fn back(self, wall: u64) -> i64 {
         i64::from(self.delay).saturating_sub(self.forward(wall))
     }
 
-    /// Returns the delay of each direction, ns; `None` if one is negative, which proves that the clocks differ.
+    /// Returns the delay of each direction, ns; `None` if one is negative, which proves that the
+    /// clocks differ.
     pub fn delays(self, wall: u64) -> Option<[u64; 2]> {
         let [there, back] = [self.forward(wall), self.back(wall)];
         Some([there.try_into().ok()?, back.try_into().ok()?])
     }
 
-    /// Returns by how much the host's clock is ahead of the monitor's, ns: ((t2 - t1) + (t3 - t4)) / 2. No more is known of it than
-    /// that it is true to half of the delay.
+    /// Returns how far the host's clock is ahead of the monitor's, ns: ((t2 - t1) + (t3 - t4)) / 2.
+    /// The error is at most half of the delay.
     pub fn offset(self, wall: u64) -> i64 {
         let twice = i128::from(self.forward(wall)) - i128::from(self.back(wall));
         (twice / 2) as i64

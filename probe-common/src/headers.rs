@@ -1,5 +1,4 @@
-//! The headers before a message, for a program that makes a frame from nothing. As words in memory order: what is
-//! computed is what is stored.
+//! Builds the IP and UDP headers of raw frames, as words that are stored without a byte swap.
 
 use crate::{
     address::Address,
@@ -12,8 +11,8 @@ pub const IPV4_HEADER: usize = 20;
 /// Bytes of an IPv6 header.
 pub const IPV6_HEADER: usize = 40;
 
-/// Returns an IPv4 header without options (RFC 791), before `length` bytes of this protocol. It must not be fragmented, so it needs no identification
-/// (RFC 6864 §4.1).
+/// Returns an IPv4 header without options (RFC 791) for a payload of `length` bytes. It sets Don't
+/// Fragment, so the identification can be 0 (RFC 6864 §4.1).
 #[inline(always)]
 pub fn ipv4(
     protocol: u8,
@@ -40,7 +39,7 @@ pub fn ipv4(
     words
 }
 
-/// Returns an IPv6 header (RFC 8200 §3), without a flow label, before `length` bytes of this protocol.
+/// Returns an IPv6 header without a flow label (RFC 8200 §3) for a payload of `length` bytes.
 #[inline(always)]
 pub fn ipv6(
     protocol: u8,
@@ -59,7 +58,8 @@ pub fn ipv6(
     [first.to_be(), a, b, c, d]
 }
 
-/// Returns the UDP header (RFC 768) of a datagram of `length` bytes, whose payload has the sum `payload`.
+/// Returns the UDP header (RFC 768) of a datagram of `length` bytes, whose payload has the sum
+/// `payload`.
 #[inline(always)]
 pub fn udp(ends: [(Address, u16); 2], length: u16, payload: Sum) -> u64 {
     let checksum = u16::from_be(checksum::udp(ends, length, payload));
@@ -82,7 +82,8 @@ mod tests {
 
     #[test]
     fn ipv4_header_matches_a_captured_one() {
-        // Checked by hand, word by word: 4504 + 005c + 4000 + 4011 + c612 + 0001 + c612 + 0002 = 0x2_5198, folded 0x519a.
+        // Checked by hand, word by word: 4504 + 005c + 4000 + 4011 + c612 + 0001 + c612 + 0002 =
+        // 0x2_5198, folded 0x519a.
         let bytes: Vec<u8> = ipv4(UDP, 72, [198, 18, 0, 1], [198, 18, 0, 2], 64, 4)
             .into_iter()
             .flat_map(u32::to_ne_bytes)

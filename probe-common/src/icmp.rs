@@ -1,6 +1,7 @@
-//! ICMP echo (RFC 792, RFC 4443 §4): a host returns what it was sent. So a ping within an echo request comes back as it is, with its tag.
+//! ICMP echo (RFC 792, RFC 4443 §4). A host echoes the payload, so a signed ping returns unchanged.
 //!
-//! The identifier of a request is the port that the same ping would leave from over UDP, see [`crate::ports`].
+//! The identifier of a request is the port that the same ping would leave from over UDP, see
+//! [`crate::ports`].
 
 use crate::{
     address::Address,
@@ -15,28 +16,28 @@ pub const ECHO_HEADER: usize = 8;
 /// Bytes of an echo request that contains a ping.
 pub const ECHO: usize = ECHO_HEADER + LEN;
 
-/// ICMP has no ports: rows of its targets have this one, and replies count as sent from it.
+/// The placeholder port in the rows of ICMP targets. Echo replies count as sent from it.
 pub const PORT: u16 = REFLECTOR_PORT;
 
-/// ICMP's numbers among the protocols of IPv4 and IPv6.
+/// The IP protocol numbers of ICMP for IPv4 and for IPv6.
 pub const PROTOCOL: [u8; 2] = [1, 58];
 
 /// The type of an echo request over IPv4 and over IPv6.
 pub const REQUEST: [u8; 2] = [8, 128];
-/// The same of a reply.
+/// The type of an echo reply over IPv4 and over IPv6.
 pub const REPLY: [u8; 2] = [0, 129];
 
 /// The identifier and the payload of an echo request or reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Echo<'a> {
-    /// Tells the replies to one pinger from those to others.
+    /// Matches replies to the process that sent the requests.
     pub identifier: u16,
-    /// What a host returns as it is; a part of it where the message was cut short.
+    /// The echoed data, which may be truncated.
     pub payload: &'a [u8],
 }
 
-/// Returns the header of an echo request that contains this ping, as a word in memory order. `ends` are the addresses of IPv6,
-/// which its checksum covers, too (RFC 4443 §2.3); `None` for IPv4.
+/// Returns the header of an echo request that contains this ping, as a word in memory order. `ends`
+/// are the addresses of IPv6, which its checksum covers, too (RFC 4443 §2.3); `None` for IPv4.
 #[inline(always)]
 pub fn header(ends: Option<[Address; 2]>, identifier: u16, seq: u16, ping: &Packet) -> u64 {
     let [v4, v6] = REQUEST;
@@ -51,7 +52,8 @@ pub fn header(ends: Option<[Address; 2]>, identifier: u16, seq: u16, ping: &Pack
     header.to_be() | ((u16::from_be(sum.checksum()) as u64) << 32).to_be()
 }
 
-/// Returns an echo request that contains this ping, for a socket. For IPv6 the kernel corrects the checksum.
+/// Returns an echo request that contains this ping, for a socket. For IPv6 the kernel corrects the
+/// checksum.
 pub fn request(is_ipv6: bool, identifier: u16, seq: u16, ping: &Packet) -> [u8; ECHO] {
     let ends = is_ipv6.then(Default::default);
     let mut bytes = [0; ECHO];
@@ -63,7 +65,7 @@ pub fn request(is_ipv6: bool, identifier: u16, seq: u16, ping: &Packet) -> [u8; 
 
 /// Returns the reply to an echo request that contains a ping, as a raw socket has received it.
 pub fn reply(request: &[u8]) -> Option<[u8; ECHO]> {
-    // Only IPv4 has its header before it.
+    // A raw socket delivers the IP header only for IPv4, so read from the end.
     let mut message = *request.last_chunk::<ECHO>()?;
     let is_ipv6 = REQUEST.iter().position(|&kind| kind == message[0])? == 1;
     let [_, _, a, b, ..] = message;
@@ -74,7 +76,7 @@ pub fn reply(request: &[u8]) -> Option<[u8; ECHO]> {
 /// Returns type, code and checksum of the reply to a request with that checksum.
 #[inline(always)]
 pub fn reply_start(is_ipv6: bool, checksum: [u8; 2]) -> [u8; 4] {
-    // Chosen, not looked up: the verifier refuses a place on the stack that is computed.
+    // A branch instead of an index, because the verifier rejects variable stack offsets.
     let start = |[v4, v6]: [u8; 2]| u16::from_ne_bytes([if is_ipv6 { v6 } else { v4 }, 0]);
     let [old, new] = [REQUEST, REPLY].map(start);
     let checksum = updated(u16::from_ne_bytes(checksum), old, new);
@@ -83,7 +85,7 @@ pub fn reply_start(is_ipv6: bool, checksum: [u8; 2]) -> [u8; 4] {
 }
 
 impl<'a> Echo<'a> {
-    /// Returns the echo reply that a socket has received: with its IPv4 header, if that is a raw socket.
+    /// Parses an echo reply from a socket. A raw IPv4 socket delivers it with its IP header.
     pub fn reply(bytes: &'a [u8]) -> Option<Self> {
         Self::of_type(REPLY, bytes)
     }
@@ -94,7 +96,7 @@ impl<'a> Echo<'a> {
     }
 
     fn of_type(types: [u8; 2], bytes: &'a [u8]) -> Option<Self> {
-        // No type of ours begins with the bits of a version of IP.
+        // No echo type has 4 or 6 in its upper nibble, so these values mark an IP header.
         let first = *bytes.first()?;
         let ip_header = match first >> 4 {
             4 => IPV4_HEADER.max(usize::from(first & 0xf) * 4),

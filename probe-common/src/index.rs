@@ -1,5 +1,5 @@
-//! The numbers of targets, services, rows, classes, next hops and interfaces: each has its own type, so that none can be used for
-//! another.
+//! The numbers of targets, services, rows, classes, next hops and interfaces: each has its own
+//! type, so that none can be used for another.
 
 use core::ops::Index;
 
@@ -11,7 +11,7 @@ macro_rules! index {
         pub struct $name(pub $number);
 
         impl $name {
-            /// Returns the same as an index into any list.
+            /// Returns the number as a `usize`.
             #[inline(always)]
             pub const fn get(self) -> usize {
                 self.0 as usize
@@ -30,7 +30,7 @@ macro_rules! index {
 }
 
 index! {
-    /// A target, by its number in the fleet. Its row in the table has the same.
+    /// A target's number in the fleet, which is also the number of its row.
     TargetIndex(u32)
 }
 
@@ -40,7 +40,7 @@ index! {
 }
 
 index! {
-    /// A row of the table: those of services follow those of targets.
+    /// A row of the table. The rows of services follow the rows of targets.
     RowIndex(u32)
 }
 
@@ -50,12 +50,12 @@ index! {
 }
 
 index! {
-    /// A next hop, by the number that rows have for it; 0: not known.
+    /// An index into the map of next hops; 0 means unknown.
     HopIndex(u32)
 }
 
 index! {
-    /// An interface, by the kernel's number for it; 0: not known.
+    /// The kernel's ifindex of an interface; 0 means unknown.
     InterfaceIndex(u32)
 }
 

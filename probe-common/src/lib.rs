@@ -1,12 +1,17 @@
-//! What heartprobe's kernel and user space share.
+//! The code that heartprobe's eBPF programs share with user space.
 //!
-//! The same source compiles for BPF and for the host: the message on the wire ([`wire`]), its tag
-//! ([`siphash`]) and the headers before it ([`headers`], [`icmp`]), a whole frame ([`ping`]), the messages that routers answer ([`stamp`]), the numbers of targets and services ([`index`]), one target's cache line ([`row`]) and its host's clock ([`clock`]), the pings that
-//! are due ([`batch`]) and the ports that they leave from ([`ports`]), the values of the other BPF maps ([`maps`]) and how they grow ([`pages`]), the rules by which a ping is answered
-//! ([`reflect`]), a pong is judged ([`pong`]) and a beat ([`beat`]), how much of the rest reaches a socket ([`limit`]), what a monitor asks of other hosts
-//! ([`witness`]), and what a simulated fleet does ([`simulation`]).
+//! The same source compiles for BPF and for the host.
+//!
+//! | subject | modules |
+//! | --- | --- |
+//! | message formats and their signature | [`wire`], [`stamp`], [`witness`], [`siphash`] |
+//! | building frames | [`ping`], [`headers`], [`icmp`], [`checksum`], [`ports`] |
+//! | handling received packets | [`reflect`], [`pong`], [`beat`], [`limit`] |
+//! | the state of each target | [`row`], [`clock`], [`address`], [`index`] |
+//! | the layout of the BPF maps | [`maps`], [`pages`], [`batch`] |
+//! | a simulated fleet | [`simulation`] |
 #![no_std]
-// Only `word` holds any, and only for BPF.
+// Only `word` has unsafe code, and only for BPF.
 #![deny(unsafe_code)]
 #![expect(
     clippy::inline_always,

@@ -1,8 +1,8 @@
 //! Limits a rate by the generic cell rate algorithm (ITU-T I.371), which needs one word of memory.
 //!
-//! With the default of 1,000 a second it limits how many invalid packets reach the sockets of a port on each CPU: enough for the
-//! daemon to log their source, and for packets that NAT or a container's network would take elsewhere; too few for a flood to fill
-//! a buffer.
+//! The default of 1,000 a second limits the invalid packets that reach the sockets on each CPU.
+//! That is enough for the daemon to log their source, and too few for a flood to fill a receive
+//! buffer.
 
 use crate::{
     address::Address,
@@ -11,21 +11,21 @@ use crate::{
 
 const SECOND: u64 = 1_000_000_000;
 
-/// How many limits there are for the sources of requests that anybody can send.
+/// The number of hash buckets for rate-limiting unauthenticated requests by source.
 pub const SOURCE_LIMITS: u32 = 1 << 12;
 
-/// Returns which of [`SOURCE_LIMITS`] is for a source. All addresses of an IPv6 network (/64) have the same. The key keeps others from
-/// choosing whose limit they use up.
+/// Returns the bucket of a source, below [`SOURCE_LIMITS`]. An IPv6 /64 shares one bucket. The hash
+/// is keyed, so that an attacker cannot aim at another source's bucket.
 #[inline(always)]
 pub fn source_limit(Address([network, host]): Address, key: &Key) -> u32 {
     let source = if network == 0 { host } else { network };
     siphash24(key, [source, 0, 0, 0, 0, 0, 0]) as u32 % SOURCE_LIMITS
 }
 
-/// The unused time that is kept, ns: a tenth of a second's packets may come at once.
+/// The burst tolerance, ns: a tenth of a second's packets may arrive at once.
 const CREDIT: u64 = SECOND / 10;
 
-/// A limit of so many packets a second.
+/// A limit of `RATE` packets a second.
 #[repr(transparent)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Limit<const RATE: u64 = 1_000> {
@@ -34,7 +34,8 @@ pub struct Limit<const RATE: u64 = 1_000> {
 }
 
 impl<const RATE: u64> Limit<RATE> {
-    /// Returns whether a packet that came at `now` (ns of the monotonic clock) may pass; if so it is counted.
+    /// Returns whether a packet that came at `now` (ns of the monotonic clock) may pass; if so it
+    /// is counted.
     #[inline(always)]
     pub const fn allows(&mut self, now: u64) -> bool {
         if self.next > now {

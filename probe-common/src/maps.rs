@@ -1,4 +1,4 @@
-//! The values of the BPF maps beside the table of rows, and what is counted per CPU.
+//! The value types of the BPF maps other than the table of rows, including the per-CPU counters.
 
 use core::num::NonZeroU16;
 
@@ -12,7 +12,7 @@ use crate::{
     sizes::STAMP_DATAGRAM,
 };
 
-/// What became of a pong. The discriminant is its place in [`Fates`].
+/// The result of validating a pong. The discriminant indexes [`Fates`].
 #[repr(u32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
@@ -22,7 +22,7 @@ pub enum Fate {
     Late = 1,
     /// Its ping had been answered before.
     Duplicate = 2,
-    /// Of another epoch, of a ping no longer open, or after the timeout.
+    /// From another epoch, for a ping that is no longer open, or after the timeout.
     Stale = 3,
     /// Wrong tag, or from another address or port than was pinged.
     Forged = 4,
@@ -54,14 +54,14 @@ impl Fate {
     }
 }
 
-/// How many pongs met each [`Fate`]: `[fate as usize]`.
+/// Counts of pongs, indexed by [`Fate`].
 pub type Fates = [u64; Fate::ALL.len()];
 
-/// What the programs need to know of this monitor; one value, changed as a whole when keys rotate.
+/// The monitor's settings for the eBPF programs. A key rotation replaces the whole value.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Settings {
-    /// The key that signs, then the one still accepted: the same again where there is no other.
+    /// The signing key, and a second accepted key. Without a second key, both are equal.
     pub keys: [Key; 2],
     /// Drawn at random at start.
     pub epoch: u32,
@@ -71,7 +71,8 @@ pub struct Settings {
     pub ports: Ports,
 }
 
-/// How a target is probed. Engines look at it when they make a ping, receivers when they judge an answer.
+/// How a target is probed. Engines look at it when they make a ping, receivers when they judge an
+/// answer.
 #[repr(u32)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum ProbeKind {
@@ -94,7 +95,7 @@ impl ProbeKind {
 }
 
 impl ProbeKind {
-    /// Returns the number of its protocol of IP.
+    /// Returns the IP protocol number.
     #[inline(always)]
     pub const fn protocol(self, is_ipv6: bool) -> u8 {
         let [v4, v6] = icmp::PROTOCOL;
@@ -123,21 +124,22 @@ pub struct ProbePolicy {
     pub timeout_ns: u32,
     /// A pong after this is late, ns.
     pub late_after_ns: u32,
-    /// Whose histogram its pongs go to.
+    /// The group, which selects the histogram of round-trip times.
     pub group: u32,
     /// How its targets are probed.
     pub probe: ProbeKind,
 }
 
-/// Where pings go first on their way, and how they leave. Rows refer to it by its number.
+/// A next hop, with all header fields that raw frames to it need. Rows refer to it by index.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hop {
-    /// This box's address on that way; of the family of the targets behind it.
+    /// The source address of the route, in the address family of its targets.
     pub source: Address,
-    /// The Ethernet addresses in the order of the wire: the neighbour's, then this box's.
+    /// The destination and source MAC addresses, in wire order.
     pub macs: [[u8; 6]; 2],
-    /// The interface. It is not known while the neighbour is not resolved: then the transmit program leaves its targets alone.
+    /// The egress interface. It is 0 while the neighbour is unresolved, and the transmit program
+    /// then leaves the targets to the sockets.
     pub interface: InterfaceIndex,
     /// The tag of IEEE 802.1Q: priority and VLAN; 0 = none.
     pub vlan: u16,
@@ -150,7 +152,7 @@ pub struct Hop {
 }
 
 impl Hop {
-    /// Returns the Ethernet addresses as words in memory order: as bytes, the BPF compiler would copy them one by one.
+    /// Returns the MAC addresses as words in memory order. LLVM would copy a byte array bytewise.
     #[inline(always)]
     pub const fn addresses(&self) -> [u32; 3] {
         let [to, from] = self.macs;
@@ -162,11 +164,11 @@ impl Hop {
     }
 }
 
-/// What the kernel's reflector needs to know; its clock offset is kept fresh by the command that attached it.
+/// The settings of a reflector. User space refreshes the clock offset and the health.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Reflector {
-    /// The key that signs, then the one still accepted: the same again where there is no other.
+    /// The signing key, and a second accepted key. Without a second key, both are equal.
     pub keys: [Key; 2],
     /// Added to the monotonic clock gives ns since the Unix epoch; 0 = not known.
     pub clock_offset_ns: u64,
@@ -174,15 +176,15 @@ pub struct Reflector {
     pub health: u32,
     /// A hash of the host's boot id.
     pub boot: u32,
-    /// The UDP port that is answered; `None`: none is yet.
+    /// The UDP port for pings; `None` until the reflector is configured.
     pub port: Option<NonZeroU16>,
-    /// The UDP port at which STAMP is answered, if it is.
+    /// The UDP port for STAMP; `None` if STAMP is off.
     pub stamp_port: Option<NonZeroU16>,
     /// Keeps the struct free of padding.
     pub reserved: [u16; 2],
 }
 
-/// What became of a packet that reached a reflector's port. The discriminant is its place in the counters.
+/// The result for a packet to a reflector's port. The discriminant indexes the counters.
 #[repr(u32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reflection {
@@ -190,9 +192,9 @@ pub enum Reflection {
     Answered = 0,
     /// A ping with the wrong tag: no answer.
     Forged = 1,
-    /// Neither a ping nor such a request: no answer.
+    /// Neither a ping nor a STAMP request: no answer.
     Malformed = 2,
-    /// A request of STAMP beyond those that its source may send: no answer.
+    /// A STAMP request above its source's rate limit: no answer.
     Limited = 3,
 }
 
@@ -201,7 +203,8 @@ impl Reflection {
     pub const ALL: [Self; 4] = [Self::Answered, Self::Forged, Self::Malformed, Self::Limited];
 }
 
-/// Upper bounds of the round-trip histogram's buckets in ns, 1-2-5 from 10 µs to 2 s. Timeouts end at 4 s.
+/// Upper bounds of the round-trip histogram's buckets in ns, 1-2-5 from 10 µs to 2 s. Timeouts end
+/// at 4 s.
 pub const RTT_BOUNDS_NS: [u32; 17] = [
     10_000,
     20_000,
@@ -226,7 +229,7 @@ pub const RTT_BOUNDS_NS: [u32; 17] = [
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Histogram {
-    /// Pongs by bucket, each counted in one; the last is for all above the greatest bound.
+    /// Non-cumulative counts. The last bucket is for times above the greatest bound.
     pub buckets: [u64; RTT_BOUNDS_NS.len() + 1],
     /// Sum of the times, ns.
     pub sum_ns: u64,
@@ -238,8 +241,8 @@ impl Histogram {
     pub fn observe(&mut self, rtt_ns: u32) {
         let mut bucket = RTT_BOUNDS_NS.len();
         for bound in RTT_BOUNDS_NS {
-            // One for a bound that is not exceeded. BPF has no comparison without a branch, and the verifier follows
-            // every combination of branches.
+            // Subtracts 1 if `rtt_ns <= bound`, without a branch. A comparison in BPF is a jump,
+            // and the verifier would explore every combination of jumps.
             bucket -= (((1 << 32 | bound as u64) - rtt_ns as u64) >> 32) as usize;
         }
         if let Some(count) = self.buckets.get_mut(bucket) {

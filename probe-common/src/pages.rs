@@ -1,12 +1,14 @@
-//! How the maps of a monitor grow with its fleet. A BPF map has a fixed size, so rows, histograms and the directory of services
-//! are each divided into maps that the daemon adds when they are needed.
+//! How the maps of a monitor grow with its fleet. A BPF map has a fixed size, so rows, histograms
+//! and the directory of services are each divided into maps that the daemon adds when they are
+//! needed.
 
 use crate::{clock::HostClock, row::Row};
 
-/// Rows in a page. Both of its parts are then multiples of 64 KiB, the largest page size of a supported CPU.
+/// Rows in a page. Both of its parts are then multiples of 64 KiB, the largest page size of a
+/// supported CPU.
 pub const PAGE_ROWS: u32 = 1 << 13;
 
-/// The most pages of rows.
+/// The maximum number of pages of rows.
 pub const ROW_PAGES: u32 = 1 << 9;
 
 /// Consecutive rows of the table, and the clocks of their hosts.
@@ -25,9 +27,10 @@ pub type RowPageWords = [u64; size_of::<RowPage>() / 8];
 /// Groups in a page of round-trip time histograms.
 pub const PAGE_GROUPS: u32 = 1 << 8;
 
-/// The most pages of histograms.
+/// The maximum number of pages of histograms.
 pub const GROUP_PAGES: u32 = 1 << 8;
 
-/// The directory of services consists of hash maps. Each has the services whose numbers are below its bound, and not below the
-/// bound before. The bounds grow fast, because a lookup tries one map after the other.
+/// The directory of services consists of hash maps. Each has the services whose numbers are below
+/// its bound, and not below the bound before. The bounds grow fast, because a lookup tries one map
+/// after the other.
 pub const DIRECTORY_BOUNDS: [u32; 4] = [1 << 12, 1 << 16, 1 << 20, 1 << 21];

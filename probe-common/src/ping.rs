@@ -1,6 +1,7 @@
-//! A ping as a whole Ethernet frame: one source for the program that fills live frames and for the daemon's AF_XDP engine.
+//! Builds a ping as a whole Ethernet frame. The transmit program and the AF_XDP engine share this.
 //!
-//! The frame is written in three parts of fixed sizes, because the verifier must see the bounds of each.
+//! The frame is written in three parts of fixed sizes, because the verifier must see the bounds of
+//! each.
 
 use crate::{
     address::Address,
@@ -29,7 +30,7 @@ pub const IPV4: u16 = 0x0800;
 /// The ether type of IPv6.
 pub const IPV6: u16 = 0x86dd;
 
-/// The ether types of IEEE 802.1Q tags: a customer's and a provider's.
+/// The tag protocol identifiers of IEEE 802.1Q and 802.1ad.
 pub const VLAN: [u16; 2] = [0x8100, 0x88a8];
 
 /// The frame of a target's next ping.
@@ -46,7 +47,8 @@ pub struct PingFrame<'a> {
 }
 
 impl<'a> PingFrame<'a> {
-    /// Returns `None` if the target has no address, or if its next hop or the monitor's ports lack its address family.
+    /// Returns `None` if the target has no address, or if its next hop or the monitor's ports lack
+    /// its address family.
     #[inline(always)]
     pub fn new(
         row: &'a Row,
@@ -127,7 +129,8 @@ impl<'a> PingFrame<'a> {
         }
     }
 
-    /// Writes the datagram of ping `seq`, which leaves at `now` (ns of the monotonic clock), and returns its length.
+    /// Writes the datagram of ping `seq`, which leaves at `now` (ns of the monotonic clock), and
+    /// returns its length.
     #[inline(always)]
     pub fn write_datagram(
         &self,

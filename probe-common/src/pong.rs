@@ -1,4 +1,4 @@
-//! The rules by which a pong is judged: one source for the XDP program and for the daemon's sockets.
+//! Validates and records pongs. The eBPF programs and the daemon's sockets share this code.
 
 use crate::{
     address::Address,
@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl ProbeKind {
-    /// Finds the message in what a socket for such pings has received.
+    /// Extracts the message from a datagram that a socket for this kind of probe has received.
     pub fn answer(self, bytes: &[u8]) -> Result<Packet, Fate> {
         let message = match self {
             Self::Heartprobe | Self::Stamp => Some(bytes),
@@ -23,7 +23,7 @@ impl ProbeKind {
         packet.ok_or(Fate::Malformed)
     }
 
-    /// Returns the port that such an answer counts as sent from.
+    /// Returns the source port to compare with the row. ICMP has a placeholder.
     #[inline(always)]
     pub const fn source_port(self, port: u16) -> u16 {
         match self {
@@ -34,8 +34,8 @@ impl ProbeKind {
 }
 
 impl Fate {
-    /// Returns the fate of a datagram of this length that is not a message, and does not return the tag of a STAMP ping. Only
-    /// the exact length of STAMP tells a forgery from junk.
+    /// Classifies a datagram that is neither a message nor a STAMP reply with a valid tag. It is
+    /// forged if it has the exact length of STAMP, and malformed otherwise.
     #[inline(always)]
     pub const fn of_unproven_stamp(length: usize) -> Self {
         if length == STAMP {
@@ -46,9 +46,9 @@ impl Fate {
     }
 }
 
-/// A message that carries one of our keys' tags, answers a ping and is of our epoch.
+/// A reply with a valid tag and this monitor's epoch.
 ///
-/// What is left to check needs its row: [`Pong::apply`].
+/// The remaining checks need the target's row, see [`Pong::apply`].
 #[derive(Clone, Copy, Debug)]
 pub struct Pong {
     message: Message,
@@ -56,8 +56,8 @@ pub struct Pong {
 }
 
 impl Pong {
-    /// Checks everything that needs no row. `probe` is the kind of ping that is answered in the way in which this came.
-    /// The tag comes before what is said: a message that is not from the fleet cannot be believed.
+    /// Checks everything that needs no row. `probe` is the protocol by which the packet arrived.
+    /// The tag is checked before the epoch and the target, which are untrusted until then.
     #[inline(always)]
     pub fn verify(packet: &Packet, probe: ProbeKind, settings: &Settings) -> Result<Self, Fate> {
         let Ok(message) = packet.message() else {
@@ -80,8 +80,8 @@ impl Pong {
         Ok(Self { message, probe })
     }
 
-    /// The same for an answer of STAMP, which needs the row of [`StampPacket::target`]. `now` is the monotonic time (ns) at which it was
-    /// received.
+    /// Verifies a STAMP reply against the row of [`StampPacket::target`]. `now` is the receive
+    /// time, in ns of the monotonic clock.
     #[inline(always)]
     pub fn verify_stamp(
         packet: &StampPacket,
@@ -95,7 +95,8 @@ impl Pong {
         })
     }
 
-    /// Checks what a socket for pings of this kind has received at `now`. Those for UDP also get answers of STAMP.
+    /// Parses and verifies a datagram that a socket received at `now`. UDP sockets receive both
+    /// pongs and STAMP replies.
     pub fn read(
         bytes: &[u8],
         probe: ProbeKind,
@@ -115,7 +116,7 @@ impl Pong {
         }
     }
 
-    /// Returns what it says.
+    /// Returns the decoded message.
     pub const fn message(&self) -> &Message {
         &self.message
     }
@@ -126,8 +127,8 @@ impl Pong {
         TargetIndex(self.message.target)
     }
 
-    /// Judges it against its target's row and records it there if it counts; with the round-trip time in ns where
-    /// that is known to be true. `now` is the monotonic time (ns) at which it was received.
+    /// Checks the pong against its target's row, and records it if it is valid. Also returns the
+    /// round-trip time (ns) of a recorded pong. `now` is the monotonic receive time (ns).
     #[inline(always)]
     pub fn apply(
         &self,
@@ -144,7 +145,7 @@ impl Pong {
         if self.probe != class.probe || address != source {
             return (Fate::Forged, None);
         }
-        // Clocks of two CPUs may differ by some ns: never below zero.
+        // Saturate, because the clocks of two CPUs may differ by a few ns.
         let rtt = now.saturating_sub(message.time);
         if rtt > class.timeout_ns as u64 || !row.is_open(message.seq) {
             return (Fate::Stale, None);

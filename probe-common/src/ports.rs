@@ -1,9 +1,9 @@
-//! The ports that pings leave from.
+//! The source ports of pings.
 //!
-//! A prober has 32 ports of each family, one after the other. A target's pings go over as many of them in turn as there are
-//! paths to try: routers that spread flows over equal paths (RFC 2992) hash the ports, so a broken path loses the pings of its
-//! port alone. When those of all paths were missed the target moves on to fresh ports, in case a firewall or a NAT on the way
-//! holds on to a stale session:
+//! A prober has 32 consecutive ports per address family. A target's pings cycle through one port
+//! per path to test. ECMP routers (RFC 2992) hash the ports, so a broken path loses only the pings
+//! of one port. After missing pings on all paths, the target moves to the next set of ports, called
+//! a round, in case a firewall or NAT keeps a stale session:
 //!
 //! ```text
 //! port     0  1  2  3  4  5  6  7  8 … 31      with 4 paths
@@ -11,27 +11,27 @@
 //! round 1              ^  ^  ^  ^              after round 7 comes round 0 again
 //! ```
 //!
-//! Where several probers share a fleet, the ports of the second follow those of the first, and so on, and so do its rounds: with
-//! 4 paths it has the rounds 8 to 15.
+//! With several probers, each has the next 32 ports and their rounds. With 4 paths, the second
+//! prober has the rounds 8 to 15.
 
 use core::num::NonZeroU16;
 
 /// How many ports of each family a prober has.
 pub const PORTS: u16 = 32;
 
-/// The most paths: then a target that moves on still finds fresh ports.
+/// The maximum number of paths, which leaves two rounds.
 pub const MOST_PATHS: u16 = PORTS / 2;
 
-/// The most probers: with one path their rounds take all values of a byte.
+/// The maximum number of probers. With one path, their rounds use all values of a byte.
 pub const MOST_PROBERS: u8 = 8;
 
 /// A monitor's ports.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ports {
-    /// The first of each family, IPv4 and IPv6; `None` where the box has no such sockets.
+    /// The first port for IPv4 and for IPv6; `None` without sockets of that family.
     pub first: [Option<NonZeroU16>; 2],
-    /// Over how many a target's pings go in turn: a power of two up to [`MOST_PATHS`]; 0 is 1.
+    /// The number of ports in a round: a power of two up to [`MOST_PATHS`]; 0 means 1.
     pub paths: u8,
     /// How many probers have ports, up to [`MOST_PROBERS`]; 0 is 1.
     pub probers: u8,
@@ -46,14 +46,14 @@ impl Ports {
         seq & (self.paths as u32).saturating_sub(1)
     }
 
-    /// Returns which of the family's ports ping `seq` of a target in that round leaves from.
+    /// Returns the source port of ping `seq` in `round`, as an offset from the first port.
     #[inline(always)]
     pub const fn index(&self, round: u8, seq: u32) -> u16 {
         let paths = if self.paths == 0 { 1 } else { self.paths };
         round as u16 * paths as u16 + self.path(seq) as u16
     }
 
-    /// Returns the port itself; `None` if the family has none.
+    /// Returns the source port of ping `seq` in `round`; `None` if the family has no sockets.
     #[inline(always)]
     pub const fn port(&self, family: usize, round: u8, seq: u32) -> Option<u16> {
         match self.first[family] {
@@ -62,7 +62,7 @@ impl Ports {
         }
     }
 
-    /// Returns whether a port of a family is one of these.
+    /// Returns whether `port` is one of the monitor's source ports for this family.
     #[inline(always)]
     pub const fn contain(&self, family: usize, port: u16) -> bool {
         let probers = if self.probers == 0 { 1 } else { self.probers };
@@ -103,7 +103,7 @@ impl Ports {
         of & !within | round & within
     }
 
-    /// Returns how many rounds a prober's ports last: a power of two.
+    /// Returns the number of rounds per prober, which is a power of two.
     const fn rounds(self) -> u8 {
         let paths = if self.paths == 0 { 1 } else { self.paths };
         PORTS as u8 / paths

@@ -1,4 +1,4 @@
-//! The rules by which a ping is answered: one source for the XDP program and for the reflector in user space.
+//! Answers pings. The XDP program and the reflector in user space share this code.
 
 use crate::{
     maps::{Reflection, Reflector},
@@ -6,8 +6,9 @@ use crate::{
 };
 
 impl Reflector {
-    /// Returns the pong to a ping with the right tag, signed with the key that verified; else why there is none. A pong is never
-    /// answered, so two reflectors cannot loop. `received` and `sent` in ns since the Unix epoch, 0 = not known.
+    /// Returns the pong for a valid ping, signed with the ping's key. A pong is never answered, so
+    /// two reflectors cannot loop. `received` and `sent` are in ns since the Unix epoch, or 0 if
+    /// unknown.
     #[inline(always)]
     pub fn answer(&self, packet: &Packet, received: u64, sent: u64) -> Result<Packet, Reflection> {
         let Ok(ping) = packet.message() else {
@@ -23,7 +24,7 @@ impl Reflector {
         Ok(pong.encode(key))
     }
 
-    /// Returns whether what comes to this UDP port is answered.
+    /// Returns whether pings are answered at this UDP port.
     #[inline(always)]
     pub const fn answers(&self, port: u16) -> bool {
         matches!(self.port, Some(own) if own.get() == port)
@@ -35,7 +36,8 @@ impl Reflector {
         matches!(self.stamp_port, Some(own) if own.get() == port)
     }
 
-    /// Returns the monotonic time `monotonic` (ns) as ns since the Unix epoch; 0 where the offset is not known.
+    /// Returns the monotonic time `monotonic` (ns) as ns since the Unix epoch; 0 where the offset
+    /// is not known.
     #[inline(always)]
     pub const fn unix_time(&self, monotonic: u64) -> u64 {
         match self.clock_offset_ns {

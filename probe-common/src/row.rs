@@ -1,6 +1,8 @@
-//! One target's row: a cache line that the kernel and the daemon share. A service's row is the same, see [`session`].
+//! One target's row: a cache line that the kernel and the daemon share. A service's row is the
+//! same, see [`session`].
 //!
-//! Each word has one writer at a time, except the windows, which are only changed by atomic operations:
+//! Each word has one writer at a time, except the windows, which are only changed by atomic
+//! operations:
 //!
 //! | field | written by | when |
 //! | --- | --- | --- |
@@ -11,7 +13,8 @@
 //! | route: the ingress in it | the receiver | when a pong arrives by another interface than the last one |
 //! | pong, a window's bit set, received, health, boot | the receiver (XDP or socket) | for a pong that counts |
 //!
-//! Benign race: two pongs of one target on two CPUs may each write `pong`. Either value is complete, because it is one word.
+//! Benign race: two pongs of one target on two CPUs may each write `pong`. Either value is
+//! complete, because it is one word.
 
 pub mod session;
 
@@ -24,8 +27,8 @@ use crate::{
     word::{AtomicU16, AtomicU32, AtomicU64},
 };
 
-/// Pings of one target that can be in flight and told apart: the width of the windows, as in the anti-replay
-/// window of RFC 4303 §3.4.3.
+/// The maximum number of pings in flight per target. It is the width of the bitmaps, which work
+/// like the anti-replay window of RFC 4303 §3.4.3.
 pub const WINDOW: u32 = u64::BITS;
 
 /// A target's row: 64 bytes, aligned to them.
@@ -37,7 +40,7 @@ pub struct Row {
     pong: AtomicU64,
     /// Bit `seq % 64` is set when ping `seq` was answered.
     answered: AtomicU64,
-    /// The same if the pong was late.
+    /// Bit `seq % 64` is set when the pong of ping `seq` was late.
     late: AtomicU64,
     port: AtomicU16,
     class: AtomicU16,
@@ -45,8 +48,8 @@ pub struct Row {
     received: AtomicU32,
     health: AtomicU32,
     boot: AtomicU32,
-    /// `{round: 8, ingress: 6, hop: 18}`: number of the next hop, 0 = not known; by which interface the last pong came, see
-    /// [`Ingress`]; and the round of its ports.
+    /// `{round: 8, ingress: 6, hop: 18}`: number of the next hop, 0 = not known; by which interface
+    /// the last pong came, see [`Ingress`]; and the round of its ports.
     route: AtomicU32,
 }
 
@@ -86,7 +89,8 @@ pub enum PingAnswer {
 }
 
 impl Row {
-    /// Assigns the row to a new target and clears everything else, except how many pongs earlier runs of the monitor received.
+    /// Assigns the row to a new target and clears everything else, except how many pongs earlier
+    /// runs of the monitor received.
     pub fn assign(&self, address: Option<(Address, u16)>, class: ClassIndex) {
         self.set_address(address);
         self.set_class(class);
@@ -136,7 +140,8 @@ impl Row {
         ClassIndex(self.class.load(Relaxed))
     }
 
-    /// Returns the target's address and port; `None` as long as its name does not resolve, and if there is no target.
+    /// Returns the target's address and port; `None` as long as its name does not resolve, and if
+    /// there is no target.
     #[inline(always)]
     pub fn address(&self) -> Option<(Address, u16)> {
         let address = Address(self.words());
@@ -152,7 +157,8 @@ impl Row {
         HopIndex(self.route.load(Relaxed) & HOP)
     }
 
-    /// Sets the next hop of the target's pings. Only the daemon may call it: it alone knows the number that it replaces.
+    /// Sets the next hop. Only the daemon may call this, because the update assumes a single
+    /// writer.
     #[cfg(not(target_arch = "bpf"))]
     pub fn set_hop(&self, hop: HopIndex) {
         self.route.fetch_xor(self.hop().0 ^ hop.0 & HOP, Relaxed);
@@ -175,7 +181,8 @@ impl Row {
         Ingress((self.route.load(Relaxed) & INGRESS) >> INGRESS.trailing_zeros())
     }
 
-    /// Stores the interface by which a pong arrived. Usually it has not changed, and nothing is written.
+    /// Stores the interface by which a pong arrived. Usually it has not changed, and nothing is
+    /// written.
     #[inline(always)]
     pub fn set_ingress(&self, interface: InterfaceIndex) {
         let route = self.route.load(Relaxed);
@@ -185,13 +192,14 @@ impl Row {
         }
     }
 
-    /// Sequence number of the last ping sent, which is also how many were: 0 before the first.
+    /// Returns the sequence number of the last ping, or 0 before the first.
     #[inline(always)]
     pub fn sent(&self) -> u32 {
         self.sent.load(Relaxed)
     }
 
-    /// Opens the next ping: clears its bit in the windows and returns its sequence number. Send it at once, or cancel it.
+    /// Opens the next ping: clears its bit in the windows and returns its sequence number. Send it
+    /// at once, or cancel it.
     #[inline(always)]
     pub fn open(&self) -> u32 {
         let seq = self.sent().wrapping_add(1);
@@ -213,7 +221,8 @@ impl Row {
     #[inline(always)]
     pub fn is_open(&self, seq: u32) -> bool {
         let sent = self.sent();
-        // A row counts 497 days to its wrap even at a ping each 10 ms; there, one ping may count as missed.
+        // The sequence number wraps after 497 days at an interval of 10 ms. One ping may then count
+        // as missed.
         seq != 0 && seq <= sent && sent - seq < WINDOW
     }
 
@@ -253,7 +262,8 @@ impl Row {
         self.received.store(earlier, Relaxed);
     }
 
-    /// CPU load and memory used from the newest pong, see [`crate::wire::Message::health`]. Values out of range are unknown.
+    /// CPU load and memory used from the newest pong, see [`crate::wire::Message::health`]. Values
+    /// out of range are unknown.
     pub fn health(&self) -> u32 {
         valid_health(self.health.load(Relaxed))
     }

@@ -1,9 +1,10 @@
-//! A simulated fleet: what becomes of a ping is a pure function of the seed, the host, the ping's number and the time. So the
-//! program that answers for the fleet and the simulator that judges the monitor's verdicts know the same truth.
+//! A simulated fleet. The reply to a ping is a pure function of the seed, the host, the sequence
+//! number and the time. So the XDP program that answers and the simulator that checks the verdicts
+//! agree without communicating.
 
 use crate::{address::Address, stamp::STAMP_SEQ};
 
-/// The part that a host plays.
+/// The behaviour of a simulated host.
 #[repr(u32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostRole {
@@ -11,18 +12,18 @@ pub enum HostRole {
     Well = 0,
     /// Never answers.
     Dead = 1,
-    /// Answers for a time, then is silent for as long, over and over.
+    /// Alternates between answering and silence, in periods of equal length.
     Flapping = 2,
     /// Loses each ping with the same probability.
     Lossy = 3,
     /// Answers every ping after a delay.
     Late = 4,
-    /// Is well but for one time, in which it is silent with all others of this part.
+    /// Answers except during one outage, which all hosts with this role share.
     Outage = 5,
 }
 
 impl HostRole {
-    /// Every part but [`HostRole::Well`], which is for all that play none of these.
+    /// Every role except the default, [`HostRole::Well`].
     pub const FAULTY: [Self; 5] = [
         Self::Dead,
         Self::Flapping,
@@ -31,7 +32,7 @@ impl HostRole {
         Self::Outage,
     ];
 
-    /// As a report calls a host that plays it.
+    /// Returns the role's name in reports.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Well => "well",
@@ -44,13 +45,13 @@ impl HostRole {
     }
 }
 
-/// What becomes of a ping. The discriminant is its place in the counters.
+/// A host's reaction to a ping. The discriminant indexes the counters.
 #[repr(u32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// A pong, at once.
     AtOnce = 0,
-    /// A pong after the delay: for a socket to send, since XDP cannot wait.
+    /// A delayed pong. A socket sends it, because XDP cannot hold a packet.
     Later = 1,
     /// No pong.
     None = 2,
@@ -61,22 +62,23 @@ impl Reply {
     pub const ALL: [Self; 3] = [Self::AtOnce, Self::Later, Self::None];
 }
 
-/// A time in which a host does not change.
+/// A period in which a host either answers or is silent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Phase {
     /// Whether it answers.
     pub answers: bool,
-    /// When that began, ns of the monotonic clock; 0 = it was never otherwise.
+    /// The start of the period, ns of the monotonic clock; 0 if the host has never changed.
     pub since: u64,
 }
 
-/// A fleet of neighbouring addresses, and how many of its hosts play which part. All times in ns of the monotonic clock.
+/// A fleet of consecutive addresses, and the number of hosts with each role. All times are in ns of
+/// the monotonic clock.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Simulation {
     /// The address of host 0; the others follow it.
     pub first: Address,
-    /// Whatever is drawn by lot is drawn from it.
+    /// The seed of all pseudorandom choices.
     pub seed: u64,
     /// When flapping began.
     pub begin: u64,
@@ -86,11 +88,11 @@ pub struct Simulation {
     pub outage: [u64; 2],
     /// How many hosts there are.
     pub hosts: u32,
-    /// How many of them play each part of [`HostRole::FAULTY`]; together no more than there are hosts.
+    /// The number of hosts with each role of [`HostRole::FAULTY`]. The sum is at most `hosts`.
     pub faulty: [u32; HostRole::FAULTY.len()],
     /// How many pings of a million a lossy host loses.
     pub loss_ppm: u32,
-    /// From [`stride`]: what spreads the parts over the fleet.
+    /// The multiplier that spreads the roles over the fleet, see [`stride`].
     pub stride: u32,
 }
 
@@ -114,8 +116,8 @@ impl Simulation {
         Address([high, low.to_be()])
     }
 
-    /// Returns the part that a host plays. Each part is played by exactly as many hosts as it is told, whatever the seed: they draw
-    /// ranks of which no two have the same.
+    /// Returns a host's role. The ranks are a permutation of the hosts, so each role gets exactly
+    /// its configured number of hosts with any seed.
     #[inline(always)]
     pub fn role(&self, number: u32) -> HostRole {
         let drawn = (number as u64).wrapping_mul(self.stride as u64) + (self.seed as u32) as u64;
@@ -129,7 +131,7 @@ impl Simulation {
         HostRole::Well
     }
 
-    /// Returns what becomes of ping `seq` to a host at the time `now`.
+    /// Returns how a host reacts to ping `seq` at `now`.
     #[inline(always)]
     pub fn reply(&self, number: u32, seq: u32, now: u64) -> Reply {
         let role = self.role(number);
@@ -144,15 +146,15 @@ impl Simulation {
         if answers { Reply::AtOnce } else { Reply::None }
     }
 
-    /// Returns whether a lossy host loses ping `seq`. Only the low bits count, which are all that STAMP tells.
+    /// Returns whether a lossy host loses ping `seq`. Uses only the low bits, which STAMP carries.
     #[inline(always)]
     pub const fn loses(&self, number: u32, seq: u32) -> bool {
         let lot = draw(self.seed, (number as u64) << 32 | (seq & STAMP_SEQ) as u64) >> 32;
         (lot * 1_000_000) >> 32 < self.loss_ppm as u64
     }
 
-    /// Returns the phase that a host of this part is in at the time `now`. What a lossy or late host does is no matter of time: it
-    /// answers.
+    /// Returns the phase of a host with this role at `now`. Lossy and late hosts count as
+    /// answering.
     #[inline(always)]
     pub fn phase(&self, role: HostRole, number: u32, now: u64) -> Phase {
         let [from, until] = self.outage;
@@ -174,7 +176,7 @@ impl Simulation {
     }
 }
 
-/// Returns what [`Simulation::stride`] is for so many hosts: it has no divisor in common with their number.
+/// Returns a value for [`Simulation::stride`] that is coprime to the number of hosts.
 pub fn stride(seed: u64, hosts: u32) -> u32 {
     let hosts = hosts.max(1);
     let first = (draw(seed, u64::MAX) % hosts as u64) as u32;
@@ -190,8 +192,8 @@ const fn is_coprime(mut a: u32, mut b: u32) -> bool {
     a == 1
 }
 
-/// SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014): number `lot` of the sequence
-/// that begins at the seed.
+/// SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014):
+/// number `lot` of the sequence that begins at the seed.
 #[inline(always)]
 const fn draw(seed: u64, lot: u64) -> u64 {
     let z = seed.wrapping_add(lot.wrapping_mul(0x9e37_79b9_7f4a_7c15));

@@ -1,7 +1,8 @@
 //! SipHash-2-4 (Aumasson and Bernstein, "SipHash: a fast short-input PRF", 2012), over whole words.
 //!
-//! A byte-stream hasher with its buffer and loops does not suit the BPF verifier; a message is always 56
-//! bytes, that is seven words, so the kernel needs no more than [`siphash24`] over an array of words.
+//! A byte-stream hasher with its buffer and loops does not suit the BPF verifier; a message is
+//! always 56 bytes, that is seven words, so the kernel needs no more than [`siphash24`] over an
+//! array of words.
 
 /// A fleet's 128-bit key.
 #[repr(C)]
@@ -12,7 +13,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// Returns the key that 16 bytes spell, in their order.
+    /// Creates a key from its 16 bytes.
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         let both = u128::from_le_bytes(bytes);
         Self {
@@ -93,7 +94,7 @@ impl SipState {
 #[inline(always)]
 pub const fn siphash24(key: &Key, words: [u64; 7]) -> u64 {
     let mut state = SipState::new(key);
-    // One by one: of a loop the BPF compiler would make one, and keep the words on the stack for it.
+    // Unrolled, because a loop would keep the words on the BPF stack.
     state.absorb(words[0]);
     state.absorb(words[1]);
     state.absorb(words[2]);
@@ -121,7 +122,7 @@ pub fn siphash24_bytes(key: &Key, bytes: &[u8]) -> u64 {
     state.finish()
 }
 
-/// Returns the identity of a host or a service: 64 bits of its name, under the all-zero key.
+/// Returns the identity of a host or a service: the hash of its name with the all-zero key.
 pub fn identity(name: &str) -> u64 {
     siphash24_bytes(&Key::default(), name.as_bytes())
 }

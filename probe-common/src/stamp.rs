@@ -1,7 +1,7 @@
-//! STAMP without authentication (RFC 8762), which the reflectors of routers answer; those of TWAMP Light do, too.
+//! Unauthenticated STAMP (RFC 8762). Routers with a STAMP or TWAMP Light reflector answer it.
 //!
-//! A reflector returns the sender's sequence number and timestamp as they are. So these tell which ping was answered, and prove that the
-//! monitor sent it:
+//! A reflector echoes the sender's sequence number and timestamp. The monitor uses these fields to
+//! identify and authenticate its ping:
 //!
 //! | field | bits | content |
 //! | --- | --- | --- |
@@ -22,19 +22,20 @@ use crate::{
     wire::{HEALTH_UNKNOWN, Kind, Message, Packet},
 };
 
-/// The shortest answer that returns sequence number and timestamp, bytes. Reflectors of TWAMP Light send 38, 41 or more.
+/// The shortest answer that returns sequence number and timestamp, bytes. Reflectors of TWAMP Light
+/// send 38, 41 or more.
 pub const SHORTEST_ANSWER: usize = 36;
 
 /// The UDP port of reflectors.
 pub const STAMP_PORT: u16 = 862;
 
-/// The bits of a ping's sequence number that its message has.
+/// The mask of the sequence number's bits that a STAMP packet carries.
 pub const STAMP_SEQ: u32 = (1 << 12) - 1;
 
-/// An error estimate that is valid and says nothing: not synchronised, the largest error (RFC 4656 §4.1.2).
+/// The weakest valid error estimate: unsynchronised, with the largest error (RFC 4656 §4.1.2).
 const ERROR_ESTIMATE: u32 = 0x3fff;
 
-/// From 1900, where times of NTP begin, to 1970, s.
+/// The seconds from the NTP epoch (1900) to the Unix epoch.
 const EPOCH: u64 = 2_208_988_800;
 
 const SECOND: u64 = 1_000_000_000;
@@ -42,13 +43,14 @@ const SECOND: u64 = 1_000_000_000;
 /// How far TAI, in which PTP counts, has been ahead of UTC since 2017, s.
 const TAI_OFFSET: u64 = 37;
 
-/// A message's 44 bytes in wire order, as words in memory order. Both directions have the sequence number first, then the time at which it
-/// was sent. An answer also has the time at which the request was received in words 4 and 5, and what it returns from word 6 on.
+/// A packet's 44 bytes, as words in memory order. Requests and replies start with the sequence
+/// number and the transmit timestamp. A reply has the receive timestamp in words 4 and 5, and the
+/// echoed fields from word 6 on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StampPacket(pub [u32; STAMP / 4]);
 
 impl StampPacket {
-    /// Returns the packet that these bytes are.
+    /// Reads a packet from its bytes.
     #[inline(always)]
     pub fn from_bytes(bytes: &[u8; STAMP]) -> Self {
         let mut words = [0; STAMP / 4];
@@ -59,7 +61,7 @@ impl StampPacket {
         Self(words)
     }
 
-    /// Returns the answer that begins with these bytes. The monitor reads none of those that follow.
+    /// Reads the start of a reply. The monitor ignores the remaining bytes.
     #[inline(always)]
     pub fn from_answer(bytes: &[u8; SHORTEST_ANSWER]) -> Self {
         let mut words = [0; STAMP / 4];
@@ -100,18 +102,18 @@ impl StampPacket {
         Self(words)
     }
 
-    /// Returns the number of the target that answers with it, if it is the answer to a ping.
+    /// Returns the target number that a reply echoes. It is not yet authenticated.
     #[inline(always)]
     pub const fn target(&self) -> u32 {
         u32::from_be(self.0[6]) >> 12
     }
 
-    /// Returns the pong that an answer stands for. `row` is the row of [`StampPacket::target`], `now` the monotonic time (ns) at which it
-    /// was received.
+    /// Returns the pong that an answer stands for. `row` is the row of [`StampPacket::target`],
+    /// `now` the monotonic time (ns) at which it was received.
     #[inline(always)]
     pub fn pong(&self, row: &Row, settings: &Settings, now: u64) -> Result<Message, Fate> {
         let word = |at: usize| u32::from_be(self.0[at]);
-        // The newest ping, and the newest time, with these bits.
+        // Expand the truncated sequence number and timestamp to the latest values that match.
         let sent = row.sent();
         let seq = sent.wrapping_sub(sent.wrapping_sub(word(6)) & STAMP_SEQ);
         let time = now.wrapping_sub((now as u32).wrapping_sub(word(7)) as u64);
@@ -133,7 +135,7 @@ impl StampPacket {
     }
 }
 
-/// A time of NTP or PTP as ns since the Unix epoch; 0 if it is none.
+/// Converts an NTP or PTP timestamp to ns since the Unix epoch; 0 if it is earlier.
 #[inline(always)]
 const fn unix(seconds: u32, fraction: u32, is_ptp: bool) -> u64 {
     let (seconds, fraction) = (seconds as u64, fraction as u64);

@@ -23,8 +23,8 @@ pub const BEAT_PORT: u16 = 4863;
 /// The bit of [`Message::flags`] by which a beat asks for an ack.
 pub const ACK_WANTED: u8 = 1;
 
-/// The bit of [`Message::flags`] by which a beat that asks for an ack asks for more: the interval that the monitor expects,
-/// and a refusal where there is no ack.
+/// The bit of [`Message::flags`] that requests the expected interval in the ack, and a refusal if
+/// the beat is not accepted. It requires [`ACK_WANTED`].
 pub const DETAILS_WANTED: u8 = 2;
 
 /// The bit of [`Message::flags`] by which a beat reports that its service has failed.
@@ -36,10 +36,10 @@ pub const ELSEWHERE: u8 = 8;
 /// [`Message::health`] of a sender that does not know its load: CPU and memory both 0xffff.
 pub const HEALTH_UNKNOWN: u32 = u32::MAX;
 
-/// The largest share in [`Message::health`]: 100 %.
+/// The largest value of each half of [`Message::health`]: 100 %.
 const HEALTH_MAX: u32 = 10_000;
 
-/// Health as received, with each share that is out of range replaced by 0xffff (not known).
+/// Replaces each half of `health` that is out of range by 0xffff, which means unknown.
 pub const fn valid_health(health: u32) -> u32 {
     let cpu = if health >> 16 > HEALTH_MAX {
         0xffff_0000
@@ -54,7 +54,7 @@ pub const fn valid_health(health: u32) -> u32 {
     health | cpu | memory
 }
 
-/// What a message is.
+/// The message type.
 #[repr(u8)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -62,7 +62,7 @@ pub enum Kind {
     Ping = 1,
     /// A reflector's answer.
     Pong = 2,
-    /// Pushed by a service by itself.
+    /// A service's unsolicited heartbeat.
     Beat = 3,
     /// A monitor's answer to a beat that asked for one.
     Ack = 4,
@@ -70,38 +70,43 @@ pub enum Kind {
     Refusal = 5,
     /// A monitor's request to ping another host, see [`crate::witness`].
     WitnessRequest = 6,
-    /// A host's answer to that.
+    /// A host's reply to a witness request.
     WitnessReport = 7,
 }
 
 /// A decoded message; see the module for the meaning of each kind's fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// What it is.
+    /// The message type.
     pub kind: Kind,
-    /// Bit 0: an ack is wanted. Bit 1: with details. Bit 2: the service has failed. Bit 3, in an ack: other monitors judge it.
+    /// Bit 0: an ack is wanted. Bit 1: with details. Bit 2: the service has failed. Bit 3, in an
+    /// ack: other monitors judge it.
     pub flags: u8,
     /// A hint which key signed it. Receivers try every key that they hold.
     pub key: u8,
-    /// The monitor's number for the target; a pong echoes it. Beat: how long the service will be silent because of a planned
-    /// restart, ms, 0 = none is planned. Ack: the interval between two beats that the monitor expects, ms, 0 = not told.
-    /// Refusal: why, see [`crate::beat::BeatFate`].
+    /// The monitor's number for the target; a pong echoes it. Beat: how long the service will be
+    /// silent because of a planned restart, ms, 0 = none is planned. Ack: the interval between two
+    /// beats that the monitor expects, ms, 0 = not told. Refusal: why, see
+    /// [`crate::beat::BeatFate`].
     pub target: u32,
     /// Sequence number, counted per target from 1; a pong echoes it.
     pub seq: u32,
     /// Drawn at random when the sender starts; a pong echoes it.
     pub epoch: u32,
-    /// CPU load (upper 16 bits) and memory used (lower 16 bits), hundredths of a percent, 0xffff = not known.
+    /// CPU load (upper 16 bits) and memory used (lower 16 bits), hundredths of a percent, 0xffff =
+    /// not known.
     pub health: u32,
     /// The sender's monotonic time in ns; a pong echoes it.
     pub time: u64,
-    /// Pong: when the reflector received the ping, ns since the Unix epoch, 0 = not known. Beat: the host's identity.
+    /// Pong: when the reflector received the ping, ns since the Unix epoch, 0 = not known. Beat:
+    /// the host's identity.
     pub received: u64,
     /// Pong: when the reflector sent the pong, likewise. Beat: the service's identity.
     pub sent: u64,
     /// A hash of the host's boot id, 0 = not known.
     pub boot: u32,
-    /// Beat: the session timeout that the sender asks for, ms, 0 = the monitor's own. Ack with details: the one that applies.
+    /// Beat: the session timeout that the sender asks for, ms, 0 = the monitor's own. Ack with
+    /// details: the one that applies.
     pub session: u32,
 }
 
@@ -125,8 +130,8 @@ impl Message {
         }
     }
 
-    /// Returns the pong to this ping. What the monitor wrote is echoed; `received` and `sent` in ns since the Unix epoch, 0 = not
-    /// known.
+    /// Returns the pong to this ping. What the monitor wrote is echoed; `received` and `sent` in ns
+    /// since the Unix epoch, 0 = not known.
     #[inline(always)]
     #[must_use]
     pub const fn pong(&self, health: u32, boot: u32, received: u64, sent: u64) -> Self {
@@ -146,8 +151,9 @@ impl Message {
         }
     }
 
-    /// Returns a beat as a service's sender pushes it: the first of an epoch has `seq` 1, `time` is in ns of its monotonic clock.
-    /// Who it is for are identities of names, see [`crate::siphash::identity`]; `epoch` is never 0.
+    /// Creates a beat. `host` and `service` come from [`crate::siphash::identity`]. `epoch` is
+    /// never 0, `seq` starts at 1 in each epoch, and `time` is in ns of the sender's monotonic
+    /// clock.
     #[inline(always)]
     pub const fn beat(host: u64, service: u64, seq: u32, epoch: u32, time: u64) -> Self {
         Self {
@@ -196,7 +202,8 @@ impl Message {
         self.flags & FAILED != 0
     }
 
-    /// Returns the same beat, which announces a planned restart: its service will be silent for up to so many ms.
+    /// Makes the beat announce a restart, during which the service is silent for up to `silence`
+    /// ms.
     #[must_use]
     pub const fn with_restart(mut self, silence: u32) -> Self {
         self.target = silence;
@@ -209,7 +216,7 @@ impl Message {
         self.target != 0
     }
 
-    /// Returns the ack of this beat: the same with another kind.
+    /// Returns the ack of this beat, which differs only in its kind.
     #[must_use]
     pub const fn ack(&self) -> Self {
         Self {
@@ -218,7 +225,8 @@ impl Message {
         }
     }
 
-    /// Returns the ack of this beat, with the interval between two beats that the monitor expects, and its session timeout, ms.
+    /// Returns the ack of this beat, with the interval between two beats that the monitor expects,
+    /// and its session timeout, ms.
     #[must_use]
     pub const fn ack_expecting(&self, interval: u32, session: u32) -> Self {
         Self {
@@ -228,7 +236,7 @@ impl Message {
         }
     }
 
-    /// Returns the ack of this beat by a monitor that leaves its service to others.
+    /// Returns an ack saying that another shard has this service.
     #[must_use]
     pub const fn ack_elsewhere(&self) -> Self {
         Self {
@@ -238,7 +246,7 @@ impl Message {
         }
     }
 
-    /// Returns the refusal of this beat, with what became of it.
+    /// Returns a refusal of this beat, with `fate` as the reason.
     #[must_use]
     pub const fn refusal(&self, fate: BeatFate) -> Self {
         Self {
@@ -292,7 +300,7 @@ pub enum Malformed {
 pub struct Packet(pub [u64; LEN / 8]);
 
 impl Packet {
-    /// Returns the packet that these bytes are, if there are [`LEN`] of them.
+    /// Reads a packet from exactly [`LEN`] bytes.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, Malformed> {
         let (words, rest) = bytes.as_chunks::<8>();
         let words: &[[u8; 8]; LEN / 8] = words.try_into().map_err(|_| Malformed::Length)?;
@@ -318,7 +326,7 @@ impl Packet {
         self.0.into_iter().fold(Sum::default(), Sum::with)
     }
 
-    /// Decodes; says nothing about whether the tag is right.
+    /// Decodes the message without verifying its tag.
     #[inline(always)]
     pub fn message(&self) -> Result<Message, Malformed> {
         let words = &self.0;
@@ -353,29 +361,29 @@ impl Packet {
         })
     }
 
-    /// Returns the tag that `key` gives the first 56 bytes.
+    /// Computes the tag of the first 56 bytes.
     #[inline(always)]
     fn tag(&self, key: &Key) -> u64 {
         let [signed @ .., _] = self.0.map(u64::from_le);
         siphash24(key, signed)
     }
 
-    /// Writes the tag that `key` gives.
+    /// Signs the packet with `key`.
     #[inline(always)]
     pub fn sign(&mut self, key: &Key) {
         self.0[7] = self.tag(key).to_be();
     }
 
-    /// Returns whether the tag is the one that `key` gives.
+    /// Returns whether the tag is valid for `key`.
     #[inline(always)]
     pub fn signed_by(&self, key: &Key) -> bool {
         self.0[7] == self.tag(key).to_be()
     }
 
-    /// Returns the one of `keys` that gives the tag.
+    /// Returns the key that signed the packet, if it is one of `keys`.
     #[inline(always)]
     pub fn signer<'a>(&self, keys: &'a [Key; 2]) -> Option<&'a Key> {
-        // One by one: the verifier cannot follow an iterator to its end.
+        // Unrolled, because the verifier cannot prove that the iterator's loop ends.
         let [first, second] = keys;
         if self.signed_by(first) {
             Some(first)

@@ -1,5 +1,5 @@
-//! What a monitor asks a witness: a host that pings another one, which the monitor itself misses. `docs/wire.md` has the messages
-//! field by field.
+//! Requests to witnesses, and their reports. A witness is a host that pings a silent target on the
+//! monitor's behalf. `docs/wire.md` describes the fields.
 
 use core::num::NonZeroU16;
 
@@ -8,7 +8,7 @@ use crate::{
     wire::{HEALTH_UNKNOWN, Kind, Message},
 };
 
-/// A request is valid for so long before and after its time, ns.
+/// The maximum difference between a request's time and the witness's clock, ns.
 pub const TOLERANCE: u64 = 1_000_000_000;
 
 /// The longest time that a witness waits for a pong, ms: the longest timeout of a ping.
@@ -17,11 +17,11 @@ pub const LONGEST_WAIT: u32 = 4_000;
 /// A request to ping a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WitnessRequest {
-    /// The monitor's number for it.
+    /// The request number, which the report echoes.
     pub number: u32,
     /// When it is sent, by the clock of the witness: ns since the Unix epoch.
     pub time: u64,
-    /// The boot that the witness tells in its pongs. No other host serves the request.
+    /// The boot id hash from the witness's pongs. It binds the request to that host.
     pub boot: u32,
     /// The host to ping.
     pub address: Address,
@@ -31,7 +31,7 @@ pub struct WitnessRequest {
     pub timeout: u32,
 }
 
-/// What became of a request. The discriminant is its number on the wire.
+/// The result of a request. The discriminant is its number on the wire.
 #[repr(u32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WitnessResult {
@@ -77,7 +77,7 @@ impl WitnessRequest {
         }
     }
 
-    /// Reads a request; `None` if the message is none.
+    /// Parses a request; `None` if the message is not a valid request.
     pub fn read(message: &Message) -> Option<Self> {
         let address = Address([message.received.to_be(), message.sent.to_be()]);
         let port = u16::try_from(message.session).ok()?;
@@ -91,7 +91,8 @@ impl WitnessRequest {
         })
     }
 
-    /// Returns whether it is valid on a host with this boot at `now` (ns since the Unix epoch): elsewhere and later it is a replay.
+    /// Returns whether the request is for this boot and fresh at `now` (ns since the Unix epoch).
+    /// Any other request is a replay.
     pub const fn is_valid(&self, boot: u32, now: u64) -> bool {
         boot != 0 && self.boot == boot && self.time.abs_diff(now) <= TOLERANCE
     }
@@ -107,7 +108,7 @@ pub const fn report(request: &Message, result: WitnessResult) -> Message {
     }
 }
 
-/// Reads a report: the number of the request, and its result. `None` if the message is none.
+/// Parses a report into the request number and the result; `None` if it is not a valid report.
 pub fn read_report(message: &Message) -> Option<(u32, WitnessResult)> {
     let mut results = WitnessResult::ALL.into_iter();
     let result = results.find(|&result| result as u32 == message.target)?;

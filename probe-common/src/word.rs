@@ -1,9 +1,10 @@
-//! The atomic words of the row, in a form that the BPF compiler can build too.
+//! Atomic integers that also compile for BPF.
 //!
-//! On the host these are `core`'s. For BPF up to instruction set v3, LLVM 22 cannot select an atomic load or store, even a relaxed
-//! one, though BPF's plain ones of up to 64 bits are whole; so here they are volatile, which neither splits nor drops them.
-//! LLVM also takes a relaxed `fetch_add` for one whose result nobody wants, and answers with the addend; with a stronger ordering
-//! it is right.
+//! On the host these are the types of `core`. For BPF up to instruction set v3, LLVM 22 cannot
+//! select atomic loads and stores, even relaxed ones. Aligned BPF accesses do not tear, so volatile
+//! accesses replace them, like the kernel's `READ_ONCE` and `WRITE_ONCE`. LLVM also compiles a
+//! relaxed `fetch_add` without `BPF_FETCH`, which returns the addend, so the wrappers use a
+//! stronger ordering.
 
 #[cfg(not(target_arch = "bpf"))]
 pub use core::sync::atomic::{AtomicU16, AtomicU32, AtomicU64};
@@ -22,19 +23,19 @@ mod bpf {
 
     macro_rules! word {
         ($name:ident, $value:ty) => {
-            /// As `core`'s.
+            /// The BPF replacement for the type in `core::sync::atomic`.
             #[repr(transparent)]
             #[derive(Debug, Default)]
             pub struct $name(atomic::$name);
 
             impl $name {
-                /// As `core`'s.
+                /// Loads the value, without ordering.
                 #[inline(always)]
                 pub fn load(&self, _order: Ordering) -> $value {
                     unsafe { self.0.as_ptr().read_volatile() }
                 }
 
-                /// As `core`'s.
+                /// Stores a value, without ordering.
                 #[inline(always)]
                 pub fn store(&self, value: $value, _order: Ordering) {
                     unsafe { self.0.as_ptr().write_volatile(value) }
@@ -48,13 +49,13 @@ mod bpf {
     word!(AtomicU64, u64);
 
     impl AtomicU32 {
-        /// As `core`'s.
+        /// Adds atomically, and returns the previous value.
         #[inline(always)]
         pub fn fetch_add(&self, value: u32, _order: Ordering) -> u32 {
             self.0.fetch_add(value, Ordering::AcqRel)
         }
 
-        /// As `core`'s.
+        /// Applies XOR atomically, and returns the previous value.
         #[inline(always)]
         pub fn fetch_xor(&self, value: u32, _order: Ordering) -> u32 {
             self.0.fetch_xor(value, Ordering::AcqRel)
@@ -62,13 +63,13 @@ mod bpf {
     }
 
     impl AtomicU64 {
-        /// As `core`'s.
+        /// Applies AND atomically, and returns the previous value.
         #[inline(always)]
         pub fn fetch_and(&self, value: u64, order: Ordering) -> u64 {
             self.0.fetch_and(value, order)
         }
 
-        /// As `core`'s.
+        /// Applies OR atomically, and returns the previous value.
         #[inline(always)]
         pub fn fetch_or(&self, value: u64, order: Ordering) -> u64 {
             self.0.fetch_or(value, order)

@@ -1,4 +1,4 @@
-//! A frame as XDP and TC pass it, and the position of a message in it.
+//! Bounds-checked packet access for XDP and TC, and the parsing of headers.
 
 use core::arch::asm;
 
@@ -14,27 +14,28 @@ use probe_common::{
     wire::{LEN, MAGIC, Packet},
 };
 
-/// More fragments, or an offset: this is not a whole packet (RFC 791).
+/// The More Fragments flag and the fragment offset of an IPv4 header (RFC 791).
 const FRAGMENT: u16 = 0x3fff;
 
-/// The shortest packet with a UDP datagram: an IPv4 one without data.
+/// The length of an IPv4 packet with an empty UDP datagram.
 const SHORTEST_DATAGRAM: usize = IPV4_HEADER + UDP_HEADER;
 
-/// The frame is not for this program: it passes untouched.
+/// The program does not handle this frame, and passes it to the network stack unchanged.
 #[derive(Clone, Copy)]
 pub struct Foreign;
 
-/// The shortest IP packet that holds a message: IPv4 without options, and the shortest answer of STAMP.
+/// The shortest IP packet that holds a message: IPv4 without options, and the shortest answer of
+/// STAMP.
 pub const SHORTEST: usize = IPV4_HEADER + UDP_HEADER + SHORTEST_ANSWER;
 
 /// All offsets of headers are below this power of two.
 const OFFSETS: usize = 128;
 
-/// The bytes of a frame.
+/// The packet data between the context's `data` and `data_end`.
 pub struct Frame {
     start: usize,
     end: usize,
-    /// The ether type, if the frame begins with its IP header, as in a tunnel.
+    /// The EtherType, if the frame has no link-layer header, as on a layer 3 tunnel.
     bare: Option<u16>,
 }
 
@@ -49,7 +50,7 @@ impl From<&XdpContext> for Frame {
     }
 }
 
-/// Only what lies in the packet's first piece of memory, as a small datagram of a socket does whole.
+/// Covers only the skb's linear data. A small datagram from a local socket is entirely linear.
 impl From<&TcContext> for Frame {
     #[inline(always)]
     fn from(ctx: &TcContext) -> Self {
@@ -58,7 +59,8 @@ impl From<&TcContext> for Frame {
             end: ctx.data_end(),
             bare: None,
         };
-        // The context does not say whether the interface has a link layer. An Ethernet header repeats the protocol.
+        // The context does not say whether the device has a link-layer header. If it has one, the
+        // EtherType equals `skb->protocol`.
         let protocol = u16::from_be(ctx.skb.protocol() as u16);
         if let Ok(head) = frame.head::<ETHERNET_HEADER>()
             && head.u16::<12>() != protocol
@@ -78,13 +80,14 @@ impl Frame {
 
     /// Returns the `N` bytes at `offset`, which is below [`OFFSETS`], if the frame is that long.
     ///
-    /// In assembly for the sake of the verifier. To it, the difference of two pointers is any number: so it forgets how
-    /// `offset` was found, and goes through what follows once, not once for each combination of headers. And it allows
-    /// accesses through the very pointer that was compared with the end, not through one that the compiler computes again.
+    /// The assembly serves the verifier in two ways. A difference of two pointers is an unknown
+    /// scalar, so all combinations of headers lead to the same state, which is verified only once.
+    /// And the accesses use the register that was compared with `data_end`, because LLVM cannot
+    /// recompute the pointer.
     #[inline(always)]
     pub fn part<const N: usize>(&self, offset: usize) -> Result<FramePart<N>, Foreign> {
         let mut at = self.start;
-        // SAFETY: additions and subtractions of numbers.
+        // SAFETY: only integer arithmetic on registers.
         unsafe {
             asm!(
                 "{at} -= {start}",
@@ -109,30 +112,30 @@ impl Frame {
         Ok(FramePart(at as *mut u8))
     }
 
-    /// Returns where a part begins.
+    /// Returns the offset of a part from the start of the frame.
     #[inline(always)]
     pub fn offset<const N: usize>(&self, part: FramePart<N>) -> usize {
         part.0 as usize - self.start
     }
 }
 
-/// `N` bytes that a frame has.
+/// `N` bytes of a frame that have been checked against `data_end`.
 #[derive(Clone, Copy)]
 pub struct FramePart<const N: usize>(*mut u8);
 
 impl<const N: usize> FramePart<N> {
-    /// Returns where the `M` bytes at `AT` are.
+    /// Returns a pointer to the `M` bytes at offset `AT`.
     #[inline(always)]
     const fn at<const AT: usize, const M: usize>(self) -> *mut [u8; M] {
         const { assert!(AT + M <= N) };
-        // SAFETY: `Frame::part` saw that they lie within the frame.
+        // SAFETY: `Frame::part_at` has checked that all `N` bytes lie within the frame.
         unsafe { self.0.add(AT) }.cast()
     }
 
     /// Reads the `M` bytes at `AT`.
     #[inline(always)]
     pub fn read<const AT: usize, const M: usize>(self) -> [u8; M] {
-        // SAFETY: the frame is there as long as the program runs.
+        // SAFETY: the packet data stays valid while the program runs.
         unsafe { self.at::<AT, M>().read() }
     }
 
@@ -150,7 +153,7 @@ impl<const N: usize> FramePart<N> {
         edit(unsafe { &mut *self.at::<0, N>() })
     }
 
-    /// Writes `M` words at `AT`, which are integers. One by one: as bytes, the compiler would copy each.
+    /// Writes `M` integers at `AT`, with one store each. LLVM would copy a byte array bytewise.
     #[inline(always)]
     pub fn write_words<const AT: usize, const M: usize, T>(self, words: [T; M]) {
         const { assert!(AT + size_of::<T>() * M <= N) };
@@ -162,8 +165,8 @@ impl<const N: usize> FramePart<N> {
         }
     }
 
-    /// Lets the `M` bytes at `A` and those at `B` change places; more than eight, or a number that is no word's, the
-    /// compiler would copy one by one.
+    /// Swaps the `M` bytes at `A` with the `M` bytes at `B`. Sizes other than 1, 2, 4 and 8 are
+    /// copied bytewise.
     #[inline(always)]
     pub fn swap<const A: usize, const B: usize, const M: usize>(self) {
         let (a, b) = (self.read::<A, M>(), self.read::<B, M>());
@@ -189,17 +192,17 @@ impl<const N: usize> FramePart<N> {
     }
 }
 
-/// The version of IP; its number is the place of its port in [`probe_common::maps::Settings::ports`].
+/// The IP version. The discriminant indexes [`probe_common::ports::Ports::first`].
 #[derive(Clone, Copy)]
 pub enum IpVersion {
     V4 = 0,
     V6 = 1,
 }
 
-/// A UDP datagram of `N` bytes, just long enough for one message: where it stands in its frame, from whom and to whom it is. Or an ICMP
-/// echo message of that length: both of its ports are its identifier.
+/// A parsed UDP datagram or ICMP echo message of `N` bytes, including its header. For ICMP, both
+/// ports hold the echo identifier.
 pub struct Datagram<const N: usize = { DATAGRAM as usize }> {
-    /// For which pings such messages are.
+    /// `Icmp` for an echo message, and `Heartprobe` for any UDP datagram.
     pub probe: ProbeKind,
     pub version: IpVersion,
     pub ethernet: FramePart<ETHERNET_HEADER>,
@@ -214,19 +217,21 @@ pub struct Datagram<const N: usize = { DATAGRAM as usize }> {
 }
 
 impl Datagram {
-    /// Ethernet, up to two VLAN tags, IPv4 with or without options or IPv6 without extension headers, not a fragment, UDP.
+    /// Parses an unfragmented UDP datagram. Accepts up to two VLAN tags and IPv4 options, but no
+    /// IPv6 extension headers.
     #[inline(always)]
     pub fn parse(frame: &Frame) -> Result<Self, Foreign> {
         Self::find::<false>(frame, None)
     }
 
-    /// The same, or an ICMP echo message of this type, which differs between IPv4 and IPv6.
+    /// Works like [`Self::parse`], but also accepts ICMP echo messages. `types` holds the ICMP type
+    /// for IPv4 and for IPv6.
     #[inline(always)]
     pub fn parse_with_echo(frame: &Frame, types: [u8; 2]) -> Result<Self, Foreign> {
         Self::find::<false>(frame, Some(types))
     }
 
-    /// Returns whether it begins like a message.
+    /// Returns whether the payload starts with [`MAGIC`].
     #[inline(always)]
     pub fn has_magic(&self) -> bool {
         u32::from_be_bytes(self.udp.read::<UDP_HEADER, 4>()) == MAGIC
@@ -240,11 +245,11 @@ impl Datagram {
     }
 }
 
-/// A datagram with a message of STAMP.
+/// A datagram with a STAMP test packet.
 pub type StampDatagram = Datagram<{ STAMP_DATAGRAM as usize }>;
 
 impl StampDatagram {
-    /// Finds a UDP datagram in the same frames.
+    /// Works like [`Datagram::parse`], for a datagram with the length of a STAMP packet.
     #[inline(always)]
     pub fn parse_stamp(frame: &Frame) -> Result<Self, Foreign> {
         Self::find::<false>(frame, None)
@@ -257,11 +262,11 @@ impl StampDatagram {
     }
 }
 
-/// The beginning of a datagram that is long enough for an answer of STAMP or TWAMP Light.
+/// The start of a datagram that is long enough for a STAMP or TWAMP Light reply.
 pub type StampAnswer = Datagram<{ UDP_HEADER + SHORTEST_ANSWER }>;
 
 impl StampAnswer {
-    /// Finds a UDP datagram of at least this length in the same frames.
+    /// Works like [`Datagram::parse`], but accepts any datagram of at least this length.
     #[inline(always)]
     pub fn parse_answer(frame: &Frame) -> Result<Self, Foreign> {
         Self::find::<true>(frame, None)
@@ -286,7 +291,7 @@ impl<const N: usize> Datagram<N> {
         frame: &Frame,
         echo: Option<[u8; 2]>,
     ) -> Result<Self, Foreign> {
-        // Two tags end before the shortest packet does.
+        // This one bounds check covers the Ethernet header and two VLAN tags.
         let head = frame.head::<SHORTEST>()?;
         let (version, at) = internet(frame, head)?;
         let ip = frame.part(at)?;
@@ -301,7 +306,7 @@ impl<const N: usize> Datagram<N> {
         }
         let (probe, ports) = if protocol == UDP {
             let ports = [udp.u16::<0>(), udp.u16::<2>()];
-            // Who sends from port 0 cannot be answered (RFC 768).
+            // Source port 0 means that no reply is possible (RFC 768).
             if udp.u16::<4>() != length || ports[0] == 0 {
                 return Err(Foreign);
             }
@@ -335,7 +340,8 @@ impl<const N: usize> Datagram<N> {
     }
 }
 
-/// Returns the version of IP and the destination of a UDP datagram of any length, in a frame as [`Datagram::parse`] knows them.
+/// Returns the IP version and the destination of a UDP datagram of any length. Accepts the same
+/// headers as [`Datagram::parse`].
 #[inline(always)]
 pub fn destination(frame: &Frame) -> Result<(IpVersion, (Address, u16)), Foreign> {
     let (version, at) = internet(frame, frame.head::<SHORTEST_DATAGRAM>()?)?;
@@ -381,7 +387,7 @@ fn internet<const N: usize>(
     }
 }
 
-/// Returns the length of an IPv4 header, and length and protocol of what follows it.
+/// Returns the header length, payload length and protocol of an IPv4 packet.
 #[inline(always)]
 fn v4_header<const N: usize>(ip: FramePart<N>) -> Result<(usize, u16, u8), Foreign> {
     let [version_length] = ip.read::<0, 1>();
@@ -394,7 +400,7 @@ fn v4_header<const N: usize>(ip: FramePart<N>) -> Result<(usize, u16, u8), Forei
     Ok((header, length, protocol))
 }
 
-/// The same of IPv6.
+/// Returns the header length, payload length and next header of an IPv6 packet.
 #[inline(always)]
 fn v6_header<const N: usize>(ip: FramePart<N>) -> Result<(usize, u16, u8), Foreign> {
     let [version] = ip.read::<0, 1>();

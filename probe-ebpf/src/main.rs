@@ -1,6 +1,7 @@
 //! heartprobe's eBPF programs. `cargo xtask build-ebpf` builds them.
 //!
-//! Each program is a function from a frame to what became of it, or [`Foreign`]: then the frame passes untouched.
+//! Each program handles a frame and counts the result, or returns [`Foreign`], which passes the
+//! frame to the network stack unchanged.
 #![no_std]
 #![no_main]
 #![feature(asm_experimental_arch)]
@@ -34,14 +35,14 @@ use crate::{
     receive::MessageFate,
 };
 
-/// No frame with a message is longer, with tags and IP options, bytes.
+/// An upper bound on the length of a frame with a message, including VLAN tags and IP options.
 const LONGEST_MESSAGE: u32 = 160;
 
-/// Receives the pongs and beats of this monitor on each interface that targets are routed through, and turns live frames
-/// into its pings.
+/// Receives the pongs and beats of this monitor on each interface that targets are routed through,
+/// and turns live frames into its pings.
 ///
-/// One program does both because of how the kernel runs live frames: it first makes the program known to its XDP
-/// dispatcher, which takes some 30 ms unless the program is known there already, as one attached to an interface is.
+/// One program does both, because `BPF_PROG_RUN` first adds a program to the XDP dispatcher. That
+/// takes about 30 ms, unless the program is already attached to an interface.
 #[xdp(frags)]
 pub fn receive(ctx: XdpContext) -> u32 {
     if transmit::is_live(&ctx) {
@@ -50,27 +51,28 @@ pub fn receive(ctx: XdpContext) -> u32 {
     receive_message(&ctx)
 }
 
-/// Only receives pongs and beats: for a kernel that refuses `receive`, as those before 5.18 do because of `frags`.
+/// Receives pongs and beats on kernels before 5.18, which reject `receive` because of `frags`.
 #[xdp]
 pub fn receive_only(ctx: XdpContext) -> u32 {
     receive_message(&ctx)
 }
 
-/// Receives pongs and beats at TC ingress, which needs nothing of the driver.
+/// Receives pongs and beats at TC ingress, which needs no driver support.
 #[classifier]
 pub fn receive_tc(ctx: TcContext) -> i32 {
     if !maps::is_leased() {
         return TC_ACT_UNSPEC;
     }
-    // Some drivers put only the headers where a program can read them. If the pull fails, the sockets get the message.
+    // Some drivers put only the headers into the skb's linear data. If the pull fails, the sockets
+    // get the message.
     if ctx.len() <= LONGEST_MESSAGE {
         let _ = ctx.pull_data(ctx.len());
     }
-    // SAFETY: the context is the kernel's own.
+    // SAFETY: the kernel passes a valid `__sk_buff`.
     let interface = InterfaceIndex(unsafe { (*ctx.skb.skb).ifindex });
     match consume(&Frame::from(&ctx), interface) {
         Ok(()) => TC_ACT_SHOT,
-        // The next program has its turn.
+        // Continue with the next filter.
         Err(Foreign) => TC_ACT_UNSPEC,
     }
 }
@@ -97,7 +99,7 @@ fn consume(frame: &Frame, interface: InterfaceIndex) -> Result<(), Foreign> {
 #[classifier]
 pub fn stamp(ctx: TcContext) -> i32 {
     match stamp::stamp(&ctx) {
-        // Either way the next program has its turn.
+        // Always continue with the next filter.
         Ok(()) | Err(Foreign) => TC_ACT_UNSPEC,
     }
 }
@@ -109,7 +111,7 @@ pub fn answered(ctx: RawTracePointContext) -> i32 {
     0
 }
 
-/// Records that a frame could not be handed to its interface.
+/// Records that `XDP_REDIRECT` failed for a frame.
 #[raw_tracepoint(tracepoint = "xdp_redirect_err")]
 pub fn refused(ctx: RawTracePointContext) -> i32 {
     tracepoints::refused(&ctx);
@@ -122,7 +124,7 @@ pub fn reflect(ctx: XdpContext) -> u32 {
     reflect_message(&ctx)
 }
 
-/// The same for interfaces whose frames may span several buffers, as with MTU 9000. It needs Linux 5.18.
+/// Works like `reflect`, with multi-buffer support for jumbo frames. It needs Linux 5.18.
 #[xdp(frags)]
 pub fn reflect_frags(ctx: XdpContext) -> u32 {
     reflect_message(&ctx)
@@ -144,7 +146,7 @@ fn reflect_message(ctx: &XdpContext) -> u32 {
     }
 }
 
-/// Answers pings in place of a whole fleet, as far as its hosts are simulated to answer.
+/// Answers pings on behalf of all hosts of a simulated fleet.
 #[xdp]
 pub fn simulate(ctx: XdpContext) -> u32 {
     match simulate::simulate(&Frame::from(&ctx)) {
@@ -160,7 +162,7 @@ pub fn simulate(ctx: XdpContext) -> u32 {
     }
 }
 
-// `GPL` opens the helpers that the kernel keeps for programs under that licence.
+// GPL-only helpers require a GPL-compatible licence.
 #[unsafe(link_section = "license")]
 #[unsafe(no_mangle)]
 static LICENSE: [u8; 13] = *b"Dual MIT/GPL\0";

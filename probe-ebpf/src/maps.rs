@@ -1,4 +1,5 @@
-//! The maps. User space knows them by these names, and sets the size of those that have one entry here.
+//! The BPF maps. The loader finds them by name, and overrides `max_entries` where it depends on the
+//! machine or the configuration.
 
 use core::arch::asm;
 
@@ -31,25 +32,25 @@ use crate::frame::Foreign;
 static ROWS: ArrayOfMaps<RowPageMap, { ROW_PAGES as usize }> = ArrayOfMaps::new();
 type RowPageMap = btf_maps::Array<RowPageWords, 1, { BPF_F_MMAPABLE as usize }>;
 
-/// What a row's class means.
+/// The probe policy of each class, indexed by [`Row::class`].
 #[map]
 pub static CLASSES: Array<ProbePolicy> = Array::with_max_entries(1, 0);
 
-/// The next hops, by their numbers in the rows; the first is none.
+/// The next hops, indexed by [`Row::hop`]. Entry 0 is unused.
 #[map]
 pub static HOPS: Array<Hop> = Array::with_max_entries(1, BPF_F_MMAPABLE);
 
-/// The pings that are due, a batch a CPU.
+/// The pings that are due, in one batch per CPU.
 #[map]
 pub static BATCHES: Array<Batch> = Array::with_max_entries(1, BPF_F_MMAPABLE);
 
-/// The settings of this monitor. An update is not atomic: a pong that arrives in the moment in which the keys
-/// change may be taken for a forged one.
+/// The settings of this monitor. An update is not atomic: a pong that arrives in the moment in
+/// which the keys change may be taken for a forged one.
 #[map]
 pub static SETTINGS: Array<Settings> = Array::with_max_entries(1, 0);
 
-/// Until when `receive_tc` works, ns of the monotonic clock; 0: without a limit. A TC filter outlives a killed daemon, and
-/// must not go on consuming beats.
+/// When `receive_tc` stops handling packets, in monotonic ns; 0 means never. A TC filter outlives a
+/// killed daemon, and must not go on consuming beats.
 #[map]
 pub static LEASE: Array<u64> = Array::with_max_entries(1, 0);
 
@@ -61,11 +62,11 @@ pub static FATES: PerCpuArray<u64> = PerCpuArray::with_max_entries(Fate::ALL.len
 #[map]
 pub static BEATS: PerCpuArray<u64> = PerCpuArray::with_max_entries(BeatFate::ALL.len() as u32, 0);
 
-/// Limits the invalid packets that pass to the sockets.
+/// Rate-limits the invalid packets that pass to the sockets.
 #[map]
 pub static LIMIT: PerCpuArray<Limit> = PerCpuArray::with_max_entries(1, 0);
 
-/// The row of each service, by the identities of its host and its own.
+/// The row number of each service, keyed by host identity and service identity.
 #[btf_map]
 static SERVICES: ArrayOfMaps<DirectoryMap, { DIRECTORY_BOUNDS.len() }> = ArrayOfMaps::new();
 type DirectoryMap = btf_maps::HashMap<[u64; 2], u32, 1, { BPF_F_NO_PREALLOC as usize }>;
@@ -73,23 +74,24 @@ type DirectoryMap = btf_maps::HashMap<[u64; 2], u32, 1, { BPF_F_NO_PREALLOC as u
 /// Round-trip times by group, in pages.
 #[btf_map]
 static RTT: ArrayOfMaps<HistogramMap, { GROUP_PAGES as usize }> = ArrayOfMaps::new();
-// Words, as in `ROWS`: Linux 6.1 refuses a page that was created without BTF if the template's value is a struct.
+// The value is an array of words, as in `ROWS`. If the inner map's template has a struct as its
+// value, Linux 6.1 rejects inner maps that were created without BTF.
 type HistogramMap =
     btf_maps::PerCpuArray<[u64; size_of::<Histogram>() / 8], { PAGE_GROUPS as usize }>;
 
-/// Limits the requests of each source that anybody can send.
+/// Rate-limits STAMP requests per source, because they are unauthenticated.
 #[map]
 pub static SOURCES: PerCpuArray<Limit> = PerCpuArray::with_max_entries(SOURCE_LIMITS, 0);
 
-/// What the reflector answers, and how.
+/// The settings of the reflector.
 #[map]
 pub static REFLECTOR: Array<Reflector> = Array::with_max_entries(1, 0);
 
-/// The prefixes that the reflector answers for, as those of [`Address`].
+/// This machine's addresses and local prefixes. IPv4 is mapped into IPv6, as in [`Address`].
 #[map]
 pub static LOCAL: LpmTrie<[u64; 2], u8> = LpmTrie::with_max_entries(1, 0);
 
-/// Pings by what became of them.
+/// The reflector's counters, indexed by [`Reflection`].
 #[map]
 pub static REFLECTIONS: PerCpuArray<u64> =
     PerCpuArray::with_max_entries(Reflection::ALL.len() as u32, 0);
@@ -98,7 +100,7 @@ pub static REFLECTIONS: PerCpuArray<u64> =
 #[map]
 pub static SIMULATION: Array<Simulation> = Array::with_max_entries(1, 0);
 
-/// Pings to that fleet by what became of them.
+/// The simulated fleet's counters, indexed by [`Reply`].
 #[map]
 pub static REPLIES: PerCpuArray<u64> = PerCpuArray::with_max_entries(Reply::ALL.len() as u32, 0);
 
@@ -110,7 +112,8 @@ pub fn row(number: u32) -> Option<(&'static Row, &'static HostClock)> {
         clippy::cast_ptr_alignment,
         reason = "the value of a mappable array begins a page"
     )]
-    // SAFETY: the value has the size and the alignment of a page, which consists of atomics. Pages are never removed.
+    // SAFETY: the value has the size and the alignment of a page, which consists of atomics. Pages
+    // are never removed.
     let page = unsafe { &*page.cast::<RowPage>() };
     let index = (number % PAGE_ROWS) as usize;
     Some((&page.rows[index], &page.clocks[index]))
@@ -121,7 +124,8 @@ pub fn row(number: u32) -> Option<(&'static Row, &'static HostClock)> {
 pub fn service(identity: &[u64; 2]) -> Option<&'static Row> {
     let number = (0..DIRECTORY_BOUNDS.len() as u32)
         .map_while(|part| SERVICES.get(part))
-        // SAFETY: the number is copied at once; user space may change which row is meant, and rows say whose they are.
+        // SAFETY: the value is copied at once. If user space replaces it meanwhile, the caller
+        // notices, because each row holds its service's identity.
         .find_map(|part| unsafe { part.get(identity) }.copied())?;
     Some(row(number)?.0)
 }
@@ -149,8 +153,8 @@ pub fn is_local(address: Address) -> bool {
 #[inline(always)]
 pub fn count(counters: &PerCpuArray<u64>, index: u32) {
     if let Some(counter) = counters.get_ptr_mut(index) {
-        // SAFETY: the kernel gave a pointer to this CPU's own value, and no other program that counts runs on this CPU
-        // before this one has ended.
+        // SAFETY: the kernel gave a pointer to this CPU's own value, and no other program that
+        // counts runs on this CPU before this one has ended.
         unsafe { *counter += 1 };
     }
 }
@@ -166,13 +170,14 @@ pub fn histogram(group: u32) -> Option<&'static mut Histogram> {
 /// Adds a round-trip time to a histogram.
 #[inline(always)]
 pub fn observe(histogram: &mut Histogram, mut rtt_ns: u32) {
-    // SAFETY: the number stays the same. The compiler knows that it has 32 bits, but not every verifier does.
+    // SAFETY: a 32-bit move of a register to itself. It zero-extends the value, whose upper bound
+    // older verifiers would otherwise lose.
     unsafe { asm!("{0} = {0}", inout(wreg) rtt_ns, options(pure, nomem, nostack)) };
     histogram.observe(rtt_ns);
 }
 
-/// Lets a packet that is not right pass to the sockets, which judge it again, as long as there are few; of a flood, the fate that it met
-/// is counted here.
+/// Passes a rate-limited sample of invalid packets to the sockets, which count and log them.
+/// Returns `fate` for the excess, which the caller counts and drops.
 #[inline(always)]
 pub fn limited<F>(fate: F) -> Result<F, Foreign> {
     let limit = LIMIT.get_ptr_mut(0).ok_or(Foreign)?;

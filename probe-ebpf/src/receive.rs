@@ -1,4 +1,4 @@
-//! XDP or TC ingress on the monitor: receives pongs, answers of STAMP, and beats.
+//! XDP or TC ingress on the monitor: receives pongs, STAMP replies and beats.
 
 use probe_common::{
     address::Address,
@@ -16,20 +16,21 @@ use crate::{
     maps::{self, CLASSES, SETTINGS},
 };
 
-/// What was taken in, and what became of it.
+/// The kind of a consumed message, and the counter to increment for it.
 pub enum MessageFate {
     Pong(Fate),
     Beat(BeatFate),
 }
 
-/// Judges a message to one of this monitor's ports and writes its row; the frame is then consumed. What only the daemon can
-/// decide on, or has to answer, is left to its sockets, which judge and count by the same rules; of what is not right, a little.
-/// It came by `interface`.
+/// Validates a message that arrived on `interface` for one of this monitor's ports, and records it
+/// in its row. The caller then drops the frame. Messages that need a decision or a reply from the
+/// daemon pass to its sockets, which apply the same rules. A rate-limited sample of invalid packets
+/// also reaches the sockets.
 #[inline(always)]
 pub fn receive(frame: &Frame, interface: InterfaceIndex) -> Result<MessageFate, Foreign> {
     let settings = SETTINGS.get(0).ok_or(Foreign)?;
     let datagram = Datagram::parse_with_echo(frame, icmp::REPLY).ok();
-    // An answer of STAMP can be as long as a message.
+    // A STAMP reply can have the same length as a message, so check the magic.
     let is_message =
         |datagram: &Datagram| datagram.probe == ProbeKind::Icmp || datagram.has_magic();
     let Some(datagram) = datagram.filter(is_message) else {
@@ -45,7 +46,7 @@ pub fn receive(frame: &Frame, interface: InterfaceIndex) -> Result<MessageFate, 
     Err(Foreign)
 }
 
-/// Judges a datagram that is not a message: it may be an answer of STAMP.
+/// Handles a datagram that is not in heartprobe's format: a STAMP reply, or junk.
 #[inline(always)]
 fn other(
     frame: &Frame,
@@ -75,7 +76,7 @@ fn pong(
     let probe = datagram.probe;
     let pong = match Pong::verify(&datagram.packet()?, probe, settings) {
         Ok(pong) => pong,
-        // Nobody owns an identifier as one owns a port: another pinger may wait for this reply.
+        // Echo identifiers are not exclusive like ports: another process may await this reply.
         Err(_) if probe == ProbeKind::Icmp => return Err(Foreign),
         Err(fate) => return maps::limited(fate),
     };
@@ -126,8 +127,8 @@ fn record(
     Ok(fate)
 }
 
-/// A beat of a service or a sender that is not known yet, or that asks for an ack or reports a failure, is for the socket:
-/// an ack by the kernel alone would not prove that anybody watches.
+/// Records a beat of an open session. Beats of unknown services or senders, failure reports and
+/// requests for an ack pass to the socket. An ack from eBPF would not prove that the daemon runs.
 #[inline(always)]
 fn beat(datagram: &Datagram, settings: &Settings) -> Result<BeatFate, Foreign> {
     let beat = match Beat::verify(&datagram.packet()?, &settings.keys) {

@@ -10,11 +10,12 @@ use crate::{
     maps::{self, REFLECTOR},
 };
 
-/// Where a pong's way begins: as many hops as most systems allow.
+/// The initial TTL or hop limit of a pong, which is Linux's default.
 const TTL: u8 = 64;
 
-/// Turns a ping to the reflector's port into its pong, in place. The network stack gets pings to other hosts or to all hosts of
-/// a link, pings with IPv4 options, which no answer may repeat unread, and a few invalid ones.
+/// Rewrites a ping to the reflector's port into its pong, in place. The network stack gets pings
+/// for other hosts, broadcasts and multicasts, a rate-limited sample of invalid pings, and pings
+/// with IPv4 options, which a reply must not copy blindly.
 #[inline(always)]
 pub fn reflect(frame: &Frame) -> Result<Reflection, Foreign> {
     let reflector = REFLECTOR.get(0).ok_or(Foreign)?;
@@ -43,7 +44,7 @@ pub fn reflect(frame: &Frame) -> Result<Reflection, Foreign> {
     }
 }
 
-/// The same with what is known already; `now` in ns of the monotonic clock.
+/// Rewrites a parsed ping into its pong. `now` is in ns of the monotonic clock.
 #[inline(always)]
 pub fn answer(datagram: &Datagram, reflector: &Reflector, now: u64) -> Result<Reflection, Foreign> {
     if !reflector.answers(datagram.destination.1) || !is_plain(datagram) {
@@ -59,7 +60,7 @@ pub fn answer(datagram: &Datagram, reflector: &Reflector, now: u64) -> Result<Re
     Ok(Reflection::Answered)
 }
 
-/// The same for a request of STAMP. Those of another length than the message's are left to the socket.
+/// Rewrites a STAMP request of the standard length into its reply. The socket gets other lengths.
 #[inline(always)]
 pub fn answer_stamp(
     datagram: &StampDatagram,
@@ -82,7 +83,7 @@ pub fn answer_stamp(
     Ok(Reflection::Answered)
 }
 
-/// Returns whether it is to this host alone, and has no IPv4 options.
+/// Returns whether the frame is unicast and has no IPv4 options.
 #[inline(always)]
 fn is_plain<const N: usize>(datagram: &Datagram<N>) -> bool {
     let [to, ..] = datagram.ethernet.read::<0, 6>();
@@ -90,19 +91,20 @@ fn is_plain<const N: usize>(datagram: &Datagram<N>) -> bool {
     !is_group && !datagram.has_options
 }
 
-/// Turns all headers round, for a payload of the same length with the sum `payload`.
+/// Swaps source and destination in all headers. `payload` is the ones' complement sum of the new
+/// payload, which has the length of the old one.
 #[inline(always)]
 fn turn<const N: usize>(datagram: &Datagram<N>, payload: Sum) {
     turn_addresses(datagram);
     let udp = datagram.udp;
     udp.swap::<0, 2, 2>();
-    // Computed anew: what came in may be unfinished, as between two ends of a veth pair.
+    // An incremental update would be wrong for `CHECKSUM_PARTIAL` packets, as on a veth pair.
     let ends = [datagram.destination, datagram.source];
     let checksum = checksum::udp(ends, N as u16, payload);
     udp.write::<6, 2>(checksum.to_ne_bytes());
 }
 
-/// Sends a datagram back to where it came from.
+/// Swaps the MAC and IP addresses, and resets the TTL.
 #[inline(always)]
 pub fn turn_addresses<const N: usize>(datagram: &Datagram<N>) {
     let ethernet = datagram.ethernet;
@@ -120,7 +122,7 @@ fn reverse_v4(ip: FramePart<SHORTEST>) {
     let checksum = u16::from_ne_bytes(ip.read::<10, 2>());
     let [old, new] = [ttl, TTL].map(|ttl| u16::from_ne_bytes([ttl, protocol]));
     ip.write::<8, 1>([TTL]);
-    // Addresses that change places leave the sum as it is.
+    // Swapping addresses preserves the checksum.
     ip.write::<10, 2>(checksum::updated(checksum, old, new).to_ne_bytes());
     ip.swap::<12, 16, 4>();
 }

@@ -1,4 +1,4 @@
-//! XDP on the wire of a simulated fleet: answers for every host as the host's part has it.
+//! XDP on the link to a simulated fleet: answers for each host according to its role.
 
 use probe_common::{
     address::Address,
@@ -14,11 +14,11 @@ use crate::{
     reflect,
 };
 
-/// Where a datagram holds the sequence number of its message.
+/// The offset of the message's sequence number from the UDP header.
 const SEQUENCE: usize = UDP_HEADER + 12;
 
-/// Turns a ping of any kind to a host of the fleet into its answer, in place, or tells that there is none or that it comes later. What is
-/// for nobody of the fleet, such as neighbour discovery, is left to the network stack.
+/// Rewrites a ping to a simulated host into its reply, in place, unless the host drops or delays
+/// it. Other traffic, such as neighbour discovery, passes to the network stack.
 #[inline(always)]
 pub fn simulate(frame: &Frame) -> Result<Reply, Foreign> {
     let reflector = REFLECTOR.get(0).ok_or(Foreign)?;
@@ -53,7 +53,7 @@ pub fn simulate(frame: &Frame) -> Result<Reply, Foreign> {
     Ok(reply)
 }
 
-/// Returns what becomes of ping `seq` to the host with this address.
+/// Returns how the host with this address reacts to ping `seq`.
 #[inline(always)]
 fn reply(to: Address, seq: u32, now: u64) -> Result<Reply, Foreign> {
     let simulation = SIMULATION.get(0).ok_or(Foreign)?;

@@ -1,4 +1,5 @@
-//! TC egress on the monitor: the time of a ping is the time at which it leaves, not the time at which its batch was made.
+//! TC egress on the monitor: timestamps each ping as it leaves, so that the wait in a `sendmmsg`
+//! batch is not part of the round-trip time.
 
 use aya_ebpf::{bindings::BPF_F_MARK_MANGLED_0, programs::TcContext};
 use probe_common::{
@@ -13,7 +14,7 @@ use crate::{
     maps::{self, SETTINGS},
 };
 
-/// Which words of a message they are.
+/// The indexes of the timestamp and the tag among the 64-bit words of a message.
 const TIME: usize = 3;
 const TAG: usize = 7;
 /// Offsets of the checksum in the headers of UDP and ICMP.
@@ -50,7 +51,7 @@ pub fn stamp(ctx: &TcContext) -> Result<(), Foreign> {
         ProbeKind::Heartprobe | ProbeKind::Stamp => (UDP_CHECKSUM, BPF_F_MARK_MANGLED_0),
         ProbeKind::Icmp => (ICMP_CHECKSUM, 0),
     };
-    // The helper leaves the field alone where the device is to fill it in, and where it says that there is no checksum. It
+    // The helper leaves the field unchanged with checksum offload, and if the UDP checksum is 0. It
     // cannot fail: the offset is even and within the frame.
     let _ = ctx.l4_csum_replace(
         frame.offset(udp) + checksum,

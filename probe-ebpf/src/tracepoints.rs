@@ -1,11 +1,11 @@
-//! Tracepoints of the kernel's XDP: what became of the frames that the transmit program made. Its own answer goes to the
-//! kernel alone; a ping that the interface had no room for was never sent, and must not count as missed.
+//! XDP tracepoints that record whether redirected pings were transmitted. `BPF_PROG_RUN` does not
+//! report that, and a ping that the driver dropped must count as unsent, not as missed.
 
 use aya_ebpf::programs::RawTracePointContext;
 
 use crate::maps;
 
-/// `ENOBUFS`: the interface had no room, and gave no reason.
+/// `ENOBUFS`, for frames that the driver dropped without an error, as when its TX ring is full.
 const NO_ROOM: u32 = 105;
 
 /// `xdp_devmap_xmit(from, to, sent, drops, err)`.

@@ -1,5 +1,5 @@
-//! XDP over live frames (`BPF_F_TEST_XDP_LIVE_FRAMES`, Linux 5.18): makes a ping of each, of nothing but its row, its next hop
-//! and the settings.
+//! XDP on live frames (`BPF_F_TEST_XDP_LIVE_FRAMES`, Linux 5.18): builds a ping in each frame from
+//! the target's row, its next hop and the settings.
 
 use aya_ebpf::{
     bindings::xdp_action,
@@ -18,28 +18,28 @@ use crate::{
     maps::{self, CLASSES, HOPS, SETTINGS},
 };
 
-/// The default interface of live frames: the loopback, which has this number in
-/// every network namespace.
+/// The default `ingress_ifindex` of live frames: loopback, in every network namespace.
 const LOOPBACK: usize = 1;
 
-/// Returns whether this is a live frame of a prober: only those have metadata on the loopback interface.
+/// Returns whether this is a live frame of a prober: only those have metadata on the loopback
+/// interface.
 #[inline(always)]
 pub fn is_live(ctx: &XdpContext) -> bool {
     ctx.ingress_ifindex() == LOOPBACK && ctx.metadata() + LIVE_MARK == ctx.data()
 }
 
-/// Turns the frame into the ping of the next target that is due, and hands it to the interface. Targets that this program
-/// cannot ping are left to the sockets.
+/// Builds the ping of the next due target in the frame, and redirects it to the egress interface.
+/// Targets that this program cannot ping are left to the sockets.
 #[inline(always)]
 pub fn transmit(ctx: &XdpContext) -> u32 {
     match ping(ctx) {
-        // SAFETY: the helper takes numbers alone.
+        // SAFETY: the helper takes only scalars.
         Ok(interface) => unsafe { bpf_redirect(interface.0, 0) as u32 },
         Err(Foreign) => xdp_action::XDP_DROP,
     }
 }
 
-/// Returns the interface that the ping is for.
+/// Builds the ping, and returns its egress interface.
 #[inline(always)]
 fn ping(ctx: &XdpContext) -> Result<InterfaceIndex, Foreign> {
     let batch = maps::batch().ok_or(Foreign)?;
@@ -66,7 +66,7 @@ fn ping(ctx: &XdpContext) -> Result<InterfaceIndex, Foreign> {
     frame.part(ping.ip_offset())?.edit(|to| ping.write_ip(to));
     let datagram = frame.part(ping.datagram_offset())?;
 
-    // From here on nothing fails: a ping that was opened leaves.
+    // Nothing below can fail, so every opened ping is redirected.
     let seq = row.open();
     batch.record(free, target, seq);
     let now = maps::now();
@@ -77,12 +77,13 @@ fn ping(ctx: &XdpContext) -> Result<InterfaceIndex, Foreign> {
     Ok(interface)
 }
 
-/// Returns the frame, of that length.
+/// Resizes the frame to `length` bytes.
 #[inline(always)]
 fn resize(ctx: &XdpContext, length: usize) -> Result<Frame, Foreign> {
     let change = length as i64 - (ctx.data_end() as i64 - ctx.data() as i64);
     if change != 0 {
-        // SAFETY: the context is the kernel's own; pointers into the frame are taken again below.
+        // SAFETY: the context is valid. The call invalidates packet pointers, which are reloaded
+        // below.
         if unsafe { bpf_xdp_adjust_tail(ctx.ctx, change as i32) } != 0 {
             return Err(Foreign);
         }
@@ -90,9 +91,9 @@ fn resize(ctx: &XdpContext, length: usize) -> Result<Frame, Foreign> {
     Ok(Frame::from(ctx))
 }
 
-/// Takes bytes off the end of the frame. They are few, so this cannot fail.
+/// Trims the frame's tail. That cannot fail, because more than an Ethernet header remains.
 #[inline(always)]
 fn shorten(ctx: &XdpContext, bytes: u16) {
-    // SAFETY: the context is the kernel's own; no pointer into the frame is used after this.
+    // SAFETY: the context is valid, and no packet pointer is used after the call.
     let _ = unsafe { bpf_xdp_adjust_tail(ctx.ctx, -i32::from(bytes)) };
 }

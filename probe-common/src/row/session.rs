@@ -10,11 +10,11 @@
 //! | received | pings answered | beats counted |
 //! | route, port | next hop, ingress and round; its port | the sender's time of the newest beat |
 //!
-//! The receiver only accepts beats of the open session. Only the daemon opens and closes sessions, so the kernel needs no memory
-//! of earlier senders.
+//! The receiver only accepts beats of the open session. Only the daemon opens and closes sessions,
+//! so the kernel needs no memory of earlier senders.
 //!
-//! Benign race: two beats of one service on two CPUs may move the window at the same time. Then one of them may be counted twice or
-//! not at all.
+//! Benign race: two beats of one service on two CPUs may move the window at the same time. Then one
+//! of them may be counted twice or not at all.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -28,7 +28,8 @@ const TIME_BITS: u32 = 48;
 /// The newest beat of a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NewestBeat {
-    /// When it arrived, ns of the monitor's monotonic clock; 0: none has arrived since the row was assigned.
+    /// When it arrived, ns of the monitor's monotonic clock; 0: none has arrived since the row was
+    /// assigned.
     pub at: u64,
     /// Its sequence number.
     pub seq: u32,
@@ -38,31 +39,32 @@ pub struct NewestBeat {
     pub time: u64,
 }
 
-/// Returns a sender's monotonic time (ns) in the units in which [`NewestBeat::time`] has it, see [`is_later`].
+/// Returns a sender's monotonic time (ns) in the units in which [`NewestBeat::time`] has it, see
+/// [`is_later`].
 #[inline(always)]
 pub const fn sender_time(nanos: u64) -> u64 {
     nanos >> TIME_SHIFT & ((1 << TIME_BITS) - 1)
 }
 
-/// Returns the ns in which [`sender_time`] tells this time: rounded down to 2^8, and modulo 2^56.
+/// Converts a result of [`sender_time`] back to ns, rounded down to 2^8 and modulo 2^56.
 pub const fn sender_nanos(time: u64) -> u64 {
     time << TIME_SHIFT
 }
 
-/// Returns whether a sender's time is later than another: as serial numbers are (RFC 1982), for it wraps after two years.
+/// Compares two sender times by serial number arithmetic (RFC 1982), as they wrap after two years.
 pub const fn is_later(time: u64, than: u64) -> bool {
     (time.wrapping_sub(than) << (u64::BITS - TIME_BITS)).cast_signed() > 0
 }
 
 impl Row {
-    /// Makes this the row of a new service, known by the identities of its host and its own.
+    /// Assigns the row to a new service with these host and service identities.
     pub fn assign_service(&self, identity: [u64; 2]) {
         self.clear();
         self.set_identity(identity);
         self.route.store(0, Relaxed);
     }
 
-    /// The service's beats now come under this identity; its counters stay.
+    /// Changes the identity that the service's beats must carry. The counters stay.
     pub fn set_identity(&self, identity: [u64; 2]) {
         self.set_words(identity);
     }
@@ -91,8 +93,8 @@ impl Row {
         self.start_session(first, now, 0);
     }
 
-    /// Opens the session of the same sender again after a silence. Earlier beats are not accepted any more. Only the daemon may
-    /// call it.
+    /// Opens the session of the same sender again after a silence. Earlier beats are not accepted
+    /// any more. Only the daemon may call it.
     pub fn resume_session(&self, beat: &Message, now: u64) {
         self.start_session(beat, now, u64::MAX);
     }
@@ -119,7 +121,7 @@ impl Row {
         let (newest, _) = self.pong();
         let ahead = beat.seq.wrapping_sub(newest) as i32;
         if ahead > 0 {
-            // The bits between still belong to beats 64 earlier.
+            // Clear the bits of skipped sequence numbers, left from the window's last lap.
             let passed = if ahead as u32 >= WINDOW {
                 u64::MAX
             } else {
@@ -137,7 +139,8 @@ impl Row {
         BeatFate::Ok
     }
 
-    /// Stores health and boot from a beat in the row of a target that is not pinged. Only the daemon may call it.
+    /// Stores health and boot from a beat in the row of a target that is not pinged. Only the
+    /// daemon may call it.
     pub fn set_health(&self, health: u32, boot: u32) {
         self.health.store(health, Relaxed);
         self.boot.store(boot, Relaxed);

@@ -10,8 +10,8 @@ use super::*;
 
 const KEY: [u8; 16] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
 
-/// The 64 vectors that the authors publish (`vectors_sip64` of their reference code), as numbers: entry `n` is
-/// the hash of the bytes 00, 01, 02, … up to length `n`, under the key 00..0f.
+/// The 64 vectors that the authors publish (`vectors_sip64` of their reference code), as numbers:
+/// entry `n` is the hash of the bytes 00, 01, 02, … up to length `n`, under the key 00..0f.
 const PUBLISHED: [u64; 64] = [
     0x726f_db47_dd0e_0e31,
     0x74f8_39c5_93dc_67fd,

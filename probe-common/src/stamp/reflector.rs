@@ -1,13 +1,15 @@
-//! A stateless session-reflector: the answer is made of the request alone.
+//! A stateless STAMP session-reflector.
 
 use super::{EPOCH, ERROR_ESTIMATE, SECOND, STAMP, StampPacket};
 
-/// The shortest request that is answered: as long as an answer of TWAMP Light (RFC 5357 §4.2.1), whose padding ends the answer of STAMP.
+/// The minimum length of a request. It equals an unpadded TWAMP Light reply (RFC 5357 §4.2.1), so
+/// no reply has to be longer than its request.
 pub const SHORTEST_REQUEST: usize = 41;
 
 impl StampPacket {
-    /// Returns the answer to this request (RFC 8762 §4.3.1) with its session identifier (RFC 8972 §3); `None` if it is an answer itself, so that
-    /// two reflectors cannot loop. `received` and `sent` in ns since the Unix epoch; `ttl` is what the request arrived with.
+    /// Returns the answer to this request (RFC 8762 §4.3.1) with its session identifier (RFC 8972
+    /// §3); `None` if it is an answer itself, so that two reflectors cannot loop. `received` and
+    /// `sent` in ns since the Unix epoch; `ttl` is what the request arrived with.
     #[inline(always)]
     pub fn answer(&self, received: u64, sent: u64, ttl: u8) -> Option<Self> {
         let [
@@ -48,11 +50,11 @@ impl StampPacket {
     }
 }
 
-/// Returns a time in ns since the Unix epoch as NTP has it, in wire order.
+/// Converts ns since the Unix epoch to an NTP timestamp in network byte order.
 #[inline(always)]
 const fn ntp(unix: u64) -> [u32; 2] {
     let (seconds, nanos) = (unix / SECOND + EPOCH, unix % SECOND);
-    // Rounded up: who rounds down gets the same ns.
+    // Round up, so that a receiver that truncates gets the original ns.
     let fraction = (nanos << 32).div_ceil(SECOND);
     [(seconds as u32).to_be(), (fraction as u32).to_be()]
 }

@@ -89,7 +89,8 @@ fn resumed_session_rejects_earlier_beats() {
 }
 
 proptest! {
-    /// Duplicates, gaps and reordering are told apart as a set of what came would, for any first number (also across the wrap).
+    /// Duplicates, gaps and reordering are told apart as a set of what came would, for any first
+    /// number (also across the wrap).
     #[test]
     fn window_agrees_with_a_set(first: u32, steps in proptest::collection::vec(-70..140_i32, 1..300)) {
         let row = row(first);
