@@ -1,4 +1,8 @@
 //! XDP or TC ingress on the monitor: receives pongs, STAMP replies and beats.
+//!
+//! Both hooks also see the traffic that this machine routes or bridges. A packet is dropped only if
+//! its destination is a local address, or if its tag and epoch prove that it answers a ping of this
+//! very process. So valid pongs need no address lookup.
 
 use probe_common::{
     address::Address,
@@ -41,6 +45,7 @@ pub fn receive(frame: &Frame, interface: InterfaceIndex) -> Result<MessageFate, 
         return pong(&datagram, interface, settings).map(MessageFate::Pong);
     }
     if settings.ports.is_for_beats(port) && datagram.probe == ProbeKind::Heartprobe {
+        require_local(datagram.destination.0)?;
         return beat(&datagram, settings).map(MessageFate::Beat);
     }
     Err(Foreign)
@@ -53,18 +58,31 @@ fn other(
     interface: InterfaceIndex,
     settings: &Settings,
 ) -> Result<MessageFate, Foreign> {
-    let (version, (_, port)) = frame::destination(frame)?;
+    let (version, (to, port)) = frame::destination(frame)?;
     if settings.ports.contain(version as usize, port) {
-        let fate = match StampAnswer::parse_answer(frame) {
-            Ok(datagram) => stamp_pong(&datagram, interface, settings)?,
-            Err(Foreign) => maps::limited(Fate::Malformed)?,
-        };
-        return Ok(MessageFate::Pong(fate));
+        return match StampAnswer::parse_answer(frame) {
+            Ok(datagram) => stamp_pong(&datagram, interface, settings),
+            Err(Foreign) => invalid(to, Fate::Malformed),
+        }
+        .map(MessageFate::Pong);
     }
     if settings.ports.is_for_beats(port) {
-        return maps::limited(MessageFate::Beat(BeatFate::Malformed));
+        return invalid(to, MessageFate::Beat(BeatFate::Malformed));
     }
     Err(Foreign)
+}
+
+/// Passes packets that are addressed to another machine.
+#[inline(always)]
+fn require_local(destination: Address) -> Result<(), Foreign> {
+    maps::is_local(destination).then_some(()).ok_or(Foreign)
+}
+
+/// Rate-limits an invalid packet, if it is addressed to this machine.
+#[inline(always)]
+fn invalid<F>(destination: Address, fate: F) -> Result<F, Foreign> {
+    require_local(destination)?;
+    maps::limited(fate)
 }
 
 #[inline(always)]
@@ -78,7 +96,7 @@ fn pong(
         Ok(pong) => pong,
         // Echo identifiers are not exclusive like ports: another process may await this reply.
         Err(_) if probe == ProbeKind::Icmp => return Err(Foreign),
-        Err(fate) => return maps::limited(fate),
+        Err(fate) => return invalid(datagram.destination.0, fate),
     };
     let row = maps::row(pong.target().0).ok_or(Foreign)?;
     let (address, port) = datagram.source;
@@ -98,7 +116,8 @@ fn stamp_pong(
     {
         return record(&pong, row, datagram.source, interface, now);
     }
-    maps::limited(Fate::of_unproven_stamp(datagram.payload_length()))
+    let fate = Fate::of_unproven_stamp(datagram.payload_length());
+    invalid(datagram.destination.0, fate)
 }
 
 /// Writes a pong into the row of its target.

@@ -126,6 +126,7 @@ impl Interfaces {
         monitor: &Monitor,
     ) -> Vec<InterfaceEngine> {
         self.repair();
+        self.set_addresses(network);
         let links: Vec<_> = used.iter().filter_map(|&at| network.link(at)).collect();
         let floods = self.receivers.floods(self.kernel.as_ref(), &links);
         let mut engines = Vec::new();
@@ -176,6 +177,15 @@ impl Interfaces {
         let (engine, reasons) = (self.senders.engine().name(), self.refusals.join("; "));
         anyhow::ensure!(reasons.is_empty(), "engine: {engine}: {reasons}");
         Ok(())
+    }
+
+    fn set_addresses(&mut self, network: &Network) {
+        if let Some(kernel) = &mut self.kernel
+            && let Err(error) = kernel.set_addresses(network.routes.local())
+        {
+            // The sockets receive for the missing addresses until a later call succeeds.
+            tracing::debug!("cannot pass this machine's addresses to eBPF: {error}");
+        }
     }
 
     fn repair(&mut self) {

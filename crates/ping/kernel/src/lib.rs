@@ -11,6 +11,7 @@ mod filter;
 mod hops;
 mod link;
 mod load;
+mod local;
 mod maps;
 mod pages;
 mod programs;
@@ -26,12 +27,15 @@ use heartprobe_rows::{
     received::{Received, Source},
     table::Table,
 };
+use ipnet::IpNet;
 use probe_common::{
     beat::BeatFate,
     maps::{Fate, ProbePolicy, Settings},
 };
 
-use self::{attach::AttachedInterface, maps::MapValue, transmit::TransmitMaps};
+use self::{
+    attach::AttachedInterface, local::LocalAddresses, maps::MapValue, transmit::TransmitMaps,
+};
 pub use self::{
     attach::Hook,
     hops::{HopMap, HopTable},
@@ -52,6 +56,7 @@ pub struct Kernel {
     hop_table: Arc<HopTable>,
     transmit: TransmitMaps,
     lease: Array<MapData, u64>,
+    local: LocalAddresses,
     /// Tells this monitor's TC filters from those of another monitor on the same machine.
     filter_handle: u16,
     counters: Arc<Counters>,
@@ -79,6 +84,7 @@ impl Kernel {
             ("CLASSES", sizes.classes),
             ("HOPS", sizes.hops),
             ("BATCHES", cpus),
+            LocalAddresses::MAP,
         ])?;
         let table = Table::in_memory(sizes.targets + sizes.services).map_err(load::other)?;
         let table = Arc::new(table);
@@ -90,6 +96,7 @@ impl Kernel {
             hop_table: HopTable::new(load::map(&ebpf, "HOPS")?, sizes.hops),
             transmit: TransmitMaps::open(&ebpf, cpus)?,
             lease: maps::open(&ebpf, "LEASE")?,
+            local: LocalAddresses::open(&ebpf)?,
             filter_handle: filter::HANDLE_OF_CHECKS,
             counters: Arc::new(Counters {
                 fates: maps::open(&ebpf, "FATES")?,
@@ -102,7 +109,7 @@ impl Kernel {
         Ok((kernel, Loader(ebpf)))
     }
 
-    /// Creates the maps with all their pages, and loads the programs.
+    /// Creates the maps with all their pages, and loads the programs. Every address is local.
     #[cfg(test)]
     pub fn load(sizes: MapSizes) -> Result<Self, LoadError> {
         let (mut kernel, loader) = Self::create(sizes)?;
@@ -113,6 +120,7 @@ impl Kernel {
         };
         kernel.pages().grow(size).map_err(LoadError::Other)?;
         kernel.set_programs(loader.load()?);
+        kernel.set_addresses(tests::everything()).unwrap();
         Ok(kernel)
     }
 
@@ -140,6 +148,11 @@ impl Kernel {
     pub fn set_settings(&mut self, settings: &Settings) -> Result<(), MapError> {
         self.filter_handle = filter::handle(settings.ports.beats);
         self.settings.set(0, MapValue(*settings), 0)
+    }
+
+    /// Sets this machine's addresses. Beats and junk for other addresses pass to the network stack.
+    pub fn set_addresses(&mut self, prefixes: impl Iterator<Item = IpNet>) -> Result<(), MapError> {
+        self.local.set(prefixes)
     }
 
     /// Sets the classes of the rows, at most [`MapSizes::classes`].

@@ -1,50 +1,39 @@
 //! The kernel's part of a reflector.
 
-use std::{
-    collections::BTreeSet,
-    os::fd::{AsFd as _, OwnedFd},
-};
+use std::os::fd::{AsFd as _, OwnedFd};
 
-use aya::maps::{Array, LpmTrie, MapData, MapError, PerCpuArray, lpm_trie::Key};
+use aya::maps::{Array, MapData, MapError, PerCpuArray};
 use ipnet::IpNet;
-use probe_common::{
-    address::Address,
-    maps::{Reflection, Reflector},
-};
+use probe_common::maps::{Reflection, Reflector};
 
 use super::{
     AttachError, LoadError, Mode, XdpMode,
     link::{self, ProgramLink, index_of},
     load,
+    local::LocalAddresses,
     maps::{self, MapValue},
 };
-
-/// The most prefixes that the program answers for. The socket answers for further ones.
-const MOST_PREFIXES: u32 = 16_384;
 
 /// The program and maps of a reflector. Pings with IPv4 options, and everything that is not a ping, still reach the socket.
 pub struct ReflectKernel {
     pub(super) program: OwnedFd,
     reflector: Array<MapData, MapValue<Reflector>>,
     reflections: PerCpuArray<MapData, u64>,
-    local: LpmTrie<MapData, [u64; 2], u8>,
-    /// The content of `local`.
-    prefixes: BTreeSet<IpNet>,
+    local: LocalAddresses,
     links: Vec<ProgramLink>,
 }
 
 impl ReflectKernel {
     /// Loads the program.
     pub fn load() -> Result<Self, LoadError> {
-        let mut ebpf = load::object(&[("LOCAL", MOST_PREFIXES)])?;
+        let mut ebpf = load::object(&[LocalAddresses::MAP])?;
         let program = match load::program(&mut ebpf, "reflect_frags") {
             Err(LoadError::Refused { .. }) => load::program(&mut ebpf, "reflect"),
             loaded => loaded,
         };
         Ok(Self {
             program: program?,
-            local: maps::open(&ebpf, "LOCAL")?,
-            prefixes: BTreeSet::new(),
+            local: LocalAddresses::open(&ebpf)?,
             reflector: maps::open(&ebpf, "REFLECTOR")?,
             reflections: maps::open(&ebpf, "REFLECTIONS")?,
             links: Vec::new(),
@@ -58,19 +47,7 @@ impl ReflectKernel {
 
     /// Sets the addresses that belong to this host. Pings to others are left to the network stack, which may forward them.
     pub fn set_addresses(&mut self, prefixes: impl Iterator<Item = IpNet>) -> Result<(), MapError> {
-        let prefixes: BTreeSet<_> = prefixes.take(MOST_PREFIXES as usize).collect();
-        let key = |prefix: &IpNet| {
-            let host_bits = prefix.max_prefix_len() - prefix.prefix_len();
-            Key::new(128 - u32::from(host_bits), Address::from(prefix.addr()).0)
-        };
-        for prefix in self.prefixes.difference(&prefixes) {
-            self.local.remove(&key(prefix))?;
-        }
-        for prefix in prefixes.difference(&self.prefixes) {
-            self.local.insert(&key(prefix), 1, 0)?;
-        }
-        self.prefixes = prefixes;
-        Ok(())
+        self.local.set(prefixes)
     }
 
     /// Answers pings at an interface for as long as `self` lives.

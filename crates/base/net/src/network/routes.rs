@@ -26,6 +26,7 @@ pub struct Routes {
     v4: PrefixMap<Ipv4Net, Route>,
     v6: PrefixMap<Ipv6Net, Route>,
     paths: Vec<RoutePath>,
+    local: Vec<IpNet>,
 }
 
 /// One path of a route. Most routes have only one.
@@ -74,6 +75,7 @@ impl Routes {
             v4: [(Ipv4Net::default(), route.clone())].into_iter().collect(),
             v6: [(Ipv6Net::default(), route)].into_iter().collect(),
             paths: vec![path],
+            local: Vec::new(),
         }
     }
 
@@ -100,6 +102,11 @@ impl Routes {
         &self.paths[number as usize]
     }
 
+    /// Returns this machine's addresses, and the prefixes with a route of the type `local`.
+    pub fn local(&self) -> impl Iterator<Item = IpNet> {
+        self.local.iter().copied()
+    }
+
     /// Returns the number of paths.
     pub fn paths(&self) -> usize {
         self.paths.len()
@@ -124,6 +131,9 @@ impl Routes {
             return;
         };
         let (prefix, rank) = (key.prefix, (key.table != LOCAL_TABLE, key.metric));
+        if message.header.kind == RouteType::Local {
+            self.local.push(prefix);
+        }
         let paths = match message.header.kind {
             // Packets to this machine's own addresses use the loopback interface.
             RouteType::Local => vec![RoutePath {

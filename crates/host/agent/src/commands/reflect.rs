@@ -50,8 +50,7 @@ pub struct ReflectArgs {
 
     /// Answer in the kernel at this interface (as root, or with CAP_NET_ADMIN, CAP_BPF and CAP_PERFMON); can be repeated.
     ///
-    /// It answers pings to the first --listen port whatever their destination address is. Do not use it on a router or a bridge
-    /// of virtual machines: hosts behind it would seem to be alive forever.
+    /// It answers pings to the first --listen port, at every address of this host.
     #[arg(long, value_name = "INTERFACE")]
     xdp: Vec<String>,
 

@@ -174,6 +174,7 @@ fn services_are_found_in_pages_that_are_added_later() {
         return;
     };
     kernel.set_programs(loader.load().unwrap());
+    kernel.set_addresses(everything()).unwrap();
     kernel.set_settings(&settings(1)).unwrap();
     let monitor = BeatReceiver {
         table: kernel.table(),
@@ -196,4 +197,27 @@ fn services_are_found_in_pages_that_are_added_later() {
         assert_eq!(monitor.run(&beat(2).encode(&keys()[0])), [XDP_DROP; 2]);
         assert_eq!(row.received(), before + 1, "service {service}");
     }
+}
+
+#[test]
+fn beats_and_junk_for_another_monitor_pass() {
+    let Some(mut monitor) = BeatReceiver::new() else {
+        return;
+    };
+    let elsewhere = ["198.18.9.1/32", "fd00::9/128"].map(|own| own.parse().unwrap());
+    monitor.kernel.set_addresses(elsewhere.into_iter()).unwrap();
+    monitor.row().open_session(&beat(1), now());
+    let packet = beat(2).encode(&keys()[0]);
+    assert_eq!(monitor.run(&packet), [XDP_PASS; 2]);
+    for (other, host) in ends() {
+        let frame = TestFrame::new(host, (other.ip(), BEAT_PORT).into(), &packet);
+        for (what, bytes) in malformed(&frame) {
+            assert_eq!(flood(monitor.kernel.receive(), &bytes), XDP_PASS, "{what}");
+        }
+    }
+    assert_eq!(monitor.beats(), BeatFates::default());
+
+    let own = ends().map(|(own, _)| own.ip().into());
+    monitor.kernel.set_addresses(own.into_iter()).unwrap();
+    assert_eq!(monitor.run(&packet), [XDP_DROP; 2]);
 }

@@ -376,6 +376,27 @@ fn flood_is_dropped_and_counted_except_for_a_few() {
 }
 
 #[test]
+fn forwarded_packets_to_the_same_port_number_pass() {
+    let Some(mut monitor) = PongReceiver::new() else {
+        return;
+    };
+    let elsewhere = ["198.18.9.1/32", "fd00::9/128"].map(|own| own.parse().unwrap());
+    monitor.kernel.set_addresses(elsewhere.into_iter()).unwrap();
+    for target in 0..2 {
+        let for_another_monitor = frame(&Message {
+            epoch: 1,
+            ..pong(target, 1, 0)
+        });
+        let mut frames = malformed(&for_another_monitor);
+        frames.push(("another monitor's pong", for_another_monitor.bytes()));
+        for (what, bytes) in frames {
+            assert_eq!(flood(monitor.kernel.receive(), &bytes), XDP_PASS, "{what}");
+        }
+    }
+    assert_eq!(monitor.fates(), Fates::default());
+}
+
+#[test]
 fn foreign_packets_pass_uncounted() {
     let Some(monitor) = PongReceiver::new() else {
         return;
