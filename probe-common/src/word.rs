@@ -12,6 +12,18 @@ pub use core::sync::atomic::{AtomicU16, AtomicU32, AtomicU64};
 #[cfg(target_arch = "bpf")]
 pub use bpf::{AtomicU16, AtomicU32, AtomicU64};
 
+/// Loads a word with acquire ordering.
+#[inline(always)]
+pub fn load_acquire(word: &AtomicU32) -> u32 {
+    let order = core::sync::atomic::Ordering::Acquire;
+    if cfg!(target_arch = "bpf") {
+        // Instruction set v3 has no load-acquire, but an atomic with `BPF_FETCH` is a full barrier.
+        word.fetch_add(0, order)
+    } else {
+        word.load(order)
+    }
+}
+
 #[cfg(target_arch = "bpf")]
 #[expect(
     unsafe_code,

@@ -16,10 +16,10 @@
 //! Benign race: two beats of one service on two CPUs may move the window at the same time. Then one
 //! of them may be counted twice or not at all.
 
-use core::sync::atomic::Ordering::Relaxed;
+use core::sync::atomic::Ordering::{Relaxed, Release};
 
 use super::{Row, WINDOW, bit};
-use crate::{beat::BeatFate, wire::Message};
+use crate::{beat::BeatFate, wire::Message, word::load_acquire};
 
 /// A sender's time is kept in units of 2^8 ns: so its 48 bits last for over two years.
 const TIME_SHIFT: u32 = 8;
@@ -78,7 +78,7 @@ impl Row {
     /// Returns the epoch of the sender whose session is open; 0: none is.
     #[inline(always)]
     pub fn session(&self) -> u32 {
-        self.sent.load(Relaxed)
+        load_acquire(&self.sent)
     }
 
     /// Returns whether a beat asks for another session timeout than the newest one before it.
@@ -106,8 +106,8 @@ impl Row {
         self.set_newest_beat(beat, now);
         self.answered.fetch_or(bit(beat.seq), Relaxed);
         self.received.fetch_add(1, Relaxed);
-        // Last: from now on the kernel accepts its beats.
-        self.sent.store(beat.epoch, Relaxed);
+        // Pairs with `session`: a receiver that sees the epoch must also see the new window.
+        self.sent.store(beat.epoch, Release);
     }
 
     /// Ends the session: the next beat is judged by the daemon, which alone may call this.
