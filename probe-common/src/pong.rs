@@ -143,7 +143,8 @@ impl Pong {
             return (Fate::Stale, None);
         };
         if self.probe != class.probe || address != source {
-            return (Fate::Forged, None);
+            let has_moved = row.is_abandoned(message.seq);
+            return (if has_moved { Fate::Stale } else { Fate::Forged }, None);
         }
         // Saturate, because the clocks of two CPUs may differ by a few ns.
         let rtt = now.saturating_sub(message.time);

@@ -40,7 +40,8 @@ pub struct Row {
     pong: AtomicU64,
     /// Bit `seq % 64` is set when ping `seq` was answered.
     answered: AtomicU64,
-    /// Bit `seq % 64` is set when the pong of ping `seq` was late.
+    /// Bit `seq % 64` is set when the pong of ping `seq` was late. Without the same bit in
+    /// `answered`, it marks an abandoned ping.
     late: AtomicU64,
     port: AtomicU16,
     class: AtomicU16,
@@ -108,6 +109,17 @@ impl Row {
     pub fn clear(&self) {
         self.assign(None, ClassIndex::default());
         self.set_received(0);
+    }
+
+    /// Closes the unanswered pings, which then count neither as answered nor as missed. Call it
+    /// before changing where or how the target is pinged.
+    pub fn abandon_pings(&self) {
+        self.late.fetch_or(!self.answered.load(Relaxed), Relaxed);
+    }
+
+    #[inline(always)]
+    pub(crate) fn is_abandoned(&self, seq: u32) -> bool {
+        self.late.load(Relaxed) & !self.answered.load(Relaxed) & bit(seq) != 0
     }
 
     /// Sets another address. The counters stay.
@@ -217,13 +229,13 @@ impl Row {
         self.sent.store(seq.wrapping_sub(1), Relaxed);
     }
 
-    /// Returns whether ping `seq` was sent and is still within the window.
+    /// Returns whether ping `seq` was sent, is still within the window, and was not abandoned.
     #[inline(always)]
     pub fn is_open(&self, seq: u32) -> bool {
         let sent = self.sent();
         // The sequence number wraps after 497 days at an interval of 10 ms. One ping may then count
         // as missed.
-        seq != 0 && seq <= sent && sent - seq < WINDOW
+        seq != 0 && seq <= sent && sent - seq < WINDOW && !self.is_abandoned(seq)
     }
 
     /// Records the pong of an open ping. Returns `false` if the ping was answered before.

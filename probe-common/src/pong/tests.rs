@@ -168,3 +168,20 @@ proptest! {
         prop_assert_eq!(row.received() == 1, right);
     }
 }
+
+#[test]
+fn pong_from_the_address_before_a_move_is_stale() {
+    let row = row();
+    let [answered, in_flight] = [row.open(), row.open()];
+    assert_eq!(apply(&row, pong(answered, 100), 200), Fate::Ok);
+    row.abandon_pings();
+    row.set_address(Some((Address::from_v4([192, 0, 2, 2]), 4862)));
+    assert_eq!(apply(&row, pong(in_flight, 100), 200), Fate::Stale);
+    assert!(row.is_open(answered) && !row.is_open(in_flight));
+    assert_eq!(row.answer(answered), crate::row::PingAnswer::Good);
+    for _ in 0..2 * crate::row::WINDOW {
+        let later = row.open();
+        assert!(row.is_open(later));
+        assert_eq!(apply(&row, pong(later, 100), 200), Fate::Forged);
+    }
+}

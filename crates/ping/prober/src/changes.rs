@@ -174,7 +174,12 @@ impl Prober {
     /// Gives a target that stays its new address and class.
     fn move_target(&mut self, target: TargetIndex, now: Moment) {
         let before = self.is_pinged(target);
+        let fleet = self.fleet.clone();
+        let probe = |class: ClassIndex| fleet.classes[class.get()].probe;
         self.place(target, now, |row, address, class| {
+            if row.address() != address || probe(row.class()) != probe(class) {
+                row.abandon_pings();
+            }
             row.set_class(class);
             if row.address() != address {
                 row.set_address(address);
