@@ -7,7 +7,7 @@
 //! | message formats and their signature | [`wire`], [`stamp`], [`witness`], [`siphash`] |
 //! | building frames | [`ping`], [`headers`], [`icmp`], [`checksum`], [`ports`] |
 //! | handling received packets | [`reflect`], [`pong`], [`beat`], [`limit`] |
-//! | the state of each target | [`row`], [`clock`], [`address`], [`index`] |
+//! | the state of each target | [`row`], [`clock`], [`host`], [`address`], [`index`] |
 //! | the layout of the BPF maps | [`maps`], [`pages`], [`batch`] |
 //! | a simulated fleet | [`simulation`] |
 #![no_std]
@@ -25,6 +25,7 @@ mod beat_fate;
 pub mod checksum;
 pub mod clock;
 pub mod headers;
+pub mod host;
 pub mod icmp;
 pub mod index;
 pub mod limit;

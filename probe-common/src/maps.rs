@@ -24,7 +24,7 @@ pub enum Fate {
     Duplicate = 2,
     /// From another epoch, for a ping that is no longer open, or after the timeout.
     Stale = 3,
-    /// Wrong tag, or from another address or port than was pinged.
+    /// Wrong tag, or from another address, port or host than was pinged.
     Forged = 4,
     /// Not a pong at all: wrong length, magic or kind.
     Malformed = 5,
@@ -180,7 +180,7 @@ pub struct Reflector {
     pub port: Option<NonZeroU16>,
     /// The UDP port for STAMP; `None` if STAMP is off.
     pub stamp_port: Option<NonZeroU16>,
-    /// Keeps the struct free of padding.
+    /// The host's identity, see [`Self::set_host`]. Zeros mean none.
     pub reserved: [u16; 2],
 }
 

@@ -2,9 +2,9 @@
 //! and the directory of services are each divided into maps that the daemon adds when they are
 //! needed.
 
-use crate::{clock::HostClock, row::Row};
+use crate::{clock::HostClock, host::HostCheck, row::Row};
 
-/// Rows in a page. Both of its parts are then multiples of 64 KiB, the largest page size of a
+/// Rows in a page. All of its parts are then multiples of 64 KiB, the largest page size of a
 /// supported CPU.
 pub const PAGE_ROWS: u32 = 1 << 13;
 
@@ -23,6 +23,19 @@ pub struct RowPage {
 
 /// A [`RowPage`] as the value of a map.
 pub type RowPageWords = [u64; size_of::<RowPage>() / 8];
+
+/// A page of the table, as the map `ROWS` holds it.
+#[repr(C)]
+#[derive(Debug)]
+pub struct TablePage {
+    /// The rows and the clocks.
+    pub base: RowPage,
+    /// One for each row.
+    pub hosts: [HostCheck; PAGE_ROWS as usize],
+}
+
+/// A [`TablePage`] as the value of a map.
+pub type TablePageWords = [u64; size_of::<TablePage>() / 8];
 
 /// Groups in a page of round-trip time histograms.
 pub const PAGE_GROUPS: u32 = 1 << 8;

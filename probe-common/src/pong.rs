@@ -3,6 +3,7 @@
 use crate::{
     address::Address,
     clock::Exchange,
+    host::HostCheck,
     icmp::{self, Echo},
     index::TargetIndex,
     maps::{Fate, ProbeKind, ProbePolicy, Settings},
@@ -137,6 +138,19 @@ impl Pong {
         source: (Address, u16),
         now: u64,
     ) -> (Fate, Option<u32>) {
+        self.apply_checked(row, &HostCheck::default(), class, source, now)
+    }
+
+    /// Works like [`Self::apply`], but a pong from another host than the target's is forged.
+    #[inline(always)]
+    pub fn apply_checked(
+        &self,
+        row: &Row,
+        host: &HostCheck,
+        class: &ProbePolicy,
+        source: (Address, u16),
+        now: u64,
+    ) -> (Fate, Option<u32>) {
         let message = &self.message;
         // The target was removed while its ping was in flight.
         let Some(address) = row.address() else {
@@ -150,6 +164,9 @@ impl Pong {
         let rtt = now.saturating_sub(message.time);
         if rtt > class.timeout_ns as u64 || !row.is_open(message.seq) {
             return (Fate::Stale, None);
+        }
+        if !host.admit(message.session) {
+            return (Fate::Forged, None);
         }
         let rtt = rtt as u32;
         let late = rtt > class.late_after_ns;

@@ -20,8 +20,15 @@ impl Reflector {
         let Some(key) = packet.signer(&self.keys) else {
             return Err(Reflection::Forged);
         };
-        let pong = ping.pong(self.health, self.boot, received, sent);
+        let mut pong = ping.pong(self.health, self.boot, received, sent);
+        let [upper, lower] = self.reserved;
+        pong.session = (upper as u32) << 16 | lower as u32;
         Ok(pong.encode(key))
+    }
+
+    /// Sets the [short identity](crate::host::short_identity) that pongs carry.
+    pub const fn set_host(&mut self, host: u32) {
+        self.reserved = [(host >> 16) as u16, host as u16];
     }
 
     /// Returns whether pings are answered at this UDP port.

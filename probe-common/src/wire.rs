@@ -107,6 +107,7 @@ pub struct Message {
     pub boot: u32,
     /// Beat: the session timeout that the sender asks for, ms, 0 = the monitor's own. Ack with
     /// details: the one that applies.
+    /// Pong: the host's [short identity](crate::host::short_identity), 0 = not known.
     pub session: u32,
 }
 

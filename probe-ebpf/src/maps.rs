@@ -15,10 +15,11 @@ use probe_common::{
     batch::Batch,
     beat::BeatFate,
     clock::HostClock,
+    host::HostCheck,
     limit::{Limit, SOURCE_LIMITS, source_limit},
     maps::{Fate, Histogram, Hop, ProbePolicy, Reflection, Reflector, Settings},
     pages::{
-        DIRECTORY_BOUNDS, GROUP_PAGES, PAGE_GROUPS, PAGE_ROWS, ROW_PAGES, RowPage, RowPageWords,
+        DIRECTORY_BOUNDS, GROUP_PAGES, PAGE_GROUPS, PAGE_ROWS, ROW_PAGES, TablePage, TablePageWords,
     },
     row::Row,
     simulation::{Reply, Simulation},
@@ -27,10 +28,10 @@ use probe_common::{
 
 use crate::frame::Foreign;
 
-/// The table, in pages: one row and one clock for each target.
+/// The table, in pages: one [`Entry`] for each target.
 #[btf_map]
 static ROWS: ArrayOfMaps<RowPageMap, { ROW_PAGES as usize }> = ArrayOfMaps::new();
-type RowPageMap = btf_maps::Array<RowPageWords, 1, { BPF_F_MMAPABLE as usize }>;
+type RowPageMap = btf_maps::Array<TablePageWords, 1, { BPF_F_MMAPABLE as usize }>;
 
 /// The probe policy of each class, indexed by [`Row::class`].
 #[map]
@@ -104,9 +105,12 @@ pub static SIMULATION: Array<Simulation> = Array::with_max_entries(1, 0);
 #[map]
 pub static REPLIES: PerCpuArray<u64> = PerCpuArray::with_max_entries(Reply::ALL.len() as u32, 0);
 
-/// Returns the row and the clock with this number, if their page exists.
+/// What the table holds for one target.
+pub type Entry = (&'static Row, &'static HostClock, &'static HostCheck);
+
+/// Returns the entry with this number, if its page exists.
 #[inline(always)]
-pub fn row(number: u32) -> Option<(&'static Row, &'static HostClock)> {
+pub fn row(number: u32) -> Option<Entry> {
     let page = ROWS.get_value_ptr_mut(number / PAGE_ROWS, &0)?;
     #[expect(
         clippy::cast_ptr_alignment,
@@ -114,9 +118,13 @@ pub fn row(number: u32) -> Option<(&'static Row, &'static HostClock)> {
     )]
     // SAFETY: the value has the size and the alignment of a page, which consists of atomics. Pages
     // are never removed.
-    let page = unsafe { &*page.cast::<RowPage>() };
+    let page = unsafe { &*page.cast::<TablePage>() };
     let index = (number % PAGE_ROWS) as usize;
-    Some((&page.rows[index], &page.clocks[index]))
+    Some((
+        &page.base.rows[index],
+        &page.base.clocks[index],
+        &page.hosts[index],
+    ))
 }
 
 /// Returns the row of a service, if this monitor knows it.

@@ -7,12 +7,10 @@
 use probe_common::{
     address::Address,
     beat::{Beat, BeatFate},
-    clock::HostClock,
     icmp,
     index::InterfaceIndex,
     maps::{Fate, ProbeKind, Settings},
     pong::Pong,
-    row::Row,
 };
 
 use crate::{
@@ -124,7 +122,7 @@ fn stamp_pong(
 #[inline(always)]
 fn record(
     pong: &Pong,
-    (row, clock): (&Row, &HostClock),
+    (row, clock, host): maps::Entry,
     source: (Address, u16),
     interface: InterfaceIndex,
     now: u64,
@@ -132,7 +130,7 @@ fn record(
     let class = CLASSES.get(row.class().0.into()).ok_or(Foreign)?;
     // The sockets count the pongs of a group that has no histogram here.
     let histogram = maps::histogram(class.group).ok_or(Foreign)?;
-    let (fate, rtt) = pong.apply(row, class, source, now);
+    let (fate, rtt) = pong.apply_checked(row, host, class, source, now);
     if matches!(fate, Fate::Forged) {
         return maps::limited(fate);
     }

@@ -24,7 +24,7 @@ pub fn refused(ctx: &RawTracePointContext) {
     else {
         return;
     };
-    if let Some((row, _)) = maps::row(target.0) {
+    if let Some((row, ..)) = maps::row(target.0) {
         row.cancel(seq);
     }
 }

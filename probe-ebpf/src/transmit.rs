@@ -46,7 +46,7 @@ fn ping(ctx: &XdpContext) -> Result<InterfaceIndex, Foreign> {
     let target = batch.take().ok_or(Foreign)?;
     let free = batch.free().ok_or(Foreign)?;
     let interface = batch.interface();
-    let Some((row, _)) = maps::row(target.0) else {
+    let Some((row, ..)) = maps::row(target.0) else {
         if target == TRIAL {
             batch.record(free, TRIAL, 0);
             return Ok(interface);

@@ -185,3 +185,33 @@ fn pong_from_the_address_before_a_move_is_stale() {
         assert_eq!(apply(&row, pong(later, 100), 200), Fate::Forged);
     }
 }
+
+#[test]
+fn other_hosts_count_only_until_the_name_has_matched() {
+    let [db, web] = ["db-1", "web-9"].map(crate::host::short_identity);
+    let (row, check) = (row(), HostCheck::default());
+    check.set_expected(db);
+    let answer = |host, now| {
+        let keys = settings().keys;
+        let mut reflector = crate::maps::Reflector {
+            keys,
+            ..Default::default()
+        };
+        reflector.set_host(host);
+        let ping = Message::ping(3, row.open(), 9, 100).encode(&keys[0]);
+        let packet = reflector.answer(&ping, 0, 0).unwrap();
+        assert_eq!(packet.to_bytes()[52..56], host.to_be_bytes());
+        let pong = Pong::verify(&packet, ProbeKind::Heartprobe, &settings()).unwrap();
+        let (fate, _) = pong.apply_checked(&row, &check, &CLASS, SOURCE, now);
+        (fate, check.is_replaced())
+    };
+    assert_eq!(answer(0, 200), (Fate::Ok, false));
+    assert_eq!(answer(web, 200), (Fate::Ok, false), "a virtual address");
+    assert_eq!(answer(db, 200), (Fate::Ok, false));
+    assert_eq!(answer(web, u64::MAX), (Fate::Stale, false), "a replay");
+    assert_eq!(answer(web, 200), (Fate::Forged, true));
+    assert_eq!(answer(0, 200), (Fate::Ok, false), "an older agent");
+    assert_eq!(answer(web, 200), (Fate::Forged, true));
+    assert_eq!(answer(db, 200), (Fate::Ok, false));
+    assert_eq!(row.received(), 5);
+}

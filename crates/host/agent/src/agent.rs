@@ -60,6 +60,8 @@ pub struct Agent {
     /// Interfaces at which the kernel answers pings, whatever the configuration says.
     xdp: Vec<String>,
     places: Option<ReflectorConfig>,
+    /// The name that pongs carry.
+    host: String,
     reflector: Option<HostReflector>,
     socket: BeatSocket,
     /// The socket on which local programs ask whether a service is alive.
@@ -106,6 +108,7 @@ impl Agent {
             file,
             xdp,
             places: None,
+            host: String::new(),
             reflector: None,
             socket: BeatSocket::open(config.keys).await,
             liveness_socket: None,
@@ -363,7 +366,8 @@ impl Agent {
         for wanted in &config.services {
             services.push(self.service(&wanted.name, &config)?);
         }
-        self.reflect(config.reflect, config.keys)?;
+        self.reflect(config.reflect, &config.host, config.keys)?;
+        self.host.clone_from(&config.host);
         self.socket.keys = config.keys;
         self.listen(config.socket);
 

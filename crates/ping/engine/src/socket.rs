@@ -408,7 +408,8 @@ fn receive(
     };
     let port = probe.source_port(datagram.source.port());
     let source = (datagram.source.ip().into(), port);
-    let (fate, rtt) = pong.apply(row, class, source, datagram.received.0);
+    let host = &table.hosts()[target];
+    let (fate, rtt) = pong.apply_checked(row, host, class, source, datagram.received.0);
     if let Some(rtt) = rtt {
         row.set_ingress(datagram.interface);
         counters.observe(class.group, rtt);

@@ -15,7 +15,7 @@ use heartprobe_rows::table::Table;
 use probe_common::{
     index::RowIndex,
     maps::Histogram,
-    pages::{DIRECTORY_BOUNDS, PAGE_GROUPS, PAGE_ROWS, RowPageWords},
+    pages::{DIRECTORY_BOUNDS, PAGE_GROUPS, PAGE_ROWS, TablePageWords},
 };
 
 use super::{
@@ -106,7 +106,7 @@ impl Pages {
     }
 
     fn add_rows(&self, page: u32) -> anyhow::Result<()> {
-        let array = Array::<_, RowPageWords>::create(1, BPF_F_MMAPABLE)?;
+        let array = Array::<_, TablePageWords>::create(1, BPF_F_MMAPABLE)?;
         let array = array.map().fd().as_fd();
         self.table.share_page(page, array)?;
         insert(&self.rows, page, array)

@@ -2,11 +2,12 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use heartprobe_fleet::{Class, Fleet, FleetChange};
+use heartprobe_fleet::{Class, Fleet, FleetChange, Identity};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::PingState};
 use probe_common::{
     address::Address,
+    host::short_identity,
     index::{ClassIndex, ServiceIndex, TargetIndex},
     row::Row,
 };
@@ -141,6 +142,7 @@ impl Prober {
                     self.observed.rtt_histograms.clear(target);
                     self.observed.recent_pings.clear(target);
                     self.observed.table.clocks()[target].clear();
+                    self.observed.table.hosts()[target].set_matched(false);
                     self.observed.table.rows()[target].clear();
                 }
                 false
@@ -210,7 +212,20 @@ impl Prober {
         };
         let address = target.address.map(|at| (at.ip().into(), at.port()));
         let row = &self.observed.table.rows()[index];
+        let has_moved = row
+            .address()
+            .zip(address)
+            .is_some_and(|(old, new)| old != new);
         write(row, address, target.class);
+        let check = &self.observed.table.hosts()[index];
+        check.set_expected(match Identity::of(target) {
+            Identity::Name(..) => short_identity(&target.host()),
+            Identity::Address(_) => 0,
+        });
+        if has_moved {
+            // The inventory or DNS may have given the name to another host on purpose.
+            check.set_matched(false);
+        }
         if !self.ports.is_round_of(self.share.prober, row.round()) {
             row.set_round(self.ports.first_round(self.share.prober));
         }

@@ -191,6 +191,12 @@ impl Services {
             return;
         };
         if let Some((ip, service)) = std::mem::replace(&mut known.address, address) {
+            if address.is_some() && sessions.is_named(number) {
+                // The name may belong to another host now. Closing the session brings the next beat
+                // to the sockets, where its name is compared again.
+                sessions.set_named(number, false);
+                sessions.row(rows, number).close_session();
+            }
             self.addresses.remove(&(ip, service, number));
         }
         if let Some((ip, service)) = address {

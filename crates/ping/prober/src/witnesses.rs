@@ -123,6 +123,10 @@ impl Prober {
     /// Notes a missed ping: witnesses are asked, and what the mesh has seen counts like their reports.
     pub(super) fn tell_witnesses(&mut self, flight: PingInFlight) {
         let target = flight.target;
+        if self.observed.table.hosts()[target].is_replaced() {
+            // Witnesses and the mesh ping an address, so they reach the other host.
+            return self.witnesses.forget(target);
+        }
         let class = &self.fleet.classes[self.observed.table.rows()[target].class().get()];
         let sightings = self.observed.sightings.load();
         if class.witnesses > 0 {
@@ -186,7 +190,9 @@ impl Prober {
         let row = &observed.table.rows()[target];
         let class = &self.fleet.classes[row.class().get()];
         let testimony = self.witnesses.missed.get(&target);
-        if testimony.is_some_and(|testimony| !testimony.may_ask(now)) {
+        if testimony.is_some_and(|testimony| !testimony.may_ask(now))
+            || observed.table.hosts()[target].is_replaced()
+        {
             return;
         }
         let ping_state = observed.target_states.get(target);

@@ -2,7 +2,7 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed},
+    atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed},
 };
 
 use arc_swap::ArcSwapOption;
@@ -36,6 +36,7 @@ pub struct Sessions {
 #[derive(Debug, FromZeros)]
 struct SessionEntry {
     state: AtomicU8,
+    is_named: AtomicBool,
     /// Lost beats, known by gaps in their sequence.
     lost: AtomicU32,
     /// How often its sender has restarted.
@@ -204,6 +205,16 @@ impl Sessions {
         self.entries[service].lost.load(Relaxed)
     }
 
+    /// Returns whether a beat of the service has carried the configured name of its host.
+    pub fn is_named(&self, service: ServiceIndex) -> bool {
+        self.entries[service].is_named.load(Relaxed)
+    }
+
+    /// Sets [`Self::is_named`].
+    pub fn set_named(&self, service: ServiceIndex, is_named: bool) {
+        self.entries[service].is_named.store(is_named, Relaxed);
+    }
+
     /// Stores the new state of a service. Only for the prober.
     pub fn set_state(&self, service: ServiceIndex, state: State) {
         self.entries[service].state.store(state as u8, Relaxed);
@@ -223,6 +234,7 @@ impl Sessions {
     pub fn clear(&self, service: ServiceIndex) {
         let entry = &self.entries[service];
         entry.state.store(State::Pending as u8, Relaxed);
+        self.set_named(service, false);
         self.set_silence(service, None, Moment(0));
         for count in [&entry.lost, &entry.restarts] {
             count.store(0, Relaxed);

@@ -1,5 +1,5 @@
-//! The table: one [`Row`] and one [`HostClock`] for each target, in BPF arrays that the kernel also writes, or in ordinary memory
-//! if there is no eBPF. The rest of the code is the same for both.
+//! The table: a [`Row`], a [`HostClock`] and a [`HostCheck`] for each target. They are in BPF arrays
+//! that the kernel also writes, or in ordinary memory if there is no eBPF.
 //!
 //! No lock guards a row, because each fact fits into one atomic word, and nobody needs two words of the same moment:
 //!
@@ -15,7 +15,8 @@ use std::{io, mem::offset_of, os::fd::BorrowedFd};
 
 use probe_common::{
     clock::HostClock,
-    pages::{PAGE_ROWS, RowPage},
+    host::HostCheck,
+    pages::{PAGE_ROWS, TablePage},
     row::Row,
 };
 use rustix::mm::{MapFlags, ProtFlags, mmap, mmap_anonymous};
@@ -27,9 +28,10 @@ const PAGE: usize = PAGE_ROWS as usize;
 /// All rows of this monitor, shared by every thread and by the kernel.
 #[derive(Debug)]
 pub struct Table {
-    /// Both consist of whole pages.
+    /// All three consist of whole pages.
     rows: Zeroed<Row>,
     clocks: Zeroed<HostClock>,
+    hosts: Zeroed<HostCheck>,
     len: usize,
 }
 
@@ -43,19 +45,30 @@ impl Table {
             rows: unsafe { Zeroed::reserve(reserved) }?,
             // SAFETY: so does a clock.
             clocks: unsafe { Zeroed::reserve(reserved) }?,
+            // SAFETY: so does a check.
+            hosts: unsafe { Zeroed::reserve(reserved) }?,
             len,
         })
     }
 
-    /// Moves an unused page of the table into a mappable BPF array whose value is a [`RowPage`]. Its rows keep their addresses,
+    /// Moves an unused page of the table into a mappable BPF array whose value is a [`TablePage`]. Its rows keep their addresses,
     /// so no reader has to know.
     ///
     /// # Errors
     /// If the array cannot be mapped. The page then stays in ordinary memory.
     pub fn share_page(&self, page: u32, map: BorrowedFd<'_>) -> io::Result<()> {
         let page = page as usize * PAGE..(page as usize + 1) * PAGE;
-        remap(&self.rows[page.clone()], map, offset_of!(RowPage, rows))?;
-        remap(&self.clocks[page], map, offset_of!(RowPage, clocks))
+        remap(
+            &self.rows[page.clone()],
+            map,
+            offset_of!(TablePage, base.rows),
+        )?;
+        remap(
+            &self.clocks[page.clone()],
+            map,
+            offset_of!(TablePage, base.clocks),
+        )?;
+        remap(&self.hosts[page], map, offset_of!(TablePage, hosts))
     }
 
     /// Returns the rows: first those of targets, then those of services.
@@ -69,9 +82,15 @@ impl Table {
     pub fn clocks(&self) -> &[HostClock] {
         &self.clocks[..self.len]
     }
+
+    /// Returns the checks of the targets' host identities.
+    #[inline]
+    pub fn hosts(&self) -> &[HostCheck] {
+        &self.hosts[..self.len]
+    }
 }
 
-/// Replaces the memory of a page of rows or clocks by a part of a BPF array.
+/// Replaces the memory of a page of entries by a part of a BPF array.
 fn remap<T>(entries: &[T], map: BorrowedFd<'_>, offset: usize) -> io::Result<()> {
     let (start, bytes) = (entries.as_ptr().cast_mut().cast(), size_of_val(entries));
     let access = ProtFlags::READ | ProtFlags::WRITE;

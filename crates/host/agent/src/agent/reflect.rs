@@ -11,31 +11,32 @@ impl Agent {
     pub(super) fn reflect(
         &mut self,
         places: Option<ReflectorConfig>,
+        host: &str,
         keys: [Key; 2],
     ) -> anyhow::Result<()> {
         if self.places == places {
             return self
                 .reflector
                 .as_mut()
-                .map_or(Ok(()), |reflector| reflector.set_keys(keys));
+                .map_or(Ok(()), |reflector| reflector.set_identity(host, keys));
         }
         // The old reflector ends first, because both may want the same port.
         if let Some(reflector) = self.reflector.take() {
             reflector.stop()?;
         }
         let health = self.host_health.health;
-        let start = |places: Option<&ReflectorConfig>, keys| {
-            let started = places.map(|places| HostReflector::start(places, keys, health));
+        let start = |places: Option<&ReflectorConfig>, host: &str, keys| {
+            let started = places.map(|places| HostReflector::start(places, host, keys, health));
             started.transpose()
         };
-        match start(places.as_ref(), keys) {
+        match start(places.as_ref(), host, keys) {
             Ok(reflector) => {
                 (self.reflector, self.places) = (reflector, places);
                 Ok(())
             }
             Err(error) => {
                 let before = self.places.take();
-                self.reflector = start(before.as_ref(), self.socket.keys)?;
+                self.reflector = start(before.as_ref(), &self.host, self.socket.keys)?;
                 self.places = before;
                 Err(error).context(
                     "answering pings (to leave that to another reflector, set reflect: off)",

@@ -21,7 +21,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::{
     reflector::{HostReflector, PeerPolicy, ReflectorConfig},
-    status::Health,
+    status::{Health, host_name},
 };
 
 /// How often the rate is logged by default: to a terminal, and to anything else.
@@ -131,7 +131,7 @@ impl ReflectArgs {
             },
         };
         let mut health = Health::default();
-        let mut reflector = HostReflector::start(&places, keys, health.read())?;
+        let mut reflector = HostReflector::start(&places, &host_name(), keys, health.read())?;
         if places.xdp.is_empty() {
             privileges::drop_capabilities();
         }

@@ -13,6 +13,7 @@ use heartprobe_kernel::XdpMode;
 use heartprobe_net::udp::Socket;
 use heartprobe_os::clock;
 use probe_common::{
+    host::short_identity,
     maps::{self, Reflection},
     siphash::Key,
     wire::REFLECTOR_PORT,
@@ -50,8 +51,13 @@ pub struct HostReflector {
 }
 
 impl HostReflector {
-    /// Starts to answer. `health` as [`probe_common::wire::Message::health`].
-    pub fn start(places: &ReflectorConfig, keys: [Key; 2], health: u32) -> anyhow::Result<Self> {
+    /// Starts to answer as `host`. `health` as [`probe_common::wire::Message::health`].
+    pub fn start(
+        places: &ReflectorConfig,
+        host: &str,
+        keys: [Key; 2],
+        health: u32,
+    ) -> anyhow::Result<Self> {
         let sockets = open_all(&places.listen, REFLECTOR_PORT)?;
         let port = sockets
             .first()
@@ -63,7 +69,7 @@ impl HostReflector {
             Some(port) => open_for_stamp(&places.listen, port.get())?,
             None => Vec::new(),
         };
-        let identity = maps::Reflector {
+        let mut identity = maps::Reflector {
             keys,
             clock_offset_ns: clock::offset(),
             health,
@@ -72,6 +78,7 @@ impl HostReflector {
             stamp_port: places.stamp,
             ..maps::Reflector::default()
         };
+        identity.set_host(short_identity(host));
         let reflector =
             SocketReflector::start_with(sockets, stamp_sockets, identity, &places.peers)?;
         Ok(Self {
@@ -98,8 +105,9 @@ impl HostReflector {
         self.tell()
     }
 
-    /// Answers pings of these keys from now on.
-    pub fn set_keys(&mut self, keys: [Key; 2]) -> anyhow::Result<()> {
+    /// Answers pings of these keys as `host` from now on.
+    pub fn set_identity(&mut self, host: &str, keys: [Key; 2]) -> anyhow::Result<()> {
+        self.identity.set_host(short_identity(host));
         self.identity.keys = keys;
         self.tell()
     }

@@ -1,6 +1,8 @@
 //! Saves the verdicts on targets and services that are not up, so that they outlive a restart: their alerts go on, in place of
 //! ending and firing again.
 
+mod names;
+
 use std::{
     collections::HashMap,
     io,
@@ -20,6 +22,7 @@ use heartprobe_live::{
     verdicts::Verdict,
 };
 use heartprobe_os::clock;
+use heartprobe_rows::Observed;
 use heartprobe_storage::{
     disk,
     file::{ReadError, SavedFile},
@@ -28,6 +31,7 @@ use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
+use self::names::MatchedName;
 use super::{SavedState, by_this_clock};
 
 const FILE: SavedFile = SavedFile {
@@ -63,6 +67,8 @@ struct SavedTarget {
     /// By name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     services: Vec<(String, Verdict)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    matched: Option<MatchedName>,
 }
 
 impl SavedVerdicts {
@@ -108,6 +114,7 @@ impl SavedVerdicts {
             id,
             verdict,
             services,
+            ..
         } in &mut self.targets
         {
             if has_changed(Subject::Target(id.clone()), *verdict) {
@@ -129,7 +136,7 @@ impl SavedVerdicts {
     }
 
     /// Collects the current verdicts.
-    fn of(snapshot: &Snapshot<'_>) -> Self {
+    fn of(snapshot: &Snapshot<'_>, observed: &Observed) -> Self {
         let fleet = &snapshot.fleet;
         let targets = fleet.iter().filter_map(|(index, target)| {
             let services = fleet.services_of(index).filter_map(|(service, known)| {
@@ -140,6 +147,7 @@ impl SavedVerdicts {
             let verdict = snapshot.verdict(index);
             (is_down(verdict) || !services.is_empty()).then(|| SavedTarget {
                 id: fleet.id_of(target),
+                matched: MatchedName::of(observed, fleet, index),
                 verdict,
                 services,
             })
@@ -160,7 +168,7 @@ impl SavedVerdicts {
         folder: &Path,
     ) -> io::Result<()> {
         let snapshot = exporter.live.snapshot();
-        let mut saved = Self::of(&snapshot);
+        let mut saved = Self::of(&snapshot, &exporter.live.observed);
         if let Some(earlier) = earlier.and_then(|earlier| earlier.verdicts.as_ref()) {
             saved.targets.extend(earlier.missing_in(&snapshot.fleet));
         }
@@ -208,6 +216,7 @@ impl SavedVerdicts {
             id,
             verdict,
             services,
+            matched,
         } in &self.targets
         {
             let Some(index) = fleet.find(id) else {
@@ -217,6 +226,9 @@ impl SavedVerdicts {
                 continue;
             }
             count += 1;
+            if let Some(matched) = matched {
+                matched.restore(&live.observed, fleet, index);
+            }
             if is_down(*verdict) {
                 live.published.verdicts.set(index, moved(*verdict));
             }

@@ -118,6 +118,14 @@ pub fn log_forged(
         return;
     };
     let pinged = shown(SocketAddr::new(address.ip(), port), probe);
+    if pinged == source && pong.is_some_and(|pong| table.hosts()[pong.target()].is_replaced()) {
+        tracing::warn!(
+            %source,
+            "another host answers at {source}: its pongs no longer carry the target's name, and do \
+             not count. Correct the target's address or name, or the agent's host setting{times}"
+        );
+        return;
+    }
     tracing::warn!(
         %source, address = %pinged,
         "{source} answers pings that were sent to {pinged}: such pongs do not count. Look for NAT on the way{times}"

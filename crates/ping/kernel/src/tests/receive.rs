@@ -304,6 +304,24 @@ fn signed_pongs_are_consumed_and_counted_by_fate() {
 }
 
 #[test]
+fn pong_of_another_host_does_not_count() {
+    let Some(monitor) = PongReceiver::new() else {
+        return;
+    };
+    let (row, check) = (monitor.row(1), &monitor.table.hosts()[1]);
+    check.set_expected(7);
+    for (session, counts) in [(8, true), (7, true), (8, false), (0, true), (7, true)] {
+        let message = Message {
+            session,
+            ..pong(1, row.open(), 0)
+        };
+        monitor.run(&frame(&message).bytes());
+        assert_eq!(row.answer(message.seq) != PingAnswer::None, counts);
+        assert_eq!(check.is_replaced(), !counts);
+    }
+}
+
+#[test]
 fn previous_key_is_accepted() {
     let Some(monitor) = PongReceiver::new() else {
         return;

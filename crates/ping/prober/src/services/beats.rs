@@ -131,6 +131,9 @@ impl Services {
             && let Some(known) = self.get_mut(number)
         {
             known.arrival = Some(arrival);
+            if known.name == beat.identity() {
+                sessions.set_named(number, true);
+            }
             let is_newest = row.newest_beat().seq == message.seq;
             let restarts = message.announces_restart() && fate == BeatFate::Ok;
             if restarts && is_newest {
@@ -155,8 +158,9 @@ impl Services {
         Some(self.get(number)?.target)
     }
 
-    /// Finds the service of a beat: the one with its identity; otherwise one of the host at its source address, if that host is
-    /// not known under another name and no other sender beats for the service. If several hosts have the same address, the choice
+    /// Finds the service of a beat by its identity, or else by its source address. The address
+    /// counts only if the sender's name is no other target's, the service has no other sender, and it
+    /// has never been heard under its own name. If several hosts have the same address, the choice
     /// is the same after every reload.
     fn find(
         &self,
@@ -175,7 +179,7 @@ impl Services {
             let is_known =
                 row.identity() == beat.identity() || row.session() == beat.message().epoch;
             let known = self.get(number)?;
-            let is_free = is_known || row.session() == 0;
+            let is_free = !sessions.is_named(number) && (is_known || row.session() == 0);
             let is_meant = is_free && target.is_none_or(|target| target == known.target);
             is_meant.then_some((!is_known, known.name, number))
         };

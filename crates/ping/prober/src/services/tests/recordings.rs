@@ -189,3 +189,27 @@ fn hosts_with_one_name_are_told_apart_by_their_addresses() {
         }
     }
 }
+
+#[test]
+fn service_that_was_heard_by_name_is_not_revived_from_its_address() {
+    let mut world = BeatWorld::new();
+    assert_eq!(world.receive(beat(NAMES[2], 9, 1, 1), 1), BeatFate::Ok);
+    world.row(2).close_session();
+    let other = beat([77, 1], 4, 1, 100);
+    assert_eq!(world.receive(other, 1), BeatFate::Stranger);
+
+    // The inventory points the name at another address.
+    let moved = (
+        &service(1, NAMES[2]),
+        Some([192, 0, 2, 8].into()),
+        ClassIndex(0),
+    );
+    world.services.set(
+        ServiceIndex(2),
+        Some(moved),
+        Moment(0),
+        &world.rows,
+        &world.sessions,
+    );
+    assert_eq!(world.receive(other, 8), BeatFate::Ok);
+}
