@@ -45,11 +45,6 @@ fn of_run(run: &Inside, baseline: Baseline) -> Vec<Aim> {
         late <= 0.01,
     );
     match (run.line.targets, run.interval.as_secs()) {
-        (10_000, 5) => vec![(
-            "10,000 targets at 5 s under 1 % of a core, kernel and all".into(),
-            share,
-            cores < 0.01,
-        )],
         (1_000_000.., seconds) => vec![
             (
                 format!("a million at {seconds} s for 60 s: nothing lost, all sent"),

@@ -17,17 +17,15 @@ use probe_common::index::TargetIndex;
 /// The minimum length of a slot.
 const SHORTEST_SLOT: Duration = Duration::from_millis(1);
 
-/// Slots are due together until they have this many pings, or span the longest tick.
-const TICK_PINGS: usize = 256;
+/// Slots are due together until they have this many pings, or span [`LONGEST_TICK`]. The pings of a
+/// tick leave back to back, so they and their replies must fit into the queue of a slow link.
+const TICK_PINGS: usize = 32;
 
-/// The longest time between the first and the last of the slots that are due together: a fiftieth of the interval, within these
-/// limits.
-const LONGEST_TICK: RangeInclusive<Duration> =
-    Duration::from_millis(32)..=Duration::from_millis(100);
-const TICKS: u64 = 50;
+/// The longest time between the first and the last of the slots that are due together.
+const LONGEST_TICK: Duration = Duration::from_millis(32);
 
-/// The maximum number of slots of a wheel: with an interval of an hour, a slot is about a second long.
-const MOST_SLOTS: u64 = 4096;
+/// The maximum number of slots of a wheel. A million targets then have [`TICK_PINGS`] in each.
+const MOST_SLOTS: u64 = 1 << 15;
 
 /// How far pings may fall behind before the rest of the schedule is delayed.
 const MOST_LAG: Duration = Duration::from_millis(200);
@@ -232,14 +230,9 @@ impl Wheel {
         self.next = turn + ahead.unwrap_or(0) as u64;
     }
 
-    fn longest_tick(&self) -> Duration {
-        Duration::from_nanos(self.interval / TICKS)
-            .clamp(*LONGEST_TICK.start(), *LONGEST_TICK.end())
-    }
-
     fn set_tick(&mut self) {
         let enough = TICK_PINGS * self.slots.len() / self.targets.max(1);
-        let most = nanos(self.longest_tick()) * self.slots.len() as u64 / self.interval;
+        let most = nanos(LONGEST_TICK) * self.slots.len() as u64 / self.interval;
         self.tick = (enough as u64).min(most).max(1);
     }
 

@@ -54,8 +54,7 @@ fn delayed_pings_are_sent_in_portions() {
         assert!((1..MOST_PINGS + 97).contains(&share), "{share}");
         pings += share;
     }
-    // Two slots are due together, so the last one still waits.
-    assert_eq!(pings, 149 * 96);
+    assert_eq!(pings, 150 * 96);
 }
 
 /// Returns how often a second the loop is woken.
@@ -81,8 +80,56 @@ fn wakes(targets: u32, interval: u64) -> usize {
 fn small_fleet_wakes_rarely() {
     assert_eq!(wakes(1, 1000 * MS), 1);
     assert_eq!(wakes(1000, 1000 * MS), 32);
-    assert!((10..12).contains(&wakes(10_000, 5000 * MS)));
-    assert_eq!(wakes(256_000, 1000 * MS), 1000);
+    assert!((60..65).contains(&wakes(10_000, 5000 * MS)));
+    assert_eq!(wakes(32_000, 1000 * MS), 1000);
+}
+
+/// Returns the longest queue, in packets, at a link of `bits` per second that leads to `site`.
+fn longest_queue(targets: u32, interval: u64, site: impl Fn(u32) -> bool, bits: u64) -> u64 {
+    const FRAME_BITS: u64 = 106 * 8;
+    let per_packet = FRAME_BITS * 1000 * MS / bits;
+    let mut schedule = Schedule::new();
+    (0..targets).for_each(|target| schedule.set(TargetIndex(target), interval, Moment(0)));
+    let (mut idle_at, mut longest) = (0, 0);
+    while let Some(now) = schedule.next_due().filter(|at| at.0 <= 2 * interval) {
+        schedule.due(now, |target, _| {
+            if site(target.0) {
+                idle_at = now.0.max(idle_at) + per_packet;
+                longest = longest.max((idle_at - now.0).div_ceil(per_packet));
+            }
+        });
+    }
+    longest
+}
+
+#[test]
+fn whole_fleet_fits_through_a_bottleneck() {
+    for (targets, seconds, megabits) in [
+        (1_000, 1, 2),
+        (10_000, 5, 10),
+        (100_000, 5, 100),
+        (1_000_000, 60, 100),
+    ] {
+        let queue = longest_queue(targets, seconds * 1000 * MS, |_| true, megabits * 1_000_000);
+        assert!((1..=40).contains(&queue), "{targets} targets: {queue}");
+    }
+}
+
+/// The 500 hosts of the site need a third of its link.
+#[test]
+fn small_site_of_a_large_fleet_fits_through_its_bottleneck() {
+    for targets in [10_000, 200_000] {
+        let queue = |site: &dyn Fn(u32) -> bool| longest_queue(targets, 5000 * MS, site, 256_000);
+        let queues = [
+            queue(&|target| target < 500),
+            queue(&|target| target >= targets - 500),
+            queue(&|target| target.is_multiple_of(targets / 500)),
+        ];
+        assert!(
+            queues.iter().all(|queue| (1..=20).contains(queue)),
+            "{targets} targets: {queues:?}"
+        );
+    }
 }
 
 #[test]
@@ -148,7 +195,7 @@ proptest! {
         for (target, ms) in intervals.iter().enumerate() {
             let times = pings.remove(&(target as u32)).unwrap_or_default();
             // Its first may have been due in a tick that had begun before.
-            prop_assert!(times.len() as u64 >= (now - start).saturating_sub(nanos(*LONGEST_TICK.end())) / (ms * MS));
+            prop_assert!(times.len() as u64 >= (now - start).saturating_sub(nanos(LONGEST_TICK)) / (ms * MS));
             prop_assert!(times.windows(2).all(|w| w[1] - w[0] == ms * MS));
         }
     }

@@ -29,9 +29,9 @@ use super::{
     senders::{BeatSenders, service_name},
 };
 
-/// What the prober may take longer than the formulas of the documentation, ns: in a small fleet a first ping leaves up to
-/// 100 ms later, pings are judged up to 32 ms later, and a ping is judged 5 ms after its timeout.
-const SLACK: u64 = 180 * MILLISECOND;
+/// What the prober may take longer than the formulas of the documentation, ns: in a small fleet
+/// pings leave and are judged up to 32 ms later, and a ping is judged 5 ms after its timeout.
+const SLACK: u64 = 110 * MILLISECOND;
 
 /// The time within which the prober notices what no message tells it, ns.
 const RECHECK: u64 = 200 * MILLISECOND;
