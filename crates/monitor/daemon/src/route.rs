@@ -9,7 +9,7 @@ use heartprobe_net::network::{Conntrack, FrameLosses, Link, Network, carriers};
 use heartprobe_pipeline::Monitor;
 use heartprobe_rows::outages::Interface;
 use heartprobe_time::Moment;
-use probe_common::index::InterfaceIndex;
+use probe_common::{index::InterfaceIndex, siphash::identity};
 use tokio::sync::watch;
 
 use super::{
@@ -185,6 +185,8 @@ impl Router {
                     let parent = exit.map_or(link.index, |exit| exit.interface);
                     Interface {
                         index: link.index,
+                        name: identity(&link.name),
+                        has_targets: self.usage.interfaces.contains(&link.index),
                         parent,
                         works,
                         carrier_changes,

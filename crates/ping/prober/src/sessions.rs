@@ -59,7 +59,7 @@ impl Prober {
         limits.timeout += self.allowance_for_loss(known, limits);
         let has_failed = known.has_failed(newest);
         let is_planned = known.memory.restart.until(newest.seq) > now;
-        let interface = self.beat_interface(known);
+        let interface = self.beat_interface(known, Moment(newest.at));
         let (mut silence, carried) = self.silence(known, interface, Moment(newest.at), limits, now);
         silence.restarts = known.memory.restart.is_announced_by(newest.seq);
         if silence.outage {
@@ -217,10 +217,10 @@ impl Prober {
     /// Returns the interface on which a service's beats arrive. That is the interface of its host's pongs, or else that of a beat that
     /// arrived at a socket. Before the first beat it could be any interface that other beats arrive on, so one that is down is
     /// preferred.
-    fn beat_interface(&self, known: &ServiceSession) -> InterfaceIndex {
+    fn beat_interface(&self, known: &ServiceSession, last_beat: Moment) -> InterfaceIndex {
         let host = &self.observed.table.rows()[known.target];
         let (outgoing, ingress) = (self.interface(host), host.ingress());
-        match known.arrival {
+        let interface = match known.arrival {
             Some(arrival) if !outgoing.is_known() || !ingress.is_known() => arrival.interface,
             None if !ingress.is_known() => {
                 let others = self.services.interfaces.iter().copied();
@@ -228,6 +228,12 @@ impl Prober {
                 last.unwrap_or(outgoing)
             }
             _ => self.outages.return_interface(outgoing, ingress),
+        };
+        // eBPF does not record the interface of a beat, so the beats may have moved unnoticed.
+        if self.outages.was_removed_before(interface, last_beat) {
+            outgoing
+        } else {
+            interface
         }
     }
 

@@ -35,10 +35,15 @@ pub const SHORT: u64 = nanos(Duration::from_mins(5));
 const REMOVED: usize = 64;
 
 /// An interface of this machine.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interface {
     /// Its index.
     pub index: InterfaceIndex,
+    /// A hash of its name. A tunnel or an adapter that returns has its old name and a new index.
+    pub name: u64,
+    /// Whether targets are routed through it.
+    pub has_targets: bool,
     /// The interface by which its frames arrive: a VLAN's parent, or itself.
     pub parent: InterfaceIndex,
     /// Whether it is up and has a carrier.
@@ -74,7 +79,7 @@ impl From<SocketAddr> for Port {
 pub struct LocalOutages {
     interfaces: Vec<TrackedInterface>,
     /// Removed interfaces, and when they were removed.
-    removed: Vec<(InterfaceIndex, Moment)>,
+    removed: Vec<(Interface, Moment)>,
     /// When each socket last lost messages.
     overflows: Vec<(Port, Moment)>,
     lost_frames: LostFrames,
@@ -88,7 +93,10 @@ pub struct LocalOutages {
 
 #[derive(Clone, Copy, Debug)]
 struct TrackedInterface {
+    /// `has_targets` stays set, because the routes of an interface vanish before it does.
     interface: Interface,
+    /// When it was first seen.
+    added: Moment,
     /// Since when it can be relied on; `None`: it does not work.
     since: Option<Moment>,
     /// Since when it has not worked, if so.
@@ -101,7 +109,12 @@ impl LocalOutages {
         let is_first = self.interfaces.is_empty();
         let old = std::mem::take(&mut self.interfaces);
         self.interfaces.extend(interfaces.iter().map(|&interface| {
+            let before = old
+                .iter()
+                .find(|known| known.interface.index == interface.index);
             let interface = Interface {
+                has_targets: interface.has_targets
+                    || before.is_some_and(|known| known.interface.has_targets),
                 works: interface.works && !interface.is_lossy,
                 ..interface
             };
@@ -112,27 +125,26 @@ impl LocalOutages {
             });
             let settled = if is_first { now } else { now + SETTLE };
             let since = known.map_or(interface.works.then_some(settled), |known| known.since);
-            let mut broken = old.iter().filter(|known| !known.interface.works);
-            let broken = broken.find(|known| known.interface.index == interface.index);
+            let broken = before.filter(|known| !known.interface.works);
             let down = broken.map_or(now, |known| known.down);
             if interface.works && now.since(down) > SHORT {
                 self.long = settled;
             }
             TrackedInterface {
                 interface,
+                added: before.map_or(now, |known| known.added),
                 since,
                 down,
             }
         }));
-        let is_removed = |index| interfaces.iter().all(|new| new.index != index);
-        let removed = old.iter().map(|known| known.interface.index);
-        self.removed.extend(
-            removed
-                .filter(|&index| is_removed(index))
-                .map(|index| (index, now)),
-        );
-        let excess = self.removed.len().saturating_sub(REMOVED);
-        self.removed.drain(..excess);
+        let exists = |old: &Interface| interfaces.iter().any(|new| new.index == old.index);
+        self.removed
+            .extend(old.iter().map(|known| (known.interface, now)));
+        self.removed.retain(|(old, _)| !exists(old));
+        while self.removed.len() > REMOVED {
+            let unused = self.removed.iter().position(|(old, _)| !old.has_targets);
+            self.removed.remove(unused.unwrap_or(0));
+        }
     }
 
     /// Notes that the socket at `port` lost messages until `now`, because its buffer was full.
@@ -216,20 +228,32 @@ impl LocalOutages {
         if !ingress.is_known() || self.known(interface).is_none_or(is_same) {
             return interface;
         }
-        let others = self
+        // An `Ingress` stores only some bits of the index, so several interfaces can match.
+        let removed = self.removed.iter().filter(|(old, _)| is_ingress(old.index));
+        let removed = removed.max_by_key(|(old, at)| (old.has_targets, *at));
+        let is_newcomer = |known: &TrackedInterface| {
+            removed.is_some_and(|&(old, at)| old.has_targets && known.added >= at)
+        };
+        let other = self
             .interfaces
             .iter()
-            .map(|known| (known.since, known.interface.index));
-        // An `Ingress` stores only some bits of the interface index. If several interfaces match, take the one that has worked
-        // longest.
-        let others = others.filter(|&(_, index)| is_ingress(index));
-        let other = others
-            .min_by_key(|(since, _)| since.unwrap_or(Moment(u64::MAX)))
-            .map(|(_, index)| index);
-        let mut removed = self.removed.iter().rev().map(|&(index, _)| index);
-        other
-            .or_else(|| removed.find(|&index| is_ingress(index)))
-            .unwrap_or(interface)
+            .filter(|known| is_ingress(known.interface.index) && !is_newcomer(known))
+            .min_by_key(|known| known.since.unwrap_or(Moment(u64::MAX)));
+        match (other, removed) {
+            (Some(other), _) => other.interface.index,
+            // If the target is now routed through a newer interface, that is the replacement.
+            (None, Some(&(old, at))) if self.known(interface).is_some_and(|out| out.added < at) => {
+                old.index
+            }
+            (None, _) => interface,
+        }
+    }
+
+    /// Returns whether an interface was removed before `moment`.
+    pub fn was_removed_before(&self, interface: InterfaceIndex, moment: Moment) -> bool {
+        self.removed
+            .iter()
+            .any(|&(old, at)| old.index == interface && at < moment)
     }
 
     /// Returns the one of `interfaces` that is down, or else came up last. Removed interfaces are ignored.
@@ -258,10 +282,14 @@ impl LocalOutages {
             return known.since;
         }
         let working = self.interfaces.iter().filter_map(|known| known.since);
-        let removed = self.removed.iter().find(|(index, _)| *index == interface);
+        let removed = self.removed.iter().find(|(old, _)| old.index == interface);
         match removed {
-            // An adapter that was plugged in again is a new interface.
-            Some(&(_, at)) => working.filter(|&since| since >= at).min(),
+            Some((old, _)) => {
+                self.interfaces
+                    .iter()
+                    .find(|new| new.interface.name == old.name)?
+                    .since
+            }
             None if self.interfaces.is_empty() => Some(Moment(0)),
             // The interface is unknown and could be any, so use the one that has worked longest.
             None => working.min(),

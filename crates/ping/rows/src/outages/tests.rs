@@ -23,6 +23,8 @@ fn interface(index: u32, works: bool) -> Interface {
     Interface {
         index: InterfaceIndex(index),
         parent: InterfaceIndex(index),
+        name: index.into(),
+        has_targets: false,
         works,
         carrier_changes: 0,
         has_xdp: false,
@@ -90,18 +92,22 @@ fn lossy_interface_excuses_everything_received_by_it() {
 }
 
 #[test]
-fn removed_interface_excuses_everything_until_another_is_up() {
+fn removed_interface_excuses_everything_until_it_is_back() {
+    let again = |works| Interface {
+        name: 3,
+        ..interface(5, works)
+    };
     let mut outages = outages(&[interface(1, true), interface(3, true)]);
     outages.set_interfaces(&[interface(1, true)], at(5));
     assert_eq!(outages.receives_since(InterfaceIndex(3), None), None);
     assert_eq!(outages.receives_since(InterfaceIndex(1), None), Some(at(1)));
-    outages.set_interfaces(&[interface(1, true), interface(5, false)], at(6));
+    outages.set_interfaces(&[interface(1, true), again(false)], at(6));
     assert_eq!(
         outages.receives_since(InterfaceIndex(3), None),
         None,
         "it is not up yet"
     );
-    outages.set_interfaces(&[interface(1, true), interface(5, true)], at(7));
+    outages.set_interfaces(&[interface(1, true), again(true)], at(7));
     assert_eq!(
         outages.receives_since(InterfaceIndex(3), None),
         Some(at(7) + SETTLE)
@@ -111,6 +117,42 @@ fn removed_interface_excuses_everything_until_another_is_up() {
         Some(at(1)),
         "containers that come and go hide nothing else"
     );
+}
+
+#[test]
+fn unrelated_interfaces_do_not_replace_a_tunnel() {
+    let uplink = interface(2, true);
+    let tunnel = Interface {
+        has_targets: true,
+        ..interface(3, true)
+    };
+    let mut outages = outages(&[uplink, tunnel]);
+    let lost = |outages: &LocalOutages, route, second| {
+        outages.may_have_lost(
+            InterfaceIndex(route),
+            Ingress::of(tunnel.index),
+            PORT,
+            at(second),
+        )
+    };
+    outages.set_interfaces(&[uplink, interface(3, false)], at(4));
+    outages.set_interfaces(&[uplink], at(5));
+    // More containers than are remembered, and some share the low bits of the tunnel's index.
+    for container in 4..200 {
+        let second = u64::from(container) * 10;
+        outages.set_interfaces(&[uplink, interface(container, true)], at(second));
+        assert!(lost(&outages, 2, second + 5), "{container}");
+    }
+    assert!(
+        !lost(&outages, 199, 2_000),
+        "routed through a new tunnel with another name"
+    );
+    let again = Interface {
+        name: tunnel.name,
+        ..interface(200, true)
+    };
+    outages.set_interfaces(&[uplink, again], at(3_000));
+    assert!(lost(&outages, 2, 3_001) && !lost(&outages, 2, 3_003));
 }
 
 #[test]

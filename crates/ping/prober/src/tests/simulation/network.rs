@@ -210,6 +210,8 @@ impl SimulatedNetwork {
                 carrier_changes: changes as u32,
                 has_xdp: self.xdp[link],
                 is_lossy: false,
+                name: 0,
+                has_targets: true,
             }
         })
     }
