@@ -301,3 +301,52 @@ fn senders_follow_a_monitor_to_its_new_address() {
     }
     assert_eq!(daemon.scrape().changes_to("zombie"), 0, "{}", daemon.log());
 }
+
+#[test]
+fn host_stays_dead_when_another_takes_its_address() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let agent = |name: &str, address: &str| {
+        let file = files.path().join(name);
+        let config = format!(
+            "host: {name}\nmonitors: [{MONITOR}]\nbeat_interval: 200ms\nsocket: off\n\
+             reflect: {{listen: ['{address}:4862']}}\n"
+        );
+        fs::write(&file, config).unwrap();
+        Process::start(
+            &net.fleet,
+            heartprobe().args(["agent", "--config.file"]).arg(file),
+        )
+    };
+    let config = format!(
+        "{}  - {{name: virtual, targets: [{{name: vip, address: {HOST}}}]}}\n  \
+         - {{name: db, services: [agent], session_timeout: 1s, targets: [{{name: db-1, address: {HOST}}}]}}\n",
+        fleet(&["198.19.0.1"])
+    );
+    let daemon = Daemon::run(&net.monitor, &config);
+    let until_db = |daemon: &Daemon<'_>, state| {
+        daemon.until(&format!("{state:?}"), RUN, |scrape| {
+            [scrape.state("db-1"), scrape.service_state("db-1", "agent")] == [Some(state); 2]
+        })
+    };
+    let db = agent("db-1", HOST);
+    until_db(&daemon, State::Up);
+    let _witness = agent("witness", "198.19.0.1");
+    drop(db);
+    let web = agent("web-9", HOST);
+    let stays_dead = |daemon: &Daemon<'_>| {
+        daemon.until_logged("another host answers at 198.18.0.2:4862");
+        until_db(daemon, State::Dead);
+        daemon.until_state("vip", State::Up);
+        // Long enough for a witness to be asked about a dead host.
+        let scrape = daemon.holds("db-1", State::Dead, 10);
+        assert_eq!(scrape.service_state("db-1", "agent"), Some(State::Dead));
+    };
+    stays_dead(&daemon);
+    let daemon = daemon.restart(Signal::TERM);
+    stays_dead(&daemon);
+
+    drop(web);
+    let _db = agent("db-1", HOST);
+    until_db(&daemon, State::Up);
+}
