@@ -25,6 +25,8 @@ pub enum Cause {
     Rejected(u32, RejectionReason, Option<IpAddr>),
     /// This many pings were missed in a row, and ARP or neighbour discovery failed for the next hop.
     NoNeighbour(u32),
+    /// Its pongs used to carry its name, and now carry another.
+    AnotherHost,
     /// The host itself says that nothing listens on the port that is pinged.
     PortClosed,
     /// The host lives, but fails its TCP or HTTP probes.
@@ -126,6 +128,7 @@ impl Cause {
                 (22, missed.min(Self::MOST >> 3) << 3 | reason as u32)
             }
             Self::NoNeighbour(missed) => (23, missed),
+            Self::AnotherHost => (29, 0),
             Self::TooFewHeard(some, all) => (24, two(some, all)),
             Self::TooFewJudge(some, all) => (25, two(some, all)),
             Self::Renamed => (26, 0),
@@ -168,6 +171,7 @@ impl Cause {
                 Self::Rejected(figure >> 3, reason, None)
             }
             23 => Self::NoNeighbour(figure),
+            29 => Self::AnotherHost,
             24 => Self::TooFewHeard((figure >> 8) as u8, figure as u8),
             25 => Self::TooFewJudge((figure >> 8) as u8, figure as u8),
             26 => Self::Renamed,
@@ -200,6 +204,7 @@ impl fmt::Display for Cause {
                 f,
                 "{missed} missed in a row; nobody answers at this address (or its gateway's) on the monitor's own network"
             ),
+            Self::AnotherHost => f.write_str("another host answers at its address"),
             Self::PortClosed => f.write_str("the host lives, but nothing answers on its port"),
             Self::Failed(failure) => write!(f, "the host lives; {failure}"),
             Self::PingsBlocked(missed, service) => write!(
@@ -292,6 +297,7 @@ mod tests {
             Cause::Rejected(8_191, RejectionReason::Other, None),
             Cause::Rejected(3, RejectionReason::Port, None),
             Cause::NoNeighbour(3),
+            Cause::AnotherHost,
             Cause::TooFewHeard(1, 3),
             Cause::TooFewJudge(2, 5),
         ] {

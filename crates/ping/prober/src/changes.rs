@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use heartprobe_fleet::{Class, Fleet, FleetChange, Identity};
+use heartprobe_fleet::{Class, Fleet, FleetChange, Identity, Probe};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::PingState};
 use probe_common::{
@@ -212,6 +212,7 @@ impl Prober {
         };
         let address = target.address.map(|at| (at.ip().into(), at.port()));
         let row = &self.observed.table.rows()[index];
+        // With a new address, the inventory or DNS may have given the name to another host.
         let has_moved = row
             .address()
             .zip(address)
@@ -222,14 +223,13 @@ impl Prober {
             Identity::Name(..) => short_identity(&target.host()),
             Identity::Address(_) => 0,
         });
-        if has_moved {
-            // The inventory or DNS may have given the name to another host on purpose.
+        let class = self.fleet.class_of(target);
+        if has_moved || !class.pinged || class.probe != Probe::Heartprobe {
             check.set_matched(false);
         }
         if !self.ports.is_round_of(self.share.prober, row.round()) {
             row.set_round(self.ports.first_round(self.share.prober));
         }
-        let class = self.fleet.class_of(target);
         if class.pinged {
             let interval = class.interval.as_nanos() as u64;
             self.schedule.set(index, interval, now);

@@ -122,6 +122,11 @@ impl Prober {
                 load.filter(|_| !is_late)
                     .unwrap_or(Cause::Late(rtt.as_millis() as u32))
             }
+            State::Critical | State::Dead
+                if missed > 0 && self.observed.table.hosts()[target].is_replaced() =>
+            {
+                Cause::AnotherHost
+            }
             State::Critical | State::Dead => match (summary.arriving, summary.silent) {
                 (Some(arriving), _) if missed > 0 => {
                     Cause::PingsBlocked(missed, self.service_name(arriving))
@@ -164,7 +169,13 @@ impl Prober {
         summary.services.loaded = ping_state.state == State::Overloaded;
         // A dead target may have answered its last ping, see `Policy::up_after`.
         let answers = ping_state.missed == 0 && ping_state.state != State::Dead;
+        let check = &self.observed.table.hosts()[target];
         for &service in &host.services {
+            // A service that was matched or adopted by address belongs to the host that is there now.
+            let [sender, _] = sessions.row(rows, service).identity();
+            if check.is_replaced() && !check.expects(sender as u32) {
+                continue;
+            }
             let state = sessions.state(service);
             summary.services.add(state);
             let newest = sessions.row(rows, service).newest_beat();

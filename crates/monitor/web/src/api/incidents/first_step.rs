@@ -122,6 +122,10 @@ fn of_silence(incident: &Incident, member: Option<&(Probe, Cause)>) -> String {
             return "A router has no route to this network. Check its routes; the cause of each host names its address."
                 .to_owned();
         }
+        (_, Some((_, Cause::AnotherHost))) => {
+            return "A host with another name answers at this address. Check whether the address was reassigned, or the host renamed, and correct the target."
+                .to_owned();
+        }
         (IncidentScope::Gateway(gateway), _) => format!("Check the gateway {gateway} and the links behind it."),
         (IncidentScope::Fleet, _) => {
             "Check the monitor's own network, and then what these hosts share, such as a power feed or a hypervisor.".to_owned()
