@@ -13,7 +13,7 @@ use probe_common::{
     row::{PingAnswer, Row},
 };
 
-use super::{COUNT_DELAY, GRACE, Prober, deaths::Silent, prefetch};
+use super::{COUNT_DELAY, GRACE, Prober, deaths::Silent, prefetch, rotation};
 
 impl Prober {
     /// Judges every ping whose timeout ended before `read_until`, up to which all pongs have been read. Pings whose pongs may still be
@@ -243,9 +243,9 @@ impl Prober {
         if after == before && self.services.hosts.get(target).is_none() {
             return;
         }
-        let paths = u32::from(self.ports.paths).max(1);
-        if after.missed > before.missed && after.missed.is_multiple_of(paths) {
-            // Every path was tried. A firewall may have stale sessions, so the target gets other ports.
+        if after.missed > before.missed
+            && rotation::is_due(after.missed, self.ports.paths, class.interval)
+        {
             let row = &self.observed.table.rows()[target];
             row.set_round(self.ports.next_round(row.round()));
         }

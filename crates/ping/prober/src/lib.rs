@@ -18,6 +18,7 @@ mod opinion;
 mod pace;
 mod parents;
 mod retries;
+mod rotation;
 mod schedule;
 mod send;
 mod services;
