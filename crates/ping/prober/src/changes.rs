@@ -281,6 +281,41 @@ mod tests {
     use super::*;
 
     #[test]
+    fn new_address_abandons_the_ping_in_flight_and_the_match_of_the_name() {
+        let table = Arc::new(Table::in_memory(1).unwrap());
+        let observed = Arc::new(Observed::new(table.clone(), 1, 1));
+        let mut prober = Prober::new(
+            observed,
+            Arc::new(MonitorMetrics::new()),
+            Ports::default(),
+            UnknownServices::default(),
+            ProberShare { prober: 0, of: 1 },
+            Moment(0),
+        );
+        let mut set_address = |host: u8| {
+            let target = Target {
+                name: Name::Given("db-1".into()),
+                address: Some(([192, 0, 2, host], 4862).into()),
+                ..Target::default()
+            };
+            let fleet = Fleet::of_group("g", vec![Some(target)]).succeed(&prober.fleet, &[]);
+            let mut steps = difference(&prober.fleet, &fleet);
+            steps.push(FleetChange::Change(TargetIndex(0)));
+            prober.set_fleet(Arc::new(fleet), steps);
+            prober.change(Moment(0));
+        };
+        let (row, check) = (&table.rows()[0], &table.hosts()[0]);
+        set_address(1);
+        assert!(check.expects(short_identity("db-1")));
+        check.set_matched(true);
+        let seq = row.open();
+        set_address(1);
+        assert!(row.is_open(seq) && check.has_matched());
+        set_address(2);
+        assert!(!row.is_open(seq) && !check.has_matched());
+    }
+
+    #[test]
     fn no_target_has_two_probers_while_one_is_added() {
         let target = |number: u8| Target {
             name: Name::Given(number.to_string().into()),
