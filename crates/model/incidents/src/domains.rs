@@ -1,6 +1,10 @@
 //! The failure domains of a fleet: every label value, parent, network and gateway, with its number of hosts.
 
-use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, OnceLock},
+};
 
 use foldhash::{HashMap, HashMapExt as _};
 use heartprobe_fleet::{Fleet, Target};
@@ -26,6 +30,8 @@ pub(crate) struct DomainInfo {
     pub size: u32,
     /// The switch or router, if the domain consists of it and the hosts behind it.
     pub parent: Option<TargetIndex>,
+    /// How many hosts it shares with each other domain.
+    overlaps: OnceLock<HashMap<Domain, u32>>,
 }
 
 /// Hosts that are in the same domains.
@@ -102,6 +108,7 @@ impl Domains {
                 scope: scope.clone(),
                 size: 0,
                 parent: None,
+                overlaps: OnceLock::new(),
             });
             self.all.len() - 1
         })
@@ -219,6 +226,23 @@ impl Domains {
         }
     }
 
+    /// Returns how many hosts a domain shares with each other one.
+    pub(crate) fn overlaps(&self, domain: Domain) -> &HashMap<Domain, u32> {
+        self.all[domain].overlaps.get_or_init(|| {
+            let mut sizes = HashMap::new();
+            for cohort in self
+                .cohorts
+                .iter()
+                .filter(|own| own.domains.contains(&domain))
+            {
+                for &other in &cohort.domains {
+                    *sizes.entry(other).or_default() += cohort.hosts;
+                }
+            }
+            sizes
+        })
+    }
+
     /// Returns the number of a host's cohort.
     pub(crate) fn cohort(&self, host: TargetIndex) -> usize {
         self.cohort_of
@@ -305,8 +329,10 @@ impl Domains {
 
     fn hosts_of(&self, extent: &Extent) -> Vec<TargetIndex> {
         match extent {
+            Extent::Host(host) => vec![*host],
+            Extent::Empty => Vec::new(),
             Extent::Domains(all) => self.hosts_in(&|own| all.iter().all(|one| own.contains(one))),
-            _ => {
+            Extent::Labels(_) => {
                 let hosts = self.fleet.iter().map(|(host, _)| host);
                 hosts.filter(|&host| self.contains(extent, host)).collect()
             }

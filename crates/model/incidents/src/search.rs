@@ -102,10 +102,10 @@ struct Search<'a> {
     hosts: u32,
     /// A bit for each target.
     is_explained: Vec<u64>,
-    /// By cohort: its explained hosts.
-    explained: Vec<u32>,
-    /// For each label that was an anchor: how many hosts it shares with each other domain.
-    pair_sizes: HashMap<Domain, HashMap<Domain, u32>>,
+    /// The domains of each explained host.
+    explained: Vec<&'a [Domain]>,
+    /// For each label that was an anchor: how many explained hosts it shares with each other domain.
+    explained_pairs: HashMap<Domain, HashMap<Domain, u32>>,
 }
 
 /// Returns the log-likelihood of k bad hosts among n, at their own rate.
@@ -128,8 +128,8 @@ impl<'a> Search<'a> {
             candidates: Vec::new(),
             hosts: domains.hosts,
             is_explained: vec![0; domains.fleet().targets.len().div_ceil(64)],
-            explained: vec![0; domains.cohorts.len()],
-            pair_sizes: HashMap::new(),
+            explained: Vec::new(),
+            explained_pairs: HashMap::new(),
         };
         for &domain in search.bad.values().copied().flatten() {
             search.counts[domain][0] += 1;
@@ -186,14 +186,14 @@ impl<'a> Search<'a> {
         self.is_explained[host.get() / 64] |= 1 << (host.0 % 64);
         let was_bad = self.bad.remove(&host).is_some();
         self.hosts -= 1;
-        self.explained[self.domains.cohort(host)] += 1;
+        self.explained.push(self.domains.of(host));
         for &domain in self.domains.of(host) {
             let [bad, size] = &mut self.counts[domain];
             *bad -= u32::from(was_bad);
             *size -= 1;
-            if let Some(sizes) = self.pair_sizes.get_mut(&domain) {
+            if let Some(sizes) = self.explained_pairs.get_mut(&domain) {
                 for &other in self.domains.of(host) {
-                    *sizes.entry(other).or_insert(1) -= 1;
+                    *sizes.entry(other).or_default() += 1;
                 }
             }
         }
@@ -303,18 +303,16 @@ impl<'a> Search<'a> {
 
     /// Scores a label together with each other label of its bad hosts.
     fn pairs(&mut self, anchor: Domain) -> Vec<Candidate> {
-        let domains = self.domains;
-        self.pair_sizes.entry(anchor).or_insert_with(|| {
-            let mut sizes = HashMap::new();
-            for (cohort, explained) in domains.cohorts.iter().zip(&self.explained) {
-                if cohort.domains.contains(&anchor) {
-                    for &other in &cohort.domains {
-                        *sizes.entry(other).or_default() += cohort.hosts - explained;
-                    }
-                }
-            }
-            sizes
-        });
+        if !self.explained_pairs.contains_key(&anchor) {
+            let mut anchored = self.explained.clone();
+            anchored.retain(|own| own.contains(&anchor));
+            let counts = self.count(&anchored).into_iter().collect();
+            self.explained_pairs.insert(anchor, counts);
+        }
+        let (sizes, explained) = (
+            self.domains.overlaps(anchor),
+            &self.explained_pairs[&anchor],
+        );
         let anchored = self
             .bad
             .values()
@@ -326,7 +324,8 @@ impl<'a> Search<'a> {
             .filter(|&(other, _)| other != anchor && self.is_label(other));
         others
             .filter_map(|(other, bad)| {
-                self.candidate([anchor, other], [bad, self.pair_sizes[&anchor][&other]])
+                let size = sizes[&other] - explained.get(&other).unwrap_or(&0);
+                self.candidate([anchor, other], [bad, size])
             })
             .collect()
     }

@@ -51,6 +51,25 @@ impl Assignment<'_> {
         {
             return (Vec::new(), bad.to_vec());
         }
+        let ask = |explained: &[TargetIndex]| {
+            let question = Question {
+                bad,
+                explained,
+                topology: &self.step.settings.topology,
+                is_plain: false,
+                prefers_wider: false,
+                most: self.step.settings.max_open,
+            };
+            search(&domains, &question)
+        };
+        // A few standing failures make no scope out of unrelated hosts, and reading them for each
+        // death would cost quadratic time.
+        let standing = self.hosts.troubles.all.len();
+        if (10 * bad.len()..domains.hosts as usize / 10).contains(&standing)
+            && ask(&[]).0.is_empty()
+        {
+            return (Vec::new(), bad.to_vec());
+        }
         let census = &self.hosts.contract.census;
         let mut explained: Vec<_> = self.hosts.troubles.iter().map(|(host, _)| host).collect();
         explained
@@ -60,15 +79,7 @@ impl Assignment<'_> {
             let as_bad = as_bad.filter(|open| open.headline().kind <= topic.kind);
             explained.extend(as_bad.flat_map(OpenIncident::affected));
         }
-        let question = Question {
-            bad,
-            explained: &explained,
-            topology: &self.step.settings.topology,
-            is_plain: false,
-            prefers_wider: false,
-            most: self.step.settings.max_open,
-        };
-        let (mut findings, mut lone) = search(&domains, &question);
+        let (mut findings, mut lone) = ask(&explained);
         let machines = findings.extract_if(.., |own| self.is_one_machine(topic, &own.hosts));
         lone.extend(machines.flat_map(|finding| finding.hosts));
         sort(&mut lone);
