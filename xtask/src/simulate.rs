@@ -11,7 +11,8 @@ use anyhow::{Context as _, Result, ensure};
 use crate::process::{self, cargo};
 
 /// The tests that simulate.
-const TESTS: [&str; 14] = [
+const TESTS: [&str; 15] = [
+    "tests::contract::contract_holds_in_arbitrary_histories",
     "pager_tests::messy_weeks_at_full_size",
     "tests::faults::faults_are_named_at_full_size",
     "tests::faults::quiet_network_at_full_size",

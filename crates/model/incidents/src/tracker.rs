@@ -182,7 +182,7 @@ impl Tracker {
         }
         self.last_times = Some((ledger.clock, step.time));
         if step.role == Role::Unable {
-            ledger.interrupted = ledger.clock;
+            (ledger.interrupted, ledger.watching) = (ledger.clock, ledger.clock);
             return Changes::default();
         }
         ledger.delay = match step.role {
@@ -207,6 +207,9 @@ fn advance(ledger: &mut Ledger, elapsed: Duration) {
     // A pause would use up a follower's delay before it has heard the leader. Slow steps must not extend the catch-up for ever.
     let was_paused = elapsed > FOLLOWER_DELAY && !is_catching_up(ledger);
     ledger.clock += elapsed;
+    if elapsed > thresholds::MAX_VERDICT_WAIT {
+        ledger.watching = ledger.clock;
+    }
     if was_paused {
         ledger.interrupted = ledger.clock;
     }

@@ -39,6 +39,11 @@ pub trait FleetView {
         false
     }
 
+    /// Returns whether another monitor says that a host has not paged yet.
+    fn is_unannounced_elsewhere(&self, _host: TargetIndex) -> bool {
+        false
+    }
+
     /// Returns the names of the monitors that miss a disputed host.
     fn missed_by(&self, _host: TargetIndex) -> Option<Arc<str>> {
         None

@@ -29,18 +29,25 @@ const REPEAT: Duration = Duration::from_secs(10);
 /// How many records of older incidents precede one ballot, so that they do not delay votes.
 const BACKLOG_STEP: usize = 20;
 
+/// How many unannounced hosts fit into a message.
+const MAX_UNANNOUNCED: usize = 2_000;
+
 /// The field that is added to the hold.
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Content<'a> {
     Incident(&'a Headline),
     EndedIncident(&'a Incident),
+    /// Without these keys, a monitor that has lost its storage would take each dead host for a
+    /// member of an open incident.
+    Unannounced(&'a [u64]),
 }
 
 #[derive(Deserialize)]
 struct Heard {
     incident: Option<Headline>,
     ended_incident: Option<Incident>,
+    unannounced: Option<Vec<u64>>,
 }
 
 /// What another monitor has been told.
@@ -57,9 +64,11 @@ impl AnnouncedIncidents {
     /// Returns the messages that are due.
     fn news(&mut self, board: &IncidentBoard, maintenance: &Maintenance) -> Vec<Vec<u8>> {
         let (announcements, current) = (board.announcements(), board.current());
+        let mut waiting = Vec::new();
         if self.repeated.is_none_or(|at| at.elapsed() >= REPEAT) {
             self.repeated = Some(Instant::now());
             self.told.clear();
+            waiting.extend(board.paging.load().waiting().take(MAX_UNANNOUNCED));
             let recent: HashSet<_> = current.ended().map(|ended| &ended.headline.id).collect();
             self.recorded.retain(|id| recent.contains(id));
         }
@@ -78,7 +87,10 @@ impl AnnouncedIncidents {
         let records = records
             .into_iter()
             .map(|ended| Content::EndedIncident(ended));
-        let messages = records
+        let waiting = (!waiting.is_empty()).then_some(Content::Unannounced(&waiting));
+        let messages = waiting
+            .into_iter()
+            .chain(records)
             .chain(new.map(Content::Incident))
             .map(|content| carry(maintenance, &content));
         messages
@@ -116,6 +128,7 @@ impl Topic for IncidentBoard {
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
         // A kind or scope of a later version is ignored.
         if let Some(heard) = message.carried::<Heard>() {
+            self.hear_unannounced(&heard.unannounced.unwrap_or_default(), clock::monotonic());
             if let Some(incident) = heard.ended_incident
                 && incident.headline.is_known()
             {
@@ -155,6 +168,17 @@ mod tests {
         let as_hold = maintenance::hear(&message.fields.unwrap(), &decisions, SystemTime::now());
         assert_eq!(as_hold.unwrap(), Some(0));
         assert_eq!(decisions.hold(), Maintenance::default().hold());
+    }
+
+    #[test]
+    fn unannounced_hosts_fit_into_a_message_and_expire() {
+        let (keys, other) = ([u64::MAX; MAX_UNANNOUNCED], IncidentBoard::default());
+        let message = carry(&Maintenance::default(), &Content::Unannounced(&keys));
+        assert!(message.len() <= Ballot::MOST_BYTES);
+        Topic::hear(&other, &TopicMessage::parse(0, &message).unwrap()).unwrap();
+        assert!(other.is_unannounced_elsewhere(u64::MAX));
+        other.peers(heartprobe_time::Moment(u64::MAX));
+        assert!(!other.is_unannounced_elsewhere(u64::MAX));
     }
 
     #[test]

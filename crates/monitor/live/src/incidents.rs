@@ -64,6 +64,8 @@ pub struct IncidentBoard {
     current: watch::Sender<Arc<Incidents>>,
     scrapes: AtomicU64,
     heard: Mutex<HashMap<String, (Headline, Moment)>>,
+    /// The keys of the hosts that other monitors have yet to page for, and when each was heard.
+    unannounced: Mutex<HashMap<u64, Moment>>,
     /// Incidents that have ended on other monitors, but not yet here.
     missed: Mutex<HashMap<String, Arc<Incident>>>,
     domains: Mutex<Option<(Arc<Domains>, Arc<Network>)>>,
@@ -190,6 +192,23 @@ impl IncidentBoard {
         }
     }
 
+    /// Notes the hosts that another monitor has yet to page for.
+    pub fn hear_unannounced(&self, keys: &[u64], now: Moment) {
+        self.unannounced()
+            .extend(keys.iter().map(|&key| (key, now)));
+    }
+
+    /// Returns whether another monitor has lately said that it has yet to page for a host.
+    pub fn is_unannounced_elsewhere(&self, key: u64) -> bool {
+        self.unannounced().contains_key(&key)
+    }
+
+    fn unannounced(&self) -> MutexGuard<'_, HashMap<u64, Moment>> {
+        self.unannounced
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Returns whether another monitor has announced the end of an incident.
     pub fn has_ended_elsewhere(&self, id: &str) -> bool {
         let heard = self.heard();
@@ -234,7 +253,9 @@ impl IncidentBoard {
     /// Returns the announcements that still count at `now`.
     pub fn peers(&self, now: Moment) -> Vec<Headline> {
         let mut heard = self.heard();
-        heard.retain(|_, (_, at)| u128::from(now.since(*at)) < HEARD.as_nanos());
+        let is_valid = |at: Moment| u128::from(now.since(at)) < HEARD.as_nanos();
+        heard.retain(|_, (_, at)| is_valid(*at));
+        self.unannounced().retain(|_, at| is_valid(*at));
         heard
             .values()
             .map(|(headline, _)| headline.clone())

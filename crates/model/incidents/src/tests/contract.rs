@@ -1,5 +1,5 @@
 //! Holds one or three monitors to the paging contract, in arbitrary histories.
-//! `HEARTPROBE_SEEDS=FIRST..END` selects others.
+//! `cargo xtask simulate` plays more of them.
 
 mod checker;
 mod fleet;
@@ -178,9 +178,9 @@ impl History {
 
 #[test]
 fn contract_holds_in_arbitrary_histories() {
-    let seeds = env::var("HEARTPROBE_SEEDS").unwrap_or("0..120".to_owned());
-    let (first, end) = seeds.split_once("..").unwrap();
-    let faults = (first.parse().unwrap()..end.parse().unwrap())
+    let number = |name, default: u64| env::var(name).map_or(default, |text| text.parse().unwrap());
+    let first = number("HEARTPROBE_FIRST_SEED", 0);
+    let faults = (first..first + number("HEARTPROBE_SEEDS", 48))
         .filter_map(|seed| Some(format!("seed {seed}: {}", History::new(seed).play().err()?)));
     let faults: Vec<_> = faults.collect();
     assert!(faults.is_empty(), "{}", faults.join("\n"));

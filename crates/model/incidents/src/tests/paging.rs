@@ -168,9 +168,11 @@ fn group_pages_although_discovery_drops_each_dead_host() {
 
 #[test]
 fn autoscaler_with_a_broken_image_pages_once_and_keeps_firing() {
-    let whole = with_ldap(0..60);
+    let whole = with_ldap(0..61);
     let generation = |number: u32| without(&whole, (0..60).filter(|host| host / 3 != number));
     let mut trial = Trial::new(&generation(0));
+    // The old alert of a dead host does not stand for its group.
+    trial.kill([60], 0);
     for number in 1..20 {
         let time = 3 * MINUTE * u64::from(number);
         trial.run_until(time).replay.set_fleet(&generation(number));
@@ -182,8 +184,11 @@ fn autoscaler_with_a_broken_image_pages_once_and_keeps_firing() {
         );
     }
     assert_eq!(trial.ended, []);
-    assert_eq!(pages(&mut trial), ["8 none_up group=ldap"]);
-    assert_eq!(trial.replay.open(), []);
+    assert_eq!(
+        pages(&mut trial),
+        ["0 cold_start target=ldap/60", "8 none_up group=ldap"]
+    );
+    assert_eq!(trial.replay.open().len(), 1);
 }
 
 #[test]
@@ -291,4 +296,19 @@ fn each_dead_host_says_whether_it_has_paged() {
     let page = &world.pages[3].headline;
     assert_eq!(page.rule, Rule::Backoff);
     assert!(page.opened.abs_diff(waiting.due.unwrap()) <= 500);
+}
+
+#[test]
+fn waiting_host_pages_although_each_monitor_loses_its_storage() {
+    let mut world = World::with_backoff(fleet(400, false), 3);
+    for hosts in [&[1, 102, 203, 304, 385][..], &[50], &[150], &[250]] {
+        world.kill(hosts.iter().copied());
+        world.run(MINUTE);
+    }
+    assert_eq!(world.paged(), ["fleet", "target=all/50", "target=all/150"]);
+    for number in 0..3 {
+        world.restart(number, false);
+        world.run(30);
+    }
+    assert_eq!(world.paged()[3..], ["target=all/250"]);
 }

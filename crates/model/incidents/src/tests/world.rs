@@ -73,6 +73,9 @@ struct View<'a> {
     lag: u64,
     /// After a start it knows only who was dead before.
     is_starting: bool,
+    /// When it started without its storage, which dates the verdicts of earlier outages.
+    wiped: u64,
+    unannounced: Vec<u64>,
 }
 
 impl FleetView for View<'_> {
@@ -95,8 +98,18 @@ impl FleetView for View<'_> {
     fn condition(&self, host: TargetIndex) -> HostCondition {
         match self.hosts.condition(self.hosts.name(host), self.lag) {
             HostCondition::Well if self.is_starting => HostCondition::Unknown,
+            HostCondition::Symptom(own) => HostCondition::Symptom(Symptom {
+                since: own.since.max(self.wiped),
+                ..own
+            }),
             condition => condition,
         }
+    }
+
+    fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {
+        let fleet = self.fleet();
+        self.unannounced
+            .contains(&fleet.key_of(fleet.target(host).unwrap()))
     }
 
     fn cause(&self, _: TargetIndex) -> Option<Cause> {
@@ -115,6 +128,7 @@ pub struct Monitor {
     pub is_away: bool,
     /// When it last could not judge.
     back: u64,
+    wiped: u64,
     /// When another monitor last ended one of its incidents. It then waits as usual before it puts the members into `other`.
     overruled: u64,
     /// When each of its open incidents last had a member that was not well.
@@ -165,6 +179,7 @@ impl World {
             ended: Vec::new(),
             is_away: false,
             back: 0,
+            wiped: 0,
             overruled: 0,
             last_bad: BTreeMap::new(),
         };
@@ -232,6 +247,9 @@ impl World {
             &monitor.ended,
         );
         monitor.back = self.hosts.time;
+        if !has_storage {
+            monitor.wiped = self.hosts.time;
+        }
     }
 
     /// Forgets the pages of incidents that lost a race between two monitors, and ended as soon as these heard of each other.
@@ -334,8 +352,16 @@ impl World {
             leader if leader == Some(number) => Role::Leader,
             _ => Role::Follower,
         };
+        let mut unannounced = Vec::new();
+        for (other, monitor) in self.monitors.iter().enumerate() {
+            if other != number && !monitor.is_away && time < self.monitors[number].back + INTERVAL {
+                unannounced.extend(monitor.tracker.paging().waiting());
+            }
+        }
         let monitor = &mut self.monitors[number];
         let view = View {
+            unannounced,
+            wiped: monitor.wiped,
             hosts: &self.hosts,
             lag: lag(number as u64),
             is_starting: time < monitor.back + INTERVAL,

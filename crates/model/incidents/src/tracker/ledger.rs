@@ -34,6 +34,8 @@ pub(super) struct Ledger {
     pub clock: Clock,
     /// When the monitor last could not judge, or was paused.
     pub interrupted: Clock,
+    /// Since when the monitor has watched the hosts without a gap that could hide a verdict.
+    pub watching: Clock,
     /// How much longer than usual new failures wait; `None`: no incident is opened yet.
     pub delay: Option<Duration>,
     ended: VecDeque<String>,
@@ -55,6 +57,7 @@ impl Ledger {
             offers: Vec::new(),
             clock: START,
             interrupted: START,
+            watching: START,
             delay: None,
             ended,
             ending: Vec::new(),
@@ -146,7 +149,7 @@ impl Ledger {
 
     /// Continues the `clock` of the last run at the first step, and dates the restored incidents.
     pub fn resume(&mut self, clock: Clock, step: &Step<'_>) {
-        (self.clock, self.interrupted) = (clock, clock);
+        (self.clock, self.interrupted, self.watching) = (clock, clock, clock);
         for open in &mut self.open {
             let date = |time| clock.saturating_sub(step.age_of(time));
             (open.began, open.opened) = (clock, date(open.headline().opened));

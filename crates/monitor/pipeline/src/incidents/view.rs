@@ -233,7 +233,9 @@ impl FleetView for LiveView<'_> {
     }
 
     fn new_hosts(&self) -> Option<Vec<TargetIndex>> {
-        let new = self.live.last_run.new_targets.get()?.iter();
+        // With shards, the last run knew only its own.
+        let new = self.live.last_run.new_targets.get();
+        let new = new.filter(|_| self.live.shared.get().is_none())?.iter();
         Some(new.filter_map(|id| self.overview.fleet.find(id)).collect())
     }
 
@@ -245,6 +247,11 @@ impl FleetView for LiveView<'_> {
     fn has_ever_answered(&self, host: TargetIndex) -> bool {
         let is_up = self.overview.verdict(host).state().is_up();
         is_up || (self.overview.reading(host)).is_some_and(|own| own.pongs() > 0)
+    }
+
+    fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {
+        let (fleet, board) = (&self.overview.fleet, &self.live.incidents);
+        (fleet.target(host)).is_some_and(|own| board.is_unannounced_elsewhere(fleet.key_of(own)))
     }
 
     fn missed_by(&self, host: TargetIndex) -> Option<Arc<str>> {

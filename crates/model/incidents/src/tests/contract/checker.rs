@@ -41,7 +41,14 @@ pub struct Page {
 
 impl Page {
     fn reaches(&self, host: &Host) -> bool {
-        self.owner == host.owner && (self.is_critical || !host.is_critical)
+        let rank = |kind| {
+            ["service", "zombie", "down"]
+                .iter()
+                .position(|&own| Some(own) == kind)
+        };
+        rank(Some(self.kind)) >= rank(host.outage)
+            && self.owner == host.owner
+            && (self.is_critical || !host.is_critical)
     }
 
     fn has_in_shared_scope(&self, host: &Host) -> bool {
@@ -61,6 +68,7 @@ impl Page {
 #[derive(Clone, Debug, Default)]
 struct Debt {
     was_listed: bool,
+    last_listed: Option<u64>,
     has_answered: bool,
     /// The end of its boot, until it is up. Zero after a start without history.
     boot: Option<u64>,
@@ -82,6 +90,7 @@ struct Domain {
     pages: [Vec<u64>; 2],
     is_in_backoff: [bool; 2],
     last_death: u64,
+    last_up: u64,
     none_up: Option<u64>,
     emergency: u64,
 }
@@ -108,11 +117,11 @@ impl Checker {
         self.follow(now, hosts);
         // Tickets for routine work announce nobody.
         let is_ticket = |page: &Page| page.text.contains("never answered") || page.hosts.is_empty();
-        for (id, page) in firing
+        for (id, _) in firing
             .iter()
             .filter(|(_, page)| now <= page.time + 80 && !is_ticket(page))
         {
-            self.announce(now, hosts, id, page)?;
+            self.announce(now, hosts, id, firing)?;
         }
         for (number, (host, debt)) in hosts.iter().zip(&mut self.debts).enumerate() {
             debt.alerts.retain(|id, _| firing.contains_key(id));
@@ -145,7 +154,7 @@ impl Checker {
             }
         }
         if now.is_multiple_of(STRIDE) {
-            self.check_domains(now, hosts)?;
+            self.check_domains(now, hosts, firing)?;
         }
         Ok(())
     }
@@ -162,7 +171,10 @@ impl Checker {
                 std::mem::replace(&mut debt.was_listed, host.is_listed),
                 host.is_listed,
             ) {
-                (false, true) if debt.removed.take().is_none() => {
+                (false, true)
+                    if debt.removed.take().is_none()
+                        && debt.last_listed.is_none_or(|at| now > at + 60) =>
+                {
                     (debt.boot, debt.downtime) = (Some(if is_start { 0 } else { now + 300 }), 0);
                 }
                 (true, false) if debt.out > 0 && debt.has_answered => {
@@ -172,6 +184,7 @@ impl Checker {
                 }
                 _ => {}
             }
+            debt.last_listed = debt.last_listed.max(host.is_listed.then_some(now));
             let group = self.domains.entry(host.domains[0]).or_default();
             if host.outage.is_some() && debt.out == 0 {
                 group.last_death = now;
@@ -214,7 +227,14 @@ impl Checker {
     }
 
     /// Rule 4, and the exception for the hosts of an outage that has just paged.
-    fn announce(&mut self, now: u64, hosts: &[Host], id: &str, page: &Page) -> Result<(), String> {
+    fn announce(
+        &mut self,
+        now: u64,
+        hosts: &[Host],
+        id: &str,
+        firing: &Firing,
+    ) -> Result<(), String> {
+        let page = &firing[id];
         let [down, size] = page.total().unwrap_or([1, 1]);
         let latest = page.time + 2 + if 2 * down >= size { 12 * 5 } else { 0 };
         let (mut groups, mut dead) = (BTreeSet::new(), 0);
@@ -227,6 +247,7 @@ impl Checker {
             dead += usize::from(is_within && debt.out > 0);
             if now == page.time && page.hosts.contains(&number) {
                 debt.alerts.insert(id.to_owned(), true);
+                debt.last_bad = now;
                 debt.removed = debt.removed.map(|(at, _)| (at, true));
                 groups.insert(host.domains[0]);
             } else if is_within
@@ -234,10 +255,16 @@ impl Checker {
                 && host.silent_since.is_some_and(|at| at <= latest)
             {
                 let is_owed = debt.owed > AT_ONCE && debt.alerts.is_empty() && debt.has_answered;
-                if now == page.time && is_owed && host.outage == Some(page.kind) {
+                let counts_it = |other: &Page| other.time == now && other.hosts.contains(&number);
+                if now == page.time
+                    && is_owed
+                    && host.outage == Some(page.kind)
+                    && !firing.values().any(counts_it)
+                {
                     return Err(format!("rule 4: {page:?} leaves out host {number}"));
                 }
                 debt.alerts.insert(id.to_owned(), false);
+                debt.last_bad = now;
             }
         }
         for group in groups {
@@ -256,7 +283,7 @@ impl Checker {
     }
 
     /// Rule 3, and the rule for a group without a live host.
-    fn check_domains(&mut self, now: u64, hosts: &[Host]) -> Result<(), String> {
+    fn check_domains(&mut self, now: u64, hosts: &[Host], firing: &Firing) -> Result<(), String> {
         let mut members: BTreeMap<usize, Vec<(&Host, &Debt)>> = BTreeMap::new();
         for (host, debt) in hosts.iter().zip(&self.debts) {
             host.domains
@@ -269,20 +296,32 @@ impl Checker {
                 .filter(|(host, debt)| is(host, debt))
                 .count()
         };
+        let has_paged_since = |domain, since| {
+            count(domain, &|_, debt| {
+                debt.alerts.keys().any(|id| firing[id].time + 80 >= since)
+            }) > 0
+        };
         let is_half_down = |zone| {
-            2 * count(zone, &|host, debt| {
-                host.is_listed && !host.is_up && !debt.alerts.is_empty()
-            }) >= count(zone, &|host, _| host.is_listed)
+            has_paged_since(zone, now.saturating_sub(1_800))
+                && 2 * count(zone, &|host, debt| {
+                    host.is_listed && !host.is_up && !debt.alerts.is_empty()
+                }) >= count(zone, &|host, _| host.is_listed)
         };
         for (&number, own) in &members {
             let (domain, first) = (self.domains.entry(number).or_default(), &own[0].0.domains);
             let removed = count(number, &|_, debt| matches!(debt.removed, Some((_, false))));
-            let owed = removed + count(number, &|_, debt| debt.owed > 5);
-            // Stale inventory alone is an emergency only when its time to boot ends.
-            let new = count(number, &|_, debt| {
+            // Hosts that have never answered count when the time to boot of one of them ends.
+            let booted = count(number, &|_, debt| {
                 debt.owed > 5
-                    && (debt.has_answered || debt.boot.is_some_and(|end| now <= end + 6 + AT_ONCE))
+                    && !debt.has_answered
+                    && debt
+                        .boot
+                        .is_some_and(|end| now <= end + AT_ONCE + 2 * STRIDE)
             });
+            let owed = removed
+                + count(number, &|_, debt| {
+                    debt.owed > 5 && (debt.has_answered || booted > 0)
+                });
             let size = owed
                 + count(number, &|host, debt| {
                     host.is_listed
@@ -290,8 +329,7 @@ impl Checker {
                         && debt.owed <= 5
                         && (debt.out == 0 || debt.owed > 0)
                 });
-            let is_emergency = removed + new > 0
-                && owed >= if number == first[0] { 2 } else { 3 }
+            let is_emergency = owed >= if number == first[0] { 2 } else { 3 }
                 && (2 * owed >= size || owed >= 100 && 10 * owed >= size);
             let is_spreading = || {
                 let racks: BTreeSet<_> = members[&first[1]]
@@ -312,13 +350,15 @@ impl Checker {
                 ));
             }
             if count(number, &|host, _| host.is_up && !host.is_in_maintenance) > 0 {
-                domain.none_up = Some(0).filter(|_| number == first[0]);
-            } else if count(number, &|host, debt| {
-                host.is_in_maintenance || !debt.alerts.is_empty()
+                (domain.none_up, domain.last_up) = (Some(0).filter(|_| number == first[0]), now);
+            } else if has_paged_since(number, domain.last_up) {
+                domain.none_up = domain.none_up.map(|time| time.min(300));
+            } else if count(number, &|_, debt| {
+                debt.out > 0
+                    && debt.alerts.is_empty()
+                    && (debt.has_answered || debt.boot > Some(now))
             }) > 0
             {
-                domain.none_up = domain.none_up.map(|time| time.min(300));
-            } else if count(number, &|_, debt| debt.out > 0) > 0 {
                 domain.none_up = domain.none_up.map(|time| time + STRIDE);
             }
             if domain.none_up > Some(300 + 2 * AT_ONCE) {

@@ -34,13 +34,12 @@ impl Assignment<'_> {
         failed.is_none_or(|failed| failed <= opened + interval_of(self.fleet(), host) * intervals)
     }
 
-    /// Returns whether a host may have failed at any time while this monitor was not watching. If
-    /// the guess that follows is wrong, the monitors that were watching page for the host.
+    /// Returns whether a host may have failed, and paged, while this monitor was not watching.
     fn is_undated(&self, host: TargetIndex) -> bool {
-        let watching = self.ledger.interrupted + CATCH_UP + interval_of(self.fleet(), host);
+        let watching = self.ledger.watching + CATCH_UP + interval_of(self.fleet(), host);
         self.hosts.troubles.get(host).is_some_and(|own| {
             own.history.past == Past::Unknown || own.failed.is_some_and(|failed| failed <= watching)
-        })
+        }) && !self.step.view.is_unannounced_elsewhere(host)
     }
 
     /// Returns for how long after a page the verdict on a host of its outage can arrive.
@@ -107,13 +106,16 @@ impl Assignment<'_> {
         let is_rejected =
             (headline.kind, own.topic.kind) == (IncidentKind::Down, IncidentKind::Zombie);
         let is_recent = self.ledger.clock <= open.opened + self.verdict_window(host);
-        let was_missed = open.is_adopted && open.opened <= self.ledger.interrupted;
+        let was_missed = open.is_adopted && open.opened <= self.ledger.watching;
         let has_one_cause = reported_half(headline)
             || !headline.scope.is_unbounded() && headline.rule != Rule::Backoff;
         match own.need {
             _ if !own.topic.matches(headline) && !is_rejected => false,
             _ if headline.pattern != Pattern::Outage => {
-                headline.pattern == Pattern::NeverAnswered && was_missed && past == Past::Unknown
+                headline.pattern == Pattern::NeverAnswered
+                    && was_missed
+                    && past == Past::Unknown
+                    && self.is_undated(host)
             }
             _ if !own.topic.kind.is_outage() => {
                 let is_late = self.ledger.clock <= open.opened + self.verdict_window(host) / 4;
@@ -162,8 +164,7 @@ impl Assignment<'_> {
     fn reconstruct(&self, offer: &Headline, heard: Clock) -> (Decision, Clock) {
         let (topic, troubles, clock) = (Topic::of(offer), &self.hosts.troubles, self.ledger.clock);
         let by_wall_clock = clock.saturating_sub(self.step.age_of(offer.opened));
-        let is_news =
-            heard > self.ledger.interrupted + CATCH_UP && heard <= by_wall_clock + MAX_SKEW;
+        let is_news = heard > self.ledger.watching + CATCH_UP && heard <= by_wall_clock + MAX_SKEW;
         let opened = if is_news { heard } else { by_wall_clock };
         let is_member = |&host: &TargetIndex| {
             let history = troubles.history(host);
@@ -174,12 +175,16 @@ impl Assignment<'_> {
                 && self.hosts.reaches(offer, host)
                 && match offer.rule {
                     _ if offer.pattern == Pattern::NeverAnswered => {
-                        has_booted && history.past != Past::Answered
+                        has_booted
+                            && history.past != Past::Answered
+                            && !self.step.view.is_unannounced_elsewhere(host)
                     }
                     _ if offer.is_single() => true,
                     Rule::NoneUp | Rule::HalfUnanswered | Rule::Unknown if !is_news => is_in_time,
                     Rule::NoneUp => true,
-                    Rule::HalfUnanswered | Rule::Unknown => is_in_time && has_booted,
+                    Rule::HalfUnanswered | Rule::StillDown | Rule::Unknown => {
+                        is_in_time && has_booted
+                    }
                     _ => is_in_time && has_booted && history.past != Past::NeverAnswered,
                 }
         };
@@ -187,7 +192,9 @@ impl Assignment<'_> {
         if let IncidentScope::Target(id) = &offer.scope {
             hosts.extend(self.fleet().find(id).filter(is_member));
             let machine = hosts.first().map(|&host| self.machine(&topic, host));
-            let twins = machine.map(|_| self.hosts.waiting.select(&topic, |_| true));
+            let twins = machine
+                .filter(|_| offer.count > 1)
+                .map(|_| self.hosts.waiting.select(&topic, |_| true));
             let twins = twins.into_iter().flatten();
             hosts.extend(
                 twins
@@ -198,7 +205,8 @@ impl Assignment<'_> {
             let mut candidates = self.hosts.waiting.select(&topic, |_| true);
             // The hosts may be in another incident here. This one must still reach the leader's
             // actions, and survive a failover.
-            let is_overdue = clock >= heard + CATCH_UP && offer.pattern == Pattern::Outage;
+            let is_overdue = (heard + CATCH_UP..heard + MAX_SKEW).contains(&clock)
+                && offer.pattern == Pattern::Outage;
             let counts_stale = matches!(offer.rule, Rule::NoneUp | Rule::HalfUnanswered);
             if is_overdue || counts_stale {
                 let all = troubles.iter().map(|(host, _)| host);

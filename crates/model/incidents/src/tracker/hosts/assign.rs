@@ -179,10 +179,23 @@ impl<'a> Assignment<'a> {
                 self.hosts.waiting.get(host).is_some()
                     || self.hosts.contract.census.standing(host) == Standing::Stale
             });
-            if decision.rule.counts_removed() {
-                decision.removed = self.removed_in(&decision.scope);
-            }
             let has_room = self.ledger.has_room(self.step, decision.is_single());
+            // One overflow must take all such hosts, or each further domain would page.
+            if decision.rule.counts_removed() {
+                let scope = if has_room {
+                    &decision.scope
+                } else {
+                    &IncidentScope::Other
+                };
+                decision.removed = self.removed_in(scope);
+                if !has_room
+                    && decision.rule == Rule::HalfUnanswered
+                    && decision.topic == Topic::DOWN
+                {
+                    decision.hosts.extend(self.unanswered());
+                    sort(&mut decision.hosts);
+                }
+            }
             let mut by_owner: BTreeMap<_, (Vec<_>, Vec<_>)> = BTreeMap::new();
             for &host in &decision.hosts {
                 let owner = self.hosts.audience(host).owner;

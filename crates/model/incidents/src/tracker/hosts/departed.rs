@@ -56,10 +56,11 @@ pub(super) struct Departure {
 impl Departure {
     /// Returns whether the host continues as it was if it is listed at `clock`. Otherwise it may
     /// have been stopped on purpose, and gets time to boot.
-    pub fn continues(&self, clock: Clock) -> bool {
+    pub fn continues(&self, target: &Target, clock: Clock) -> bool {
         let had_trouble = self.history != History::default() || self.removed.is_some();
         self.left.is_none_or(|left| {
-            left == clock || self.is_announced || had_trouble && clock < left + MEMORY
+            let is_glitch = clock <= left + MAX_SKEW && self.aliases[1] == aliases(target)[1];
+            is_glitch || self.is_announced || had_trouble && clock < left + MEMORY
         })
     }
 }

@@ -60,7 +60,7 @@ impl Assignment<'_> {
         // A dead parent outside the scope would take the scope's own labels away.
         let mut labels =
             self.shared_labels(if inside.is_empty() { hosts } else { &inside }, decision);
-        if pattern != Pattern::Outage || *scope == IncidentScope::Other && !kind.is_outage() {
+        if pattern != Pattern::Outage || !kind.is_outage() {
             // Any host of the scope may join later.
             let shared = domains.shared_labels(&extent);
             labels.retain(|name, _| {

@@ -228,13 +228,17 @@ impl Hosts {
             _ => clock + Duration::from_millis(BOOT_TIME),
         };
         for &(_, host, ref own) in &returned {
-            let kept = own.continues(clock).then_some(own.history);
+            let kept = fleet
+                .target(host)
+                .filter(|target| own.continues(target, clock));
+            let kept = kept.map(|_| own.history);
             let mut history = kept.unwrap_or_else(|| new_history(own.history.past, boot(host)));
             if own.is_announced {
                 history.boot = history.boot.min(clock);
             }
             self.troubles.all.remove(&host);
-            if history != History::default() || self.waiting.get(host).is_some() {
+            self.waiting.hosts.remove(&host);
+            if history != History::default() {
                 (self.troubles.all).insert(host, Trouble::new(HostCondition::Unknown, history));
             }
             inventory.unjudged.push((host, history.past, history.boot));

@@ -12,7 +12,7 @@ use super::{
     waiting::{Need, Stage, Topic},
 };
 use crate::{
-    IncidentKind, IncidentScope, Rule,
+    IncidentKind, IncidentScope, Pattern, Rule,
     search::Finding,
     tracker::{
         Clock,
@@ -151,7 +151,10 @@ impl Assignment<'_> {
             let domain = &census[number];
             let new = domain.count(&[Unannounced, Unanswered]) + domain.removed;
             let needs_stale = !domain.is_emergency_with(&[]);
-            if new > 0 && domain.is_emergency_with(NEVER_ANSWERED) {
+            // Stale inventory is judged when a time to boot ends, and is excused afterwards.
+            if !needs_stale
+                || domain.count(&[Unanswered]) > 0 && domain.is_emergency_with(NEVER_ANSWERED)
+            {
                 let is_label = matches!(domain.scope, IncidentScope::Labels(_));
                 let rank = (
                     Reverse(new),
@@ -199,17 +202,25 @@ impl Assignment<'_> {
         use Standing::{Announced, Gathering, Pending, Stale, Unannounced, Unanswered};
         let (contract, mut decisions) = (&self.hosts.contract, Vec::new());
         for (group, due) in contract.groups_with_none_up() {
-            let has_paged = |open: &OpenIncident| {
-                open.headline().rule == Rule::NoneUp
-                    && open.incident.groups.contains(group)
-                    && (open.count() > 0 || open.opened + NONE_UP >= due)
+            let scope = IncidentScope::label("group", group);
+            let Some(domain) = contract.census.find(&scope).filter(|_| due <= self.now) else {
+                continue;
             };
-            if due <= self.now
-                && let Some(domain) = contract.census.find(&IncidentScope::label("group", group))
-                && contract.census[domain].count(&[Announced]) == 0
-                && !self.ledger.open.iter().any(has_paged)
-            {
-                let down = [Gathering, Unannounced, Unanswered, Stale, Pending];
+            // An alert from the time before the last host went down does not report this.
+            let has_paged = |open: &OpenIncident| {
+                let is_own = open.headline().rule == Rule::NoneUp;
+                let is_recent = open
+                    .wave
+                    .last_arrival
+                    .is_some_and(|last| last + NONE_UP >= due);
+                open.headline().kind.is_outage()
+                    && open.headline().pattern == Pattern::Outage
+                    && open.incident.groups.contains(group)
+                    && (is_own && (is_recent || open.count() > 0)
+                        || is_recent && contract.census[domain].count(&[Announced]) > 0)
+            };
+            let down = [Gathering, Unannounced, Unanswered, Stale, Pending];
+            if contract.census[domain].count(&down) > 0 && !self.ledger.open.iter().any(has_paged) {
                 decisions.extend(self.by_symptom(
                     Rule::NoneUp,
                     domain,

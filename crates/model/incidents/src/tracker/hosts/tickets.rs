@@ -11,7 +11,7 @@ use super::{
     waiting::{Need, Stage, Topic},
 };
 use crate::{
-    IncidentScope, Rule,
+    Headline, IncidentScope, Pattern, Rule,
     tracker::{
         Clock,
         contract::is_emergency,
@@ -50,7 +50,7 @@ impl Restarts {
 }
 
 impl Assignment<'_> {
-    fn unanswered(&self) -> Vec<TargetIndex> {
+    pub fn unanswered(&self) -> Vec<TargetIndex> {
         self.hosts.waiting.select(&Topic::DOWN, |own| {
             own.need == Need::NeverAnswered && own.stage > Stage::Gathering
         })
@@ -118,18 +118,27 @@ impl Assignment<'_> {
         for ((group, _), mut hosts) in groups {
             sort(&mut hosts);
             let scope = IncidentScope::label("group", group);
-            let decision = Decision::new(Rule::Restarts, &Topic::DOWN, scope, hosts);
-            let (draft, hosts) = (self.draft(&decision), decision.hosts);
-            let known = self.standing_incident(&draft).or_else(|| {
-                self.ledger.adopt(|offer| {
-                    (offer.pattern, &offer.scope) == (draft.pattern, &draft.scope)
-                        && self.hosts.reaches(offer, hosts[0])
-                })
-            });
-            let is_enough = hosts.len() >= MIN_SHARED_HOSTS as usize;
-            let Some(at) = known.or_else(|| is_enough.then(|| self.ledger.create_distinct(draft)))
-            else {
-                continue;
+            let fits = |own: &Headline| {
+                (own.pattern, &own.scope) == (Pattern::Restarts, &scope)
+                    && self.hosts.reaches(own, hosts[0])
+            };
+            let known = self
+                .ledger
+                .open
+                .iter()
+                .rposition(|open| fits(open.headline()));
+            let at = match known.or_else(|| self.ledger.adopt(fits)) {
+                Some(at) => at,
+                None if hosts.len() < MIN_SHARED_HOSTS as usize => continue,
+                None => {
+                    let draft = self.draft(&Decision::new(
+                        Rule::Restarts,
+                        &Topic::DOWN,
+                        scope,
+                        hosts.clone(),
+                    ));
+                    self.ledger.create_distinct(draft)
+                }
             };
             let open = &mut self.ledger.open[at];
             open.wave.last_arrival = Some(clock);

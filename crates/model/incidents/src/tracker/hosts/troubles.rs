@@ -91,11 +91,14 @@ impl Trouble {
     }
 
     fn update(&mut self, step: &Step<'_>, class: &Class, clock: Clock) {
-        let since_first_miss = |pings| class.time_to_miss(pings).saturating_sub(class.interval);
+        let since_first_miss = |pings| match pings {
+            ..2 => class.timeout,
+            _ => class.time_to_miss(pings).saturating_sub(class.interval),
+        };
         let symptom = match &self.condition {
             HostCondition::Unknown => return,
             HostCondition::Silent => {
-                let missed = since_first_miss(u32::from(class.policy.critical_after).max(2));
+                let missed = since_first_miss(u32::from(class.policy.critical_after));
                 self.failed.get_or_insert(clock.saturating_sub(missed));
                 return;
             }
@@ -115,7 +118,7 @@ impl Trouble {
             return;
         };
         let verdict = clock.saturating_sub(step.age_of(outage.since));
-        let mut missed = since_first_miss(class.policy.dead_after.max(2));
+        let mut missed = since_first_miss(class.policy.dead_after);
         if outage.kind != IncidentKind::Down {
             self.history.past = Past::Answered;
         }
