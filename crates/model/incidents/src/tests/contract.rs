@@ -94,6 +94,8 @@ impl History {
         );
         println!("{}: event {event} of monitor {number}", self.fleet.now);
         self.checker.note_restart();
+        // The last monitor sends this to one that connects.
+        self.fleet.unannounced = self.monitors[count - 1].paging().waiting().collect();
         match event {
             0 if count == 1 => {
                 (self.monitors[0], self.checker) = (tracker(None, &[]), Checker::default());

@@ -164,7 +164,8 @@ impl Hosts {
             let history = history
                 .or(self.inventory.unjudged(host))
                 .unwrap_or_default();
-            let is_unsure = history.is_new() || trouble.is_some_and(|own| own.failed.is_some());
+            let is_unsure =
+                history.is_new() || trouble.is_some_and(|own| own.failed.is_some() || own.is_out());
             let standing = match (claim, self.waiting.get(host)) {
                 _ if *self.troubles.condition(host) == HostCondition::Maintenance => {
                     Standing::Maintenance

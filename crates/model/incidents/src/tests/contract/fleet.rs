@@ -40,6 +40,8 @@ pub struct RandomFleet {
     pub now: u64,
     /// How much longer the monitors wait than the configuration says, to test the checker.
     pub extra_waits: [u64; 2],
+    /// The keys of the hosts that other monitors have yet to page for.
+    pub unannounced: Vec<u64>,
     machines: Vec<Machine>,
     rack_size: usize,
     sites: usize,
@@ -91,6 +93,7 @@ impl RandomFleet {
             keys: HashMap::new(),
             now: 0,
             extra_waits: [0; 2],
+            unannounced: Vec::new(),
             machines,
             rack_size: random.random_range(2..25),
             sites: random.random_range(1..4),
@@ -311,6 +314,12 @@ impl FleetView for RandomFleet {
 
     fn condition(&self, host: TargetIndex) -> HostCondition {
         self.conditions[host.get() - self.shift].clone()
+    }
+
+    fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {
+        self.unannounced
+            .iter()
+            .any(|key| self.keys[key] == host.get() - self.shift)
     }
 
     fn cause(&self, _: TargetIndex) -> Option<Cause> {

@@ -64,7 +64,7 @@ pub(super) struct Trouble {
     /// Its last symptom, dated from its first appearance. A host behind a dead parent gets a new
     /// verdict when the parent returns.
     pub symptom: Option<Symptom>,
-    /// When it missed the first ping of its outage.
+    /// When it missed the first ping of its outage, under its present name.
     pub failed: Option<Clock>,
     pub history: History,
 }
@@ -74,7 +74,7 @@ impl Trouble {
         Self {
             condition,
             symptom: None,
-            failed: history.downtime.since(),
+            failed: None,
             history,
         }
     }
