@@ -6,12 +6,20 @@ use heartprobe_metrics::Unfit;
 use heartprobe_os::log_limit::LogLimit;
 use heartprobe_rows::outages::Port;
 use heartprobe_time::Moment;
-use probe_common::{index::InterfaceIndex, row::Row};
+use heartprobe_verdicts::verdict::State;
+use probe_common::{
+    index::{InterfaceIndex, TargetIndex},
+    row::Row,
+};
 
 use super::Prober;
 
 /// How long the monitor stays unfit after a socket or an interface lost messages: long enough for a scrape to see it.
 const LOSSY: Duration = Duration::from_secs(15);
+
+/// While a link is down, up to this many targets are sampled at this interval, to see how many the link hides.
+const MAX_SAMPLED: usize = 1_000;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What prevents the monitor from judging.
 #[derive(Debug, Default)]
@@ -20,6 +28,9 @@ pub(super) struct Fitness {
     lossy_until: Moment,
     /// Interfaces that are down and would receive pongs or beats, whether or not pings leave by them.
     needed: Vec<InterfaceIndex>,
+    /// Whether most targets were hidden at the last sample.
+    is_mostly_blind: bool,
+    next_sample: Moment,
     log_limit: LogLimit<Lost>,
 }
 
@@ -92,19 +103,48 @@ impl Prober {
         }
     }
 
+    /// Returns whether the monitor can receive nothing from more than half of its targets.
+    fn are_most_targets_hidden(&self) -> bool {
+        let (count, states) = (self.fleet.targets.len(), &self.observed.target_states);
+        let (mut sampled, mut hidden) = (0, 0);
+        for index in (0..count as u32)
+            .step_by(count / MAX_SAMPLED + 1)
+            .map(TargetIndex)
+        {
+            if let Some(target) = self.fleet.target(index) {
+                sampled += 1;
+                hidden += u32::from(if self.fleet.class_of(target).pinged {
+                    states.get(index).is_blind()
+                } else {
+                    states.opinion(index).state == State::Unknown
+                });
+            }
+        }
+        2 * hidden > sampled
+    }
+
     /// Updates the monitor's fitness at `now`.
     pub(super) fn check_fitness(&mut self, now: Moment) {
         // A monitor that sends no pings needs no link for them.
-        let has_links = !self.links.is_empty() || self.schedule.next_due().is_none();
+        let has_link =
+            self.links.iter().any(|link| link.works) || self.schedule.next_due().is_none();
         let all_work = self.links.iter().all(|link| link.works);
         let needed = &mut self.fitness.needed;
         needed.retain(|&interface| self.outages.receives_since(interface, None).is_none());
+        // A side link hides only the hosts behind it, and the old uplink after a failover hides none.
+        if all_work && needed.is_empty() {
+            self.fitness.is_mostly_blind = false;
+        } else if now >= self.fitness.next_sample {
+            self.fitness.next_sample = now + SAMPLE_INTERVAL;
+            self.fitness.is_mostly_blind = self.are_most_targets_hidden();
+        }
         self.check_pace(now);
         let prober = self.share.prober;
         self.metrics.fitness.set(prober, |reason| match reason {
-            Unfit::LinkDown => !has_links || !all_work || !self.fitness.needed.is_empty(),
+            Unfit::LinkDown => !has_link || self.fitness.is_mostly_blind,
             Unfit::ReceiveOverflow => now < self.fitness.lossy_until,
             Unfit::BehindSchedule => self.pace.is_behind(),
+            Unfit::Stalled => false,
         });
     }
 }
