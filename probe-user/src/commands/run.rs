@@ -18,7 +18,12 @@ use heartprobe_history::{History, HistoryFolder};
 use heartprobe_incidents::text::Locale;
 use heartprobe_live::{exposition::Exporter, snapshot::Live};
 use heartprobe_os::{
-    log, open_files, processes, program::stop_signal, systemd, systemd::notify, threads,
+    log, open_files, processes,
+    program::stop_signal,
+    supervisor::{self, Duty},
+    systemd,
+    systemd::notify,
+    threads,
 };
 use heartprobe_pipeline as monitor;
 use heartprobe_pipeline::{SavedState, StateSaver};
@@ -163,7 +168,8 @@ impl RunArgs {
             most: self.retention,
         };
         let history = Some(folder.path.clone());
-        readers.spawn(history::keep_roster(live.clone(), folder.clone()));
+        let roster = history::keep_roster(live.clone(), folder.clone());
+        readers.spawn(supervisor::task("roster", Duty::Auxiliary, roster));
         let recorder = History::start(live.clone(), &exporter.metrics, folder);
         let recorder = recorder.context("starting the thread that records events")?;
         let (reload, mut reloads) = mpsc::channel(1);
@@ -182,8 +188,9 @@ impl RunArgs {
             let _ = ended.await;
         }));
         notify(&[NotifyState::Ready]);
+        let follow = daemon.follow(&mut reloads, &mut hangup);
         let followed = tokio::select! {
-            followed = daemon.follow(&mut reloads, &mut hangup) => followed,
+            followed = supervisor::task("main", Duty::Vital, follow) => followed,
             _ = stop.recv() => Ok(()),
         };
         tracing::info!("stopping");
@@ -207,8 +214,9 @@ impl RunArgs {
         let live = &exporter.live;
         let mut readers = JoinSet::new();
         readers.spawn(report(exporter.clone()));
-        readers.spawn(monitor::log_changes(live.clone()));
-        readers.spawn(saver.clone().run());
+        let (log, save) = (monitor::log_changes(live.clone()), saver.clone().run());
+        readers.spawn(supervisor::task("event-log", Duty::Auxiliary, log));
+        readers.spawn(supervisor::task("saver", Duty::Auxiliary, save));
         readers
     }
 
@@ -257,19 +265,14 @@ fn own_url(scheme: &str, listen: SocketAddr) -> String {
     }
 }
 
-/// Notifies systemd's watchdog while probers and publisher run, and reports the state of the fleet.
+/// Notifies systemd's watchdog while all vital threads run, and reports the state of the fleet.
 async fn report(exporter: Arc<Exporter>) {
     let Some(feed) = systemd::watchdog() else {
         return;
     };
     loop {
-        if exporter
-            .live
-            .observed
-            .probers
-            .stall(Instant::now())
-            .is_none()
-        {
+        let stall = exporter.live.observed.probers.stall(Instant::now());
+        if stall.is_none() && supervisor::vital_failure().is_none() {
             let status = status(&exporter.live);
             notify(&[NotifyState::Watchdog, NotifyState::Status(&status)]);
         }

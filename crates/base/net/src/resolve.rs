@@ -12,7 +12,7 @@ pub use hickory_resolver::proto::rr::RecordType;
 
 pub use self::{
     follower::NameFollower,
-    names::{Addresses, summary},
+    names::{Addresses, VanishedNames, summary},
     system::System,
 };
 

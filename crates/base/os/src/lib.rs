@@ -14,6 +14,7 @@ pub mod processes;
 pub mod program;
 pub mod random;
 pub mod stdout;
+pub mod supervisor;
 pub mod systemd;
 pub mod text;
 pub mod threads;

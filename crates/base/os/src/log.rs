@@ -11,7 +11,6 @@ use std::{
     os::fd::AsFd,
     panic,
     sync::{LazyLock, OnceLock},
-    thread,
     time::Duration,
 };
 
@@ -25,7 +24,11 @@ use self::{
     record::{Format, LogLine, journal_prefix},
     writer::Queue,
 };
-use crate::{privileges, stdout::printable};
+use crate::{
+    privileges,
+    stdout::printable,
+    supervisor::{self, Duty},
+};
 
 /// Lines that were lost because the queue was full or standard error could not be written.
 pub static LOST: LazyLock<IntCounter> = LazyLock::new(|| {
@@ -114,7 +117,7 @@ pub fn start(daemon: Option<LogOptions>) -> io::Result<()> {
     let options = daemon.unwrap_or_default();
     let format = options.format();
     let (queue, writer) = writer::new(LINES, format);
-    thread::Builder::new().name("log".into()).spawn(move || {
+    supervisor::spawn("log", Duty::Auxiliary, move || {
         privileges::drop_capabilities();
         writer.run(io::stderr());
     })?;

@@ -11,6 +11,8 @@ use std::{
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, waitpid};
 use tokio::process::{Child, Command};
 
+use crate::supervisor::{self, Duty};
+
 /// Time between two checks for orphans that have ended.
 const REAP: Duration = Duration::from_secs(1);
 
@@ -49,11 +51,11 @@ pub fn adopt() -> io::Result<()> {
     let reap_again_and_again = || {
         loop {
             reap(|| children(Pid::INIT));
+            supervisor::progress();
             thread::sleep(REAP);
         }
     };
-    let thread = thread::Builder::new().name("reaper".into());
-    thread.spawn(reap_again_and_again).map(drop)
+    supervisor::spawn("reaper", Duty::Auxiliary, reap_again_and_again).map(drop)
 }
 
 /// Reaps the children that have exited, except for those that a caller of [`spawn`] waits for.

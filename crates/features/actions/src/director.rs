@@ -17,7 +17,10 @@ use heartprobe_live::{
     snapshot::Live,
 };
 use heartprobe_metrics::MonitorMetrics;
-use heartprobe_os::clock;
+use heartprobe_os::{
+    clock,
+    supervisor::{self, Duty},
+};
 use heartprobe_time::{BootTime, Moment};
 use heartprobe_verdicts::verdict::State;
 use tokio::{
@@ -156,7 +159,7 @@ impl Director {
         self.observation.interrupt(clock::monotonic());
         self.set_rules(rules);
         loop {
-            if let Ok(finished) = notices.recv_timeout(CHECK_INTERVAL) {
+            if let Ok(finished) = supervisor::receive(notices, CHECK_INTERVAL) {
                 self.finish(finished.runner, &finished.subjects, &finished.result);
             }
             match inbox.try_recv() {
@@ -242,6 +245,8 @@ impl Director {
             metrics: self.metrics.clone(),
         };
         let server = rule.action.kind().server(context).filter(|_| !rule.dry_run);
+        let server =
+            server.map(|server| supervisor::task("action-server", Duty::Auxiliary, server));
         runner.server = server.map(|server| self.runtime.spawn(server).into());
         self.runners.push(runner);
     }

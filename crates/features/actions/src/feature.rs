@@ -10,7 +10,10 @@ use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
 use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle, worker::Worker};
 use heartprobe_live::snapshot::Live;
-use heartprobe_os::threads;
+use heartprobe_os::{
+    supervisor::{self, Duty},
+    threads,
+};
 use heartprobe_web::Routes;
 use tokio::runtime::Handle;
 
@@ -61,7 +64,7 @@ impl Feature for Actions {
                 folder,
             };
             let runtime = Handle::current();
-            let director = Worker::start("actions", END_TIMEOUT, move |inbox| {
+            let director = Worker::with_duty("actions", Duty::Vital, END_TIMEOUT, move |inbox| {
                 direct(options, runtime, &inbox);
             });
             self.director = Some(director.context("starting the thread of actions")?);
@@ -75,19 +78,23 @@ impl Feature for Actions {
             director.send(config.settings.get::<ActionSettings>().rules.clone());
         }
     }
+
+    fn has_failed(&self) -> bool {
+        self.director.as_ref().is_some_and(Worker::has_ended)
+    }
 }
 
 /// Follows the rules from the inbox, until that closes.
 fn direct(options: ActionOptions, runtime: Handle, inbox: &mpsc::Receiver<ActionRules>) {
     threads::lower_priority();
-    let Ok(first) = inbox.recv() else {
+    let Some(first) = supervisor::messages(inbox).next() else {
         return;
     };
     storage::warn_of_removed(&options.folder, &first);
     // Without rules there are neither files nor metrics of them.
     let Some(rules) = [first]
         .into_iter()
-        .chain(inbox)
+        .chain(supervisor::messages(inbox))
         .find(|rules| !rules.is_empty())
     else {
         return;

@@ -11,7 +11,7 @@ use std::{
 use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::Release;
 use heartprobe_live::maintenance::{Hold, Maintenance};
-use heartprobe_os::files::replace_with;
+use heartprobe_os::{files::replace_with, supervisor};
 use heartprobe_storage::{
     failure_log::{FailureLog, Messages},
     file::replace,
@@ -301,8 +301,8 @@ impl StorageState {
     fn follow(&self, folder: &Path, maintenance: &Maintenance, woken: &mpsc::Receiver<()>) {
         let (failures, mut saved) = (FailureLog::new(&MESSAGES), Hold::default());
         loop {
-            let is_closed =
-                woken.recv_timeout(CHECK_INTERVAL) == Err(mpsc::RecvTimeoutError::Disconnected);
+            let is_closed = supervisor::receive(woken, CHECK_INTERVAL)
+                == Err(mpsc::RecvTimeoutError::Disconnected);
             failures.record(folder, &self.write_changed(folder));
             let own = decided(folder);
             maintenance.set_hold(own);

@@ -7,7 +7,7 @@ use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
 use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle, worker::Worker};
 use heartprobe_live::snapshot::Live;
-use heartprobe_os::threads;
+use heartprobe_os::{supervisor, threads};
 use heartprobe_web::{Routes, page::View};
 use tokio::{runtime::Builder, sync::watch};
 
@@ -50,7 +50,7 @@ impl Archive {
                 tokio::select! {
                     biased;
                     _ = readers.changed() => {}
-                    never = archiver.run() => match never {},
+                    never = supervisor::with_progress(archiver.run()) => match never {},
                 }
             });
             runtime.shutdown_background();

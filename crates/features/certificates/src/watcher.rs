@@ -8,7 +8,7 @@ use std::{
 
 use heartprobe_fleet::{Class, Fleet, HttpQuery};
 use heartprobe_live::snapshot::Live;
-use heartprobe_os::{clock, threads};
+use heartprobe_os::{clock, supervisor, threads};
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 
@@ -53,7 +53,7 @@ impl Watcher {
     pub fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
         threads::lower_priority();
         let mut pause = INTERVAL;
-        while stopped.recv_timeout(pause) == Err(mpsc::RecvTimeoutError::Timeout) {
+        while supervisor::receive(stopped, pause) == Err(mpsc::RecvTimeoutError::Timeout) {
             let began = Instant::now();
             self.follow_fleet();
             self.collect();

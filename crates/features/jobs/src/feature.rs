@@ -14,7 +14,10 @@ use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
 use heartprobe_http::{access::CurrentAccess, bind::bind, server_config};
 use heartprobe_incidents::{Finding, FleetView, Headline};
 use heartprobe_live::{exposition::text::Text, extension::Extension, snapshot::Live};
-use heartprobe_os::clock;
+use heartprobe_os::{
+    clock,
+    supervisor::{self, Duty},
+};
 use heartprobe_web::{Routes, page::View};
 use serde_json::{Map, Value, json};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
@@ -122,10 +125,13 @@ impl Feature for Jobs {
 
     fn start(&mut self, monitor: &MonitorHandle, config: &FeatureConfig) -> anyhow::Result<Routes> {
         let board = &self.roster.board;
+        let follow = self.roster.clone().follow(monitor.live.clone());
         self.tasks
-            .spawn(self.roster.clone().follow(monitor.live.clone()));
+            .spawn(supervisor::task("jobs", Duty::Vital, follow));
         if let Some(folder) = self.folder.clone() {
-            self.tasks.spawn(storage::keep(board.clone(), folder));
+            let keep = storage::keep(board.clone(), folder);
+            self.tasks
+                .spawn(supervisor::task("job-storage", Duty::Auxiliary, keep));
         }
         if let Some((socket, access)) = self.listener.take() {
             let config = self
@@ -133,7 +139,9 @@ impl Feature for Jobs {
                 .insert(watch::Sender::new(config.clone()))
                 .subscribe();
             let listener = BeatListener::new(monitor.live.clone(), config, monitor.members.clone());
-            self.tasks.spawn(listener.serve(socket, access));
+            let serve = listener.serve(socket, access);
+            self.tasks
+                .spawn(supervisor::task("job-listener", Duty::Vital, serve));
         }
         Ok(Routes {
             router: api::router(board.clone()),

@@ -13,7 +13,7 @@ use std::{
 
 use heartprobe_feature::worker::Worker;
 use heartprobe_live::snapshot::Live;
-use heartprobe_os::{clock, threads};
+use heartprobe_os::{clock, supervisor, threads};
 use heartprobe_storage::failure_log::{FailureLog, Messages};
 
 use self::sampler::Sampler;
@@ -73,7 +73,7 @@ impl Recording {
             let period = if is_large { LARGE_PERIOD } else { PERIOD }.as_secs();
             let nanos = period * 1_000_000_000;
             let wait = Duration::from_nanos(nanos - clock::realtime() % nanos);
-            if stopped.recv_timeout(wait) != Err(mpsc::RecvTimeoutError::Timeout) {
+            if supervisor::receive(stopped, wait) != Err(mpsc::RecvTimeoutError::Timeout) {
                 return self.write(minute);
             }
             // A sample stands for the period before it.

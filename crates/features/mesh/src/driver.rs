@@ -14,7 +14,7 @@ use heartprobe_incidents::IncidentSettings;
 use heartprobe_live::{overview::Overview, snapshot::Live};
 use heartprobe_mesh_agent::{PERIOD, wire::LONGEST};
 use heartprobe_net::udp::{Inbox, Outbox, Socket, SocketOptions, Waker, wait};
-use heartprobe_os::{clock, memory, random, threads};
+use heartprobe_os::{clock, memory, random, supervisor, threads};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::{index::TargetIndex, siphash::Key};
@@ -162,6 +162,7 @@ impl MeshDriver {
             self.invite(mesh);
             let (is_busy, next_tick) = (has_received || mesh.is_inviting(), mesh.next_tick());
             drop(guard);
+            supervisor::idle_until(next_tick.max(clock::monotonic()));
             if is_busy || wait(&self.sockets, waker, next_tick).is_err() {
                 thread::sleep(GATHER);
             }

@@ -16,7 +16,12 @@ use std::{
 use anyhow::Context;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use heartprobe_live::maintenance::Maintenance;
-use heartprobe_os::{clock, threads, threads::OwnedThread};
+use heartprobe_os::{
+    clock,
+    supervisor::{self, Duty},
+    threads,
+    threads::OwnedThread,
+};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::heard_beat::HeardBeat;
 use tokio::{
@@ -128,10 +133,11 @@ impl Cluster {
             .context("starting the cluster's event loop")?;
         let run = move || {
             threads::lower_priority();
-            runtime.block_on(Arc::new(exchange).run(listener, discovery, inbox));
+            let exchange = Arc::new(exchange).run(listener, discovery, inbox);
+            runtime.block_on(supervisor::with_progress(exchange));
         };
-        let thread = std::thread::Builder::new().name("cluster".into());
-        let thread = thread.spawn(run).context("starting the cluster's thread")?;
+        let thread = supervisor::spawn("cluster", Duty::Vital, run);
+        let thread = thread.context("starting the cluster's thread")?;
         Ok(Self {
             votes,
             members,
@@ -167,6 +173,10 @@ impl Cluster {
     }
 }
 
+fn spawn_vital(task: impl Future<Output = ()> + Send + 'static) -> tokio::task::JoinHandle<()> {
+    tokio::spawn(supervisor::task("cluster", Duty::Vital, task))
+}
+
 struct VoteExchange {
     membership: Membership,
     metrics: Arc<ClusterMetrics>,
@@ -200,16 +210,16 @@ impl VoteExchange {
             }
             // Before the first votes, everything would look up.
             if let Some(discovery) = discovery.take() {
-                running = Some(tokio::spawn(discovery));
+                running = Some(spawn_vital(discovery));
                 let others = 0..self.membership.members.len();
                 for to in others.filter(|&to| to != self.membership.own) {
-                    tokio::spawn(self.clone().send_votes(to));
+                    spawn_vital(self.clone().send_votes(to));
                 }
                 let Ok(listener) = listener.try_clone() else {
                     return;
                 };
-                tokio::spawn(self.clone().accept(listener));
-                tokio::spawn(self.reporter().run(BEAT_INTERVAL));
+                spawn_vital(self.clone().accept(listener));
+                spawn_vital(self.reporter().run(BEAT_INTERVAL));
             }
         }
         if let Some(running) = running {

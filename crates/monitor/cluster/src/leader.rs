@@ -3,7 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use heartprobe_live::leadership::{Leadership, Term};
-use heartprobe_os::clock;
+use heartprobe_os::{
+    clock,
+    supervisor::{self, Duty},
+};
 use probe_common::siphash::identity;
 use tokio::{
     sync::{oneshot, watch},
@@ -58,14 +61,14 @@ impl Candidacy {
         let (resign, resigned) = oneshot::channel();
         let task = match choice {
             LeaderChoice::Gossip => {
-                tokio::spawn(elect_by_gossip(names, own, members, sender, resigned))
+                let elect = elect_by_gossip(names, own, members, sender, resigned);
+                tokio::spawn(supervisor::task("election", Duty::Vital, elect))
             }
             LeaderChoice::Etcd(options) => {
                 let gateway = Gateway::new(*options, &names[own]);
                 let election = Election::new(names[own].clone());
-                tokio::spawn(elect_by_etcd(
-                    gateway, election, own, members, sender, resigned,
-                ))
+                let elect = elect_by_etcd(gateway, election, own, members, sender, resigned);
+                tokio::spawn(supervisor::task("election", Duty::Vital, elect))
             }
         };
         Ok(Self {
@@ -140,7 +143,9 @@ async fn elect_by_etcd(
 ) {
     let mut reported = String::new();
     loop {
-        let is_able = able(&members.borrow()).contains(own);
+        // If the cluster's thread hangs, the members are out of date.
+        let is_able =
+            able(&members.borrow()).contains(own) && supervisor::vital_failure().is_none();
         if let Some(lease) = election.set_able(is_able) {
             sender.send_replace(Leadership::default());
             revoke(&mut gateway, lease).await;

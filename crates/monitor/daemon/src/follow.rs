@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use heartprobe_pipeline::Supervision;
 use heartprobe_web::ReloadRequest;
 use tokio::{signal::unix::Signal, sync::mpsc, time::interval};
 
@@ -26,6 +27,7 @@ impl Daemon {
     ) -> anyhow::Result<()> {
         let mut reading = None;
         let mut link_checks = link_check::start(self.monitor.live.clone());
+        let mut supervision = Supervision::default();
         let mut look = interval(CHECK_INTERVAL);
         let mut again = interval(INTERFACE_INTERVAL);
         let mut adopt = interval(ADOPTION_INTERVAL);
@@ -48,6 +50,7 @@ impl Daemon {
                 _ = look.tick() => {
                     anyhow::ensure!(!self.monitor.has_ended(), "a prober or the publisher has ended");
                     anyhow::ensure!(!self.features.has_failed(), "the thread of a feature has ended");
+                    supervision.check(&self.monitor.live, &self.monitor.metrics)?;
                     self.router.poll_frame_losses(&mut self.monitor);
                 }
                 Ok(()) = self.router.network.changed() => self.router.update_network(&mut self.monitor),

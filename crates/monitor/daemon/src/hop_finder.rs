@@ -15,6 +15,7 @@ use heartprobe_kernel::HopMap;
 use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_live::{events::Event, snapshot::Live};
 use heartprobe_net::network::{Link, NeighbourUpdate, Netlink, Network, Sources};
+use heartprobe_os::supervisor::{self, Duty};
 use heartprobe_verdicts::verdict::State;
 use probe_common::{
     index::{HopIndex, InterfaceIndex},
@@ -97,9 +98,8 @@ impl HopFinder {
             has_logged_diversion: false,
         };
         let runtime = Builder::new_current_thread().enable_time().build()?;
-        std::thread::Builder::new()
-            .name("hops".into())
-            .spawn(move || runtime.block_on(thread.run(inbox, found)))?;
+        let run = move || runtime.block_on(supervisor::with_progress(thread.run(inbox, found)));
+        supervisor::spawn("hops", Duty::Auxiliary, run)?;
         Ok(Self {
             requests,
             routes,

@@ -4,7 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use heartprobe_live::snapshot::Live;
 use heartprobe_net::network::{Link, read_links};
-use heartprobe_os::{clock, threads};
+use heartprobe_os::{
+    clock,
+    supervisor::{self, Duty},
+    threads,
+};
 use heartprobe_time::Moment;
 use tokio::{sync::mpsc, time::sleep};
 
@@ -22,17 +26,21 @@ pub(super) struct LinkCheck {
 /// Starts a task that answers the requests of the probers.
 pub(super) fn start(live: Arc<Live>) -> mpsc::Receiver<LinkCheck> {
     let (results, receiver) = mpsc::channel(1);
-    tokio::spawn(async move {
-        loop {
-            live.observed.probers.link_checks.notified().await;
-            let at = clock::monotonic();
-            // The log has said at the start that netlink is missing.
-            let links = threads::run(read_links).await.flatten().unwrap_or_default();
-            if results.send(LinkCheck { at, links }).await.is_err() {
-                return;
+    tokio::spawn(supervisor::task(
+        "link-check",
+        Duty::Auxiliary,
+        async move {
+            loop {
+                live.observed.probers.link_checks.notified().await;
+                let at = clock::monotonic();
+                // The log has said at the start that netlink is missing.
+                let links = threads::run(read_links).await.flatten().unwrap_or_default();
+                if results.send(LinkCheck { at, links }).await.is_err() {
+                    return;
+                }
+                sleep(PAUSE).await;
             }
-            sleep(PAUSE).await;
-        }
-    });
+        },
+    ));
     receiver
 }

@@ -3,7 +3,11 @@
 use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use heartprobe_live::maintenance::{Maintenance, MaintenanceWindow, MaintenanceWindows};
-use heartprobe_os::{files::set_aside, text, threads};
+use heartprobe_os::{
+    files::set_aside,
+    supervisor::{self, Duty},
+    text, threads,
+};
 use heartprobe_storage::{
     disk::DISK_TIMEOUT,
     failure_log::{FailureLog, Messages},
@@ -29,7 +33,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 pub async fn keep(maintenance: Arc<Maintenance>, folder: &Path) {
     let file: Arc<Path> = folder.join(FILE).into();
     let (read, is_read) = oneshot::channel();
-    tokio::spawn(follow(maintenance, file.clone(), read));
+    let follow = follow(maintenance, file.clone(), read);
+    tokio::spawn(supervisor::task("maintenance", Duty::Auxiliary, follow));
     if timeout(DISK_TIMEOUT, is_read).await.is_err() {
         tracing::warn!(path = %file.display(),
             "still reading {}: until that is done, hosts in maintenance are alerted, and no change is written",

@@ -10,7 +10,7 @@ use std::{
 
 use heartprobe_feature::worker::Worker;
 use heartprobe_fleet::Fleet;
-use heartprobe_os::{memory, threads};
+use heartprobe_os::{memory, supervisor, threads};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 pub use self::inputs::{DesiredFleet, Plan, PlanInputs, PlanResult};
@@ -67,11 +67,14 @@ fn run(tasks: &mpsc::Receiver<PlanTask>, ready: &UnboundedSender<PlanResult>) {
     threads::lower_priority();
     let mut has_worked = false;
     loop {
-        let task = match tasks.recv_timeout(if has_worked {
-            TRIM_DELAY
-        } else {
-            Duration::MAX
-        }) {
+        let task = match supervisor::receive(
+            tasks,
+            if has_worked {
+                TRIM_DELAY
+            } else {
+                Duration::MAX
+            },
+        ) {
             Ok(task) => task,
             Err(mpsc::RecvTimeoutError::Disconnected) => return,
             Err(mpsc::RecvTimeoutError::Timeout) => {

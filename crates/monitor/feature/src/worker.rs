@@ -1,6 +1,8 @@
-//! A background thread that ends when its owner drops it.
+//! A [supervised](supervisor) background thread that ends when its owner drops it.
 
-use std::{convert::Infallible, io, sync::mpsc, thread, time::Duration};
+use std::{convert::Infallible, io, sync::mpsc, time::Duration};
+
+use heartprobe_os::supervisor::{self, Duty};
 
 /// A thread that receives messages of type `M`. Dropping the worker closes the thread's inbox, which tells it to end.
 #[derive(Debug)]
@@ -12,13 +14,25 @@ pub struct Worker<M = Infallible> {
 
 impl<M: Send + 'static> Worker<M> {
     /// Starts a thread that calls `run` with its inbox. Dropping the worker waits up to `exit_timeout` for the thread to end.
+    ///
+    /// The thread must report progress, most simply by reading its inbox with [`supervisor::receive`].
     pub fn start(
-        name: &str,
+        name: &'static str,
+        exit_timeout: Duration,
+        run: impl FnOnce(mpsc::Receiver<M>) + Send + 'static,
+    ) -> io::Result<Self> {
+        Self::with_duty(name, Duty::Auxiliary, exit_timeout, run)
+    }
+
+    /// Works like [`Self::start`], whose threads are [auxiliary](Duty::Auxiliary).
+    pub fn with_duty(
+        name: &'static str,
+        duty: Duty,
         exit_timeout: Duration,
         run: impl FnOnce(mpsc::Receiver<M>) + Send + 'static,
     ) -> io::Result<Self> {
         let (sender, inbox) = mpsc::channel();
-        let exit = Exit::spawn(name, exit_timeout, Box::new(move || run(inbox)))?;
+        let exit = Exit::spawn(name, duty, exit_timeout, Box::new(move || run(inbox)))?;
         Ok(Self { sender, exit })
     }
 
@@ -42,9 +56,14 @@ struct Exit {
 }
 
 impl Exit {
-    fn spawn(name: &str, timeout: Duration, run: Box<dyn FnOnce() + Send>) -> io::Result<Self> {
+    fn spawn(
+        name: &'static str,
+        duty: Duty,
+        timeout: Duration,
+        run: Box<dyn FnOnce() + Send>,
+    ) -> io::Result<Self> {
         let (running, ended) = mpsc::channel();
-        thread::Builder::new().name(name.into()).spawn(move || {
+        supervisor::spawn(name, duty, move || {
             let _running = running;
             run();
         })?;

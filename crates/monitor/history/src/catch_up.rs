@@ -14,7 +14,7 @@ use std::{
 };
 
 use heartprobe_live::snapshot::Live;
-use heartprobe_os::clock;
+use heartprobe_os::{clock, supervisor};
 use tokio::sync::watch;
 
 pub use self::topic::HistoryTopic;
@@ -114,7 +114,7 @@ impl<'a> CatchUp<'a> {
     }
 
     fn step(&mut self, inbox: &mpsc::Receiver<(usize, Message)>) -> io::Result<()> {
-        let message = inbox.recv_timeout(TICK);
+        let message = supervisor::receive(inbox, TICK);
         let (ranked, setting) = (self.peers.take_ranked(), self.board.clock.read());
         let extended = self.ledger.extend(ranked, setting.now(), setting.skew);
         self.board

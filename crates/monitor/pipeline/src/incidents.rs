@@ -20,7 +20,11 @@ use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::{Changes, FleetView as _, Role, Severity, Step, Tracker, text::Locale};
 use heartprobe_live::{incidents::archive, snapshot::Live};
 use heartprobe_metrics::{MonitorMetrics, Unfit};
-use heartprobe_os::{clock, threads};
+use heartprobe_os::{
+    clock,
+    supervisor::{self, Duty},
+    threads,
+};
 
 use self::{changes::ChangeFinder, gray::GrayFailures, storage::IncidentStorage, view::LiveView};
 use crate::cluster::ClusterView;
@@ -85,7 +89,7 @@ pub async fn start(
         started: Instant::now(),
         has_judged: false,
     };
-    Worker::start("incidents", EXIT_TIMEOUT, move |stopped| {
+    Worker::with_duty("incidents", Duty::Vital, EXIT_TIMEOUT, move |stopped| {
         driver.run(&stopped);
     })
 }
@@ -107,7 +111,7 @@ impl IncidentDriver {
     fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
         threads::lower_priority();
         let (mut seen, mut busy_until, mut idle_until) = (0, Instant::now(), Instant::now());
-        while stopped.recv_timeout(BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+        while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
             let (sequence, began) = (self.live.whole_events().sequence(), Instant::now());
             let is_busy = seen != sequence || self.tracker.is_waiting() || self.gray.is_restoring();
             if began >= if is_busy { busy_until } else { idle_until } {
@@ -125,13 +129,8 @@ impl IncidentDriver {
 
     fn role(&self) -> Role {
         let probers = &self.live.observed.probers;
-        // A monitor that is only behind schedule judges later, but correctly.
-        let (_, reasons) = self.metrics.fitness.get();
-        let is_blind = reasons
-            .iter()
-            .any(|&reason| reason != Unfit::BehindSchedule);
-        if is_blind
-            || !probers.is_ready()
+        // An unfit monitor goes on: its verdicts are late or `unknown`, but never wrong.
+        if !probers.is_ready()
             || probers.stall(Instant::now()).is_some()
             || self.live.whole_fleet().groups.is_empty()
         {
@@ -150,8 +149,11 @@ impl IncidentDriver {
             clock::monotonic(),
             clock::unix_millis(),
         );
+        let fitness = &self.metrics.fitness;
+        fitness.set_tracking(role != Role::Unable);
+        let may_lose_reports = fitness.has(Unfit::LinkDown) || fitness.has(Unfit::ReceiveOverflow);
         for extension in self.live.extensions.all().iter() {
-            extension.set_able_to_judge(time, role != Role::Unable);
+            extension.set_able_to_judge(time, role != Role::Unable && !may_lose_reports);
         }
         let (overview, settings) = (self.live.overview(), board.settings.load_full());
         self.gray.refresh(&self.live, &overview, &settings, time);

@@ -9,7 +9,7 @@ use std::{
 
 use heartprobe_feature::worker::Worker;
 use heartprobe_live::snapshot::Live;
-use heartprobe_os::{clock, threads};
+use heartprobe_os::{clock, supervisor, threads};
 use heartprobe_time::Moment;
 
 /// How often the hosts are checked.
@@ -23,7 +23,7 @@ pub fn start(live: Arc<Live>) -> io::Result<Worker> {
     Worker::start("known-dead", Duration::MAX, move |stopped| {
         threads::lower_priority();
         let mut known_dead = KnownDead::default();
-        while stopped.recv_timeout(INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+        while supervisor::receive(&stopped, INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
             known_dead.release(&live, clock::monotonic());
         }
     })

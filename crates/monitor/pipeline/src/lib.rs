@@ -17,6 +17,7 @@ mod publisher;
 mod raw_frames;
 mod restored;
 mod saved;
+mod supervision;
 mod suspects;
 mod tracer;
 
@@ -61,6 +62,7 @@ pub use self::{
     log::log_changes,
     options::{BeatOptions, PingOptions},
     saved::{SavedCounters, SavedState, SavedVerdicts, StateSaver},
+    supervision::Supervision,
 };
 
 /// The probers' threads and what they share.

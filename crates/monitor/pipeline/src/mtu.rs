@@ -15,7 +15,7 @@ use heartprobe_engine::LargePings;
 use heartprobe_feature::worker::Worker;
 use heartprobe_fleet::Fleet;
 use heartprobe_live::snapshot::Live;
-use heartprobe_os::{clock, log_limit::LogLimit, threads};
+use heartprobe_os::{clock, log_limit::LogLimit, supervisor, threads};
 use heartprobe_rows::path_quality::MtuStatus;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::mtu::{MtuResult, MtuSearch};
@@ -71,7 +71,7 @@ impl Checks {
     fn run(mut self, inbox: &mpsc::Receiver<Settings>) {
         loop {
             let is_idle = self.trials.is_empty() && self.waiting.is_empty();
-            match inbox.recv_timeout(if is_idle { IDLE } else { TICK }) {
+            match supervisor::receive(inbox, if is_idle { IDLE } else { TICK }) {
                 Ok(settings) => self.settings = settings,
                 Err(mpsc::RecvTimeoutError::Disconnected) => return,
                 Err(mpsc::RecvTimeoutError::Timeout) => {

@@ -16,7 +16,7 @@ use heartprobe_live::{
     events::{Event, Subject},
     snapshot::Live,
 };
-use heartprobe_os::{clock, threads};
+use heartprobe_os::{clock, supervisor, threads};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     trace::{KnownPaths, PathEnd, Routers, Sweep, SweepEnd},
@@ -87,6 +87,7 @@ impl Tracing {
                 Err(mpsc::TryRecvError::Disconnected) => return,
                 Err(mpsc::TryRecvError::Empty) => {}
             }
+            supervisor::progress();
             self.follow_events();
             let fleet = self.live.fleet.load_full();
             if let Some(id) = self.dead.pop_front() {
@@ -179,6 +180,7 @@ impl Tracing {
                 // What did not leave gets no answer.
                 let _ = socket.ping(ttl);
             }
+            supervisor::progress();
             thread::sleep(PING_INTERVAL);
             if let Some(reply) = socket.reply() {
                 sweep.hear(reply);

@@ -30,6 +30,7 @@ use axum::{
 };
 use heartprobe_http::{access::CurrentAccess, server};
 use heartprobe_live::{exposition, exposition::Exporter};
+use heartprobe_os::supervisor;
 use heartprobe_rows::probers::ProberHealth;
 use tokio::{
     net::TcpListener,
@@ -188,7 +189,8 @@ async fn healthy(State(shared): State<Arc<WebState>>) -> (StatusCode, String) {
 }
 
 fn health(probers: &ProberHealth, now: Instant) -> (StatusCode, String) {
-    match probers.stall(now) {
+    let failure = supervisor::vital_failure().map(|failure| failure.to_string());
+    match probers.stall(now).or(failure) {
         None => (StatusCode::OK, HEALTHY.to_owned()),
         Some(stall) => (StatusCode::SERVICE_UNAVAILABLE, format!("{stall}\n")),
     }

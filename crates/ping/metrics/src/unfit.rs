@@ -1,24 +1,31 @@
 //! Whether the monitor itself can judge, and why not.
 
-use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 
-use heartprobe_os::metrics::register;
+use heartprobe_os::{metrics::register, supervisor};
 use prometheus::{IntGauge, IntGaugeVec, Opts, Registry};
 
 /// Why the monitor cannot judge its whole fleet in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unfit {
-    /// An interface that targets need is down, or there is none.
+    /// The interfaces that most targets need are down, or there is none.
     LinkDown,
     /// The buffer of a socket was full, so pongs or beats may have been lost.
     ReceiveOverflow,
     /// Pings are sent less often than configured: the monitor is overloaded, or was paused.
     BehindSchedule,
+    /// A thread between pings and notifications hangs, so another monitor must lead.
+    Stalled,
 }
 
 impl Unfit {
     /// All reasons, in the order of the gauges.
-    pub const ALL: [Self; 3] = [Self::LinkDown, Self::ReceiveOverflow, Self::BehindSchedule];
+    pub const ALL: [Self; 4] = [
+        Self::LinkDown,
+        Self::ReceiveOverflow,
+        Self::BehindSchedule,
+        Self::Stalled,
+    ];
 
     /// Returns the value of the `reason` label.
     pub const fn name(self) -> &'static str {
@@ -26,6 +33,7 @@ impl Unfit {
             Self::LinkDown => "link-down",
             Self::ReceiveOverflow => "receive-overflow",
             Self::BehindSchedule => "behind-schedule",
+            Self::Stalled => "stalled",
         }
     }
 }
@@ -35,6 +43,12 @@ pub struct FitnessMetrics {
     fit: IntGauge,
     /// In the order of [`Unfit::ALL`]: the gauge, and a bit for each prober with this reason.
     unfit: Vec<(IntGauge, AtomicU8)>,
+    /// Whether the incident tracker could judge at its last step.
+    is_tracking: AtomicBool,
+    /// Whether an operator holds the rules that page.
+    are_pages_held: AtomicBool,
+    /// Whether a rule that pages fails on any monitor of the cluster.
+    are_pages_failing: AtomicBool,
 }
 
 impl FitnessMetrics {
@@ -51,6 +65,9 @@ impl FitnessMetrics {
         let unfit = register(registry, IntGaugeVec::new(unfit, &["reason"]));
         Self {
             fit: register(registry, fit),
+            is_tracking: false.into(),
+            are_pages_held: false.into(),
+            are_pages_failing: false.into(),
             unfit: Unfit::ALL
                 .map(|reason| {
                     let gauge = unfit.with_label_values(&[reason.name()]);
@@ -69,6 +86,10 @@ impl FitnessMetrics {
     pub fn set(&self, prober: u8, is_reason: impl Fn(Unfit) -> bool) {
         let mut is_fit = true;
         for ((gauge, probers), reason) in self.unfit.iter().zip(Unfit::ALL) {
+            if reason == Unfit::Stalled {
+                is_fit &= gauge.get() == 0;
+                continue;
+            }
             let bit = 1 << prober;
             let others = probers.fetch_and(!bit, Relaxed) & !bit;
             let is_reason = is_reason(reason);
@@ -79,6 +100,48 @@ impl FitnessMetrics {
             is_fit &= !is_reason && others == 0;
         }
         self.fit.set(is_fit.into());
+    }
+
+    /// Sets [`Unfit::Stalled`], which a prober that hangs could not do itself.
+    pub fn set_stalled(&self, is_stalled: bool) {
+        self.unfit[Unfit::Stalled as usize].0.set(is_stalled.into());
+        if is_stalled {
+            self.fit.set(0);
+        }
+    }
+
+    /// Returns whether this reason applies.
+    pub fn has(&self, reason: Unfit) -> bool {
+        self.unfit[reason as usize].0.get() != 0
+    }
+
+    /// Notes whether the incident tracker can judge: the probers run, and the cluster has a quorum.
+    pub fn set_tracking(&self, is_tracking: bool) {
+        self.is_tracking.store(is_tracking, Relaxed);
+    }
+
+    /// Notes whether an operator holds the rules that page.
+    pub fn set_pages_held(&self, are_held: bool) {
+        self.are_pages_held.store(are_held, Relaxed);
+    }
+
+    /// Notes whether a rule that pages fails on any monitor of the cluster.
+    pub fn set_pages_failing(&self, are_failing: bool) {
+        self.are_pages_failing.store(are_failing, Relaxed);
+    }
+
+    /// Returns whether the chain from pings to incidents works.
+    pub fn is_working(&self) -> bool {
+        self.is_tracking.load(Relaxed)
+            && !self.has(Unfit::LinkDown)
+            && supervisor::vital_failure().is_none()
+    }
+
+    /// Returns whether the whole chain from pings to notifications works.
+    pub fn is_alerting(&self) -> bool {
+        self.is_working()
+            && !self.are_pages_held.load(Relaxed)
+            && !self.are_pages_failing.load(Relaxed)
     }
 
     /// Tells whether the monitor can judge, and why not.

@@ -4,12 +4,15 @@ use std::{
     collections::HashMap,
     net::IpAddr,
     sync::{Arc, mpsc},
-    thread,
     time::{Duration, Instant},
 };
 
 use heartprobe_net::resolve::{AT_ONCE, LookupResult, System, Unresolved};
-use heartprobe_os::{program::runtime, threads};
+use heartprobe_os::{
+    program::runtime,
+    supervisor::{self, Duty},
+    threads,
+};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// The shortest and the longest time for which an answer is valid.
@@ -109,10 +112,9 @@ impl Resolver {
         let (questions, inbox) = unbounded_channel();
         let (outbox, answers) = mpsc::channel();
         let runtime = runtime().ok()?;
-        let thread = thread::Builder::new().name("redirect-names".into());
-        let started = thread.spawn(move || {
+        let started = supervisor::spawn("redirect-names", Duty::Auxiliary, move || {
             threads::lower_priority();
-            runtime.block_on(resolve(inbox, outbox));
+            runtime.block_on(supervisor::with_progress(resolve(inbox, outbox)));
         });
         started.ok().map(|_| Self { questions, answers })
     }

@@ -1,12 +1,13 @@
 //! Follows the network configuration: reads it, and reads it again after each change.
 
-use std::{sync::Arc, thread, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::Context;
 use futures_util::{
     StreamExt, TryStreamExt,
     stream::{self, BoxStream},
 };
+use heartprobe_os::supervisor::{self, Duty};
 use rtnetlink::{
     Handle, IpVersion, MulticastGroup, RouteMessageBuilder, new_multicast_connection,
     packet_core::NetlinkPayload,
@@ -89,8 +90,8 @@ fn start(netlink: Netlink, to: NetworkReaders, read: oneshot::Sender<()>) -> any
         let _ = read.send(());
         keep_following(netlink, line, to).await;
     };
-    let thread = thread::Builder::new().name("netlink".into());
-    thread.spawn(move || runtime.block_on(follow))?;
+    let run = move || runtime.block_on(supervisor::with_progress(follow));
+    supervisor::spawn("netlink", Duty::Auxiliary, run)?;
     Ok(())
 }
 

@@ -7,13 +7,14 @@ use std::{
 };
 
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use heartprobe_os::supervisor::{self, Duty};
 use tokio::{
     sync::watch,
     time::{MissedTickBehavior, interval, sleep_until},
 };
 
 use super::{
-    AT_ONCE, Addresses, LookupResult, System,
+    AT_ONCE, Addresses, LookupResult, System, VanishedNames,
     names::{Change, Names, summary},
 };
 
@@ -38,6 +39,7 @@ const MOST_LOGGED: usize = 3;
 pub struct NameFollower {
     wanted: watch::Sender<WantedNames>,
     addresses: watch::Receiver<Arc<Addresses>>,
+    vanished: watch::Receiver<Arc<VanishedNames>>,
 }
 
 /// The names to resolve.
@@ -53,8 +55,19 @@ impl NameFollower {
     pub fn start() -> Self {
         let (wanted, names) = watch::channel(WantedNames::default());
         let (found, addresses) = watch::channel(Arc::default());
-        tokio::spawn(LookupTask::new(found).run(names));
-        Self { wanted, addresses }
+        let task = LookupTask::new(found);
+        let vanished = task.vanished.subscribe();
+        tokio::spawn(supervisor::task("names", Duty::Auxiliary, task.run(names)));
+        Self {
+            wanted,
+            addresses,
+            vanished,
+        }
+    }
+
+    /// Returns the names that keep an address which DNS has withdrawn. The allocation changes only with the content.
+    pub fn vanished(&self) -> Arc<VanishedNames> {
+        self.vanished.borrow().clone()
     }
 
     /// Follows these names from now on, and no others. New names are looked up at once.
@@ -87,6 +100,7 @@ struct LookupTask {
     names: Names,
     lookups: FuturesUnordered<BoxFuture<'static, (Arc<str>, LookupResult)>>,
     found: watch::Sender<Arc<Addresses>>,
+    vanished: watch::Sender<Arc<VanishedNames>>,
     /// Since when there are addresses that were not published.
     changed: Option<Instant>,
     /// When addresses were last published.
@@ -107,6 +121,7 @@ impl LookupTask {
             names: Names::default(),
             lookups: FuturesUnordered::new(),
             found,
+            vanished: watch::Sender::default(),
             changed: None,
             published: None,
             moved: Vec::new(),
@@ -135,9 +150,15 @@ impl LookupTask {
                     }
                     self.read_hosts_file();
                 }
-                _ = check.tick() => if self.read_system() {
-                    self.read_hosts_file();
-                },
+                _ = check.tick() => {
+                    if self.read_system() {
+                        self.read_hosts_file();
+                    }
+                    let vanished = self.names.vanished();
+                    if vanished != **self.vanished.borrow() {
+                        self.vanished.send_replace(vanished.into());
+                    }
+                }
                 Some((name, answer)) = self.lookups.next() => self.end(&name, answer),
                 () = sleep_until(wake.unwrap_or_else(Instant::now).into()), if wake.is_some() => {}
             }

@@ -44,11 +44,16 @@ struct LookedUpName {
     is_certain: bool,
     /// Why the last lookup returned no address.
     failure: Option<Unresolved>,
+    /// Since when DNS has said that the name has no address, although it had one.
+    vanished: Option<Instant>,
     /// Failed lookups in a row.
     failures: u32,
     /// The next lookup; `None` during one.
     due: Option<Instant>,
 }
+
+/// The names that had an address and no longer exist, in lower case, each with the time of that news.
+pub type VanishedNames = HashMap<Arc<str>, Instant>;
 
 /// The addresses of names, as far as they are known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -141,7 +146,7 @@ impl Names {
         };
         let pause = match answer {
             Ok(found) => {
-                known.failures = 0;
+                (known.failures, known.vanished) = (0, None);
                 known.address = choose(certain, &found.addresses);
                 let is_other = |ip: &IpAddr| {
                     known
@@ -156,6 +161,9 @@ impl Names {
             }
             Err(failure) => {
                 let pause = RETRY * 2_u32.pow(known.failures.min(4));
+                if before.is_some() && !matches!(failure, Unresolved::NoAnswer(_)) {
+                    known.vanished.get_or_insert(now);
+                }
                 known.failures += 1;
                 known.failure = Some(failure);
                 pause.min(LONGEST_RETRY)
@@ -186,6 +194,13 @@ impl Names {
                 })
                 .collect(),
         )
+    }
+
+    /// Returns the names that keep an address which DNS has withdrawn.
+    pub fn vanished(&self) -> VanishedNames {
+        let known = self.known.iter();
+        let vanished = known.filter_map(|(name, known)| Some((name.clone(), known.vanished?)));
+        vanished.collect()
     }
 
     /// Returns all names.

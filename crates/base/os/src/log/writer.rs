@@ -81,7 +81,7 @@ impl Writer {
     /// Writes lines until the queue is dropped. Reports lost lines as soon as it can write again.
     pub fn run(mut self, out: impl AsFd) {
         let mut torn = false;
-        for line in &self.lines {
+        for line in crate::supervisor::messages(&self.lines) {
             let lost = LOST.get() - self.reported;
             if lost > 0 {
                 let text = format!("{lost} lines of the log were lost here");

@@ -96,14 +96,20 @@ impl Director {
             },
             _ => DeliveryContext::default(),
         };
-        self.runtime.spawn(async move {
-            let result = match &rule.action {
+        let delivery = self.runtime.spawn(async move {
+            match &rule.action {
                 _ if rule.dry_run => Ok(AdminState::Ready),
                 _ if is_gone => Err(DeliveryError::refused(GONE)),
                 Action::Webhook(webhook) => webhook.send(&events).await.map(|()| AdminState::Ready),
                 // Only webhooks join orders.
                 action => action.carry_out(&events[0], &context).await,
-            };
+            }
+        });
+        self.runtime.spawn(async move {
+            // A delivery that panics must not keep its place among the concurrent ones.
+            let result = delivery
+                .await
+                .unwrap_or_else(|panic| Err(DeliveryError::transient(panic)));
             // The director may have ended meanwhile.
             let _ = notices.send(FinishedDelivery {
                 runner: number,

@@ -19,6 +19,7 @@ use heartprobe_config::{Listing, TargetSource};
 use heartprobe_fleet::{Fleet, UnreadList};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_net::udp::Waker;
+use heartprobe_os::supervisor::{self, Duty};
 use tokio::{sync::watch, time::timeout_at};
 
 use self::reader::Reader;
@@ -147,8 +148,7 @@ impl Files {
             listings.insert(id, SourceState::default());
             false
         });
-        let thread = thread::Builder::new().name("files".into());
-        if let Err(error) = thread.spawn(move || reader.run()) {
+        if let Err(error) = supervisor::spawn("files", Duty::Auxiliary, move || reader.run()) {
             self.forget(id);
             return Err(error);
         }

@@ -10,7 +10,7 @@ use std::{
 use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::{Changes, Incident, Release, SavedIncidents, Tracker};
 use heartprobe_live::incidents::{RECENT, archive};
-use heartprobe_os::threads;
+use heartprobe_os::{supervisor, threads};
 use heartprobe_storage::{
     disk,
     failure_log::{FailureLog, Messages},
@@ -125,7 +125,7 @@ impl IncidentStorage {
         let writer = Worker::start("incident-store", Duration::ZERO, move |inbox| {
             threads::lower_priority();
             let failures = FailureLog::new(&MESSAGES);
-            for Batch { open, mut ended } in inbox {
+            for Batch { open, mut ended } in supervisor::messages(&inbox) {
                 let written = write(&folder, &open, &mut ended);
                 failures.record(&folder, &written);
                 // The tracker may have ended.

@@ -6,6 +6,7 @@ export const UNFIT_REASONS = {
     'link-down': 'a network interface is down',
     'receive-overflow': 'packets were lost because a buffer was full',
     'behind-schedule': 'it pings less often than configured',
+    stalled: 'one of its threads hangs',
 };
 
 const list = document.querySelector('#warnings');

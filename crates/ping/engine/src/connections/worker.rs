@@ -7,14 +7,18 @@ use std::{
         Arc,
         mpsc::{self, TryRecvError},
     },
-    thread,
     time::Duration,
 };
 
 use heartprobe_fleet::{Fleet, Probe, Target};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_net::{network::Conntrack, udp::Waker};
-use heartprobe_os::{clock, log_limit::LogLimit, threads};
+use heartprobe_os::{
+    clock,
+    log_limit::LogLimit,
+    supervisor::{self, Duty},
+    threads,
+};
 use heartprobe_rows::{Observed, engine::EndedConnection, received::ReceiveCounters};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
@@ -111,7 +115,7 @@ impl Worker {
             "tcp-probes"
         };
         let woken = waker.clone();
-        thread::Builder::new().name(name.into()).spawn(move || {
+        supervisor::spawn(name, Duty::Vital, move || {
             // The prober may be bound to one CPU. If this fails, they share it.
             let _ = threads::unbind();
             let report = |ended| {
@@ -172,6 +176,7 @@ impl WorkerThread {
         report: impl Fn(Vec<EndedConnection>),
     ) -> io::Result<()> {
         loop {
+            supervisor::progress();
             let is_busy = match batches.try_recv() {
                 Ok(batch) => self.begin(&batch).map(|()| true)?,
                 Err(TryRecvError::Empty) => false,
@@ -192,7 +197,8 @@ impl WorkerThread {
             if has_answers && self.probe == Probe::Tcp {
                 self.dialer.nap(waker, until.min(now + NAP))?;
             } else {
-                self.dialer.wait(waker, until)?;
+                self.dialer
+                    .wait(waker, until.min(now + supervisor::MAX_WAIT))?;
             }
         }
     }

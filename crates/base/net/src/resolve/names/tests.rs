@@ -201,3 +201,25 @@ fn each_family_keeps_its_own_address() {
         assert_eq!(answer(addresses), (change, other.to_owned()));
     }
 }
+
+#[test]
+fn name_vanishes_only_when_dns_withdraws_its_address() {
+    let (mut names, now) = (Names::default(), Instant::now());
+    names.set(["db"], now);
+    let mut has_vanished = |answer| {
+        names.end(&"db".into(), answer, now);
+        names.vanished().contains_key("db")
+    };
+    let resolved = ResolvedName {
+        addresses: vec![[192, 0, 2, 1].into()],
+        ttl: MIN_TTL,
+        doubt: None,
+    };
+    let timeout = Unresolved::NoAnswer("timed out".into());
+    assert!(!has_vanished(Err(Unresolved::NoSuchName)));
+    assert!(!has_vanished(Ok(resolved.clone())));
+    assert!(!has_vanished(Err(timeout.clone())));
+    assert!(has_vanished(Err(Unresolved::NoSuchName)));
+    assert!(has_vanished(Err(timeout)));
+    assert!(!has_vanished(Ok(resolved)));
+}

@@ -18,7 +18,7 @@ use heartprobe_os::{
     clock,
     file_watch::FileWatch,
     files::{FileStamp, stamp},
-    threads,
+    supervisor, threads,
 };
 use hyper::body::Bytes;
 use tokio::sync::watch;
@@ -96,9 +96,11 @@ impl Reader {
                 last = None;
             }
             let moment = clock::monotonic() + rest.as_nanos() as u64;
+            supervisor::idle_until(moment);
             if let Err(error) = wait(&watch, &self.waker, moment) {
                 tracing::error!("waiting for changes of files: {error}");
             }
+            supervisor::progress();
             if !self.has_ended.load(Relaxed) {
                 thread::sleep(DEBOUNCE);
             }
