@@ -13,7 +13,8 @@ use std::{
 
 use heartprobe_live::{
     events::{Event, Subject},
-    leadership::{Leadership, Term},
+    leadership::Leadership,
+    overview::Overview,
     snapshot::Live,
 };
 use heartprobe_metrics::MonitorMetrics;
@@ -37,7 +38,7 @@ use super::{
     kind::ServerContext,
     observation::Observation,
     pace::Pace,
-    permission::Permission,
+    permission::{Mandate, Permission},
     runner::{Origins, RuleRunner},
     storage,
 };
@@ -57,6 +58,9 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 /// How long rules for incidents wait after a gap, so that the other monitors can report what has happened meanwhile.
 const CATCH_UP: Duration = Duration::from_secs(3);
+
+/// How long a cluster must be without a leader until a stand-in reports incidents. An election is over sooner.
+const STAND_IN_DELAY: Duration = Duration::from_secs(10);
 
 /// What actions need.
 pub struct ActionOptions {
@@ -100,7 +104,12 @@ pub struct Director {
     last_runner_number: u64,
     events: Receiver<Arc<Event>>,
     origins: Origins,
-    observation: Observation,
+    /// For rules that steer, and for those that [notify](ActionRule::notifies). Unfitness interrupts only the first.
+    observations: [Observation; 2],
+    /// Whether the monitor was fit at the last poll.
+    is_fit: bool,
+    /// Since when this monitor has been the stand-in of a cluster without a leader.
+    leaderless: Option<Moment>,
     /// When this thread ran last, also if the machine slept since.
     last_run: BootTime,
     /// When this monitor has caught up with its cluster after the last gap.
@@ -139,7 +148,9 @@ impl Director {
             own_orders: Arc::default(),
             last_runner_number: 0,
             origins: HashMap::new(),
-            observation: Observation::default(),
+            observations: Default::default(),
+            is_fit: false,
+            leaderless: None,
             last_run: clock::boot_time(),
             caught_up: Moment(0),
             is_held: false,
@@ -156,7 +167,9 @@ impl Director {
         notices: &mpsc::Receiver<FinishedDelivery>,
     ) {
         // The verdicts may be those of the last run.
-        self.observation.interrupt(clock::monotonic());
+        for observation in &mut self.observations {
+            observation.interrupt(clock::monotonic());
+        }
         self.set_rules(rules);
         loop {
             if let Ok(finished) = supervisor::receive(notices, CHECK_INTERVAL) {
@@ -256,12 +269,21 @@ impl Director {
         self.follow_events();
         let live = self.options.live.clone();
         let before = std::mem::replace(&mut self.last_run, clock::boot_time());
-        let is_unfit = !self.options.metrics.fitness.is_fit();
-        let is_ready = live.observed.probers.is_ready();
-        let is_interrupted = is_unfit || !is_ready || self.last_run.since(before) > PAUSE;
-        if is_interrupted {
-            self.observation.interrupt(now);
+        let is_fit = self.options.metrics.fitness.is_fit();
+        if std::mem::replace(&mut self.is_fit, is_fit) != is_fit {
+            self.last_poll = (0, Moment(0));
         }
+        let is_ready = live.observed.probers.is_ready();
+        let is_interrupted = !is_ready || self.last_run.since(before) > PAUSE;
+        let [steering, notifying] = &mut self.observations;
+        if is_interrupted || !is_fit {
+            steering.interrupt(now);
+        }
+        if is_interrupted {
+            notifying.interrupt(now);
+        }
+        let stands_in = self.options.leadership.borrow().stands_in;
+        self.leaderless = stands_in.then(|| self.leaderless.unwrap_or(now));
         if self.shared_orders.are_shared()
             && (is_interrupted || !self.shared_orders.are_current(now))
         {
@@ -275,10 +297,9 @@ impl Director {
         self.log_hold(is_held);
         self.metrics.suspend(|reason| match reason {
             SuspendReason::Held => is_held,
-            SuspendReason::Unfit => is_unfit,
+            SuspendReason::Unfit => !is_fit,
         });
-        let permission = Permission::new(is_held, !is_unfit, self.term());
-        if permission == Permission::Nothing {
+        if is_held {
             self.runners.iter_mut().for_each(RuleRunner::pause);
             self.last_poll = (0, Moment(0));
             self.start_orders(None, now);
@@ -290,27 +311,7 @@ impl Director {
             || Duration::from_nanos(now - self.last_poll.1) >= RULE_INTERVAL
         {
             self.last_poll = (sequence, now);
-            self.observation.follow(&overview.fleet, now);
-            for runner in &mut self.runners {
-                if runner.is_retired {
-                    runner.release();
-                    continue;
-                }
-                // A rule that serves queries answers on every monitor, leader or not.
-                runner.leads = permission == Permission::Act || runner.server.is_some();
-                let dropped = match &runner.rule.clone().trigger {
-                    Trigger::Verdicts => {
-                        runner.poll(&overview, &self.origins, &self.observation, now)
-                    }
-                    Trigger::Incidents(severities) => {
-                        let is_catching_up = now < self.caught_up;
-                        runner.poll_incidents(severities, &live, is_catching_up, now)
-                    }
-                };
-                let name = &runner.rule.name;
-                self.metrics.count(name, "dropped", dropped);
-                self.metrics.show(name, runner.figures(&overview));
-            }
+            self.evaluate(&live, &overview, now);
         }
         self.start_orders(Some(&overview), now);
         let is_led_elsewhere = self.options.leadership.borrow().is_elsewhere();
@@ -326,6 +327,45 @@ impl Director {
         if Duration::from_nanos(now - self.saved) >= RULE_INTERVAL {
             self.saved = now;
             self.save();
+        }
+    }
+
+    /// Has each rule decide at `now`.
+    fn evaluate(&mut self, live: &Live, overview: &Overview<'_>, now: Moment) {
+        for observation in &mut self.observations {
+            observation.follow(&overview.fleet, now);
+        }
+        let mandate = self.mandate();
+        for runner in &mut self.runners {
+            let rule = runner.rule.clone();
+            let permission = Permission::new(
+                self.is_held,
+                self.is_fit || rule.notifies(),
+                mandate.term(&rule.trigger),
+            );
+            if permission == Permission::Nothing {
+                runner.pause();
+                continue;
+            }
+            if runner.is_retired {
+                runner.release();
+                continue;
+            }
+            // A rule that serves queries answers on every monitor, leader or not.
+            runner.leads = permission == Permission::Act || runner.server.is_some();
+            runner.is_cut_off = mandate == Mandate::CutOff;
+            let dropped = match &rule.trigger {
+                Trigger::Verdicts => {
+                    let observation = &self.observations[usize::from(rule.notifies())];
+                    runner.poll(overview, &self.origins, observation, now)
+                }
+                Trigger::Incidents(severities) => {
+                    let is_catching_up = now < self.caught_up && !runner.is_cut_off;
+                    runner.poll_incidents(severities, live, is_catching_up, now)
+                }
+            };
+            self.metrics.count(&rule.name, "dropped", dropped);
+            self.metrics.show(&rule.name, runner.figures(overview));
         }
     }
 
@@ -361,10 +401,16 @@ impl Director {
         }
     }
 
-    /// Returns the term of this monitor, if it leads and knows what others have done.
-    fn term(&self) -> Option<Term> {
-        let term = self.options.leadership.borrow().term(clock::boot_time());
-        term.filter(|_| self.shared_orders.are_current(clock::monotonic()))
+    /// Returns on what grounds this monitor may send anything right now.
+    fn mandate(&self) -> Mandate {
+        let (term, now) = (
+            self.options.leadership.borrow().term(clock::boot_time()),
+            clock::monotonic(),
+        );
+        let stands_in = self
+            .leaderless
+            .is_some_and(|since| now >= since + STAND_IN_DELAY);
+        Mandate::new(term, stands_in, self.shared_orders.are_current(now))
     }
 
     /// Has changed orders written to disk.

@@ -1,6 +1,10 @@
 //! What a monitor may do at a moment. Pure.
 
+use heartprobe_incidents::Severity;
 use heartprobe_live::leadership::Term;
+use heartprobe_time::BootTime;
+
+use crate::{ActionRule, Trigger};
 
 /// What a monitor may do at a moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,5 +25,77 @@ impl Permission {
             Some(_) => Self::Act,
             None => Self::Decide,
         }
+    }
+}
+
+/// On what grounds a monitor sends anything for its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mandate {
+    /// Another monitor does.
+    None,
+    /// The monitor leads, and knows what the others have done.
+    Leader(Term),
+    /// No monitor leads, so this one reports the incidents.
+    StandIn,
+    /// The monitor hears too few others to know what they have sent, and reports only that.
+    CutOff,
+}
+
+impl Mandate {
+    /// Returns the mandate of a monitor that leads in `term`, or that stands in for a leader.
+    pub const fn new(term: Option<Term>, stands_in: bool, hears_majority: bool) -> Self {
+        match term {
+            None if !stands_in => Self::None,
+            _ if !hears_majority => Self::CutOff,
+            Some(term) => Self::Leader(term),
+            None => Self::StandIn,
+        }
+    }
+
+    /// Returns the term in which a rule with this trigger may act.
+    pub const fn term(self, trigger: &Trigger) -> Option<Term> {
+        match (self, trigger) {
+            (Self::Leader(term), _) => Some(term),
+            (Self::StandIn | Self::CutOff, Trigger::Incidents(_)) => Some(Term {
+                token: None,
+                until: BootTime(u64::MAX),
+            }),
+            _ => None,
+        }
+    }
+}
+
+impl ActionRule {
+    /// Returns whether the rule sends messages, which go on while the monitor is unfit.
+    pub(crate) fn notifies(&self) -> bool {
+        self.trigger != Trigger::Verdicts || self.action.webhook().is_some()
+    }
+
+    /// Returns whether the rule reports critical incidents.
+    pub(crate) fn pages(&self) -> bool {
+        !self.dry_run
+            && matches!(&self.trigger, Trigger::Incidents(severities) if severities.contains(&Severity::Critical))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_live::leadership::Leadership;
+
+    use super::*;
+
+    #[test]
+    fn only_incidents_are_reported_without_a_leader_or_a_majority() {
+        let term = Leadership::alone().term(BootTime(0));
+        let may_act = |term, stands_in, hears_majority| {
+            let mandate = Mandate::new(term, stands_in, hears_majority);
+            [Trigger::Verdicts, Trigger::Incidents(Vec::new())]
+                .map(|trigger| mandate.term(&trigger).is_some())
+        };
+        assert_eq!(may_act(term, false, true), [true, true]);
+        assert_eq!(may_act(term, false, false), [false, true]);
+        assert_eq!(may_act(None, true, true), [false, true]);
+        assert_eq!(may_act(None, false, true), [false, false]);
+        assert_eq!(may_act(None, false, false), [false, false]);
     }
 }

@@ -7,7 +7,7 @@ mod writer;
 use std::{collections::HashMap, mem::discriminant, sync::Arc};
 
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::Severity;
+use heartprobe_incidents::{Finding, IncidentScope, Severity};
 use heartprobe_live::{events::Subject, leadership::Term, overview::Overview, snapshot::Live};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
@@ -52,6 +52,8 @@ pub struct RuleRunner {
     pub rule_targets: Arc<LatestRuleTargets>,
     /// Whether this monitor carries out its orders.
     pub leads: bool,
+    /// Whether it may report nothing but the loss of the quorum.
+    pub is_cut_off: bool,
     /// The last error, which is logged only once.
     pub last_error: Option<String>,
     verdicts: VerdictWatch,
@@ -92,6 +94,7 @@ impl RuleRunner {
             journal: Journal::new(shared),
             rule_targets: Arc::default(),
             leads: false,
+            is_cut_off: false,
             last_error: None,
             verdicts: VerdictWatch::default(),
             notices: Notices::default(),
@@ -280,7 +283,10 @@ impl RuleRunner {
                 event.action == ActionPhase::Start
                     && (self.journal.is_final(event) || board.has_ended_elsewhere(&event.target))
             };
-            for mut event in due.into_iter().filter(|event| !is_stale(event)) {
+            let due = due
+                .into_iter()
+                .filter(|event| !self.is_cut_off || is_about_quorum(event));
+            for mut event in due.filter(|event| !is_stale(event)) {
                 if self.rule.sends_output {
                     add_output(&mut event, live);
                 }
@@ -347,7 +353,9 @@ impl RuleRunner {
                     || verdicts.still_holds(rule, wait, event, overview, observation, now))
         };
         let room = most.min(MAX_CONCURRENT - self.running);
-        let may_start = |orders: &TargetOrders| may_start(orders, still_holds);
+        let may_start = |orders: &TargetOrders| {
+            (!self.is_cut_off || is_about_quorum(&orders.newest)) && may_start(orders, still_holds)
+        };
         let format = rule.action.format();
         let messages = self.orders.start_messages(room, may_start, format, now);
         self.hand_out(messages, term)
@@ -356,7 +364,7 @@ impl RuleRunner {
     /// Returns up to `most` messages that only repeat open alerts, for a leader whose actions are suspended. Alertmanager would
     /// otherwise lose an alert at its restart, and resolve it after a day.
     pub fn refresh(&mut self, term: Term, most: usize, now: Moment) -> Vec<Vec<ActionEvent>> {
-        if !self.refreshes_alerts() || self.is_retired {
+        if !self.refreshes_alerts() || self.is_retired || self.is_cut_off {
             return Vec::new();
         }
         self.take_over(now);
@@ -398,6 +406,14 @@ impl RuleRunner {
         self.share(now);
         fates
     }
+}
+
+fn is_about_quorum(event: &ActionEvent) -> bool {
+    let quorum = IncidentScope::Unwatched(Finding::QUORUM.to_owned()).to_string();
+    event
+        .incident
+        .as_ref()
+        .is_some_and(|notice| notice.report.scope == quorum)
 }
 
 #[cfg(test)]

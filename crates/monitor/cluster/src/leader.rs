@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use heartprobe_live::leadership::{Leadership, Term};
+use heartprobe_metrics::Unfit;
 use heartprobe_os::{
     clock,
     supervisor::{self, Duty},
@@ -106,6 +107,14 @@ pub fn elect(members: &Members, names: &[Arc<str>]) -> Option<usize> {
     able(members).iter().max_by_key(score)
 }
 
+/// Returns the monitor that reports incidents while none leads: the first of the least impaired.
+fn stand_in(members: &Members) -> Option<usize> {
+    let heard = (0..members.len()).filter(|&member| members[member].is_heard());
+    heard.min_by_key(|&member| {
+        [Unfit::Stalled, Unfit::LinkDown].map(|reason| members[member].reasons.contains(&reason))
+    })
+}
+
 async fn elect_by_gossip(
     names: Vec<Arc<str>>,
     own: usize,
@@ -123,7 +132,8 @@ async fn elect_by_gossip(
             }
             name => Leadership::of(name),
         };
-        set(&sender, leadership);
+        let is_stand_in = stand_in(&members.borrow()) == Some(own);
+        set(&sender, leadership, is_stand_in);
         tokio::select! {
             _ = &mut resigned => break,
             () = sleep(CHECK_INTERVAL) => {}
@@ -172,7 +182,12 @@ async fn elect_by_etcd(
         if election.is_candidate() {
             continue;
         }
-        set(&sender, election.leadership(clock::boot_time()));
+        let is_stand_in = stand_in(&members.borrow()) == Some(own);
+        set(
+            &sender,
+            election.leadership(clock::boot_time()),
+            is_stand_in,
+        );
         tokio::select! {
             () = sleep(CHECK_INTERVAL) => {}
             _ = &mut resigned => break,
@@ -191,7 +206,8 @@ async fn revoke(gateway: &mut Gateway, lease: LeaseId) {
 }
 
 /// Tells who leads, and logs it if it is another one.
-fn set(sender: &watch::Sender<Leadership>, leadership: Leadership) {
+fn set(sender: &watch::Sender<Leadership>, mut leadership: Leadership, is_stand_in: bool) {
+    leadership.stands_in = is_stand_in && leadership.leader.is_none();
     let leader = leadership.leader.clone();
     let before = sender.send_replace(leadership);
     if before.leader == leader {

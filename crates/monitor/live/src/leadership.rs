@@ -11,6 +11,8 @@ pub struct Leadership {
     pub leader: Option<Arc<str>>,
     /// The term of this monitor, if it is the one that leads.
     own: Option<Term>,
+    /// Whether nobody leads, and this monitor is the one to report incidents meanwhile.
+    pub stands_in: bool,
 }
 
 /// The right of a leader to act.
@@ -26,7 +28,11 @@ pub struct Term {
 impl Leadership {
     /// Returns the view of a monitor that follows `leader`.
     pub fn of(leader: Option<Arc<str>>) -> Self {
-        Self { leader, own: None }
+        Self {
+            leader,
+            own: None,
+            stands_in: false,
+        }
     }
 
     /// Returns the view of the leader itself.
@@ -34,6 +40,7 @@ impl Leadership {
         Self {
             leader: Some(name),
             own: Some(term),
+            stands_in: false,
         }
     }
 
@@ -43,6 +50,7 @@ impl Leadership {
         Self {
             leader: None,
             own: Some(Term { token, until }),
+            stands_in: false,
         }
     }
 

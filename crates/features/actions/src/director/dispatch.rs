@@ -9,7 +9,7 @@ use heartprobe_time::Moment;
 use super::{Director, FinishedDelivery, save, webhook};
 use crate::{
     Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger, orders::OrderFate,
-    runner::RuleRunner, shared_orders::AdminState,
+    permission::Mandate, runner::RuleRunner, shared_orders::AdminState,
 };
 
 /// Why an order is dropped without a request.
@@ -17,12 +17,13 @@ const GONE: &str =
     "the receiver answered 410 Gone, and gets nothing for an hour; check webhook.url and reload";
 
 impl Director {
-    /// Has the orders carried out that are due, if this monitor leads. Without an overview, actions are suspended, and only open
+    /// Has the orders carried out that are due, if this monitor may. Without an overview, actions are held, and only open
     /// alerts are repeated.
     pub(super) fn start_orders(&mut self, overview: Option<&Overview<'_>>, now: Moment) {
-        let Some(term) = self.term() else {
+        let mandate = self.mandate();
+        if mandate == Mandate::None {
             return;
-        };
+        }
         let retired = self.runners.iter().filter(|runner| runner.is_retired);
         let ending = retired.flat_map(|runner| {
             let subjects = runner.orders.waiting();
@@ -37,9 +38,14 @@ impl Director {
         });
         for turn in turns {
             let runner = &mut self.runners[turn];
-            if runner.rule.trigger != Trigger::Verdicts && now < self.caught_up {
+            runner.is_cut_off = mandate == Mandate::CutOff;
+            let (trigger, notifies) = (&runner.rule.trigger, runner.rule.notifies());
+            let is_catching_up =
+                *trigger != Trigger::Verdicts && now < self.caught_up && !runner.is_cut_off;
+            let may_send = (self.is_fit || notifies) && !is_catching_up;
+            let Some(term) = mandate.term(trigger).filter(|_| may_send) else {
                 continue;
-            }
+            };
             let name = runner.rule.name.clone();
             let is_ending = |subject: &Subject| {
                 !ending.is_empty() && ending.contains(&(name.clone(), subject.clone()))
@@ -59,7 +65,7 @@ impl Director {
                     Some(term),
                     most,
                     overview,
-                    &self.observation,
+                    &self.observations[usize::from(notifies)],
                     is_ending,
                     now,
                 ),
