@@ -17,9 +17,12 @@ use heartprobe_verdicts::verdict::State;
 use heartprobe_yaml::{Field, keys, problem::Place};
 
 use self::rule_keys::RuleKeys;
-use crate::{ActionLimits, ActionRule, ActionRules, ReportedState, Scope, check::ActionReport};
+use crate::{
+    ActionLimits, ActionRule, ActionRules, ReportedState, Scope, check::ActionReport,
+    watchdog::Watchdog,
+};
 
-keys!(TopKeys: actions);
+keys!(TopKeys: actions, watchdog);
 
 /// The range of `for`.
 const WAITS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(7 * 24);
@@ -31,10 +34,18 @@ const REPEATS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::fro
 pub struct ActionSettings {
     /// In the order of the file.
     pub rules: ActionRules,
+    pub(crate) watchdog: Option<Watchdog>,
 }
 
 impl SectionSettings for ActionSettings {
     fn describe(&self, fleet: &Fleet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(watchdog) = &self.watchdog {
+            writeln!(
+                f,
+                "watchdog: {} gets a request every minute",
+                watchdog.server()
+            )?;
+        }
         if self.rules.is_empty() {
             return Ok(());
         }
@@ -54,10 +65,11 @@ pub(super) const SECTION: Section = Section {
     replaces_groups: None,
     read: |file, problems| {
         let (top, mut names) = (file.field(problems), HashMap::new());
-        let actions = TopKeys::of(&top).actions;
+        let TopKeys { actions, watchdog } = TopKeys::of(&top);
         let rules = actions.list(|item| read_rule(item, file.groups, &mut names).map(Arc::new));
         Arc::new(ActionSettings {
             rules: rules.into(),
+            watchdog: Watchdog::read(&watchdog),
         })
     },
 };

@@ -10,6 +10,7 @@ use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
 use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle, worker::Worker};
 use heartprobe_live::snapshot::Live;
+use heartprobe_metrics::MonitorMetrics;
 use heartprobe_os::{
     supervisor::{self, Duty},
     threads,
@@ -23,8 +24,10 @@ use crate::{
     control,
     director::{ActionOptions, Director},
     health,
+    runner::AbortOnDrop,
     shared_orders::SharedOrders,
     storage,
+    watchdog::Watchdog,
 };
 
 /// How long the shutdown waits for the director, whose disk may hang.
@@ -34,6 +37,8 @@ const END_TIMEOUT: Duration = Duration::from_millis(1500);
 #[derive(Default)]
 pub struct Actions {
     director: Option<Worker<ActionRules>>,
+    metrics: Option<Arc<MonitorMetrics>>,
+    watchdog: Option<(Watchdog, AbortOnDrop)>,
 }
 
 impl Feature for Actions {
@@ -53,6 +58,7 @@ impl Feature for Actions {
             storage,
             ..
         } = monitor.clone();
+        self.metrics = Some(metrics.clone());
         let mut router = health::router(live.clone());
         // Without a storage folder nothing is carried out.
         if let Some(folder) = storage {
@@ -74,8 +80,16 @@ impl Feature for Actions {
     }
 
     fn reload(&mut self, config: &FeatureConfig) {
-        if let Some(director) = &self.director {
-            director.send(config.settings.get::<ActionSettings>().rules.clone());
+        let (Some(director), Some(metrics)) = (&self.director, &self.metrics) else {
+            return;
+        };
+        let settings = config.settings.get::<ActionSettings>();
+        director.send(settings.rules.clone());
+        if settings.watchdog.as_ref() != self.watchdog.as_ref().map(|(running, _)| running) {
+            self.watchdog = settings.watchdog.clone().map(|watchdog| {
+                let task = tokio::spawn(watchdog.clone().run(metrics.clone()));
+                (watchdog, task.into())
+            });
         }
     }
 

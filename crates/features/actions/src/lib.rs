@@ -42,6 +42,7 @@ mod shared_orders;
 mod storage;
 mod template;
 mod topic;
+mod watchdog;
 mod webhook;
 
 use std::{sync::Arc, time::Duration};

@@ -364,3 +364,22 @@ fn invalid_settings_have_a_place_and_a_remedy() {
         );
     }
 }
+
+#[test]
+fn watchdog_needs_one_valid_url() {
+    let with = |keys: &str| format!("{GROUPS}\nwatchdog: {{{keys}}}");
+    let config = read(&with("url: 'https://example.org/token'")).unwrap();
+    assert_eq!(config.watchdog.as_ref().unwrap().server(), "example.org");
+    for (keys, expected) in [
+        ("", "watchdog.url: missing"),
+        ("url: example.org", "watchdog.url: "),
+        ("url_file: absent", "there is no such file"),
+        (
+            "url: 'http://example.org', url_file: a",
+            "remove one of them",
+        ),
+    ] {
+        let said = says(&with(keys));
+        assert!(said.contains(expected), "{said}");
+    }
+}
