@@ -174,6 +174,18 @@ fn percent(fraction: Option<f64>) -> String {
     )
 }
 
+/// Returns the availability. It leaves out unknown time, so 1 % or more of that stands beside it.
+fn availability(of: &AvailabilityReport) -> String {
+    let unknown =
+        100.0 * of.unknown_seconds / (of.up_seconds + of.down_seconds + of.unknown_seconds);
+    let figure = percent(of.availability);
+    if unknown >= 1.0 {
+        format!("{figure} ({unknown:.0} % unknown)")
+    } else {
+        figure
+    }
+}
+
 fn row(names: [&str; 2], of: &AvailabilityReport) -> [String; 12] {
     let budget = of
         .budget_left
@@ -188,7 +200,7 @@ fn row(names: [&str; 2], of: &AvailabilityReport) -> [String; 12] {
     [
         names[0].to_owned(),
         names[1].to_owned(),
-        percent(of.availability),
+        availability(of),
         of.outages.to_string(),
         lasted(of.down_seconds),
         of.mean_outage_seconds.map_or("-".to_owned(), lasted),

@@ -29,7 +29,7 @@ const page = document.querySelector('#page');
 
 let last = { view: null, asked: 0, answer: null };
 
-/** @typedef {{ availability: ?number, outages: number, down_seconds: number, longest_outage_seconds: number, maintenance_seconds: number,
+/** @typedef {{ availability: ?number, outages: number, up_seconds: number, unknown_seconds: number, down_seconds: number, longest_outage_seconds: number, maintenance_seconds: number,
  *     observed: ?number, budget_left: ?number, budget_left_seconds: ?number, cause: ?string }} Times */
 
 /**
@@ -145,7 +145,7 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
     const columns = ['Available', 'Outages', 'Down', 'Maintenance', ...(objective ? ['Budget left'] : []), 'Longest outage'];
     const row = (name, times) => [
         name,
-        percent(times.availability),
+        percent(times.availability) + unknownPart(times),
         number(times.outages),
         lasted(times.down_seconds),
         lasted(times.maintenance_seconds),
@@ -158,7 +158,7 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
     return element(
         'div',
         { className: 'report' },
-        element('p', { className: 'verdict' }, element('b', {}, percent(total.availability)), ` available${goal}`),
+        element('p', { className: 'verdict' }, element('b', {}, percent(total.availability)), ` available${unknownPart(total)}${goal}`),
         list(facts),
         table(`By ${view.by}`, [view.by, ...columns], zones.map((zone) => row(zone.zone || '(none)', zone))),
         table('By group', ['Group', ...columns], groups.map((group) => row(group.group, group))),
@@ -166,6 +166,16 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
         table('Hosts that were down for longest', ['Host', ...columns], down.map((target) => row(host(target), target))),
         element('p', { className: 'note' }, 'Times are summed over hosts. Maintenance and time without a verdict do not count.'),
     );
+}
+
+/**
+ * Availability leaves out unknown time, so 1 % or more of that stands beside it.
+ * @param {Times} times
+ * @returns {string}
+ */
+function unknownPart({ up_seconds: up, down_seconds: down, unknown_seconds: unknown }) {
+    const part = (100 * unknown) / (up + down + unknown);
+    return part >= 1 ? ` (${Math.round(part)} % unknown)` : '';
 }
 
 /**
