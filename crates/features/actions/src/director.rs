@@ -295,6 +295,7 @@ impl Director {
         }
         let is_held = self.storage.is_held();
         self.log_hold(is_held);
+        self.report_paging();
         self.metrics.suspend(|reason| match reason {
             SuspendReason::Held => is_held,
             SuspendReason::Unfit => !is_fit,

@@ -108,6 +108,10 @@ struct Watch {
 
 fn covers(rule: &ActionRule, severities: &[Severity], incident: &Incident) -> bool {
     let (scope, headline) = (&rule.scope, &incident.headline);
+    // A fault of the monitor concerns the hosts of every rule.
+    if headline.kind == IncidentKind::Unwatched && incident.groups.is_empty() {
+        return severities.contains(&headline.severity);
+    }
     severities.contains(&headline.severity)
         && (scope.groups.is_empty()
             || scope

@@ -56,6 +56,8 @@ pub struct RuleRunner {
     pub is_cut_off: bool,
     /// The last error, which is logged only once.
     pub last_error: Option<String>,
+    /// Why the last message reached nobody.
+    pub undelivered: Option<String>,
     verdicts: VerdictWatch,
     notices: Notices,
     /// The fleet with which its orders agree, see [`OrderWriter::renew`].
@@ -96,6 +98,7 @@ impl RuleRunner {
             leads: false,
             is_cut_off: false,
             last_error: None,
+            undelivered: None,
             verdicts: VerdictWatch::default(),
             notices: Notices::default(),
             renewed: Arc::default(),
@@ -106,6 +109,9 @@ impl RuleRunner {
 
     /// Continues at `now` with the rule of a new configuration, see [`Self::may_follow`].
     pub fn follow(&mut self, rule: Arc<ActionRule>, now: Moment) {
+        if self.rule != rule {
+            self.undelivered = None;
+        }
         self.rule = rule;
         if let Some(webhook) = self.rule.action.webhook() {
             let repeats_ends = self.refreshes_alerts();

@@ -59,10 +59,40 @@ pub struct JobSettings {
     pub tokens: BeatTokens,
 }
 
+/// The jobs beyond [`MOST_WITH_HOSTS`].
+#[derive(Debug, Default)]
+pub(crate) struct Excess {
+    /// By the name of the job, on how many hosts it is not watched.
+    pub hosts: std::collections::BTreeMap<String, u64>,
+}
+
+impl fmt::Display for Excess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names: Vec<_> = self.hosts.keys().take(5).map(String::as_str).collect();
+        let others = if names.len() < self.hosts.len() {
+            " and others"
+        } else {
+            ""
+        };
+        write!(
+            f,
+            "{} jobs are not watched ({}{others}), because at most {MOST_WITH_HOSTS} are allowed; narrow the hosts of jobs",
+            self.hosts.values().sum::<u64>(),
+            names.join(", ")
+        )
+    }
+}
+
 impl JobSettings {
     /// Returns the jobs, with one for each host of a selector. If several entries give a host the same job, that with `host` counts, or
     /// else the first.
     pub fn jobs_in(&self, fleet: &Fleet) -> Vec<Arc<Job>> {
+        self.jobs_and_excess(fleet).0
+    }
+
+    /// Returns the jobs up to the limit. The others are only counted, because there can be millions.
+    pub(crate) fn jobs_and_excess(&self, fleet: &Fleet) -> (Vec<Arc<Job>>, Option<Excess>) {
+        let mut excess: Option<Excess> = None;
         let (mut jobs, mut search) = (self.jobs.clone(), TargetSearch::new(fleet));
         let mut ids: HashSet<_> = jobs.iter().map(|job| job.id()).collect();
         for (selector, job) in &self.selected {
@@ -70,13 +100,26 @@ impl JobSettings {
             let targets = found
                 .iter()
                 .filter_map(|index| fleet.target(TargetIndex(index)));
-            let on_hosts = targets.map(|target| job.on(target.label().to_string()));
-            jobs.extend(on_hosts.filter(|job| ids.insert(job.id())).map(Arc::new));
+            for (done, target) in (0..).zip(targets) {
+                let job = job.on(target.label().to_string());
+                if !ids.insert(job.id()) {
+                    continue;
+                }
+                if jobs.len() == MOST_WITH_HOSTS {
+                    *excess
+                        .get_or_insert_default()
+                        .hosts
+                        .entry(job.name)
+                        .or_default() += found.len() - done;
+                    break;
+                }
+                jobs.push(job.into());
+            }
         }
         for error in search.errors() {
             tracing::warn!("a job has no hosts: {error}");
         }
-        jobs
+        (jobs, excess)
     }
 
     /// Returns the job with this id if a selector may have made it. Of several entries with its name, the rhythm tells which one did.
@@ -107,12 +150,8 @@ impl JobSettings {
                 writeln!(f, "warning: job {}: no target matches {selector}", job.name)?;
             }
         }
-        let count = self.jobs_in(fleet).len();
-        if count > MOST_WITH_HOSTS {
-            writeln!(
-                f,
-                "warning: there are {count} jobs, but only {MOST_WITH_HOSTS} are watched; narrow their hosts"
-            )?;
+        if let (_, Some(excess)) = self.jobs_and_excess(fleet) {
+            writeln!(f, "warning: {excess}")?;
         }
         Ok(())
     }

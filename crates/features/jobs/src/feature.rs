@@ -190,7 +190,9 @@ impl Extension for Roster {
     fn findings(&self, view: &dyn FleetView, time: u64) -> Vec<Finding> {
         // A job can fail in the first second of a window, before the roster's next round.
         self.follow_maintenance(time);
-        findings::failing(&self.board, view, time)
+        let mut findings = findings::failing(&self.board, view, time);
+        findings.extend(self.unwatched(time));
+        findings
     }
 
     fn output(&self, incident: &Headline) -> Option<String> {

@@ -6,7 +6,9 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_cluster::faults::UNWATCHED_AFTER;
 use heartprobe_fleet::Fleet;
+use heartprobe_incidents::{Finding, Severity};
 use heartprobe_live::{
     maintenance::{Maintenance, MaintenanceWindows},
     snapshot::Live,
@@ -17,7 +19,7 @@ use tokio::{sync::Notify, time::sleep};
 use crate::{
     JobRecord,
     board::JobBoard,
-    config::{JobSettings, MOST_WITH_HOSTS},
+    config::{Excess, JobSettings, MOST_WITH_HOSTS},
     maintenance,
 };
 
@@ -46,6 +48,8 @@ struct Inputs {
     windows: Option<MaintenanceWindows>,
     /// By the id of the job: its record, and when its host left.
     departed: HashMap<String, (Arc<JobRecord>, u64)>,
+    /// The finding about the jobs beyond the limit.
+    unwatched: Option<Finding>,
 }
 
 impl Roster {
@@ -80,7 +84,9 @@ impl Roster {
         let mut inputs = self.inputs();
         if !is_same(inputs.fleet.as_ref(), &fleet) {
             (inputs.fleet, inputs.windows) = (Some(fleet), None);
-            if !inputs.settings.selected.is_empty() {
+            if inputs.settings.selected.is_empty() {
+                inputs.unwatched = None;
+            } else {
                 inputs.set_jobs(&self.board, self.board.records(), now);
             }
         }
@@ -95,6 +101,13 @@ impl Roster {
             maintenance::apply(&self.board, &self.maintenance, fleet, now);
             inputs.windows = Some(windows);
         }
+    }
+
+    /// Returns the finding at `now` about the jobs beyond the limit.
+    pub fn unwatched(&self, now: u64) -> Option<Finding> {
+        let mut finding = self.inputs().unwatched.clone()?;
+        finding.is_explained = Duration::from_millis(now.abs_diff(finding.since)) < UNWATCHED_AFTER;
+        Some(finding)
     }
 
     fn lags_behind(&self, fleet: &Arc<Fleet>) -> bool {
@@ -130,21 +143,46 @@ fn is_same<T: ?Sized>(known: Option<&Arc<T>>, new: &Arc<T>) -> bool {
     known.is_some_and(|known| Arc::ptr_eq(known, new))
 }
 
+/// Describes the jobs beyond the limit. That is critical once the limit has `dropped` a job that reported.
+fn excess_finding<'a>(
+    excess: &Excess,
+    mut dropped: impl Iterator<Item = &'a (String, Arc<JobRecord>)>,
+    before: Option<&Finding>,
+    now: u64,
+) -> Finding {
+    let has_reported = dropped.any(|(id, record)| {
+        let name = id.rsplit('/').next().unwrap_or(id);
+        excess.hosts.contains_key(name) && record.latest().0.is_some()
+    });
+    let (severity, since) = before.map_or((Severity::Warning, now), |before| {
+        (before.severity, before.since)
+    });
+    let severity = if has_reported {
+        Severity::Critical
+    } else {
+        severity
+    };
+    tracing::warn!(ignored = excess.hosts.values().sum::<u64>(), "{excess}");
+    Finding::unwatched("jobs", severity, excess.to_string(), since)
+}
+
 impl Inputs {
     fn set_jobs(&mut self, board: &JobBoard, known: Vec<(String, Arc<JobRecord>)>, now: u64) {
         let (settings, fleet) = (&self.settings, self.fleet.as_deref());
-        let mut jobs = fleet.map_or_else(|| settings.jobs.clone(), |fleet| settings.jobs_in(fleet));
-        if jobs.len() > MOST_WITH_HOSTS {
-            let ignored = jobs.len() - MOST_WITH_HOSTS;
-            tracing::warn!(
-                ignored,
-                "{ignored} jobs are not watched, because at most {MOST_WITH_HOSTS} are allowed; narrow the hosts of jobs"
-            );
-        }
+        let (mut jobs, excess) = fleet.map_or_else(
+            || (settings.jobs.clone(), None),
+            |fleet| settings.jobs_and_excess(fleet),
+        );
         // The fleet before the first one has no group.
         let is_complete =
             fleet.is_some_and(|fleet| !fleet.groups.is_empty() && fleet.unread.is_empty());
         let ids: HashSet<_> = jobs.iter().map(|job| job.id()).collect();
+        if fleet.is_some() {
+            let dropped = known.iter().filter(|(id, _)| !ids.contains(id));
+            let before = self.unwatched.take();
+            self.unwatched =
+                excess.map(|excess| excess_finding(&excess, dropped, before.as_ref(), now));
+        }
         for (id, record) in known.into_iter().filter(|(id, _)| !ids.contains(id)) {
             match settings.selected_earlier(&id, &record.rhythm) {
                 Some(_) if is_complete => drop(self.departed.insert(id, (record, now))),

@@ -183,7 +183,7 @@ impl Tracker {
         self.last_times = Some((ledger.clock, step.time));
         if step.role == Role::Unable {
             (ledger.interrupted, ledger.watching) = (ledger.clock, ledger.clock);
-            return Changes::default();
+            return findings::open_unwatched(step, ledger);
         }
         ledger.delay = match step.role {
             Role::Alone => Some(Duration::ZERO),

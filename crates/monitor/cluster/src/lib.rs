@@ -17,6 +17,7 @@ mod datagram;
 mod discovery;
 pub mod etcd;
 mod exchange;
+pub mod faults;
 pub mod fleet_digest;
 mod goodbye;
 pub mod gossip;

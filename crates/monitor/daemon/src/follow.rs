@@ -64,6 +64,7 @@ impl Daemon {
                 loaded = loading::loaded(&mut self.loading) => self.router.use_programs(&mut self.monitor, loaded).await?,
                 _ = again.tick() => {
                     self.router.update_engines(&mut self.monitor).await;
+                    self.monitor.set_vanished_names(self.names.vanished());
                     self.scale().await?;
                     // The state is saved from the fleet that readers see.
                     if self.monitor.live.observed.probers.is_ready() && self.monitor.live.fleet.load().unread.is_empty() {

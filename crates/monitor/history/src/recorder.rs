@@ -6,10 +6,10 @@ use std::{
     io,
     ops::Range,
     sync::{Arc, atomic::Ordering::Relaxed, mpsc},
-    thread,
     time::Duration,
 };
 
+use heartprobe_cluster::faults::{FaultSource, Faults};
 use heartprobe_fleet::{Fleet, Origin, ServiceId};
 use heartprobe_live::{
     events::{Subject, restates},
@@ -17,7 +17,11 @@ use heartprobe_live::{
     snapshot::Live,
 };
 use heartprobe_metrics::MonitorMetrics;
-use heartprobe_os::{clock, threads};
+use heartprobe_os::{
+    clock,
+    supervisor::{self, Duty},
+    threads,
+};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use prometheus::IntGauge;
@@ -79,13 +83,11 @@ impl History {
         if topic.peers().is_some() {
             let (live, folder, closed, end) =
                 (live.clone(), folder.clone(), closed.clone(), end.clone());
-            thread::Builder::new()
-                .name("catch-up".into())
-                .spawn(move || {
-                    threads::lower_priority();
-                    catch_up::run(&live, folder, &closed);
-                    drop(end);
-                })?;
+            supervisor::spawn("catch-up", Duty::Auxiliary, move || {
+                threads::lower_priority();
+                catch_up::run(&live, folder, &closed);
+                drop(end);
+            })?;
         }
         let board = live.extensions.board::<HistoryBoard>();
         let recorder = Recorder {
@@ -99,13 +101,11 @@ impl History {
             are_new_recorded: false,
             closed,
         };
-        thread::Builder::new()
-            .name("history".into())
-            .spawn(move || {
-                threads::lower_priority();
-                runtime.block_on(recorder.run());
-                drop(end);
-            })?;
+        supervisor::spawn("history", Duty::Auxiliary, move || {
+            threads::lower_priority();
+            runtime.block_on(supervisor::with_progress(recorder.run()));
+            drop(end);
+        })?;
         Ok(Self { open, ended })
     }
 
@@ -153,6 +153,8 @@ impl Recorder {
         }
         let mut is_logged = false;
         while let Err(error) = self.record(&mut is_logged).await {
+            let folder = self.folder.path.display();
+            self.set_fault(Some(format!("cannot record events in {folder}: {error}")));
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!(
                     "events are not recorded in {}: {error}; the history will have a gap. Choose another folder with --storage.path",
@@ -163,6 +165,11 @@ impl Recorder {
                 return;
             }
         }
+    }
+
+    fn set_fault(&self, text: Option<String>) {
+        let faults = self.live.extensions.board::<Faults>();
+        faults.set(FaultSource::History, text);
     }
 
     async fn is_closed_within(&mut self, time: Duration) -> bool {
@@ -205,7 +212,10 @@ impl Recorder {
             let complete = missing.map_or(now, |since| self.setting.wall(since));
             writer.mark_complete(complete)?;
             self.recorded.set((complete / 1_000) as i64);
-            *is_logged = false;
+            supervisor::progress();
+            if std::mem::take(is_logged) {
+                self.set_fault(None);
+            }
             if self.closed.has_changed().is_err() && missing.is_none() {
                 return Ok(());
             }

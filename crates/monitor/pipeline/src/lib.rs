@@ -20,6 +20,7 @@ mod saved;
 mod supervision;
 mod suspects;
 mod tracer;
+mod unwatched;
 
 use std::{
     path::Path,
@@ -28,7 +29,7 @@ use std::{
 };
 
 use anyhow::Context;
-use heartprobe_cluster::{Membership, leader::Candidacy, topic::Topic};
+use heartprobe_cluster::{Membership, faults::Faults, leader::Candidacy, topic::Topic};
 use heartprobe_engine::{BeatSockets, ConnectionEngine, Engines, SocketEngine};
 use heartprobe_feature::{MonitorHandle, worker::Worker};
 use heartprobe_fleet::{Fleet, FleetChange, Stage};
@@ -37,7 +38,10 @@ use heartprobe_live::{
     exposition::Exporter, leadership::Leadership, shared_fleet::SharedFleet, snapshot::Live,
 };
 use heartprobe_metrics::MonitorMetrics;
-use heartprobe_net::network::{FrameLoss, Link, Network};
+use heartprobe_net::{
+    network::{FrameLoss, Link, Network},
+    resolve::VanishedNames,
+};
 use heartprobe_os::{clock, random};
 use heartprobe_prober::{Prober, ProberShare};
 use heartprobe_rows::{
@@ -56,6 +60,7 @@ use self::{
     driver::{Driver, Handle},
     prober_command::ProberCommand,
     publisher::{Publisher, PublisherMessage},
+    unwatched::{Unwatched, VanishedBoard},
 };
 pub use self::{
     cluster_verdicts::OwnShare,
@@ -179,7 +184,7 @@ impl Monitor {
     pub fn join(
         &mut self,
         membership: &Membership,
-        topics: Vec<Arc<dyn Topic>>,
+        mut topics: Vec<Arc<dyn Topic>>,
     ) -> anyhow::Result<watch::Receiver<OwnShare>> {
         if membership.first_share().is_some() {
             // It is set only once.
@@ -196,6 +201,7 @@ impl Monitor {
                 prober.command(command);
             }
         };
+        topics.push(self.live.extensions.board::<Faults>());
         let mut cluster = ClusterVerdicts::new(
             membership.clone(),
             &self.metrics,
@@ -237,6 +243,8 @@ impl Monitor {
             .board::<heartprobe_cluster::page_urls::PageUrls>();
         pages.set_own(&locale.url);
         let cluster = self.cluster.as_ref().map(|(view, _)| view.clone());
+        let unwatched = Unwatched::new(&self.live, self.metrics.clone(), cluster.as_ref());
+        self.live.extensions.add(Arc::new(unwatched));
         let started = incidents::start(
             self.live.clone(),
             self.metrics.clone(),
@@ -410,6 +418,12 @@ impl Monitor {
         self.command(|| ProberCommand::Interfaces(interfaces.to_vec(), checked));
     }
 
+    /// Sets the names whose targets are still pinged at an address that DNS has withdrawn.
+    pub fn set_vanished_names(&self, names: Arc<VanishedNames>) {
+        let board = self.live.extensions.board::<VanishedBoard>();
+        board.0.send_replace(names);
+    }
+
     /// Notes frames that an interface has dropped, which may have been pongs.
     pub fn lose_frames(&self, loss: FrameLoss) {
         self.command(|| ProberCommand::FrameLoss(loss));
@@ -456,33 +470,4 @@ impl Monitor {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::{
-        thread,
-        time::{Duration, Instant},
-    };
-
-    use super::*;
-
-    /// Otherwise it would go on showing the last verdicts, and look healthy.
-    #[test]
-    fn monitor_ends_with_its_publisher() {
-        let monitor = Monitor::start(
-            Table::in_memory(1).unwrap().into(),
-            1,
-            Default::default(),
-            Arc::default(),
-            &PingOptions::default(),
-            BeatOptions::default(),
-        )
-        .unwrap();
-        assert!(!monitor.has_ended());
-        assert!(monitor.reports.send(PublisherMessage::End).is_ok());
-        let limit = Instant::now() + Duration::from_secs(30);
-        while !monitor.has_ended() {
-            assert!(Instant::now() < limit, "it goes on without verdicts");
-            thread::yield_now();
-        }
-        monitor.stop().unwrap();
-    }
-}
+mod tests;

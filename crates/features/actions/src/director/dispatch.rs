@@ -2,14 +2,16 @@
 
 use std::{collections::HashSet, sync::Arc};
 
+use heartprobe_cluster::faults::{FaultSource, Faults};
 use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_os::{clock, random};
 use heartprobe_time::Moment;
 
 use super::{Director, FinishedDelivery, save, webhook};
 use crate::{
-    Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger, orders::OrderFate,
-    permission::Mandate, runner::RuleRunner, shared_orders::AdminState,
+    Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger,
+    delivery::FailureKind, orders::OrderFate, permission::Mandate, runner::RuleRunner,
+    shared_orders::AdminState,
 };
 
 /// Why an order is dropped without a request.
@@ -125,6 +127,33 @@ impl Director {
         });
     }
 
+    /// Publishes whether the rules that page are held, or cannot deliver.
+    pub(super) fn report_paging(&mut self) {
+        let is_led_elsewhere = self.options.leadership.borrow().is_elsewhere();
+        let (mut has_pager, mut fault) = (false, None);
+        for runner in self
+            .runners
+            .iter_mut()
+            .filter(|runner| !runner.is_retired && runner.rule.pages())
+        {
+            has_pager = true;
+            if is_led_elsewhere {
+                runner.undelivered = None;
+            } else if let Some(error) = &runner.undelivered {
+                fault = Some(format!(
+                    "action {} cannot notify: {error}",
+                    runner.rule.name
+                ));
+            }
+        }
+        self.options
+            .metrics
+            .fitness
+            .set_pages_held(has_pager && self.is_held);
+        let faults = self.options.live.extensions.board::<Faults>();
+        faults.set(FaultSource::Notifications, fault);
+    }
+
     /// Notes how a message or command ended.
     pub(super) fn finish(
         &mut self,
@@ -147,6 +176,11 @@ impl Director {
         if let Some(pace) = webhook(runner).and_then(|hook| self.paces.get_mut(&hook.receiver())) {
             pace.finish(outcome, now);
         }
+        let failure = result
+            .as_ref()
+            .err()
+            .filter(|error| error.kind != FailureKind::Partial);
+        runner.undelivered = failure.map(ToString::to_string);
         let fates = runner.finish(subjects, outcome, jitter, now);
         for (subject, fate) in subjects.iter().zip(fates) {
             self.metrics.count(&runner.rule.name, fate.name(), 1);

@@ -112,3 +112,38 @@ fn window_covers_the_jobs_of_its_hosts_or_those_that_it_names() {
         assert!(covered().is_empty(), "{hosts}");
     }
 }
+
+#[test]
+fn jobs_beyond_the_limit_are_a_finding_that_names_them() {
+    let roster = failed();
+    let apply = |more_jobs: &str| {
+        let text = format!(
+            "groups: [{{name: db, targets: [db-1]}}, {{name: web, targets: [10.0.0.0/16]}}]\n\
+             jobs: [{more_jobs}{{name: dump, hosts: group=db, every: 1h}}]"
+        );
+        let mut config = testing::read(&text, &[SECTION]).unwrap();
+        roster.configure(
+            config.features.get(),
+            roster.board.records(),
+            clock::unix_millis(),
+        );
+        follow(
+            &roster,
+            config.take_fleet(|_| None).succeed(&Fleet::default(), &[]),
+        );
+        roster.unwatched(clock::unix_millis() + 60_000)
+    };
+    let finding = apply("{name: trim, hosts: group=web, every: 1d}, ").unwrap();
+    assert!(
+        finding
+            .summary
+            .starts_with("15535 jobs are not watched (dump, trim)"),
+        "{finding:?}"
+    );
+    assert_eq!(
+        (finding.severity, finding.is_explained),
+        (Severity::Critical, false)
+    );
+    assert!(roster.unwatched(finding.since).unwrap().is_explained);
+    assert_eq!(apply(""), None);
+}

@@ -9,7 +9,7 @@ use heartprobe_fleet::{Fleet, TargetId};
 use probe_common::siphash::identity;
 
 use super::{
-    Clock, Step,
+    Changes, Clock, Step,
     ledger::Ledger,
     open::{OpenIncident, Status, Subject},
 };
@@ -90,6 +90,29 @@ impl Findings {
         }
         run.page_growth();
     }
+}
+
+/// Opens the only incident of a monitor that cannot judge: the loss of its quorum.
+pub(super) fn open_unwatched(step: &Step<'_>, ledger: &mut Ledger) -> Changes {
+    let scope = IncidentScope::Unwatched(Finding::QUORUM.to_owned());
+    let mut lost = step.view.findings();
+    lost.retain(|finding| finding.kind == IncidentKind::Unwatched && finding.id == Finding::QUORUM);
+    let is_open = ledger
+        .open
+        .iter()
+        .any(|open| open.headline().scope == scope);
+    let Some(finding) = lost.first().filter(|_| !is_open) else {
+        return Changes::default();
+    };
+    ledger.offers.clear();
+    let mut run = Assignment {
+        step,
+        ledger,
+        failing: &[(key(finding.kind, &finding.id), finding)].into(),
+        waiting: &mut HashMap::new(),
+    };
+    run.open_new(vec![finding]);
+    ledger.publish(step.time)
 }
 
 /// Updates the open incidents of findings. Returns the keys of their members, each with its highest severity.
@@ -266,7 +289,8 @@ impl<'b> Assignment<'_, 'b> {
             return self.create_shared(&findings, absorbs, "");
         }
         for finding in findings {
-            if self.ledger.has_room(self.step, true) {
+            // Other incidents must not crowd out the news that hosts are not watched.
+            if kind == IncidentKind::Unwatched || self.ledger.has_room(self.step, true) {
                 let draft = self.draft(
                     IncidentScope::of_finding(finding.kind, finding.id.clone()),
                     &[finding],

@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use heartprobe_cluster::faults::{FaultSource, Faults};
 use heartprobe_live::exposition::Exporter;
 use heartprobe_storage::{
     disk::{self, DISK_TIMEOUT},
@@ -74,6 +75,12 @@ impl StateSaver {
                 saved = (sequence, started);
             }
             failures.record(&self.folder, &written);
+            let fault = written
+                .err()
+                .map(|error| format!("{} {}: {error}", MESSAGES.failure, self.folder.display()));
+            live.extensions
+                .board::<Faults>()
+                .set(FaultSource::SavedState, fault);
             sleep(started.elapsed() * VERDICTS_PAUSE).await;
         }
     }

@@ -146,7 +146,15 @@ impl Reader {
         let files = match wanted.files() {
             Ok(files) => files,
             Err(error) => {
-                self.metrics.files.errors.inc();
+                let (metrics, text) = (&self.metrics.files, error.to_string());
+                if self.known.is_empty() {
+                    metrics.errors.inc();
+                }
+                for (file, known) in &mut self.known {
+                    metrics.read(wanted.group(), file, Some(&text));
+                    // Only the next read of the file clears its error.
+                    known.stamp = None;
+                }
                 let files = &wanted.lists;
                 tracing::warn!("targets of {files} stay as they were: {error}");
                 return self.deliver();

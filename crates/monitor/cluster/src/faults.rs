@@ -1,0 +1,208 @@
+//! The faults of the monitors themselves. Monitors share them, because only the leader notifies.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use heartprobe_live::maintenance::Maintenance;
+use heartprobe_os::clock;
+use heartprobe_time::Moment;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Membership,
+    topic::{Announcer, Topic, TopicMessage, carry},
+};
+
+/// How long anything must be unwatched before it is an incident.
+pub const UNWATCHED_AFTER: Duration = Duration::from_mins(1);
+
+/// Faults are repeated, and expire, because their monitor may stop or return as an older release.
+const REPEAT: Duration = Duration::from_secs(10);
+const VALID: Duration = Duration::from_secs(30);
+
+/// The maximum number of characters of a fault's text, which becomes a label and a chat message.
+const MAX_TEXT: usize = 300;
+
+/// The part of a monitor that fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FaultSource {
+    /// Events cannot be recorded.
+    History,
+    /// Verdicts cannot be saved.
+    SavedState,
+    /// A discovery source is unreadable or invalid.
+    Discovery,
+    /// The last reload was rejected.
+    Reload,
+    /// The monitor is behind schedule, or loses replies.
+    Overload,
+    /// A thread has stalled or panicked.
+    Thread,
+    /// A rule that pages cannot deliver.
+    Notifications,
+}
+
+impl FaultSource {
+    /// Returns the cause in the scope of the incident.
+    pub const fn cause(self) -> &'static str {
+        match self {
+            Self::History | Self::SavedState => "storage",
+            Self::Discovery => "discovery",
+            Self::Reload => "reload",
+            Self::Overload => "overload",
+            Self::Thread => "thread",
+            Self::Notifications => "notifications",
+        }
+    }
+}
+
+/// A fault of one monitor. It is sent to other monitors.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fault {
+    /// See [`FaultSource::cause`]. A later release may send others.
+    pub cause: String,
+    /// What is wrong. In a cluster it begins with the monitor's name.
+    pub text: String,
+    /// Whether the fault has lasted for [`UNWATCHED_AFTER`].
+    pub is_due: bool,
+}
+
+/// The faults of all monitors. It is a board of the live state.
+#[derive(Debug, Default)]
+pub struct Faults(Mutex<KnownFaults>);
+
+#[derive(Debug, Default)]
+struct KnownFaults {
+    own_name: Option<Arc<str>>,
+    /// Each fault's text and beginning.
+    own: BTreeMap<FaultSource, (String, Moment)>,
+    /// By monitor: its faults, and when they expire.
+    peers: BTreeMap<usize, (Vec<Fault>, Moment)>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Carried {
+    faults: Vec<Fault>,
+}
+
+impl Faults {
+    /// Sets what is wrong with a part of this monitor; `None`: nothing.
+    pub fn set(&self, source: FaultSource, text: Option<String>) {
+        let own = &mut self.known().own;
+        let before = own.remove(&source);
+        if let Some(text) = text {
+            let line = text.lines().next().unwrap_or_default();
+            let since = before.map_or_else(clock::monotonic, |(_, since)| since);
+            own.insert(source, (line.chars().take(MAX_TEXT).collect(), since));
+        }
+    }
+
+    /// Returns the faults of this monitor, and of the others that it hears at `now`.
+    pub fn all(&self, now: Moment) -> Vec<Fault> {
+        let mut all = self.own(now);
+        for (faults, expiry) in self.known().peers.values() {
+            if now <= *expiry {
+                all.extend_from_slice(faults);
+            }
+        }
+        all
+    }
+
+    fn own(&self, now: Moment) -> Vec<Fault> {
+        let known = self.known();
+        let own = known.own.iter().map(|(source, (text, since))| Fault {
+            cause: source.cause().to_owned(),
+            text: match &known.own_name {
+                Some(name) => format!("monitor {name}: {text}"),
+                None => text.clone(),
+            },
+            is_due: now >= *since + UNWATCHED_AFTER,
+        });
+        own.collect()
+    }
+
+    fn known(&self) -> MutexGuard<'_, KnownFaults> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// What one stream has been told.
+struct FaultAnnouncer<'a> {
+    faults: &'a Faults,
+    sent: Vec<Fault>,
+    next_repeat: Moment,
+}
+
+impl Announcer for FaultAnnouncer<'_> {
+    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+        let now = clock::monotonic();
+        let faults = self.faults.own(now);
+        if self.sent == faults && (faults.is_empty() || now < self.next_repeat) {
+            return Vec::new();
+        }
+        (self.sent, self.next_repeat) = (faults.clone(), now + REPEAT);
+        vec![carry(maintenance, &Carried { faults })]
+    }
+}
+
+impl Topic for Faults {
+    fn join(&self, membership: &Membership) {
+        self.known().own_name = Some(membership.members[membership.own].name.clone());
+    }
+
+    fn announcer(&self, _to: usize) -> Box<dyn Announcer + '_> {
+        Box::new(FaultAnnouncer {
+            faults: self,
+            sent: Vec::new(),
+            next_repeat: Moment(0),
+        })
+    }
+
+    fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
+        if let Some(Carried { faults }) = message.carried() {
+            let until = clock::monotonic() + VALID;
+            self.known().peers.insert(message.from, (faults, until));
+        }
+        Ok(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fault_is_due_a_minute_after_it_began_although_its_text_changes() {
+        let faults = Faults::default();
+        faults.set(FaultSource::Reload, Some("first".into()));
+        let began = clock::monotonic();
+        faults.set(FaultSource::Reload, Some("second\nwith a snippet".into()));
+        assert!(!faults.all(began)[0].is_due);
+        let later = faults.all(began + UNWATCHED_AFTER);
+        assert_eq!((&*later[0].text, later[0].is_due), ("second", true));
+        faults.set(FaultSource::Reload, None);
+        assert_eq!(faults.all(began), []);
+    }
+
+    #[test]
+    fn fault_of_a_peer_counts_until_it_is_withdrawn_or_expires() {
+        let (sender, receiver) = (Faults::default(), Faults::default());
+        let mut announcer = sender.announcer(0);
+        let mut exchange = || {
+            for message in announcer.news(&Maintenance::default()) {
+                receiver
+                    .hear(&TopicMessage::parse(1, &message).unwrap())
+                    .unwrap();
+            }
+            receiver.all(clock::monotonic())
+        };
+        sender.set(FaultSource::History, Some("disk full".into()));
+        assert_eq!(exchange()[0].cause, "storage");
+        assert_eq!(receiver.all(clock::monotonic() + 2 * VALID), []);
+        sender.set(FaultSource::History, None);
+        assert_eq!(exchange(), []);
+    }
+}

@@ -1,0 +1,128 @@
+//! Reports whatever the monitor cannot watch, as findings of the kind `unwatched`.
+
+mod answered;
+mod hosts;
+mod monitor;
+mod waves;
+
+use std::{
+    collections::HashSet,
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
+};
+
+use heartprobe_cluster::faults::UNWATCHED_AFTER;
+use heartprobe_incidents::{Finding, FleetView, IncidentKind, Role, Severity};
+use heartprobe_live::{extension::Extension, snapshot::Live};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_os::clock;
+use heartprobe_time::Moment;
+use heartprobe_web::api::cluster::ClusterReader as _;
+
+use self::hosts::UnwatchedHosts;
+pub(crate) use self::{answered::SilentBefore, hosts::VanishedBoard};
+use crate::cluster::ClusterView;
+
+/// The source of the findings. Only the thread of incidents calls it.
+#[derive(Debug)]
+pub struct Unwatched {
+    /// Weak, because the live state owns its extensions.
+    live: Weak<Live>,
+    cluster: Weak<ClusterView>,
+    metrics: Arc<MonitorMetrics>,
+    memory: Mutex<Memory>,
+}
+
+#[derive(Debug, Default)]
+struct Memory {
+    hosts: UnwatchedHosts,
+    quorum_lost: Option<Moment>,
+    /// The ids of the findings in the first minute of this run.
+    found_again: HashSet<String>,
+}
+
+impl Unwatched {
+    pub fn new(
+        live: &Arc<Live>,
+        metrics: Arc<MonitorMetrics>,
+        cluster: Option<&Arc<ClusterView>>,
+    ) -> Self {
+        Self {
+            live: Arc::downgrade(live),
+            cluster: cluster.map(Arc::downgrade).unwrap_or_default(),
+            metrics,
+            memory: Mutex::default(),
+        }
+    }
+}
+
+impl Extension for Unwatched {
+    fn findings(&self, view: &dyn FleetView, time: u64) -> Vec<Finding> {
+        let Some(live) = self.live.upgrade() else {
+            return Vec::new();
+        };
+        let now = clock::monotonic();
+        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let cluster = self.cluster.upgrade();
+        if let Some(cluster) = cluster.filter(|cluster| cluster.role() == Role::Unable) {
+            let lasted = Duration::from_nanos(now.since(*memory.quorum_lost.get_or_insert(now)));
+            return Vec::from_iter(
+                (lasted >= UNWATCHED_AFTER).then(|| lost_quorum(&cluster, time)),
+            );
+        }
+        memory.quorum_lost = None;
+        let mut findings = monitor::findings(&live, &self.metrics, now, time);
+        findings.extend(memory.hosts.findings(
+            &live,
+            view,
+            !self.metrics.fitness.is_fit(),
+            now,
+            time,
+        ));
+        if live.observed.probers.age() < UNWATCHED_AFTER {
+            memory
+                .found_again
+                .extend(findings.iter().map(|finding| finding.id.clone()));
+            keep_restored(&live, &memory.found_again, &mut findings);
+        }
+        findings
+    }
+}
+
+/// Returns when a fault began that becomes due at `time`, ms since the Unix epoch.
+const fn began(time: u64) -> u64 {
+    time.saturating_sub(UNWATCHED_AFTER.as_millis() as u64)
+}
+
+fn lost_quorum(cluster: &ClusterView, time: u64) -> Finding {
+    let report = cluster.report();
+    let unheard = report.members.iter().filter(|member| !member.heard);
+    let unheard: Vec<_> = unheard.map(|member| &*member.name).collect();
+    let summary = format!(
+        "monitor {} has no quorum, so it can report no outage; it does not hear {}",
+        report.monitor,
+        unheard.join(", ")
+    );
+    Finding::unwatched(Finding::QUORUM, Severity::Critical, summary, began(time))
+}
+
+/// Keeps the incidents of the last run open until this run has had time to find their causes again.
+fn keep_restored(live: &Live, found_again: &HashSet<String>, findings: &mut Vec<Finding>) {
+    for incident in &live.incidents.current().open {
+        let headline = &incident.headline;
+        if headline.kind == IncidentKind::Unwatched
+            && let Some(id) = headline.scope.finding()
+            && !found_again.contains(id)
+        {
+            findings.push(Finding {
+                is_explained: true,
+                ..Finding::unwatched(
+                    id,
+                    headline.severity,
+                    headline.cause.clone(),
+                    headline.since,
+                )
+            });
+        }
+    }
+}
