@@ -80,6 +80,7 @@ mod same_targets;
 mod selectors;
 mod services;
 mod shares;
+mod silence;
 mod simulate;
 mod simulation;
 mod stamp;
