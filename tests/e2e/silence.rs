@@ -221,7 +221,7 @@ fn blind_spots_are_incidents_and_stop_no_other_page() {
     );
     net.monitor.ip(&format!("route del unreachable {FRA}"));
     container.ip(&format!("link set {WIRE} up"));
-    pager.until(&["end critical unwatched=unreachable"]);
+    pager.until(&["end critical unwatched=unreachable", "20 hosts"]);
 }
 
 #[test]

@@ -158,6 +158,8 @@ fn findings_of<'a>(open: &OpenIncident, failing: &Failing<'a>) -> Vec<&'a Findin
 fn describe(open: &mut OpenIncident, failing: &Failing<'_>, fleet: &Fleet) {
     let findings = findings_of(open, failing);
     let detail = match &findings[..] {
+        // The closing message is about all hosts of the page, and not about the last to return.
+        [] if open.headline().kind == IncidentKind::Unwatched => open.headline().cause.clone(),
         [] => return,
         [finding, ..] if !open.headline().scope.has_waves() => {
             note_targets(open, finding, fleet);

@@ -328,8 +328,9 @@ fn finding(
     let reason = match cause {
         UNRESOLVED => Cause::NameUnresolved.to_string(),
         STALE_ADDRESS => "its name no longer exists, and pings go to its last address".to_owned(),
-        _ if verdict.state().is_up() => Cause::BeatsUnheard.to_string(),
-        _ => verdict.bare_cause().to_string(),
+        _ if verdict.state() == State::Unknown => verdict.bare_cause().to_string(),
+        // Only its services are hidden, or the host has answered during this step.
+        _ => "the monitor cannot receive all of its messages".to_owned(),
     };
     let since = wave.hosts.iter().map(|host| host.since).min()?;
     let since = time.saturating_sub(now.since(since) / MILLISECOND);
