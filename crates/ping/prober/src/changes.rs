@@ -21,39 +21,52 @@ use super::{
 const STEPS: usize = 2048;
 
 /// A change for which the prober still has to take steps.
-pub(super) enum Transition {
+enum Transition {
     /// A new fleet, and the steps to it from the one before.
     Fleet(Arc<Fleet>, VecDeque<FleetChange>),
     /// A new shard of the fleet for this prober.
     ProberShare(ProberShare),
 }
 
+/// The changes of the fleet that the prober has yet to apply.
+#[derive(Default)]
+pub(super) struct PendingChanges {
+    /// The remaining steps to the current fleet, and the transitions that follow.
+    steps: VecDeque<FleetChange>,
+    transitions: VecDeque<Transition>,
+    /// The targets with services, in this fleet and in the previous one.
+    beating: BeatTargets,
+    beating_before: BeatTargets,
+}
+
 impl Prober {
     /// Switches to this prober's shard of a new fleet. `steps` lead there from the previous fleet.
     pub fn set_fleet(&mut self, fleet: Arc<Fleet>, steps: Vec<FleetChange>) {
         let transition = Transition::Fleet(fleet, steps.into());
-        self.transitions.push_back(transition);
+        self.changes.transitions.push_back(transition);
     }
 
     /// Switches to another shard of the fleet.
     pub fn set_share(&mut self, share: ProberShare) {
-        self.transitions.push_back(Transition::ProberShare(share));
+        self.changes
+            .transitions
+            .push_back(Transition::ProberShare(share));
     }
 
     /// Returns whether all steps to the newest fleet are taken.
     pub(super) fn has_settled(&self) -> bool {
-        self.steps.is_empty() && self.transitions.is_empty()
+        self.changes.steps.is_empty() && self.changes.transitions.is_empty()
     }
 
     /// Takes the next steps to the newest fleet, as many as one turn has time for.
     pub(super) fn change(&mut self, now: Moment) {
         let mut taken = 0;
         while taken < STEPS {
-            if let Some(step) = self.steps.pop_front() {
+            if let Some(step) = self.changes.steps.pop_front() {
                 taken += self.apply(step, now);
             } else if self.awaits_targets() {
                 break;
-            } else if let Some(transition) = self.transitions.pop_front() {
+            } else if let Some(transition) = self.changes.transitions.pop_front() {
                 self.begin(transition);
             } else {
                 break;
@@ -61,7 +74,7 @@ impl Prober {
         }
         if self.has_settled() {
             // The first fleet has a step for each target.
-            self.steps.shrink_to_fit();
+            self.changes.steps.shrink_to_fit();
             let ProberShare { prober, of } = self.share;
             self.observed.probers.set_shared(prober, of);
         }
@@ -79,10 +92,10 @@ impl Prober {
         match transition {
             Transition::Fleet(fleet, steps) => {
                 self.classes = fleet.classes.iter().map(Class::probe_policy).collect();
-                self.confirmations.set_classes(&fleet.classes);
+                self.follow_ups.confirmations.set_classes(&fleet.classes);
                 self.services.part = fleet.part.clone();
-                self.rejections.forget_addresses();
-                self.steps = steps;
+                self.follow_ups.rejections.forget_addresses();
+                self.changes.steps = steps;
                 // The reader of the reports frees the old fleet. With a million targets that would delay pings.
                 self.reports.push(Report::Fleet(fleet.clone()));
                 self.fleet = fleet;
@@ -90,24 +103,24 @@ impl Prober {
             Transition::ProberShare(share) => {
                 self.share = share;
                 let all = self.fleet.iter();
-                self.steps = all.map(|(number, _)| FleetChange::Change(number)).collect();
+                self.changes.steps = all.map(|(number, _)| FleetChange::Change(number)).collect();
             }
         }
         let beating = BeatTargets::of(&self.fleet, self.share);
-        self.beating_before = std::mem::replace(&mut self.beating, beating);
+        self.changes.beating_before = std::mem::replace(&mut self.changes.beating, beating);
     }
 
     /// Returns whether a target belongs to this prober.
     fn is_own(&self, index: TargetIndex) -> bool {
         self.fleet.target(index).is_some_and(|target| {
-            let beats = !self.fleet.class_of(target).pinged || self.beating.has(index);
+            let beats = !self.fleet.class_of(target).pinged || self.changes.beating.has(index);
             self.share.has(index, beats)
         })
     }
 
     /// Returns whether a removed target belonged to this prober.
     fn was_own(&self, target: TargetIndex) -> bool {
-        let beats = !self.is_pinged(target) || self.beating_before.has(target);
+        let beats = !self.is_pinged(target) || self.changes.beating_before.has(target);
         self.share.has(target, beats)
     }
 
@@ -152,8 +165,8 @@ impl Prober {
                 false
             }
         };
-        while let Some(&FleetChange::Service(service)) = self.steps.front() {
-            self.steps.pop_front();
+        while let Some(&FleetChange::Service(service)) = self.changes.steps.front() {
+            self.changes.steps.pop_front();
             self.place_service(service, now);
             taken += 1;
         }
@@ -161,10 +174,10 @@ impl Prober {
         | FleetChange::Change(target)
         | FleetChange::Remove(target) = step
         {
-            self.confirmations.forget(target);
-            self.witnesses.forget(target);
+            self.follow_ups.confirmations.forget(target);
+            self.follow_ups.witnesses.forget(target);
             if !matches!(step, FleetChange::Change(_)) {
-                self.rejections.forget(target);
+                self.follow_ups.rejections.forget(target);
             }
             if is_own {
                 self.conclude(target, self.observed.target_states.get(target), now);
@@ -353,6 +366,9 @@ mod tests {
         old.change(Moment(0));
         new.change(Moment(0));
         assert_eq!([targets(&old), targets(&new)], [128, 72]);
-        assert_eq!([old, new].map(|prober| prober.steps.capacity()), [0, 0]);
+        assert_eq!(
+            [old, new].map(|prober| prober.changes.steps.capacity()),
+            [0, 0]
+        );
     }
 }

@@ -68,7 +68,7 @@ impl Prober {
     ) -> Result<(), EngineError> {
         self.watch_over(read_until);
         let now = clock.monotonic();
-        let confirmations = &mut self.confirmations;
+        let confirmations = &mut self.follow_ups.confirmations;
         let mut asked = std::mem::take(&mut confirmations.new);
         asked.extend(std::iter::from_fn(|| confirmations.due.pop_ended(now)));
         if asked.is_empty() {
@@ -87,7 +87,7 @@ impl Prober {
     fn watch_over(&mut self, read_until: Moment) {
         let mut ended = Vec::new();
         loop {
-            let watched = &mut self.confirmations.watched;
+            let watched = &mut self.follow_ups.confirmations.watched;
             ended.extend(std::iter::from_fn(|| watched.pop_ended(read_until)).take(BATCH));
             if ended.is_empty() {
                 break;
@@ -102,7 +102,7 @@ impl Prober {
     /// Suspects the target of a ping, because of this sign that it is silent.
     pub(super) fn suspect(&mut self, reason: SuspicionReason, flight: PingInFlight, now: Moment) {
         let row = &self.observed.table.rows()[flight.target];
-        let Some(plan) = self.confirmations.plan(row.class()) else {
+        let Some(plan) = self.follow_ups.confirmations.plan(row.class()) else {
             return;
         };
         let newest = row.pong().0;
@@ -114,12 +114,20 @@ impl Prober {
             return;
         }
         let ping_state = self.observed.target_states.get(flight.target);
-        let known = self.confirmations.suspected.get(&flight.target).copied();
+        let known = self
+            .follow_ups
+            .confirmations
+            .suspected
+            .get(&flight.target)
+            .copied();
         if let Some(new) = plan.suspect(reason, ping_state, known, flight.seq, newest) {
-            self.confirmations.suspected.insert(flight.target, new);
-            self.confirmations.new.push(flight);
+            self.follow_ups
+                .confirmations
+                .suspected
+                .insert(flight.target, new);
+            self.follow_ups.confirmations.new.push(flight);
             if self.fleet.classes[row.class().get()].witnesses > 0 {
-                self.witnesses.ask_about(flight.target);
+                self.follow_ups.witnesses.ask_about(flight.target);
             }
             self.begin_retries(flight, now);
         }
@@ -129,7 +137,7 @@ impl Prober {
     fn step(&mut self, flight: PingInFlight, now: Moment) -> ConfirmAction {
         let row = &self.observed.table.rows()[flight.target];
         let blind = self.may_have_lost(row, PingInFlight { at: now, ..flight });
-        let confirmations = &mut self.confirmations;
+        let confirmations = &mut self.follow_ups.confirmations;
         let plan = confirmations.plan(row.class()).filter(|_| !blind);
         let known = confirmations.suspected.get_mut(&flight.target);
         // A newer suspicion replaces an older one.

@@ -18,7 +18,7 @@ impl Prober {
             at,
             result,
         } = ended;
-        let is_retry = self.retried_connections.remove(&(target, seq));
+        let is_retry = self.pings.retried_connections.remove(&(target, seq));
         let observed = self.observed.clone();
         let row = &observed.table.rows()[target];
         // The number may belong to another target now.
@@ -51,7 +51,7 @@ impl Prober {
             };
             // Other failures are not rate-limited, and another target there may ask for another path.
             let shared = self.rejection_key(row).filter(|_| is_icmp_error);
-            self.rejections.add(rejected, shared, at);
+            self.follow_ups.rejections.add(rejected, shared, at);
         }
         let flight = PingInFlight {
             target,

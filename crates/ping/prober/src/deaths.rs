@@ -51,17 +51,17 @@ impl PendingDeaths {
 impl Prober {
     /// Notes that the last [interfaces](Self::set_interfaces) were read at `at` or later.
     pub fn set_links_checked(&mut self, at: Moment) {
-        self.deaths.checked = Some(at);
+        self.follow_ups.deaths.checked = Some(at);
     }
 
     /// Returns whether a death was found since the last call, so that the links have to be read again.
     pub fn take_link_check_request(&mut self) -> bool {
-        std::mem::take(&mut self.deaths.needs_check)
+        std::mem::take(&mut self.follow_ups.deaths.needs_check)
     }
 
     /// Decides on the deaths whose check has arrived. All beats until `beats_until` have been read.
     pub(super) fn judge_deaths(&mut self, beats_until: Moment, now: Moment) {
-        while let Some((silent, found)) = self.deaths.pop_due(now) {
+        while let Some((silent, found)) = self.follow_ups.deaths.pop_due(now) {
             match silent {
                 Silent::Target(target) => self.judge_death(target, found, now),
                 Silent::Service(service) => self.judge_service(service, beats_until, true),
@@ -86,7 +86,7 @@ impl Prober {
         if self.may_have_lost(row, last_ping) {
             self.need_return_link(row);
             ping_state = PingState::in_state(State::Unknown);
-        } else if self.witnesses.prove_life(target, dead_after) {
+        } else if self.follow_ups.witnesses.prove_life(target, dead_after) {
             ping_state.state = State::Critical;
         } else {
             ping_state.state = State::Dead;

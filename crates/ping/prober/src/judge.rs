@@ -20,14 +20,21 @@ impl Prober {
     /// unread are judged in a later turn. Returns whether any ping was judged.
     pub(super) fn evaluate(&mut self, read_until: Moment, now: Moment) -> bool {
         let read_until = read_until.saturating_sub(nanos(GRACE));
-        if self.flights.next_end().is_none_or(|end| end > read_until) {
+        if self
+            .pings
+            .flights
+            .next_end()
+            .is_none_or(|end| end > read_until)
+        {
             return false;
         }
         let observed = self.observed.clone();
         let rows = observed.table.rows();
         let mut ended = Vec::with_capacity(BATCH);
         loop {
-            ended.extend(std::iter::from_fn(|| self.flights.pop_ended(read_until)).take(BATCH));
+            ended.extend(
+                std::iter::from_fn(|| self.pings.flights.pop_ended(read_until)).take(BATCH),
+            );
             if ended.is_empty() {
                 return true;
             }
@@ -137,7 +144,9 @@ impl Prober {
         observed
             .paths
             .record_miss(target, self.ports.path(flight.seq));
-        self.rejections.miss(flight, self.rejection_key(row));
+        self.follow_ups
+            .rejections
+            .miss(flight, self.rejection_key(row));
         self.tell_witnesses(flight);
     }
 
@@ -148,9 +157,10 @@ impl Prober {
             host.answered = flight.at;
         }
         // A retry leaves together with the requests to witnesses, and outdates their reports.
-        self.witnesses
+        self.follow_ups
+            .witnesses
             .answer(target, flight.seq + u32::from(flight.is_retry), now);
-        self.rejections.forget(target);
+        self.follow_ups.rejections.forget(target);
         observed
             .paths
             .record_answer(target, self.ports.path(flight.seq));
@@ -232,11 +242,11 @@ impl Prober {
         }
         let mut after = before.after(outcome, class.policy);
         let dead_after = class.policy.dead_after;
-        if after.state == State::Dead && self.witnesses.prove_life(target, dead_after) {
+        if after.state == State::Dead && self.follow_ups.witnesses.prove_life(target, dead_after) {
             after.state = State::Critical;
         }
         let dies = after.state == State::Dead && before.state != State::Dead;
-        if dies && self.deaths.defer(Silent::Target(target), now) {
+        if dies && self.follow_ups.deaths.defer(Silent::Target(target), now) {
             after.state = before.state;
         }
         // With services, an answered ping can change the opinion even if the ping state stays the same.

@@ -27,22 +27,15 @@ mod share;
 mod warnings;
 mod witnesses;
 
-use std::{
-    collections::{HashSet, VecDeque},
-    hint::black_box,
-    net::SocketAddr,
-    sync::Arc,
-    time::Duration,
-};
+use std::{hint::black_box, net::SocketAddr, sync::Arc, time::Duration};
 
-use heartprobe_fleet::{Fleet, FleetChange, UnknownServices};
+use heartprobe_fleet::{Fleet, UnknownServices};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_net::network::{FrameLoss, Link};
 use heartprobe_os::clock::Clock;
 use heartprobe_rows::{
     Observed,
     engine::{Engine, EngineError},
-    in_flight::{Departure, PingsInFlight},
     outages::{Interface, LocalOutages},
     rejections::Rejections,
 };
@@ -56,8 +49,8 @@ use probe_common::{
 };
 
 use self::{
-    changes::Transition, confirm::Confirmations, deaths::PendingDeaths, fitness::Fitness,
-    pace::Pace, retries::Retries, services::Services, share::BeatTargets, witnesses::Witnesses,
+    changes::PendingChanges, confirm::Confirmations, deaths::PendingDeaths, fitness::Fitness,
+    pace::Pace, retries::Retries, send::Pings, services::Services, witnesses::Witnesses,
 };
 pub use self::{services::DirectoryChange, share::ProberShare};
 use crate::schedule::Schedule;
@@ -117,38 +110,41 @@ pub enum Report {
 
 /// A prober.
 pub struct Prober {
+    // Results for other threads.
     observed: Arc<Observed>,
     metrics: Arc<MonitorMetrics>,
+    reports: Vec<Report>,
+
+    // What to probe.
     ports: Ports,
     fleet: Arc<Fleet>,
+    classes: Arc<[maps::ProbePolicy]>,
+    share: ProberShare,
+    changes: PendingChanges,
+
+    // Sending and judging.
     schedule: Schedule,
-    flights: PingsInFlight,
-    /// The connections in flight that are retries, by target and sequence number.
-    retried_connections: HashSet<(TargetIndex, u32)>,
+    pings: Pings,
+    follow_ups: FollowUps,
+    services: Services,
+
+    // Whether this machine can send and receive.
+    links: Vec<Link>,
+    /// The interface of each next hop.
+    interfaces: Arc<[InterfaceIndex]>,
+    outages: LocalOutages,
+    fitness: Fitness,
+    pace: Pace,
+}
+
+/// The checks between a target's first missed ping and its verdict.
+#[derive(Default)]
+struct FollowUps {
     confirmations: Confirmations,
     retries: Retries,
     witnesses: Witnesses,
     rejections: Rejections,
-    outages: LocalOutages,
     deaths: PendingDeaths,
-    fitness: Fitness,
-    pace: Pace,
-    services: Services,
-    classes: Arc<[maps::ProbePolicy]>,
-    links: Vec<Link>,
-    /// The remaining steps to the current fleet, and the transitions that follow.
-    steps: VecDeque<FleetChange>,
-    transitions: VecDeque<Transition>,
-    share: ProberShare,
-    /// The targets with services, in this fleet and in the previous one.
-    beating: BeatTargets,
-    beating_before: BeatTargets,
-    /// The interface of each next hop.
-    interfaces: Arc<[InterfaceIndex]>,
-    reports: Vec<Report>,
-    /// Buffers for the pings of one turn and their departures.
-    targets: Vec<TargetIndex>,
-    departures: Vec<Departure>,
 }
 
 impl Prober {
@@ -168,28 +164,18 @@ impl Prober {
             ports,
             fleet: Arc::default(),
             schedule: Schedule::new(),
-            flights: PingsInFlight::default(),
-            retried_connections: HashSet::new(),
-            confirmations: Confirmations::default(),
-            retries: Retries::default(),
-            witnesses: Witnesses::default(),
-            rejections: Rejections::default(),
+            pings: Pings::default(),
+            follow_ups: FollowUps::default(),
             outages: LocalOutages::default(),
-            deaths: PendingDeaths::default(),
             fitness: Fitness::default(),
             pace: Pace::new(now),
             services: Services::new(unknown_services),
             classes: Arc::default(),
             links: Vec::new(),
-            steps: VecDeque::new(),
-            transitions: VecDeque::new(),
+            changes: PendingChanges::default(),
             share,
-            beating: BeatTargets::default(),
-            beating_before: BeatTargets::default(),
             interfaces: Arc::default(),
             reports: Vec::new(),
-            targets: Vec::new(),
-            departures: Vec::new(),
         }
     }
 
@@ -241,7 +227,9 @@ impl Prober {
         let now = clock.monotonic();
         self.overflow(&progress.overflows, now);
         for ping in progress.rejected {
-            self.rejections.add(ping, address(&rows[ping.target]), now);
+            self.follow_ups
+                .rejections
+                .add(ping, address(&rows[ping.target]), now);
         }
         // Before all judgements, which can take longer than the schedule allows.
         self.ping(engine, clock)?;
@@ -275,15 +263,19 @@ impl Prober {
         }
         let turns = [
             self.schedule.next_due(),
-            self.flights.next_end().map(|end| end + GRACE + COUNT_DELAY),
-            self.confirmations.next_turn(),
-            self.retries.next_turn(),
+            self.pings
+                .flights
+                .next_end()
+                .map(|end| end + GRACE + COUNT_DELAY),
+            self.follow_ups.confirmations.next_turn(),
+            self.follow_ups.retries.next_turn(),
             self.services.next_check(),
-            self.witnesses.next_turn(now),
+            self.follow_ups.witnesses.next_turn(now),
         ];
         let next = turns.into_iter().flatten().fold(now + IDLE, Moment::min);
         let ended_by = next.saturating_sub(nanos(GRACE + JUDGE_DELAY));
         let end = self
+            .pings
             .flights
             .first_end(ended_by, |flight| self.is_urgent(flight));
         end.map_or(next, |end| end + GRACE + JUDGE_DELAY)

@@ -77,7 +77,7 @@ impl Prober {
     pub(super) fn rejection(&self, target: TargetIndex, now: Moment) -> Option<RejectedPing> {
         let class = self.observed.table.rows()[target].class();
         let dead_after = self.fleet.classes[class.get()].policy.dead_after;
-        self.rejections.current(target, dead_after, now)
+        self.follow_ups.rejections.current(target, dead_after, now)
     }
 
     /// Returns why a target is in this state, after this many missed pings in a row, the last of which may have been rejected.
@@ -98,7 +98,7 @@ impl Prober {
         }
         if state == State::Critical
             && missed > 0
-            && let Some(hosts) = self.witnesses.names(target)
+            && let Some(hosts) = self.follow_ups.witnesses.names(target)
         {
             return Cause::ReachedFrom(hosts);
         }

@@ -158,7 +158,7 @@ impl Prober {
         let rejects_pings = opinion.state == State::Zombie && pings.state == State::Dead;
         let is_alive = rejects_pings
             || opinion.beats == Some(true)
-            || self.witnesses.prove_life(parent, dead_after);
+            || self.follow_ups.witnesses.prove_life(parent, dead_after);
         if is_alive || !is_silent && opinion.state != State::Unknown {
             return ParentSilence::None;
         }

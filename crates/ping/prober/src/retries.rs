@@ -66,7 +66,7 @@ impl Prober {
         // A confirming ping leaves at once, and usually settles it.
         let delay = class.confirm_interval.map_or(0, |_| plan.spacing / 2);
         if plan.count > 0 {
-            self.retries.due.push(Reverse(Series {
+            self.follow_ups.retries.due.push(Reverse(Series {
                 next: now + delay,
                 target: flight.target,
                 seq: flight.seq,
@@ -82,8 +82,8 @@ impl Prober {
         engine: &mut dyn Engine,
         clock: &dyn Clock,
     ) -> Result<(), EngineError> {
-        if self.retries.due.is_empty() {
-            self.retries.due.shrink_to(KEPT);
+        if self.follow_ups.retries.due.is_empty() {
+            self.follow_ups.retries.due.shrink_to(KEPT);
             return Ok(());
         }
         let now = clock.monotonic();
@@ -92,17 +92,17 @@ impl Prober {
         } else {
             self.schedule.rate()
         };
-        self.retries.budget.refill(scheduled, now);
+        self.follow_ups.retries.budget.refill(scheduled, now);
         let mut targets = Vec::new();
         for _ in 0..MOST_A_TURN {
-            let Some(mut series) = self.retries.pop_due(now) else {
+            let Some(mut series) = self.follow_ups.retries.pop_due(now) else {
                 break;
             };
             if !self.is_still_silent(series, now) {
                 continue;
             }
             let is_lossy = self.observed.target_states.loss(series.target).is_lossy();
-            if self.retries.budget.take(is_lossy) {
+            if self.follow_ups.retries.budget.take(is_lossy) {
                 targets.push(series.target);
             } else {
                 // Dropping all remaining retries of a target that is not lossy bounds the work of a mass outage, and not only its
@@ -115,7 +115,7 @@ impl Prober {
             // After a stall they do not catch up in a burst.
             series.next = (series.next + series.spacing).max(now + series.spacing / 2);
             if series.left > 0 {
-                self.retries.due.push(Reverse(series));
+                self.follow_ups.retries.due.push(Reverse(series));
             }
         }
         if targets.is_empty() {

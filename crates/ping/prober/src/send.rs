@@ -1,9 +1,11 @@
 //! Sends the pings that are due, and records which of them left.
 
+use std::collections::HashSet;
+
 use heartprobe_os::clock::Clock;
 use heartprobe_rows::{
     engine::{Engine, EngineError},
-    in_flight::{Departure, PingInFlight},
+    in_flight::{Departure, PingInFlight, PingsInFlight},
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::Outcome;
@@ -25,6 +27,17 @@ pub(super) enum PingReason {
     Retry,
 }
 
+/// The pings between the schedule and their timeout.
+#[derive(Default)]
+pub(super) struct Pings {
+    pub(super) flights: PingsInFlight,
+    /// The connections in flight that are retries, by target and sequence number.
+    pub(super) retried_connections: HashSet<(TargetIndex, u32)>,
+    /// Buffers for the pings of one turn and their departures.
+    targets: Vec<TargetIndex>,
+    departures: Vec<Departure>,
+}
+
 impl Prober {
     /// Sends every ping that is due.
     pub(super) fn ping(
@@ -33,7 +46,7 @@ impl Prober {
         clock: &dyn Clock,
     ) -> Result<(), EngineError> {
         let now = clock.monotonic();
-        let mut due = std::mem::take(&mut self.targets);
+        let mut due = std::mem::take(&mut self.pings.targets);
         let mut first = None;
         self.schedule.due(now, |target, at| {
             first.get_or_insert(at);
@@ -46,7 +59,7 @@ impl Prober {
             self.send(batch, PingReason::Schedule, engine, clock)?;
         }
         due.clear();
-        self.targets = due;
+        self.pings.targets = due;
         Ok(())
     }
 
@@ -59,7 +72,7 @@ impl Prober {
         clock: &dyn Clock,
     ) -> Result<(), EngineError> {
         prefetch(&self.observed, targets.iter().copied());
-        let mut departures = std::mem::take(&mut self.departures);
+        let mut departures = std::mem::take(&mut self.pings.departures);
         let mut unreached = targets.to_vec();
         engine.send(
             &self.observed.table,
@@ -71,7 +84,7 @@ impl Prober {
         for departure in departures.drain(..) {
             self.record_departure(departure, reason, now);
         }
-        self.departures = departures;
+        self.pings.departures = departures;
         for target in unreached {
             self.unsent(target, reason, now);
         }
@@ -102,13 +115,14 @@ impl Prober {
         // The engine counts a connection once it is made, and reports its end.
         if !self.fleet.classes[row.class().get()].probe.is_connection() {
             self.observed.target_states.count_ping(target);
-            self.flights
+            self.pings
+                .flights
                 .push(self.classes[row.class()].timeout_ns.into(), flight);
         } else if is_retry {
-            self.retried_connections.insert((target, seq));
+            self.pings.retried_connections.insert((target, seq));
         }
         match reason {
-            PingReason::Schedule => self.confirmations.watch(row.class(), flight),
+            PingReason::Schedule => self.follow_ups.confirmations.watch(row.class(), flight),
             PingReason::Confirmation => {}
             PingReason::Retry => self.metrics.pings.retries.inc(),
         }

@@ -82,7 +82,7 @@ impl Prober {
             )
         };
         let is_silent = after == State::Dead && before != State::Dead && !has_failed;
-        if is_silent && !is_checked && self.deaths.defer(Silent::Service(service), now) {
+        if is_silent && !is_checked && self.follow_ups.deaths.defer(Silent::Service(service), now) {
             after = before;
         }
         self.services

@@ -125,16 +125,16 @@ impl Prober {
         let target = flight.target;
         if self.observed.table.hosts()[target].is_replaced() {
             // Witnesses and the mesh ping an address, so they reach the other host.
-            return self.witnesses.forget(target);
+            return self.follow_ups.witnesses.forget(target);
         }
         let class = &self.fleet.classes[self.observed.table.rows()[target].class().get()];
         let sightings = self.observed.sightings.load();
         if class.witnesses > 0 {
-            self.witnesses.ask_about(target);
+            self.follow_ups.witnesses.ask_about(target);
         } else if sightings.is_none() {
             return;
         }
-        let testimony = self.witnesses.missed.entry(target).or_default();
+        let testimony = self.follow_ups.witnesses.missed.entry(target).or_default();
         testimony.miss(flight.seq);
         let Some(sightings) = &*sightings else {
             return;
@@ -155,6 +155,7 @@ impl Prober {
     fn announce_reach(&mut self, target: TargetIndex, at: Moment) {
         let state = self.observed.target_states.opinion(target).state;
         if let Some(names) = self
+            .follow_ups
             .witnesses
             .names(target)
             .filter(|_| state == State::Critical)
@@ -166,11 +167,11 @@ impl Prober {
 
     /// Asks witnesses about the silent targets, and processes their reports.
     pub(super) fn ask_witnesses(&mut self, engine: &mut dyn Engine, now: Moment) {
-        if self.witnesses.next_turn(now).is_none() {
+        if self.follow_ups.witnesses.next_turn(now).is_none() {
             return;
         }
         let mut requests = Vec::new();
-        for target in std::mem::take(&mut self.witnesses.due) {
+        for target in std::mem::take(&mut self.follow_ups.witnesses.due) {
             self.ask(target, now, &mut requests);
         }
         for report in engine.ask_witnesses(&requests) {
@@ -189,7 +190,7 @@ impl Prober {
         let observed = self.observed.clone();
         let row = &observed.table.rows()[target];
         let class = &self.fleet.classes[row.class().get()];
-        let testimony = self.witnesses.missed.get(&target);
+        let testimony = self.follow_ups.witnesses.missed.get(&target);
         if testimony.is_some_and(|testimony| !testimony.may_ask(now))
             || observed.table.hosts()[target].is_replaced()
         {
@@ -201,15 +202,16 @@ impl Prober {
             State::Dead => 1,
             _ => class.witnesses.into(),
         };
-        if !self.witnesses.limit.allows(now.0) {
+        if !self.follow_ups.witnesses.limit.allows(now.0) {
             return self.metrics.count_witness("unsent");
         }
         let timeout = class.timeout;
 
         let round = self
+            .follow_ups
             .witnesses
             .first
-            .wrapping_add(self.witnesses.requests.len() as u32);
+            .wrapping_add(self.follow_ups.witnesses.requests.len() as u32);
         let mut asked = 0;
         for witness in self.choose(target, round, most, now) {
             let Some((to, request)) =
@@ -217,7 +219,7 @@ impl Prober {
             else {
                 continue;
             };
-            self.witnesses.requests.push_back(OpenRequest {
+            self.follow_ups.witnesses.requests.push_back(OpenRequest {
                 target,
                 round,
                 witness,
@@ -230,7 +232,7 @@ impl Prober {
         }
         if asked > 0 {
             let end = now + 2 * timeout.as_nanos() as u64;
-            let testimony = self.witnesses.missed.entry(target).or_default();
+            let testimony = self.follow_ups.witnesses.missed.entry(target).or_default();
             testimony.ask(round, row.sent(), asked, end);
         }
     }
@@ -249,9 +251,10 @@ impl Prober {
         let (ip, witness_port) = row.address()?;
         let request = WitnessRequest {
             number: self
+                .follow_ups
                 .witnesses
                 .first
-                .wrapping_add(self.witnesses.requests.len() as u32),
+                .wrapping_add(self.follow_ups.witnesses.requests.len() as u32),
             time: now.0.wrapping_add(table.clocks()[witness].get()?.there),
             boot: row.boot(),
             address,
@@ -318,7 +321,8 @@ impl Prober {
         };
         let has_clock = || observed.table.clocks()[index].get().is_some();
         let rests = || {
-            self.witnesses
+            self.follow_ups
+                .witnesses
                 .resting
                 .get(&index)
                 .is_some_and(|&until| now < until)
@@ -333,7 +337,7 @@ impl Prober {
     }
 
     fn take_report(&mut self, report: WitnessReport, now: Moment) {
-        let witnesses = &mut self.witnesses;
+        let witnesses = &mut self.follow_ups.witnesses;
         let at = report.number.wrapping_sub(witnesses.first) as usize;
         let request = witnesses.requests.get_mut(at);
         let Some(request) = request.filter(|known| known.is_open && known.to == report.witness)
@@ -359,7 +363,9 @@ impl Prober {
         let class = self.observed.table.rows()[target].class();
         let dead_after = self.fleet.classes[class.get()].policy.dead_after;
         let mut ping_state = self.observed.target_states.get(target);
-        if ping_state.state == State::Dead && self.witnesses.prove_life(target, dead_after) {
+        if ping_state.state == State::Dead
+            && self.follow_ups.witnesses.prove_life(target, dead_after)
+        {
             ping_state.state = State::Critical;
             self.conclude(target, ping_state, now);
         }
@@ -367,7 +373,7 @@ impl Prober {
 
     /// Gives up requests without a report. A host that answers pings but no requests has an older reflector.
     fn give_up(&mut self, now: Moment) {
-        let witnesses = &mut self.witnesses;
+        let witnesses = &mut self.follow_ups.witnesses;
         let is_over =
             |request: &mut OpenRequest| !request.is_open || request.at + REQUEST_TIMEOUT <= now;
         while let Some(request) = witnesses.requests.pop_front_if(is_over) {
