@@ -12,11 +12,13 @@ use std::{
 };
 
 use heartprobe_cluster::faults::UNWATCHED_AFTER;
+use heartprobe_fleet::TargetId;
 use heartprobe_incidents::{Finding, FleetView, IncidentKind, Role, Severity};
 use heartprobe_live::{extension::Extension, snapshot::Live};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::cluster::ClusterReader as _;
 
 use self::hosts::UnwatchedHosts;
@@ -37,7 +39,7 @@ pub struct Unwatched {
 struct Memory {
     hosts: UnwatchedHosts,
     quorum_lost: Option<Moment>,
-    /// The ids of the findings in the first minute of this run.
+    /// The ids of the findings of this run.
     found_again: HashSet<String>,
 }
 
@@ -79,12 +81,9 @@ impl Extension for Unwatched {
             now,
             time,
         ));
-        if live.observed.probers.age() < UNWATCHED_AFTER {
-            memory
-                .found_again
-                .extend(findings.iter().map(|finding| finding.id.clone()));
-            keep_restored(&live, &memory.found_again, &mut findings);
-        }
+        let ids = findings.iter().map(|finding| finding.id.clone());
+        memory.found_again.extend(ids);
+        keep_restored(&live, &memory.found_again, &mut findings);
         findings
     }
 }
@@ -108,11 +107,21 @@ fn lost_quorum(cluster: &ClusterView, time: u64) -> Finding {
 
 /// Keeps the incidents of the last run open until this run has had time to find their causes again.
 fn keep_restored(live: &Live, found_again: &HashSet<String>, findings: &mut Vec<Finding>) {
+    let is_starting = live.observed.probers.age() < UNWATCHED_AFTER;
+    let overview = live.overview();
+    let is_pending = |id: &TargetId| {
+        let host = overview
+            .fleet
+            .find(id)
+            .filter(|&host| overview.fleet.judges(host));
+        host.is_some_and(|host| overview.verdict(host).state() == State::Pending)
+    };
     for incident in &live.incidents.current().open {
         let headline = &incident.headline;
         if headline.kind == IncidentKind::Unwatched
             && let Some(id) = headline.scope.finding()
             && !found_again.contains(id)
+            && (is_starting || incident.members.iter().any(is_pending))
         {
             findings.push(Finding {
                 is_explained: true,

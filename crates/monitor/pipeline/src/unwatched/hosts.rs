@@ -36,6 +36,8 @@ pub struct VanishedBoard(pub watch::Sender<Arc<VanishedNames>>);
 #[derive(Debug, Default)]
 pub struct UnwatchedHosts {
     answered: Answered,
+    /// The hosts without a verdict at the last step, by their keys, and since when.
+    unknown: HashMap<u64, Moment>,
     /// The targets of vanished names, and the inputs from which they were found.
     stale: Vec<(TargetIndex, Moment)>,
     stale_inputs: (Arc<Fleet>, Arc<VanishedNames>),
@@ -135,27 +137,33 @@ impl UnwatchedHosts {
 
     /// Returns the unwatched hosts of each cause, and since when.
     fn find(
-        &self,
+        &mut self,
         overview: &Overview<'_>,
         view: &dyn FleetView,
         is_unfit: bool,
     ) -> [(&'static str, Vec<(TargetIndex, Moment)>); 3] {
         let fleet = &overview.fleet;
         let (mut unreachable, mut unresolved) = (Vec::new(), Vec::new());
+        let before = std::mem::take(&mut self.unknown);
         for host in overview.other_than_up() {
             let verdict = overview.verdict(host);
-            // The condition excludes maintenance, dead parents and mass failures.
-            if verdict.state() == State::Unknown
+            let is_unknown = verdict.state() == State::Unknown;
+            // While a monitor of the cluster restarts, unknown hosts are pending. That is no recovery.
+            if (is_unknown || verdict.state() == State::Pending && !before.is_empty())
+                // The condition excludes maintenance, dead parents and mass failures.
                 && view.condition(host) == HostCondition::Unknown
                 && let Some(target) = fleet.target(host)
+                && let key = fleet.key_of(target)
+                && let Some(since) = before.get(&key).copied().or(is_unknown.then_some(verdict.since()))
             {
+                self.unknown.insert(key, since);
                 let lacks_address = target.address.is_none() && fleet.class_of(target).pinged;
                 let hosts = if lacks_address {
                     &mut unresolved
                 } else {
                     &mut unreachable
                 };
-                hosts.push((host, verdict.since()));
+                hosts.push((host, since));
             }
         }
         let looks_well = |host| {
@@ -329,7 +337,7 @@ fn finding(
         UNRESOLVED => Cause::NameUnresolved.to_string(),
         STALE_ADDRESS => "its name no longer exists, and pings go to its last address".to_owned(),
         _ if verdict.state() == State::Unknown => verdict.bare_cause().to_string(),
-        // Only its services are hidden, or the host has answered during this step.
+        // Only its services are hidden, or its verdict is changing.
         _ => "the monitor cannot receive all of its messages".to_owned(),
     };
     let since = wave.hosts.iter().map(|host| host.since).min()?;
