@@ -276,7 +276,7 @@ mod tests {
 
     #[test]
     fn patterns_that_cannot_be_imported_cost_no_other_setting() {
-        let patterns = "fail_if_body_not_matches_regexp: ['a[ab]{40}c', ok, up]";
+        let patterns = "fail_if_body_not_matches_regexp: ['a[ab]{400}c', ok, up]";
         let module = module(&format!(
             "{{prober: http, http: {{{patterns}, no_follow_redirects: yes}}}}"
         ));

@@ -1,19 +1,29 @@
-//! The regular expression of `body_matches`. Its whole automaton is built when the configuration is read. So a probe needs one
-//! lookup for each byte, whatever the server sends, and stores nothing of the body.
+//! The regular expression of `body_matches`. If its whole automaton can be built with the
+//! configuration, a probe needs one lookup for each byte and stores nothing of the body. Counted
+//! repetitions such as `.{1,60}` have too many states for that, so they search a stored body.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    hash::{Hash, Hasher},
+    sync::Arc,
+};
 
+use regex::Regex;
 use regex_automata::{
     Anchored,
     hybrid::dfa::DFA,
     nfa::thompson::{self, NFA, WhichCaptures},
     util::start,
 };
+use regex_syntax::hir::{Hir, HirKind};
 
 use crate::relabel::from_go;
 
 /// The memory for building one automaton, bytes. It also limits the time that this takes.
 const MOST_MEMORY: usize = 2 << 20;
+
+/// The longest [`expanded_length`] without an automaton. It bounds the work for each byte.
+const MAX_LENGTH: usize = 300;
 
 /// The transition that ends a search.
 const MATCH: u32 = u32::MAX;
@@ -24,18 +34,41 @@ pub enum BodyPatternError {
     /// It has this syntax error.
     #[error("invalid regular expression: {0}")]
     Invalid(String),
-    /// Its automaton exceeds the limit.
+    /// Both its automaton and its length exceed their limits.
     #[error(
-        "the regular expression is too complex; write * or + for counts such as {{0,100}}, or use fewer alternatives"
+        "the regular expression is too complex; write * or + for counts such as {{0,1000}}, or use fewer alternatives"
     )]
     TooComplex,
 }
 
 /// A regular expression in the syntax of Go, which can match anywhere in a body.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct BodyPattern(Arc<Automaton>);
+#[derive(Clone, Debug)]
+pub struct BodyPattern {
+    text: Arc<str>,
+    matcher: Matcher,
+}
 
-#[derive(Debug, PartialEq, Eq, Hash)]
+impl PartialEq for BodyPattern {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for BodyPattern {}
+
+impl Hash for BodyPattern {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Matcher {
+    Streaming(Arc<Automaton>),
+    Buffered(Arc<Regex>),
+}
+
+#[derive(Debug)]
 struct Automaton {
     /// The column of each byte. The last column is for the end of the body.
     columns: [u8; 256],
@@ -45,13 +78,18 @@ struct Automaton {
 }
 
 /// How far the search in one body has come.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct BodySearch(u32);
+#[derive(Debug, Default)]
+pub struct BodySearch {
+    row: u32,
+    /// The bytes that are not searched yet: an incomplete character, or the whole body.
+    pending: Vec<u8>,
+}
 
 impl BodyPattern {
     /// Compiles a pattern.
     pub fn new(text: &str) -> Result<Self, BodyPatternError> {
-        let syntax = regex_syntax::parse(&from_go(text)).map_err(|error| {
+        let text = from_go(text);
+        let syntax = regex_syntax::parse(&text).map_err(|error| {
             BodyPatternError::Invalid(match error {
                 regex_syntax::Error::Parse(error) => error.kind().to_string(),
                 regex_syntax::Error::Translate(error) => error.kind().to_string(),
@@ -64,32 +102,88 @@ impl BodyPattern {
         let nfa = thompson::Compiler::new()
             .configure(config)
             .build_from_hir(&syntax);
-        let automaton = nfa.ok().and_then(Automaton::build);
-        Ok(Self(automaton.ok_or(BodyPatternError::TooComplex)?.into()))
+        let matcher = match nfa.ok().and_then(Automaton::build) {
+            Some(automaton) => Matcher::Streaming(automaton.into()),
+            None if expanded_length(&syntax) <= MAX_LENGTH => {
+                let regex = Regex::new(&text).map_err(|_| BodyPatternError::TooComplex)?;
+                Matcher::Buffered(regex.into())
+            }
+            None => return Err(BodyPatternError::TooComplex),
+        };
+        Ok(Self {
+            text: text.into(),
+            matcher,
+        })
     }
 
     /// Continues a search with the next part of the body.
     pub fn advance(&self, search: &mut BodySearch, part: &[u8]) {
-        let Automaton {
-            columns,
-            transitions,
-            ..
-        } = &*self.0;
-        for &byte in part {
-            if search.0 == MATCH {
-                return;
-            }
-            search.0 = transitions[search.0 as usize + usize::from(columns[usize::from(byte)])];
+        if search.row == MATCH {
+            return;
+        }
+        search.pending.extend_from_slice(part);
+        if let Matcher::Streaming(automaton) = &self.matcher {
+            // The next part may complete the last character.
+            let mut bytes = std::mem::take(&mut search.pending);
+            let last = bytes[bytes.len().saturating_sub(4)..].utf8_chunks().last();
+            let incomplete = last.map_or(0, |last| last.invalid().len());
+            search.pending = bytes.split_off(bytes.len() - incomplete);
+            search.row = automaton.advance(search.row, &decode(&bytes));
         }
     }
 
     /// Returns whether a search has found a match, given that the body ends here.
-    pub fn has_matched(&self, search: BodySearch) -> bool {
-        search.0 == MATCH || self.0.transitions[search.0 as usize + self.0.width - 1] == MATCH
+    pub fn has_matched(&self, search: &BodySearch) -> bool {
+        let rest = decode(&search.pending);
+        match &self.matcher {
+            Matcher::Streaming(automaton) => {
+                let row = automaton.advance(search.row, &rest);
+                row == MATCH || automaton.transitions[row as usize + automaton.width - 1] == MATCH
+            }
+            Matcher::Buffered(regex) => regex.is_match(&rest),
+        }
+    }
+}
+
+/// Decodes UTF-8 as Go does: each invalid byte is one character, so `.` also matches Latin-1.
+fn decode(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().iter().map(|_| char::REPLACEMENT_CHARACTER));
+    }
+    text
+}
+
+/// Returns the length of an expression with its counted repetitions written out.
+fn expanded_length(syntax: &Hir) -> usize {
+    match syntax.kind() {
+        HirKind::Literal(literal) => literal.0.len(),
+        HirKind::Class(_) => 1,
+        HirKind::Repetition(repetition) => {
+            let count = repetition.max.unwrap_or(repetition.min).max(1);
+            expanded_length(&repetition.sub).saturating_mul(count as usize)
+        }
+        other => other
+            .subs()
+            .iter()
+            .map(expanded_length)
+            .fold(0, usize::saturating_add),
     }
 }
 
 impl Automaton {
+    /// Returns the row after `text`, or [`MATCH`].
+    fn advance(&self, mut row: u32, text: &str) -> u32 {
+        for byte in text.bytes() {
+            if row == MATCH {
+                break;
+            }
+            row = self.transitions[row as usize + usize::from(self.columns[usize::from(byte)])];
+        }
+        row
+    }
+
     /// Visits every state of a lazy DFA. Returns `None` if they do not fit into its cache.
     fn build(nfa: NFA) -> Option<Self> {
         let config = DFA::config()
@@ -137,24 +231,56 @@ mod tests {
         let error = BodyPattern::new("(ok").unwrap_err().to_string();
         assert_eq!(error, "invalid regular expression: unclosed group");
         assert_eq!(
-            BodyPattern::new("a[ab]{40}c"),
+            BodyPattern::new("a[ab]{400}c"),
             Err(BodyPatternError::TooComplex)
         );
         let usual = r#"(?is)"status"\s*:\s*"(ok|up)".*version \d{1,3}\.\d+.*</html>"#;
         assert!(BodyPattern::new(usual).is_ok());
     }
 
+    #[test]
+    fn counts_and_invalid_utf8_match_as_in_go() {
+        let title = |length| [&b"<title>"[..], &vec![0xfc; length], b"</title>"].concat();
+        let cases: [(&str, &[u8], &[u8]); 4] = [
+            ("<title>.{1,60}</title>", &title(60), &title(61)),
+            (
+                "<title>.*Welcome",
+                b"<title>Gr\xfc\xdfe, Welcome",
+                b"<title>\xfc\nWelcome",
+            ),
+            ("^[^<]{2}$", b"\xe4\xb0", "ä".as_bytes()),
+            (
+                "^😀.€$",
+                b"\xf0\x9f\x98\x80\xf0\xe2\x82\xac",
+                "😀€".as_bytes(),
+            ),
+        ];
+        for (text, good, bad) in cases {
+            let pattern = BodyPattern::new(text).unwrap();
+            for size in [1, 2, 3, 5, 100] {
+                let results = [good, bad].map(|body| {
+                    let mut search = BodySearch::default();
+                    for part in body.chunks(size) {
+                        pattern.advance(&mut search, part);
+                    }
+                    pattern.has_matched(&search)
+                });
+                assert_eq!(results, [true, false], "{text} in parts of {size}");
+            }
+        }
+    }
+
     proptest! {
         #[test]
         fn result_is_that_of_the_crate_regex(
             text in select(&["", "ab", "^a", "b$", "^$", "(?m)^b$", r"\bab\b", "a.b", "(?i)Ä", "a.*b|c{2}", r"\d\s"][..]),
-            body in "[abcä1 \n]{0,8}",
+            body in "[abcä€😀1 \n]{0,8}",
             size in 1..5_usize,
         ) {
             let (pattern, mut search) = (BodyPattern::new(text).unwrap(), BodySearch::default());
             body.as_bytes().chunks(size).for_each(|part| pattern.advance(&mut search, part));
             let expected = regex::Regex::new(&from_go(text)).unwrap().is_match(&body);
-            prop_assert_eq!(pattern.has_matched(search), expected);
+            prop_assert_eq!(pattern.has_matched(&search), expected);
         }
     }
 }

@@ -104,7 +104,7 @@ impl Body {
     }
 
     fn result(&self) -> Result<Answer, Failure> {
-        if self.pattern.has_matched(self.search) {
+        if self.pattern.has_matched(&self.search) {
             Ok(Answer::Good(Some(self.status)))
         } else {
             Err(Failure::BodyMismatch)
