@@ -1,19 +1,18 @@
 //! Reads the head of an HTTP response (RFC 9112). Only the current line is stored, so thousands of slow responses take little memory.
 
+use std::fmt::Write as _;
+
 use super::Failure;
 
 /// The beginning of an answer; `#` stands for a digit.
 const STATUS_LINE: &[u8] = b"HTTP/1.# ###";
-
-/// The longest header that is read, bytes. Longer ones are skipped.
-const LONGEST_LINE: usize = 8 << 10;
 
 /// What a probe needs of a head.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Head {
     /// The status.
     pub status: u16,
-    /// The header `Location`.
+    /// The header `Location`, with bytes outside of ASCII percent-encoded.
     pub location: Option<String>,
     /// Where the body ends.
     pub framing: Framing,
@@ -85,9 +84,7 @@ impl HeadReader {
                 (None, b'\n') => self.end_line(),
                 (None, _) => {
                     self.is_line_empty = false;
-                    if self.line.len() <= LONGEST_LINE {
-                        self.line.push(byte);
-                    }
+                    self.line.push(byte);
                 }
             }
         }
@@ -95,8 +92,8 @@ impl HeadReader {
     }
 
     fn end_line(&mut self) {
-        let line = String::from_utf8_lossy(&self.line);
-        if let Some((name, value)) = line.split_once(':').filter(|_| line.len() <= LONGEST_LINE) {
+        let line = percent_encoded(&self.line);
+        if let Some((name, value)) = line.split_once(':') {
             let (head, value) = (&mut self.head, value.trim());
             if name.eq_ignore_ascii_case("location") && !value.is_empty() {
                 head.location = Some(value.to_owned());
@@ -121,6 +118,19 @@ impl HeadReader {
         self.head.status = status;
         std::mem::take(&mut self.head)
     }
+}
+
+/// Encodes the bytes outside of ASCII, so that a server gets them back in any character set.
+fn percent_encoded(line: &[u8]) -> String {
+    let mut text = String::with_capacity(line.len());
+    for &byte in line {
+        if byte.is_ascii() {
+            text.push(byte.into());
+        } else {
+            let _ = write!(text, "%{byte:02X}");
+        }
+    }
+    text
 }
 
 #[cfg(test)]
@@ -165,10 +175,11 @@ mod tests {
 
     #[test]
     fn location_and_framing_are_read_and_the_body_is_left() {
-        let long = format!("302 Go\r\nLocation: /{}", "a".repeat(LONGEST_LINE));
+        let path = "/a".repeat(30_000);
+        let long = format!("302 Go\r\nLocation: {path}");
         for (head, location, framing) in [
             ("302 Go\r\nLOCATION:  /a ", Some("/a"), Framing::Close),
-            (&long, None, Framing::Close),
+            (&long, Some(&*path), Framing::Close),
             ("200 OK\r\ncontent-length: 7", None, Framing::Length(7)),
             ("304 Same\r\nContent-Length: 7", None, Framing::Length(0)),
             (
@@ -192,6 +203,13 @@ mod tests {
             );
             assert_eq!(rest, b"body");
         }
+    }
+
+    #[test]
+    fn location_keeps_its_bytes_in_latin_1_and_utf8() {
+        let mut answer = &b"HTTP/1.1 302 Go\r\nLocation: /\xfc/\xc3\xbc%20\r\n\r\n"[..];
+        let head = HeadReader::default().read(&mut answer).unwrap().unwrap();
+        assert_eq!(head.location.unwrap(), "/%FC/%C3%BC%20");
     }
 
     #[test]
