@@ -7,7 +7,7 @@ use std::{
 };
 
 use heartprobe_fleet::{
-    Class, HttpQuery, LabelSet, LabelSets, MOST_CLASSES, Probe, TargetId, relabel::RelabelRule,
+    Class, HttpQuery, LabelSet, LabelSets, Probe, TargetId, relabel::RelabelRule,
 };
 use heartprobe_http::redact;
 use heartprobe_probes::settings::HttpSettings;
@@ -29,6 +29,7 @@ use super::{
     overrides::Overrides,
     parents::Parent,
     settings::ProbeSettings,
+    table::ClassNumbers,
 };
 
 keys!(TargetKeys: name, address, port, host, labels);
@@ -52,6 +53,7 @@ pub(super) struct Targets<'a> {
     pub(super) group: u32,
     pub(super) rules: &'a Rules,
     pub(super) classes: &'a mut Vec<Class>,
+    pub(super) class_numbers: &'a mut ClassNumbers,
     pub(super) labels: &'a mut LabelSets,
     pub(super) all: &'a mut Vec<ConfiguredTarget>,
     pub(super) budget: &'a mut Budget,
@@ -393,34 +395,11 @@ impl Targets<'_> {
                     http: new.key().1.clone(),
                     ..effective.class.clone()
                 };
-                *new.insert(number_of(self.classes, class)?)
+                *new.insert(self.class_numbers.find_or_add(self.classes, class)?)
             }
         };
         Ok((number, port))
     }
-}
-
-/// Returns the number of a class, which is added if it is new.
-fn number_of(classes: &mut Vec<Class>, class: Class) -> Result<ClassIndex, ItemError> {
-    // The classes of the current group are at the end.
-    let mut of_group = classes
-        .iter()
-        .enumerate()
-        .rev()
-        .take_while(|(_, known)| known.group == class.group);
-    let known = of_group
-        .find(|(_, known)| known.parents == class.parents && **known == class)
-        .map(|(number, _)| number);
-    let number = known.unwrap_or_else(|| {
-        classes.push(class);
-        classes.len() - 1
-    });
-    if number >= MOST_CLASSES {
-        return Err(ItemError::TooMany(format!(
-            "more than {MOST_CLASSES} different sets of settings; use the same settings in more groups or overrides"
-        )));
-    }
-    Ok(ClassIndex(number as u16))
 }
 
 /// Why an item of the list adds no target.
