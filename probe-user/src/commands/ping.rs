@@ -13,7 +13,7 @@ use std::{
 };
 
 use anyhow::Context;
-use heartprobe_fleet::HttpQuery;
+use heartprobe_fleet::{HttpQuery, Probe};
 use heartprobe_http::redact;
 use heartprobe_net::udp::Via;
 use heartprobe_os::program::{refuse, runtime, stop_signal};
@@ -33,9 +33,6 @@ use self::{
     host::PingedHost,
     pinger::{MOST_IN_FLIGHT, PingPace, PingStopper, Pinger},
 };
-
-/// The round-trip time has 32 bits of ns, which is just above this.
-const LONGEST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Faster pings would be a load test.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(1);
@@ -68,7 +65,7 @@ pub struct PingArgs {
     #[arg(short, long, value_name = "DURATION", default_value = "1s", value_parser = interval)]
     interval: Duration,
 
-    /// How long to wait for a pong, at most 4s
+    /// How long to wait for a pong, at most 4s, or 1m with --tcp and --http
     #[arg(short, long, value_name = "DURATION", default_value = "1s", value_parser = timeout)]
     timeout: Duration,
 
@@ -131,7 +128,6 @@ fn interval(text: &str) -> Result<Duration, String> {
 fn timeout(text: &str) -> Result<Duration, String> {
     match parse_duration(text)? {
         Duration::ZERO => Err("must be longer than 0".into()),
-        long if long > LONGEST_TIMEOUT => Err("must be at most 4s".into()),
         timeout => Ok(timeout),
     }
 }
@@ -166,6 +162,15 @@ impl PingArgs {
 
     /// Returns the hosts, the key and how pings leave, if the arguments are valid.
     fn check(&self) -> anyhow::Result<(Vec<PingedHost>, Key, Via)> {
+        let probe = if self.tcp || self.http {
+            Probe::Tcp
+        } else {
+            Probe::Heartprobe
+        };
+        anyhow::ensure!(
+            self.timeout <= probe.max_timeout(),
+            "--timeout must be at most 4s, or 1m with --tcp and --http"
+        );
         anyhow::ensure!(
             self.timeout <= self.interval.saturating_mul(MOST_IN_FLIGHT),
             "no more than {MOST_IN_FLIGHT} pings to a host can be in flight: make --interval longer or --timeout shorter"

@@ -11,10 +11,11 @@ groups:
   # mail: not imported: dns_sd_configs _node._tcp.example.org: no icmp, tcp or http module that can be imported
   # pods: not imported: kubernetes_sd_configs: no icmp, tcp or http module that can be imported
   - name: website
-    # not imported: timeout: 5s: at most 4s
     probe: http
     http: {valid_status_codes: [2xx], follow_redirects: true}
     interval: 15s
+    timeout: 5s
+    late_after: 5s
     targets:
       - 'https://www.example.org'
       - 'https://www.example.org/shop'
@@ -41,10 +42,11 @@ groups:
     targets:
       - 192.0.2.3
   - name: by_label-http_2xx
-    # not imported: timeout: 5s: at most 4s
     probe: http
     http: {valid_status_codes: [2xx], follow_redirects: true}
     interval: 15s
+    timeout: 5s
+    late_after: 5s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -58,9 +60,10 @@ groups:
       - 'https://example.org'
   - name: by_label-postgresql
     # not imported: query_response: [{send: 'AAAACATSFi8='}, {expect_bytes: S}]
-    # not imported: timeout: 9s500ms: at most 4s
     probe: tcp
     interval: 15s
+    timeout: 9s500ms
+    late_after: 9s500ms
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -69,11 +72,12 @@ groups:
       - {source_labels: [name], target_label: target}
       - {source_labels: [__param_module], regex: postgresql, action: keep}
   - name: by_label-tcp_connect
-    # not imported: timeout: 9s500ms: at most 4s
     probe: tcp
     address_family: prefer-ipv6
     source_address: '2001:db8::53'
     interval: 15s
+    timeout: 9s500ms
+    late_after: 9s500ms
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -92,10 +96,11 @@ groups:
     targets:
       - 192.0.2.4
   - name: by_parameter-http_2xx
-    # not imported: timeout: 5s: at most 4s
     probe: http
     http: {valid_status_codes: [2xx], follow_redirects: true}
     interval: 15s
+    timeout: 5s
+    late_after: 5s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
@@ -106,30 +111,33 @@ groups:
       - 'https://example.org'
   - name: by_parameter-postgresql
     # not imported: query_response: [{send: 'AAAACATSFi8='}, {expect_bytes: S}]
-    # not imported: timeout: 9s500ms: at most 4s
     probe: tcp
     interval: 15s
+    timeout: 9s500ms
+    late_after: 9s500ms
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
       - {source_labels: [__param_module], regex: postgresql, action: keep}
   - name: by_parameter-tcp_connect
-    # not imported: timeout: 9s500ms: at most 4s
     probe: tcp
     address_family: prefer-ipv6
     source_address: '2001:db8::53'
     interval: 15s
+    timeout: 9s500ms
+    late_after: 9s500ms
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
     relabel_configs:
       - {source_labels: [__param_module], regex: tcp_connect, action: keep}
   - name: ssh
     # not imported: gate.example.org: it has no port
-    # not imported: timeout: 9s500ms: at most 4s
     probe: tcp
     address_family: prefer-ipv6
     source_address: '2001:db8::53'
     interval: 15s
+    timeout: 9s500ms
+    late_after: 9s500ms
     targets:
       - 'gate.example.org:22'
       - 'gate.example.org:2222'

@@ -14,8 +14,8 @@ use heartprobe_fleet::{
 use heartprobe_values::{address, address::AddressKind, duration::show, url};
 use heartprobe_yaml::{Entry, Field, Node, Value};
 
-/// The longest timeout that a configuration can have. Other programs accept late answers, so it is that of all hosts.
-pub const TIMEOUT: Duration = Duration::from_secs(4);
+/// The longest timeout of a ping. Other programs accept late answers, so it is the default.
+pub const TIMEOUT: Duration = Probe::Icmp.max_timeout();
 
 /// The longest interval that a configuration can have.
 pub const LONGEST_INTERVAL: Duration = Duration::from_hours(1);
@@ -133,12 +133,14 @@ impl ImportedGroup {
         }
     }
 
-    /// Makes all answers within this time good, as they were before.
-    pub fn accept_answers_within(&mut self, timeout: Duration) {
-        if timeout > TIMEOUT {
-            let (timeout, most) = (show(timeout), show(TIMEOUT));
-            self.note(format!("not imported: timeout: {timeout}: at most {most}"));
-        } else if timeout < TIMEOUT {
+    /// Makes all answers within this time good, as they were before, but none after `max`.
+    pub fn accept_answers_within(&mut self, timeout: Duration, max: Duration) {
+        if timeout > max {
+            let (timeout, max) = (show(timeout), show(max));
+            self.note(format!("not imported: timeout: {timeout}: at most {max}"));
+        }
+        let timeout = timeout.min(max);
+        if timeout != TIMEOUT {
             let keys = ["timeout", "late_after"];
             self.settings.extend(keys.map(|key| (key, show(timeout))));
         }

@@ -54,7 +54,7 @@ fn read_group(item: &Field<'_>, index: usize) -> Option<ImportedGroup> {
     // Histograms are exact if each ping is judged before the next one is answered.
     let timeout = TIMEOUT.min(interval * 9 / 10);
     group.note(format!("not imported: answers after {}", show(timeout)));
-    group.accept_answers_within(timeout);
+    group.accept_answers_within(timeout, TIMEOUT);
     for Entry { key, node, .. } in entries {
         let field = item.key(key);
         match key.as_str() {

@@ -221,7 +221,7 @@ impl Class {
         }
     }
 
-    /// Returns the settings that engines and receivers need. The configuration limits the times to 4 s, so they fit into 32 bits.
+    /// Returns the settings for datagrams, whose [times](Probe::max_timeout) fit into 32 bits.
     pub fn probe_policy(&self) -> maps::ProbePolicy {
         let nanos = |time: Duration| u32::try_from(time.as_nanos()).unwrap_or(u32::MAX);
         maps::ProbePolicy {

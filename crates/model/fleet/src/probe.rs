@@ -1,5 +1,7 @@
 //! The ways in which a target can be probed.
 
+use std::time::Duration;
+
 use probe_common::maps::ProbeKind;
 
 /// How a target is probed: the key `probe`.
@@ -40,6 +42,11 @@ impl Probe {
             Self::Stamp => Some(ProbeKind::Stamp),
             Self::Tcp | Self::Tls | Self::Http => None,
         }
+    }
+
+    /// Returns the longest timeout. The receivers of datagrams count nanoseconds in 32 bits.
+    pub const fn max_timeout(self) -> Duration {
+        Duration::from_secs(if self.is_connection() { 60 } else { 4 })
     }
 
     /// Returns whether it is a TCP connection.

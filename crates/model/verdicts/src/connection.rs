@@ -15,7 +15,7 @@ pub enum ConnectionResult {
     /// The host accepted the connection, or answered with a good status.
     Answered {
         /// The round-trip time, ns.
-        rtt: u32,
+        rtt: u64,
         /// The status, for HTTP.
         status: Option<u16>,
     },

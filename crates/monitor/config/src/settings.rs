@@ -31,9 +31,8 @@ use super::{
 };
 
 const INTERVALS: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_hours(1);
-/// The receiver counts nanoseconds in 32 bits: just over 4 s.
-const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(4);
-const LATE_TIMES: RangeInclusive<Duration> = Duration::from_micros(1)..=Duration::from_secs(4);
+const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(1)..=Probe::Http.max_timeout();
+const LATE_TIMES: RangeInclusive<Duration> = Duration::from_micros(1)..=Probe::Http.max_timeout();
 const INCIDENT_DELAYS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(24);
 const MTUS: RangeInclusive<u32> = *mtu::SIZES.start() as u32..=*mtu::SIZES.end() as u32;
 
@@ -361,7 +360,13 @@ impl ProbeSettings {
     fn check_pings(&self, class: &Class, problems: &Problems) {
         let [interval, timeout, late_after] =
             [class.interval, class.timeout, class.late_after].map(show);
-        if class.timeout > class.interval {
+        if class.timeout > class.probe.max_timeout() {
+            let max = show(class.probe.max_timeout());
+            let what = format!(
+                "timeout {timeout} needs probe: tcp, tls or http; make it {max} or less for other probes"
+            );
+            blame(self.timeout.origin(), self.probe.origin(), &what, problems);
+        } else if class.timeout > class.interval {
             let what = format!(
                 "interval {interval} is shorter than timeout {timeout}; make the timeout {interval} or less, or the interval longer"
             );

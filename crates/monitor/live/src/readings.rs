@@ -422,8 +422,8 @@ impl<'a> TargetReading<'a> {
 
     /// Returns the last round-trip time; `None` before the first pong.
     pub fn rtt(&self) -> Option<Duration> {
-        let (seq, nanos) = self.row.pong();
-        (seq != 0).then(|| Duration::from_nanos(nanos.into()))
+        let (seq, nanos) = self.observed().pong(self.index);
+        (seq != 0).then(|| Duration::from_nanos(nanos))
     }
 }
 

@@ -412,7 +412,7 @@ fn receive(
     let (fate, rtt) = pong.apply_checked(row, host, class, source, datagram.received.0);
     if let Some(rtt) = rtt {
         row.set_ingress(datagram.interface);
-        counters.observe(class.group, rtt);
+        counters.observe(class.group, rtt.into());
         if let Some(exchange) = pong.exchange(row, rtt) {
             table.clocks()[target].set(exchange);
         }

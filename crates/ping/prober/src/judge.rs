@@ -173,10 +173,14 @@ impl Prober {
             .target_states
             .record_loss(target, lost, !flight.is_retry, class.loss);
         if !flight.is_retry {
-            observed.recent_pings.add(target, Some(row.pong().1));
+            observed
+                .recent_pings
+                .add(target, Some(observed.pong(target).1));
         }
         if class.own_histogram {
-            observed.rtt_histograms.observe(target, row.pong());
+            observed
+                .rtt_histograms
+                .observe(target, observed.pong(target));
         }
     }
 

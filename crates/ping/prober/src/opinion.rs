@@ -116,7 +116,7 @@ impl Prober {
             State::Up if class.pinged => Cause::Answers,
             State::Up => Cause::Beats,
             State::Overloaded => {
-                let rtt = Duration::from_nanos(row.pong().1.into());
+                let rtt = Duration::from_nanos(self.observed.pong(target).1);
                 let load = class.policy.overload.cause(row.health());
                 let is_late = class.pinged && rtt > class.late_after;
                 load.filter(|_| !is_late)

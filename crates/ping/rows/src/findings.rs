@@ -25,6 +25,8 @@ struct Findings {
     is_plain: AtomicBool,
     /// [`Failure::to_number`] plus 1.
     failure: AtomicU16,
+    /// The last round-trip time that was too long for the row, ns.
+    long_rtt: AtomicU64,
 }
 
 impl Findings {
@@ -93,6 +95,18 @@ impl ConnectionFindings {
     pub fn failure(&self, target: TargetIndex) -> Option<Failure> {
         let number = self.0.get(target.get())?.failure.load(Relaxed);
         Failure::from_number(number.checked_sub(1)?)
+    }
+
+    pub(crate) fn set_long_rtt(&self, target: TargetIndex, rtt_ns: u64) {
+        self.0
+            .get_or_create(target.get())
+            .long_rtt
+            .store(rtt_ns, Relaxed);
+    }
+
+    pub(crate) fn long_rtt(&self, target: TargetIndex) -> u64 {
+        let findings = self.0.get(target.get());
+        findings.map_or(0, |findings| findings.long_rtt.load(Relaxed))
     }
 
     /// Forgets a target, because its number may be reused.

@@ -72,14 +72,14 @@ impl RttHistograms {
 
     /// Counts the newest pong of a target, given by its sequence number and its time (ns), unless it was counted before. Only for
     /// the prober.
-    pub fn observe(&self, target: TargetIndex, (seq, rtt_ns): (u32, u32)) {
+    pub fn observe(&self, target: TargetIndex, (seq, rtt_ns): (u32, u64)) {
         let tally = self.create(target);
         if tally.newest.swap(seq, Relaxed) == seq {
             return;
         }
-        let bucket = TARGET_RTT_BOUNDS_NS.partition_point(|&bound| bound < rtt_ns);
+        let bucket = TARGET_RTT_BOUNDS_NS.partition_point(|&bound| u64::from(bound) < rtt_ns);
         tally.buckets[bucket].fetch_add(1, Relaxed);
-        tally.sum_ns.fetch_add(rtt_ns.into(), Relaxed);
+        tally.sum_ns.fetch_add(rtt_ns, Relaxed);
     }
 
     /// Continues the histogram of an earlier run. To be called before the target is probed.
@@ -169,13 +169,13 @@ mod tests {
         let (histograms, target) = (RttHistograms::new(100), TargetIndex(99));
         let empty = histograms.get(target);
         assert_eq!(empty.quantile(0.5), None);
-        for pong in [(1, 10_000), (1, 10_000), (2, 10_001), (3, u32::MAX), (4, 9)] {
+        for pong in [(1, 10_000), (1, 10_000), (2, 10_001), (3, 1 << 35), (4, 9)] {
             histograms.observe(target, pong);
         }
         let histogram = histograms.get(target);
         assert_eq!(histogram.buckets[..2], [2, 1]);
         assert_eq!(histogram.buckets[BOUNDS], 1);
-        assert_eq!(histogram.sum_ns, 20_010 + u64::from(u32::MAX));
+        assert_eq!(histogram.sum_ns, 20_010 + (1 << 35));
         let quantiles = [0.0, 0.5, 0.75, 1.0].map(|share| histogram.quantile(share));
         let [first, second] = [10_000, 12_500].map(|bound| Some(Duration::from_nanos(bound)));
         assert_eq!(quantiles, [first, first, second, None]);

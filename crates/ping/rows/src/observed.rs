@@ -10,7 +10,8 @@ use arc_swap::ArcSwapOption;
 use heartprobe_time::Moment;
 use probe_common::{
     beat::{Beat, BeatFate},
-    wire::Message,
+    index::TargetIndex,
+    wire::{HEALTH_UNKNOWN, Message},
 };
 
 use crate::{
@@ -73,6 +74,24 @@ impl Observed {
             beat_receiver: OnceLock::new(),
             long_stop: OnceLock::new(),
             table,
+        }
+    }
+
+    /// Records the answer to a probe that connects. Its time may exceed the 32 bits of a row.
+    pub fn record_connection(&self, target: TargetIndex, seq: u32, rtt_ns: u64, is_late: bool) {
+        let capped = u32::try_from(rtt_ns).unwrap_or(u32::MAX);
+        if capped == u32::MAX {
+            self.connections.set_long_rtt(target, rtt_ns);
+        }
+        self.table.rows()[target].record(seq, capped, is_late, HEALTH_UNKNOWN, 0);
+    }
+
+    /// Returns the sequence number and the round-trip time (ns) of a target's newest answer.
+    #[inline]
+    pub fn pong(&self, target: TargetIndex) -> (u32, u64) {
+        match self.table.rows()[target].pong() {
+            (seq, u32::MAX) => (seq, self.connections.long_rtt(target).max(u32::MAX.into())),
+            (seq, rtt_ns) => (seq, rtt_ns.into()),
         }
     }
 }

@@ -113,11 +113,11 @@ impl ReceiveCounters {
     }
 
     /// Counts the round-trip time of a pong of `group`.
-    pub fn observe(&self, group: u32, rtt_ns: u32) {
+    pub fn observe(&self, group: u32, rtt_ns: u64) {
         if let Some(counters) = self.of_group(group) {
-            let bucket = RTT_BOUNDS_NS.partition_point(|&bound| bound < rtt_ns);
+            let bucket = RTT_BOUNDS_NS.partition_point(|&bound| u64::from(bound) < rtt_ns);
             counters.buckets[bucket].fetch_add(1, Relaxed);
-            counters.sum_ns.fetch_add(rtt_ns.into(), Relaxed);
+            counters.sum_ns.fetch_add(rtt_ns, Relaxed);
         }
     }
 }
@@ -165,7 +165,7 @@ mod tests {
             let counters = ReceiveCounters::default();
             let mut kernel = Histogram::default();
             for rtt in times {
-                counters.observe(group, rtt);
+                counters.observe(group, rtt.into());
                 kernel.observe(rtt);
             }
             let of_group = || counters.received().rtt.get(group as usize).copied();

@@ -24,8 +24,8 @@ const ANSWERED: u8 = 2;
 /// The low bits of an `f32` that are dropped. The remaining bits give eight steps per doubling.
 const SHIFT: u32 = 20;
 
-/// The shortest time that is stored, ns. The longest is that of a `u32`.
-const SHORTEST: u32 = 1 << 10;
+/// The shortest time that is stored, ns. The longest is about an hour.
+const SHORTEST: u64 = 1 << 10;
 
 /// The last pings of all targets; none in a large fleet.
 #[derive(Debug)]
@@ -76,7 +76,7 @@ impl RecentPings {
 
     /// Adds a ping with its round-trip time, ns; `None`: it was missed. Only for the prober.
     #[inline]
-    pub fn add(&self, target: TargetIndex, rtt_ns: Option<u32>) {
+    pub fn add(&self, target: TargetIndex, rtt_ns: Option<u64>) {
         if let Some(ring) = self.ring(target) {
             let next = usize::from(ring.next.load(Relaxed));
             ring.pings[next].store(rtt_ns.map_or(MISSED, encode), Relaxed);
@@ -102,8 +102,8 @@ impl RecentPings {
     }
 }
 
-fn encode(rtt_ns: u32) -> u8 {
-    let steps = |nanos: u32| (nanos as f32).to_bits() >> SHIFT;
+fn encode(rtt_ns: u64) -> u8 {
+    let steps = |nanos: u64| (nanos as f32).to_bits() >> SHIFT;
     ANSWERED + (steps(rtt_ns.max(SHORTEST)) - steps(SHORTEST)) as u8
 }
 
@@ -138,9 +138,9 @@ mod tests {
 
     #[test]
     fn times_are_right_to_6_percent() {
-        for rtt_ns in [1_024, 1_500, 99_999, 1_000_000, 123_456_789, u32::MAX] {
+        for rtt_ns in [1_024, 1_500, 99_999, 1_000_000, 123_456_789, 60_000_000_000] {
             let stored = decode(encode(rtt_ns)).unwrap().as_nanos() as f64;
-            let error = (stored / f64::from(rtt_ns) - 1.0).abs();
+            let error = (stored / rtt_ns as f64 - 1.0).abs();
             assert!(error < 0.063, "{rtt_ns} ns: {stored}");
         }
     }

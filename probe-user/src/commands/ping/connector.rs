@@ -153,10 +153,7 @@ fn count(host: &mut PingedHost, seq: u32, result: ConnectionResult) -> String {
                 || "connected to".to_owned(),
                 |status| format!("HTTP status {status} from"),
             );
-            format!(
-                "{what} {shown}: seq={seq} rtt={:.3} ms",
-                f64::from(rtt) / 1e6
-            )
+            format!("{what} {shown}: seq={seq} rtt={:.3} ms", rtt as f64 / 1e6)
         }
         ConnectionResult::Failed(failure) => format!("from {shown}: seq={seq} {failure}"),
         ConnectionResult::Rejected(reason, by) => {

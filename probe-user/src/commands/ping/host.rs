@@ -18,7 +18,7 @@ pub(super) struct PingedHost {
     /// The request, for HTTP.
     pub(super) http: Option<HttpQuery>,
     /// Round-trip times, ns.
-    pub(super) times: Vec<u32>,
+    pub(super) times: Vec<u64>,
     /// Pings that left.
     pub(super) sent: u32,
     /// Pings that could not be sent.
@@ -94,16 +94,16 @@ impl PingedHost {
         let (Some(&min), Some(&max)) = (self.times.iter().min(), self.times.iter().max()) else {
             return Ok(());
         };
-        let times = || self.times.iter().map(|&time| f64::from(time));
+        let times = || self.times.iter().map(|&time| time as f64);
         let count = f64::from(received);
         let mean = times().sum::<f64>() / count;
         let deviation = (times().map(|time| (time - mean).powi(2)).sum::<f64>() / count).sqrt();
         writeln!(
             out,
             "rtt min/avg/max/mdev = {:.3}/{:.3}/{:.3}/{:.3} ms",
-            f64::from(min) / 1e6,
+            min as f64 / 1e6,
             mean / 1e6,
-            f64::from(max) / 1e6,
+            max as f64 / 1e6,
             deviation / 1e6
         )
     }

@@ -313,7 +313,7 @@ impl<W: Write> Pinger<W> {
             return self.count_invalid(source, fate, &format!(": seq={seq} after {after:.3} ms"));
         };
         let host = &mut self.hosts[target.get()];
-        host.times.push(rtt);
+        host.times.push(rtt.into());
         let rtt = f64::from(rtt) / 1e6;
         let length = if probe == ProbeKind::Stamp {
             STAMP

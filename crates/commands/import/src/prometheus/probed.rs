@@ -8,7 +8,7 @@ use super::job::{JobTarget, ScrapeJob};
 use crate::{
     blackbox::{self, ProbeModule, USUAL_MODULE},
     lists::{self, HOSTNAME, ListFilter, MODULE, PROBED},
-    output::{ImportedGroup, LONGEST_INTERVAL, with_virtual_host},
+    output::{ImportedGroup, LONGEST_INTERVAL, TIMEOUT, with_virtual_host},
 };
 
 /// How much sooner blackbox_exporter gives up than Prometheus.
@@ -193,6 +193,8 @@ fn add_settings(job: &ScrapeJob<'_>, first: &ProbeModule, draft: &mut Draft<'_>)
     let timeouts = used.values();
     let timeouts = timeouts.filter_map(|module| module.timeout.into_iter().chain(scrape).min());
     if let Some(timeout) = timeouts.max() {
-        group.accept_answers_within(timeout);
+        // A longer timeout may not fit into the default interval.
+        let max = interval.map_or(TIMEOUT, |_| first.probe.max_timeout());
+        group.accept_answers_within(timeout, max);
     }
 }

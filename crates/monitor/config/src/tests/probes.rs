@@ -192,3 +192,23 @@ fn mistakes_say_what_to_do() {
         assert!(errors.contains(said), "{keys}: {errors}");
     }
 }
+
+#[test]
+fn only_connections_may_take_a_minute() {
+    let with = |probe| {
+        let times = "interval: 1m, timeout: 1m, late_after: 30s";
+        group(&format!(
+            "probe: {probe}, {times}, targets: ['192.0.2.1:443']"
+        ))
+    };
+    for probe in ["tcp", "tls", "http"] {
+        assert_eq!(read(&with(probe)).unwrap().classes[0].timeout.as_secs(), 60);
+    }
+    for probe in ["heartprobe", "stamp"] {
+        let error = says(&with(probe));
+        assert!(
+            error.contains("timeout 1m needs probe: tcp, tls or http"),
+            "{error}"
+        );
+    }
+}

@@ -8,11 +8,11 @@ use super::*;
 fn durations_are_read_or_refused() {
     assert_eq!(
         says(
-            "defaults:\n  interval: 5\n  timeout: 1sex\n  late_after: 9s\ngroups: [{name: a, targets: []}]"
+            "defaults:\n  interval: 5\n  timeout: 1sex\n  late_after: 9m\ngroups: [{name: a, targets: []}]"
         ),
         "hp.yml:2:13: defaults.interval: missing unit in \"5\": write 5s or 5ms\n\
          hp.yml:3:12: defaults.timeout: unknown unit \"sex\" in \"1sex\"; did you mean sec?\n\
-         hp.yml:4:15: defaults.late_after: 9s is out of range: expected 1us to 4s"
+         hp.yml:4:15: defaults.late_after: 9m is out of range: expected 1us to 1m"
     );
 }
 

@@ -231,10 +231,9 @@ fn not_pinged(overview: &Overview<'_>) -> Vec<TargetIndex> {
 }
 
 fn sample_round_trips(live: &Live, overview: &Overview<'_>, settings: &IncidentSettings) {
-    let rows = live.observed.table.rows();
     for (index, _) in overview.own.fleet.iter() {
-        if let (seq @ 1.., rtt) = rows[index].pong() {
-            let rtt = Duration::from_nanos(rtt.into());
+        if let (seq @ 1.., rtt) = live.observed.pong(index) {
+            let rtt = Duration::from_nanos(rtt);
             live.observed
                 .quality
                 .learn(index, |baseline| baseline.after(seq, rtt, &settings.slow));

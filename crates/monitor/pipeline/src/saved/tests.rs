@@ -452,7 +452,7 @@ proptest! {
                 let seq = row.open();
                 row.record(seq, rtt, late, u32::MAX, 0);
                 live.observed.target_states.count_ping(target);
-                live.observed.rtt_histograms.observe(target, row.pong());
+                live.observed.rtt_histograms.observe(target, live.observed.pong(target));
                 live.observed.target_states.see_boot(target, rtt);
                 now.beat(target.0, counts.pings + 1, Moment(SECOND));
                 now.received.count(Fate::Stale);

@@ -31,7 +31,7 @@ pub struct ConnectionRequest<'a> {
     pub egress: &'a Egress,
     /// The type of service or traffic class, unless `egress` has one.
     pub traffic_class: u8,
-    /// Later answers do not count. Less than 2^32 ns.
+    /// Later answers do not count.
     pub timeout: Duration,
 }
 
@@ -237,10 +237,9 @@ impl Attempt {
         }
         let Some(exchange) = &mut self.exchange else {
             return Some(match self.handshake(elapsed) {
-                Ok(rtt) if rtt <= elapsed.timeout => ConnectionResult::Answered {
-                    rtt: rtt as u32,
-                    status: None,
-                },
+                Ok(rtt) if rtt <= elapsed.timeout => {
+                    ConnectionResult::Answered { rtt, status: None }
+                }
                 Ok(_) => ConnectionResult::Silent,
                 Err(_) => ConnectionResult::Unsent,
             });
@@ -274,10 +273,7 @@ impl Attempt {
                 .max(self.handshake(elapsed).unwrap_or(0)),
         };
         Some(if rtt <= elapsed.timeout {
-            ConnectionResult::Answered {
-                rtt: rtt as u32,
-                status,
-            }
+            ConnectionResult::Answered { rtt, status }
         } else {
             self.timed_out(elapsed)
         })

@@ -20,15 +20,14 @@ use heartprobe_os::{
     threads,
 };
 use heartprobe_rows::{Observed, engine::EndedConnection, received::ReceiveCounters};
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
     connection::ConnectionResult,
     verdict::{PingState, State},
 };
 use probe_common::{
     index::{ClassIndex, TargetIndex},
-    maps::{Fate, ProbePolicy},
-    wire::HEALTH_UNKNOWN,
+    maps::Fate,
 };
 
 use super::{ConnectionRequest, Dialer, Finding, dialer::Priority};
@@ -59,6 +58,12 @@ pub(super) struct DueProbe {
     pub(super) class: ClassIndex,
 }
 
+/// The settings of a probe's class that are needed to record its answer.
+struct AnswerPolicy {
+    late_after_ns: u64,
+    group: u32,
+}
+
 /// The probes that are due together.
 pub(super) struct Batch {
     pub(super) fleet: Arc<Fleet>,
@@ -84,7 +89,7 @@ pub(super) struct Worker {
 /// What the thread owns.
 struct WorkerThread {
     probe: Probe,
-    dialer: Dialer<(DueProbe, ProbePolicy)>,
+    dialer: Dialer<(DueProbe, AnswerPolicy)>,
     recorder: Recorder,
     ended: Vec<EndedConnection>,
     /// When to look at the conntrack table again, and until when it excuses silence.
@@ -225,7 +230,11 @@ impl WorkerThread {
                 Err(io::Error::from_raw_os_error(libc::ETIME))
             } else {
                 let state = self.recorder.observed.target_states.get(due.target);
-                let tag = (*due, class.probe_policy());
+                let policy = AnswerPolicy {
+                    late_after_ns: nanos(class.late_after),
+                    group: class.group,
+                };
+                let tag = (*due, policy);
                 self.dialer.begin_with(priority(state), tag, &request)
             };
             match begun {
@@ -320,7 +329,7 @@ impl Recorder {
     }
 
     /// Records a result as soon as it is known, as the receivers of pongs do.
-    fn record(&self, due: &DueProbe, policy: &ProbePolicy, finding: Finding) {
+    fn record(&self, due: &DueProbe, policy: &AnswerPolicy, finding: Finding) {
         if !self.is_current(due) {
             return;
         }
@@ -336,8 +345,8 @@ impl Recorder {
         match finding.result {
             ConnectionResult::Answered { rtt, .. } => {
                 let is_late = rtt > policy.late_after_ns;
-                let row = &self.observed.table.rows()[due.target];
-                row.record(due.seq, rtt, is_late, HEALTH_UNKNOWN, 0);
+                self.observed
+                    .record_connection(due.target, due.seq, rtt, is_late);
                 self.counters
                     .count(if is_late { Fate::Late } else { Fate::Ok });
                 self.counters.observe(policy.group, rtt);
