@@ -14,6 +14,7 @@ mod client;
 pub mod client_config;
 mod credentials;
 mod error;
+mod followed;
 mod passwords;
 pub mod problem;
 mod proxy;

@@ -6,17 +6,20 @@ use anyhow::Context as _;
 use tokio_rustls::rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, SignatureScheme,
     client::{
+        ResolvesClientCert,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_name,
     },
     crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, ServerName, UnixTime},
     server::ParsedCertificate,
+    sign::CertifiedKey,
 };
 
 use crate::{
     authorities::{Authorities, Chain},
     certificates::{cryptography, read_certificates, read_identity},
+    followed::Followed,
     x509,
 };
 
@@ -47,15 +50,20 @@ impl TlsOptions {
 
     /// Returns a configuration for a client that makes no such connection, without reading any file.
     pub(super) fn unused() -> anyhow::Result<ClientConfig> {
-        let nobody = Trust::File(Arc::new(Authorities::new(Vec::new())));
+        let nobody = Trust::File(Followed::fixed(Authorities::new(Vec::new())));
         Self::default().config(Verifier::new(nobody, None))
     }
 
     /// Reads the authorities.
     pub fn verifier(&self) -> anyhow::Result<Arc<Verifier>> {
-        let trust = match self.ca.as_deref().map(read_certificates).transpose()? {
+        let authorities = self.ca.clone().map(|file| {
+            Followed::read(vec![file.clone()], move || {
+                read_certificates(&file).map(Authorities::new)
+            })
+        });
+        let trust = match authorities.transpose()? {
             _ if self.skips_verification => Trust::Anyone,
-            Some(certificates) => Trust::File(Arc::new(Authorities::new(certificates))),
+            Some(authorities) => Trust::File(authorities),
             None => {
                 // Read now, so that no handshake waits for the disk.
                 Authorities::system();
@@ -75,16 +83,31 @@ impl TlsOptions {
             .with_safe_default_protocol_versions()?
             .dangerous()
             .with_custom_certificate_verifier(verifier);
-        let Some((certificate, key)) = &self.identity else {
+        let Some((certificate, key)) = self.identity.clone() else {
             return Ok(config.with_no_client_auth());
         };
-        let (chain, secret) = read_identity(certificate, key)?;
-        config
-            .with_client_auth_cert(chain, secret)
-            .with_context(|| {
+        let identity = Followed::read(vec![certificate.clone(), key.clone()], move || {
+            let (chain, secret) = read_identity(&certificate, &key)?;
+            CertifiedKey::from_der(chain, secret, &cryptography()).with_context(|| {
                 let (certificate, key) = (certificate.display(), key.display());
                 format!("{key} is not the key of {certificate}")
             })
+        })?;
+        Ok(config.with_client_cert_resolver(Arc::new(identity)))
+    }
+}
+
+impl ResolvesClientCert for Followed<CertifiedKey> {
+    fn resolve(
+        &self,
+        _issuers: &[&[u8]],
+        _schemes: &[SignatureScheme],
+    ) -> Option<Arc<CertifiedKey>> {
+        Some(self.get())
+    }
+
+    fn has_certs(&self) -> bool {
+        true
     }
 }
 
@@ -101,7 +124,7 @@ enum Trust {
     /// The handshake's signature is not checked either: it only proves the possession of a certificate that anyone could have made.
     Anyone,
     System,
-    File(Arc<Authorities>),
+    File(Followed<Authorities>),
 }
 
 /// Verifies servers as rustls does, but for a configured name, or not at all.
@@ -135,7 +158,7 @@ impl Verifier {
         match &self.trust {
             Trust::Anyone => None,
             Trust::System => Some(Authorities::system()),
-            Trust::File(authorities) => Some(authorities.clone()),
+            Trust::File(authorities) => Some(authorities.get()),
         }
     }
 
