@@ -6,13 +6,17 @@ use std::{
 };
 
 use tokio_rustls::rustls::{
-    CertificateError, Error, RootCertStore,
+    CertificateError, Error, OtherError, RootCertStore,
     client::verify_server_cert_signed_by_trust_anchor,
     pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime},
     server::ParsedCertificate,
 };
 
-use crate::x509;
+use crate::{
+    issuers::{self, Issuer},
+    tls::{ExpiredRoot, NeededCertificate},
+    x509,
+};
 
 /// The authorities of the system, which are read when they are needed first. The lock is never held while files are read.
 static SYSTEM: OnceLock<RwLock<Arc<Authorities>>> = OnceLock::new();
@@ -36,8 +40,8 @@ pub fn reload_system_authorities() {
 #[derive(Debug)]
 pub struct Authorities {
     roots: RootCertStore,
-    /// The certificate of each root, and its expiry, s since the Unix epoch.
-    certificates: Vec<(CertificateDer<'static>, u64)>,
+    /// The certificate of each root.
+    certificates: Vec<CertificateDer<'static>>,
 }
 
 /// The certificates that a server has sent, and the algorithms for their signatures.
@@ -53,13 +57,9 @@ impl Authorities {
     pub fn new(mut certificates: Vec<CertificateDer<'static>>) -> Self {
         let mut roots = RootCertStore::empty();
         certificates.retain(|certificate| roots.add(certificate.clone()).is_ok());
-        let certificates = certificates.into_iter().map(|certificate| {
-            let expiry = x509::not_after(&certificate).unwrap_or(u64::MAX);
-            (certificate, expiry)
-        });
         Self {
             roots,
-            certificates: certificates.collect(),
+            certificates,
         }
     }
 
@@ -79,42 +79,92 @@ impl Authorities {
         }
     }
 
-    /// Returns until when a chain that is valid at `now` stays so, s since the Unix epoch. Certificates that it can do without, such
-    /// as an old cross-signature, do not count.
-    pub fn expiry(&self, chain: Chain<'_>, now: UnixTime) -> Option<u64> {
-        let own = x509::not_after(chain.own)?;
-        let ends = chain
+    /// Also checks the dates of the root. rustls ignores them, but OpenSSL and Go do not.
+    pub fn verify_with_root(&self, chain: Chain<'_>, now: UnixTime) -> Result<(), Error> {
+        if self.contains(chain.own) {
+            return verify_trusted(chain.own, now);
+        }
+        let (valid, outdated): (Vec<_>, Vec<_>) = self
+            .roots_for(chain)
+            .partition(|root| is_valid(root.der, now));
+        chain.verify_by(&valid, now).map_err(|error| {
+            let needed = outdated
+                .iter()
+                .filter(|&&root| chain.verify_by(&[root], now).is_ok());
+            let is_self_signed = x509::raw_subject(chain.own) == x509::raw_issuer(chain.own);
+            match (
+                needed.filter_map(|root| x509::not_after(root.der)).max(),
+                error,
+            ) {
+                (Some(not_after), _) => {
+                    CertificateError::Other(OtherError(Arc::new(ExpiredRoot { not_after }))).into()
+                }
+                // `openssl req -x509` sets CA:TRUE, which rustls refuses before it seeks the issuer.
+                (None, Error::InvalidCertificate(CertificateError::Other(_))) if is_self_signed => {
+                    CertificateError::UnknownIssuer.into()
+                }
+                (None, error) => error,
+            }
+        })
+    }
+
+    /// Returns the issuers that a verified chain needs, including its root. Certificates that it
+    /// can do without, such as an old cross-signature, do not count.
+    pub fn needed_issuers<'a>(
+        &'a self,
+        chain: Chain<'a>,
+        now: UnixTime,
+    ) -> Vec<NeededCertificate<'a>> {
+        if self.contains(chain.own) {
+            return Vec::new();
+        }
+        let sent = chain
             .intermediates
             .iter()
-            .filter_map(|der| x509::not_after(der));
-        // Usually there is none, and nothing is verified again.
-        let mut ends: Vec<_> = ends.filter(|&end| end < own).collect();
-        if ends.is_empty() || self.contains(chain.own) {
-            return Some(own);
-        }
-        ends.sort_unstable();
-        let outlived = ends.partition_point(|&end| {
-            let after = unix_time(end + 1).max(now);
-            chain.verify(&self.roots_after(end), after).is_ok()
-        });
-        Some(ends.get(outlived).copied().unwrap_or(own))
+            .map(|der| Issuer { der, anchor: None });
+        let candidates = self
+            .roots_for(chain)
+            .chain(sent)
+            .filter(|issuer| is_valid(issuer.der, now));
+        let needed = issuers::needed(chain, candidates.collect(), now).into_iter();
+        needed
+            .map(|issuer| NeededCertificate {
+                der: issuer.der,
+                is_root: issuer.anchor.is_some(),
+            })
+            .collect()
     }
 
     fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
-        self.certificates
-            .iter()
-            .any(|(known, _)| known == certificate)
+        self.certificates.iter().any(|known| known == certificate)
     }
 
-    /// Returns the roots that expire after `time`. rustls ignores the expiry of a root, but other clients of the server do not.
-    fn roots_after(&self, time: u64) -> RootCertStore {
+    /// Returns the roots that some certificate of a chain names as its issuer.
+    fn roots_for<'a>(&'a self, chain: Chain<'a>) -> impl Iterator<Item = Issuer<'a>> {
+        let sent = chain.intermediates.iter().chain([chain.own]);
+        let names: Vec<_> = sent.map(|der| x509::raw_issuer(der)).collect();
         let roots = self.roots.roots.iter().zip(&self.certificates);
-        let valid = roots.filter(|(_, (_, expiry))| *expiry > time);
-        valid.map(|(root, _)| root.clone()).collect()
+        roots
+            .filter(move |(anchor, _)| names.contains(&&*anchor.subject))
+            .map(|(anchor, der)| Issuer {
+                der,
+                anchor: Some(anchor),
+            })
     }
 }
 
+fn is_valid(der: &[u8], now: UnixTime) -> bool {
+    let (start, end) = (x509::not_before(der), x509::not_after(der));
+    (start.unwrap_or(0)..=end.unwrap_or(u64::MAX)).contains(&now.as_secs())
+}
+
 impl Chain<'_> {
+    /// Verifies the chain by the roots among `issuers`.
+    pub fn verify_by(self, issuers: &[Issuer<'_>], time: UnixTime) -> Result<(), Error> {
+        let roots = issuers.iter().filter_map(|issuer| issuer.anchor.cloned());
+        self.verify(&roots.collect(), time)
+    }
+
     fn verify(self, roots: &RootCertStore, time: UnixTime) -> Result<(), Error> {
         let own = ParsedCertificate::try_from(self.own)?;
         verify_server_cert_signed_by_trust_anchor(

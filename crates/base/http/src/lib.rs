@@ -15,6 +15,7 @@ pub mod client_config;
 mod credentials;
 mod error;
 mod followed;
+mod issuers;
 mod passwords;
 pub mod problem;
 mod proxy;

@@ -51,11 +51,24 @@ impl TlsOptions {
     /// Returns a configuration for a client that makes no such connection, without reading any file.
     pub(super) fn unused() -> anyhow::Result<ClientConfig> {
         let nobody = Trust::File(Followed::fixed(Authorities::new(Vec::new())));
-        Self::default().config(Verifier::new(nobody, None))
+        Self::default().config(Verifier::new(nobody, None).into())
     }
 
     /// Reads the authorities.
     pub fn verifier(&self) -> anyhow::Result<Arc<Verifier>> {
+        self.read_verifier().map(Arc::new)
+    }
+
+    /// Reads the authorities for a probe, which must fail when the server's clients do. Other
+    /// connections outlast their root, so that its expiry does not also stop the page about it.
+    pub fn probe_verifier(&self) -> anyhow::Result<Arc<Verifier>> {
+        Ok(Arc::new(Verifier {
+            checks_root: true,
+            ..self.read_verifier()?
+        }))
+    }
+
+    fn read_verifier(&self) -> anyhow::Result<Verifier> {
         let authorities = self.ca.clone().map(|file| {
             Followed::read(vec![file.clone()], move || {
                 read_certificates(&file).map(Authorities::new)
@@ -118,6 +131,23 @@ impl ResolvesClientCert for Followed<CertifiedKey> {
 )]
 pub struct OutdatedCertificate;
 
+/// The chain needs a root that has expired, or is not valid yet.
+#[derive(Debug, thiserror::Error)]
+#[error("the root certificate has expired or is not valid yet")]
+pub struct ExpiredRoot {
+    /// The end of its validity, s since the Unix epoch.
+    pub not_after: u64,
+}
+
+/// A certificate without which a server would be refused.
+#[derive(Clone, Copy, Debug)]
+pub struct NeededCertificate<'a> {
+    /// The certificate.
+    pub der: &'a [u8],
+    /// Whether it is the trusted authority at the end of the chain.
+    pub is_root: bool,
+}
+
 /// Which servers are accepted.
 #[derive(Debug)]
 enum Trust {
@@ -131,26 +161,47 @@ enum Trust {
 #[derive(Debug)]
 pub struct Verifier {
     trust: Trust,
+    /// Whether the dates of the root count.
+    checks_root: bool,
     name: Option<ServerName<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
-    fn new(trust: Trust, name: Option<ServerName<'static>>) -> Arc<Self> {
-        Arc::new(Self {
+    fn new(trust: Trust, name: Option<ServerName<'static>>) -> Self {
+        Self {
             trust,
+            checks_root: false,
             name,
             algorithms: cryptography().signature_verification_algorithms,
-        })
+        }
     }
 
-    /// Returns when the accepted certificates of a server expire, s since the Unix epoch. Without verification all of them count.
-    pub fn expiry(&self, sent: &[CertificateDer<'_>]) -> Option<u64> {
-        let Some(authorities) = self.authorities() else {
-            return sent.iter().filter_map(|der| x509::not_after(der)).min();
+    /// Describes each certificate that an accepted server needs. Without verification, all that
+    /// it has sent count.
+    pub fn describe_needed<T>(
+        &self,
+        sent: &[CertificateDer<'_>],
+        describe: impl Fn(NeededCertificate<'_>) -> Option<T>,
+    ) -> Vec<T> {
+        let all = sent.iter().map(|der| NeededCertificate {
+            der,
+            is_root: false,
+        });
+        let Some((authorities, (own, intermediates))) = self.authorities().zip(sent.split_first())
+        else {
+            return all.filter_map(describe).collect();
         };
-        let (own, intermediates) = sent.split_first()?;
-        authorities.expiry(self.chain(own, intermediates), UnixTime::now())
+        let issuers = authorities.needed_issuers(self.chain(own, intermediates), UnixTime::now());
+        let own = NeededCertificate {
+            der: own,
+            is_root: false,
+        };
+        issuers
+            .into_iter()
+            .chain([own])
+            .filter_map(describe)
+            .collect()
     }
 
     /// Returns `None` if nothing is verified.
@@ -191,7 +242,12 @@ impl ServerCertVerifier for Verifier {
                 return Err(CertificateError::Other(reason).into());
             }
             let parsed = ParsedCertificate::try_from(certificate)?;
-            authorities.verify(self.chain(certificate, intermediates), now)?;
+            let chain = self.chain(certificate, intermediates);
+            if self.checks_root {
+                authorities.verify_with_root(chain, now)?;
+            } else {
+                authorities.verify(chain, now)?;
+            }
             verify_server_name(&parsed, self.name.as_ref().unwrap_or(host))?;
         }
         Ok(ServerCertVerified::assertion())

@@ -72,6 +72,21 @@ pub fn issuer(der: &[u8]) -> Option<String> {
     }
 }
 
+/// Returns the encoded name of a certificate's subject.
+pub fn raw_subject(der: &[u8]) -> &[u8] {
+    sequence(der, 3).unwrap_or_default()
+}
+
+/// Returns the encoded name of a certificate's issuer.
+pub fn raw_issuer(der: &[u8]) -> &[u8] {
+    sequence(der, 1).unwrap_or_default()
+}
+
+/// Returns the encoded public key of a certificate.
+pub fn raw_key(der: &[u8]) -> &[u8] {
+    sequence(der, 4).unwrap_or_default()
+}
+
 fn attribute(name: &[u8], identifier: &[u8]) -> Option<String> {
     let mut attributes = elements(name).flat_map(|(_, set)| elements(set));
     attributes.find_map(|(_, attribute)| {

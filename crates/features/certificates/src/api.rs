@@ -49,6 +49,7 @@ struct CertificateReport<'a> {
     subject: &'a str,
     issuer: &'a str,
     intermediate: bool,
+    root: bool,
     expires: String,
     days_left: u64,
     state: &'static str,
@@ -75,9 +76,8 @@ async fn list_certificates(
     let reports = list.iter().skip(first).take(limit).map(|served| {
         let certificate = &served.certificate;
         let targets = served
-            .targets
-            .iter()
-            .filter_map(|&key| fleet.target(fleet.find_key(key)?));
+            .targets_in(fleet)
+            .filter_map(|index| fleet.target(index));
         let mut targets: Vec<_> = targets
             .take(NAMED)
             .map(|target| fleet.id_of(target))
@@ -88,10 +88,11 @@ async fn list_certificates(
             subject: &certificate.subject,
             issuer: &certificate.issuer,
             intermediate: certificate.is_intermediate,
+            root: certificate.is_root,
             expires: rfc3339(certificate.expiry * 1_000),
             days_left: certificate.expiry.saturating_sub(time / 1_000) / 86_400,
             state: settings.urgency(certificate, time).name(),
-            target_count: served.targets.len(),
+            target_count: served.target_count(),
             targets,
         }
     });

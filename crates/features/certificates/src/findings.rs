@@ -49,11 +49,7 @@ fn finding(
     time: u64,
 ) -> Finding {
     let (fleet, certificate, kind) = (view.fleet(), &served.certificate, IncidentKind::Certificate);
-    let targets: Vec<_> = served
-        .targets
-        .iter()
-        .filter_map(|&key| fleet.find_key(key))
-        .collect();
+    let targets: Vec<_> = served.targets_in(fleet).collect();
     let named: Vec<_> = targets
         .iter()
         .filter_map(|&target| fleet.target(target))
@@ -105,7 +101,9 @@ fn summary(served: &ServedCertificate, urgency: Urgency, targets: &[&Target]) ->
     };
     format!(
         "{}certificate {}, issued by {}, {} {}{place}",
-        if certificate.is_intermediate {
+        if certificate.is_root {
+            "root "
+        } else if certificate.is_intermediate {
             "intermediate "
         } else {
             ""

@@ -4,8 +4,10 @@
 
 use std::{cmp::Ordering, collections::HashMap, sync::Arc, time::Duration};
 
+use heartprobe_fleet::Fleet;
 use heartprobe_time::Moment;
-use heartprobe_verdicts::connection::Certificate;
+use heartprobe_verdicts::connection::{Certificate, ChainOwner};
+use probe_common::index::TargetIndex;
 
 /// For how many intervals a target must show a later certificate before the earlier one counts as replaced.
 const RENEWAL_INTERVALS: u32 = 12;
@@ -22,6 +24,15 @@ const LONGEST_RENEWAL: Duration = Duration::from_hours(1);
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
 const CLUSTER_WAIT: Duration = Duration::from_secs(3);
 
+/// Returns the key under which one chain of a target is watched, like a target of its own. Version
+/// 0.3.0 finds no target for the key of the redirects, and ignores it.
+pub const fn chain_key(target: u64, owner: ChainOwner) -> u64 {
+    match owner {
+        ChainOwner::Site => target,
+        ChainOwner::Redirects => !target,
+    }
+}
+
 /// What one monitor sees, by the keys of the targets; `None`: the target answers without TLS.
 pub type Sightings = HashMap<u64, Option<Arc<Certificate>>>;
 
@@ -32,10 +43,27 @@ pub type Intervals = HashMap<u64, Duration>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServedCertificate {
     pub certificate: Arc<Certificate>,
-    /// The keys of the targets, sorted.
+    /// The [keys](chain_key) of the chains that have it, sorted.
     pub targets: Vec<u64>,
     /// Whether some monitor still sees it, and its other targets have had time to show it. Only then may an incident open.
     pub is_confirmed: bool,
+}
+
+impl ServedCertificate {
+    /// Returns one key for each target, even if both of its chains have the certificate.
+    fn distinct_keys(&self) -> impl Iterator<Item = u64> {
+        let keys = self.targets.iter().copied();
+        keys.filter(|&key| key < !key || self.targets.binary_search(&!key).is_err())
+    }
+
+    pub fn target_count(&self) -> usize {
+        self.distinct_keys().count()
+    }
+
+    pub fn targets_in(&self, fleet: &Fleet) -> impl Iterator<Item = TargetIndex> {
+        self.distinct_keys()
+            .filter_map(|key| fleet.find_key(key).or_else(|| fleet.find_key(!key)))
+    }
 }
 
 #[derive(Debug, Default)]
@@ -170,6 +198,8 @@ pub mod tests {
             issuer: "Test CA".into(),
             expiry,
             is_intermediate: false,
+            is_root: false,
+            lifetime: None,
         })
     }
 

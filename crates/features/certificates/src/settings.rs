@@ -1,6 +1,6 @@
 //! The key `certificates`.
 
-use std::{fmt, ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{cmp::Reverse, fmt, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use heartprobe_config::section::{Section, SectionSettings};
 use heartprobe_fleet::Fleet;
@@ -18,7 +18,7 @@ pub struct CertificateSettings {
 }
 
 /// How soon a certificate expires.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     Valid,
     Warning,
@@ -49,6 +49,13 @@ impl Default for CertificateSettings {
 }
 
 impl CertificateSettings {
+    /// Returns the most urgent certificate at `time`, and among equals the first to expire.
+    pub fn most_urgent<'a>(&self, chain: &'a [Certificate], time: u64) -> Option<&'a Certificate> {
+        chain
+            .iter()
+            .min_by_key(|one| (Reverse(self.urgency(one, time)), one.expiry))
+    }
+
     /// Judges a certificate at `time`, ms since the Unix epoch.
     pub fn urgency(&self, certificate: &Certificate, time: u64) -> Urgency {
         match Duration::from_secs(certificate.expiry).checked_sub(Duration::from_millis(time)) {

@@ -6,15 +6,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_fleet::{Class, Fleet, HttpQuery};
+use heartprobe_fleet::{Class, Fleet};
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::{clock, supervisor, threads};
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{connection::ChainOwner, verdict::State};
 use probe_common::index::TargetIndex;
 
 use crate::{
     board::CertificateBoard,
-    inventory::{Intervals, Inventory, Sightings},
+    inventory::{Intervals, Inventory, Sightings, chain_key},
     storage::Saver,
 };
 
@@ -24,6 +24,13 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// With very many certificates, the pause is so many times as long as a round.
 const PAUSE: u32 = 50;
 
+struct WatchedChain {
+    target: TargetIndex,
+    owner: ChainOwner,
+    key: u64,
+    interval: Duration,
+}
+
 pub struct Watcher {
     live: Arc<Live>,
     board: Arc<CertificateBoard>,
@@ -31,9 +38,9 @@ pub struct Watcher {
     inventory: Inventory,
     /// The fleet from which the next two fields are derived.
     fleet: Arc<Fleet>,
-    /// The numbers and keys of this monitor's targets that may use TLS.
-    own: Vec<(TargetIndex, u64)>,
-    /// Such targets of all shards.
+    /// The chains of this monitor's targets.
+    own: Vec<WatchedChain>,
+    /// The chains of all shards.
     all: Intervals,
 }
 
@@ -66,11 +73,9 @@ impl Watcher {
         if Arc::ptr_eq(&fleet, &self.fleet) {
             return;
         }
-        self.own = with_tls(&fleet)
-            .map(|(index, key, _)| (index, key))
-            .collect();
-        self.all = with_tls(fleet.whole())
-            .map(|(_, key, interval)| (key, interval))
+        self.own = chains(&fleet).collect();
+        self.all = chains(fleet.whole())
+            .map(|chain| (chain.key, chain.interval))
             .collect();
         // A target is not removed merely because the fleet or its list has not been read yet.
         if !fleet.groups.is_empty() && fleet.unread.is_empty() {
@@ -81,15 +86,24 @@ impl Watcher {
 
     fn collect(&mut self) {
         let observed = &self.live.observed;
-        let own = self.own.iter().filter_map(|&(index, key)| {
+        let (settings, time) = (self.board.settings.load(), clock::unix_millis());
+        let last = self.board.own.load_full();
+        let own = self.own.iter().filter_map(|watched| {
+            let chain = observed.connections.chain(watched.target, watched.owner)?;
             // Another monitor may reach it, and see its renewal.
-            let is_silent = observed.target_states.opinion(index).state == State::Dead;
-            let certificate = observed.connections.certificate(index);
-            let is_known = certificate.is_some() || observed.connections.is_plain(index);
-            (is_known && !is_silent).then_some((key, certificate))
+            let is_silent = observed.target_states.opinion(watched.target).state == State::Dead;
+            if is_silent || chain.is_refused() {
+                return None;
+            }
+            let certificate = settings.most_urgent(&chain.certificates, time);
+            let shown = match last.get(&watched.key) {
+                Some(same) if same.as_deref() == certificate => same.clone(),
+                _ => certificate.cloned().map(Arc::new),
+            };
+            Some((watched.key, shown))
         });
         let own: Sightings = own.collect();
-        if own != **self.board.own.load() {
+        if own != *last {
             self.board.own.store(own.into());
         }
         let now = clock::monotonic();
@@ -103,16 +117,25 @@ impl Watcher {
     }
 }
 
-/// Returns number, key and interval of the targets that may use TLS.
-fn with_tls(fleet: &Fleet) -> impl Iterator<Item = (TargetIndex, u64, Duration)> {
-    let may_use_tls =
-        |class: &Class| class.pinged && class.http.as_ref().is_some_and(HttpQuery::may_use_tls);
-    let targets = fleet.classes.iter().any(may_use_tls).then(|| fleet.iter());
-    targets
-        .into_iter()
-        .flatten()
-        .filter_map(move |(index, target)| {
-            let class = fleet.class_of(target);
-            may_use_tls(class).then(|| (index, fleet.key_of(target), class.interval))
+/// Returns the chains that the targets of a class can have.
+fn owners(class: &Class) -> &'static [ChainOwner] {
+    match class.http.as_ref().filter(|_| class.pinged) {
+        Some(query) if query.redirects.is_some() => &ChainOwner::ALL,
+        Some(query) if query.tls.is_some() => &[ChainOwner::Site],
+        _ => &[],
+    }
+}
+
+fn chains(fleet: &Fleet) -> impl Iterator<Item = WatchedChain> {
+    let has_any = fleet.classes.iter().any(|class| !owners(class).is_empty());
+    let targets = has_any.then(|| fleet.iter()).into_iter().flatten();
+    targets.flat_map(move |(index, target)| {
+        let class = fleet.class_of(target);
+        owners(class).iter().map(move |&owner| WatchedChain {
+            target: index,
+            owner,
+            key: chain_key(fleet.key_of(target), owner),
+            interval: class.interval,
         })
+    })
 }

@@ -2,7 +2,11 @@
 
 use std::{fmt, net::IpAddr, sync::Arc};
 
-use super::{connection::Failure, rejection::RejectionReason, trace::PathEnd};
+use super::{
+    connection::{FailedProbe, Failure},
+    rejection::RejectionReason,
+    trace::PathEnd,
+};
 
 /// The cause of a state, with the figures from the moment when the state began. Services are identified by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +34,7 @@ pub enum Cause {
     /// The host itself says that nothing listens on the port that is pinged.
     PortClosed,
     /// The host lives, but fails its TCP or HTTP probes.
-    Failed(Failure),
+    Failed(FailedProbe),
     /// This many pings were missed in a row, but beats of the named service arrive.
     PingsBlocked(u32, Arc<str>),
     /// The host is alive, but the named service is dead.
@@ -133,7 +137,7 @@ impl Cause {
             Self::TooFewJudge(some, all) => (25, two(some, all)),
             Self::Renamed => (26, 0),
             Self::MassFailure(_) => (27, 0),
-            Self::Failed(failure) => (28, failure.to_number().into()),
+            Self::Failed(ref failed) => (28, failed.failure.to_number().into()),
             Self::Traced(ref traced) => return traced.0.to_bits(),
         };
         u64::from(figure.min(Self::MOST)) << Self::KIND_BITS | cause
@@ -176,7 +180,8 @@ impl Cause {
             25 => Self::TooFewJudge((figure >> 8) as u8, figure as u8),
             26 => Self::Renamed,
             27 => Self::MassFailure(Arc::default()),
-            28 => Failure::from_number(figure as u16).map_or(Self::PortClosed, Self::Failed),
+            28 => Failure::from_number(figure as u16)
+                .map_or(Self::PortClosed, |failure| Self::Failed(failure.into())),
             _ => Self::NoResult,
         }
     }
@@ -290,8 +295,8 @@ mod tests {
             Cause::KnownAlive,
             Cause::RestartAnnounced,
             Cause::PortClosed,
-            Cause::Failed(Failure::Refused),
-            Cause::Failed(Failure::Status(999)),
+            Cause::Failed(Failure::Refused.into()),
+            Cause::Failed(Failure::Status(999).into()),
             Cause::Behind(Arc::default()),
             Cause::MassFailure(Arc::default()),
             Cause::Rejected(8_191, RejectionReason::Other, None),

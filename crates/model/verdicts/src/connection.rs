@@ -2,7 +2,7 @@
 
 mod head;
 
-use std::{fmt, net::IpAddr};
+use std::{fmt, net::IpAddr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
@@ -42,7 +42,7 @@ impl ConnectionResult {
     }
 }
 
-/// The certificate that expires first among those that a server needs. It is saved on disk, and sent to other monitors.
+/// A certificate that a server needs. It is saved on disk, and sent to other monitors.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
     /// The first eight bytes of its SHA-256 fingerprint.
@@ -55,6 +55,68 @@ pub struct Certificate {
     pub expiry: u64,
     /// Whether it belongs to an authority in the server's chain, and not to the server.
     pub is_intermediate: bool,
+    /// Whether that authority is the root, from `ca_file` or the system.
+    #[serde(default)]
+    pub is_root: bool,
+    /// The length of its validity, s. Version 0.3.0 neither saves nor sends it.
+    pub lifetime: Option<u64>,
+}
+
+/// The certificates that a server needs. The default stands for a server without TLS.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CertificateChain {
+    /// When the first certificate expires, s since the Unix epoch.
+    pub expiry: Option<u64>,
+    /// Empty if the chain was refused.
+    pub certificates: Vec<Certificate>,
+}
+
+impl CertificateChain {
+    /// Returns whether only its expiry is known, because it had expired.
+    pub const fn is_refused(&self) -> bool {
+        self.expiry.is_some() && self.certificates.is_empty()
+    }
+}
+
+/// The two chains of a target, which are watched separately so that neither hides the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChainOwner {
+    /// The first server of a probe that speaks TLS.
+    Site,
+    /// All servers that redirects lead to after that one.
+    Redirects,
+}
+
+impl ChainOwner {
+    /// Both, in the order of their numbers.
+    pub const ALL: [Self; 2] = [Self::Site, Self::Redirects];
+}
+
+/// A failure, and where it happened.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedProbe {
+    /// What went wrong.
+    pub failure: Failure,
+    /// Scheme, host and port of the last redirect, if there was one.
+    pub redirected_to: Option<Arc<str>>,
+}
+
+impl From<Failure> for FailedProbe {
+    fn from(failure: Failure) -> Self {
+        Self {
+            failure,
+            redirected_to: None,
+        }
+    }
+}
+
+impl fmt::Display for FailedProbe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.redirected_to {
+            Some(server) => write!(f, "{}; the last redirect led to {server}", self.failure),
+            None => self.failure.fmt(f),
+        }
+    }
 }
 
 /// How a host that lives failed a probe.
@@ -104,13 +166,23 @@ pub enum Failure {
     RedirectName,
     /// It redirects to a server that accepts no connection.
     RedirectUnreachable,
+    /// The trusted root that its chain needs has expired, or is not valid yet.
+    RootExpired,
+    /// A certificate of its chain is signed by ECDSA with SHA-512.
+    EcdsaWithSha512,
+    /// A certificate of its chain has another signature that cannot be verified.
+    SignatureUnsupported,
+    /// A certificate of its chain has a critical extension that is not supported.
+    CriticalExtension,
+    /// Its own certificate is marked as an authority's.
+    AuthorityAsServer,
     /// A status that `valid_status_codes` does not have.
     Status(u16),
 }
 
 impl Failure {
     /// All but statuses. Their positions are saved on disk: add new ones at the end.
-    const NUMBERED: [Self; 22] = [
+    const NUMBERED: [Self; 27] = [
         Self::Refused,
         Self::Closed,
         Self::Timeout,
@@ -133,6 +205,11 @@ impl Failure {
         Self::RedirectInvalid,
         Self::RedirectName,
         Self::RedirectUnreachable,
+        Self::RootExpired,
+        Self::EcdsaWithSha512,
+        Self::SignatureUnsupported,
+        Self::CriticalExtension,
+        Self::AuthorityAsServer,
     ];
 
     /// Encodes the failure. An HTTP status is its own number, and all other failures are below 100.
@@ -185,6 +262,22 @@ impl fmt::Display for Failure {
             Self::RedirectInvalid => "redirected to an invalid URL, or to a loopback or link-local address",
             Self::RedirectName => "redirected to a name that has no address",
             Self::RedirectUnreachable => "redirected to a server that accepts no connection",
+            Self::RootExpired => "the root certificate has expired or is not valid yet",
+            Self::EcdsaWithSha512 => {
+                "heartprobe cannot verify a certificate that is signed by ECDSA with SHA-512: sign it with SHA-384, or set \
+                 insecure_skip_verify"
+            }
+            Self::SignatureUnsupported => {
+                "heartprobe cannot verify the algorithm that has signed a certificate, such as SHA-1, P-521 or Ed448: replace \
+                 it, or set insecure_skip_verify"
+            }
+            Self::CriticalExtension => {
+                "heartprobe cannot verify a critical extension of a certificate, such as its policies: make the extension \
+                 non-critical, or set insecure_skip_verify"
+            }
+            Self::AuthorityAsServer => {
+                "heartprobe cannot verify a server's certificate that has CA:TRUE: issue it with CA:FALSE, or add it to ca_file"
+            }
             Self::Status(status) => return write!(f, "HTTP status {status}"),
         })
     }

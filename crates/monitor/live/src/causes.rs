@@ -5,7 +5,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use heartprobe_verdicts::cause::Cause;
+use heartprobe_verdicts::{cause::Cause, connection::FailedProbe};
 use probe_common::index::TargetIndex;
 
 /// The detailed causes by target. Only the publisher writes them.
@@ -18,6 +18,10 @@ impl Causes {
         match cause {
             Cause::ReachedFrom(_)
             | Cause::Rejected(..)
+            | Cause::Failed(FailedProbe {
+                redirected_to: Some(_),
+                ..
+            })
             | Cause::Behind(_)
             | Cause::MassFailure(_)
             | Cause::Traced(_) => self.lock().insert(target, cause.clone()),

@@ -109,7 +109,7 @@ pub fn cause_with_service(
     };
     // Votes carry no cause, and these probes also fail on an open port.
     match (cause, probe) {
-        (Cause::PortClosed, Probe::Tls | Probe::Http) => Cause::Failed(Failure::Elsewhere),
+        (Cause::PortClosed, Probe::Tls | Probe::Http) => Cause::Failed(Failure::Elsewhere.into()),
         (cause, _) => cause,
     }
 }

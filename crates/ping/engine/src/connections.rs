@@ -2,6 +2,7 @@
 //! so that no TLS handshake delays a TCP probe, and neither delays a ping. A fleet without them starts none.
 
 mod attempt;
+mod chains;
 mod dialer;
 mod exchange;
 mod redirects;

@@ -4,7 +4,10 @@ use std::net::SocketAddr;
 
 use heartprobe_rows::{engine::EndedConnection, in_flight::PingInFlight, rejections::RejectedPing};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{connection::ConnectionResult, rejection::RejectionReason};
+use heartprobe_verdicts::{
+    connection::{ConnectionResult, FailedProbe},
+    rejection::RejectionReason,
+};
 use probe_common::row::Row;
 
 use super::{Prober, address, send::PingReason};
@@ -17,6 +20,7 @@ impl Prober {
             seq,
             at,
             result,
+            redirected_to,
         } = ended;
         let is_retry = self.pings.retried_connections.remove(&(target, seq));
         let observed = self.observed.clone();
@@ -38,7 +42,11 @@ impl Prober {
             ConnectionResult::Failed(failure) => (Some(RejectionReason::Port), host, Some(failure)),
         };
         if let Some(failure) = failure {
-            observed.connections.set_failure(target, failure);
+            let failed = FailedProbe {
+                failure,
+                redirected_to,
+            };
+            observed.connections.set_failure(target, failed);
         }
         if let Some(reason) = reason {
             let proves_life = failure.is_some();

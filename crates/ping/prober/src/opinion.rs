@@ -109,7 +109,8 @@ impl Prober {
             && missed > 0
             && let Some(failure) = rejection.and_then(|ping| ping.failure)
         {
-            return Cause::Failed(failure);
+            let failed = self.observed.connections.failure(target);
+            return Cause::Failed(failed.unwrap_or_else(|| failure.into()));
         }
         match state {
             State::Pending => Cause::NoResult,

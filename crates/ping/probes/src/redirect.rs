@@ -1,6 +1,9 @@
 //! Where a redirect leads, and what the next request may carry.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
 use heartprobe_fleet::HttpQuery;
 use heartprobe_values::address;
@@ -9,6 +12,9 @@ use url::{Host, Position, Url};
 
 /// How many redirects a probe follows.
 pub const MOST_REDIRECTS: u8 = 10;
+
+/// The longest origin in a message, bytes. The server chooses this text.
+const MAX_ORIGIN: usize = 100;
 
 /// The configured headers that other hosts get. Any other one may be a credential.
 const PUBLIC_HEADERS: [&str; 3] = ["user-agent", "accept", "accept-language"];
@@ -22,6 +28,8 @@ pub struct Redirect {
     pub server: Server,
     /// Its port.
     pub port: u16,
+    /// Scheme, host and port, for messages. Path and query may be secrets.
+    pub origin: Arc<str>,
 }
 
 /// The server that a redirect leads to.
@@ -62,7 +70,9 @@ impl Redirect {
             redirects: Some(tls),
             ..query.clone()
         };
+        let origin = url.origin().ascii_serialization();
         Some(Self {
+            origin: origin[..origin.floor_char_boundary(MAX_ORIGIN)].into(),
             query: query.with_host(&url[Position::BeforeHost..Position::AfterPort]),
             server: match url.host()? {
                 _ if is_same_host => Server::Address(from.ip()),
@@ -94,8 +104,6 @@ pub fn check_destination(from: IpAddr, to: IpAddr) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use heartprobe_fleet::{RedirectTls, TlsHandle};
 
     use super::*;

@@ -8,19 +8,23 @@ use std::{
 use heartprobe_fleet::TlsHandle;
 use heartprobe_http::{
     TlsOptions, first_dns_name,
-    tls::{OutdatedCertificate, Verifier},
+    tls::{ExpiredRoot, NeededCertificate, OutdatedCertificate, Verifier},
     x509,
 };
 use heartprobe_values::is_invisible;
-use heartprobe_verdicts::connection::{Certificate, Failure};
+use heartprobe_verdicts::connection::{Certificate, CertificateChain, Failure};
 use tokio_rustls::rustls::{
-    AlertDescription, CertificateError, ClientConfig, PeerIncompatible, client::Resumption,
-    pki_types::ServerName,
+    AlertDescription, CertificateError, ClientConfig, PeerIncompatible,
+    client::Resumption,
+    pki_types::{ServerName, alg_id},
 };
 pub use tokio_rustls::rustls::{ClientConnection, Error as TlsError};
 
 /// The longest subject or issuer, in characters. Both end up in labels and messages.
 const LONGEST_NAME: usize = 100;
+
+/// How many certificates of one server are kept.
+const MAX_CERTIFICATES: usize = 8;
 
 /// The settings of probes without `tls_config`.
 static SYSTEM: LazyLock<Result<TlsHandle, SystemTlsError>> =
@@ -45,7 +49,7 @@ struct ProbeTls {
 /// # Errors
 /// If a file cannot be read, or does not hold what it should.
 pub fn load(options: &TlsOptions) -> anyhow::Result<TlsHandle> {
-    let verifier = options.verifier()?;
+    let verifier = options.probe_verifier()?;
     let mut config = options.config(verifier.clone())?;
     // A resumed session shows no certificate, so it would outlast its renewal and its expiry.
     config.resumption = Resumption::disabled();
@@ -105,13 +109,21 @@ pub fn failure(session: &ClientConnection, error: &TlsError) -> Failure {
             C::Other(reason) if reason.0.is::<OutdatedCertificate>() => {
                 Failure::CertificateUnsupported
             }
-            // rustls checks this before the issuer, and has no variant for it. It is what `openssl req -x509` makes.
-            C::Other(reason) if reason.to_string() == "CaUsedAsEndEntity" => {
-                Failure::CertificateUntrusted
-            }
+            C::Other(reason) if reason.0.is::<ExpiredRoot>() => Failure::RootExpired,
+            // rustls has no variants for these errors of its verifier.
+            C::Other(reason) => match &*reason.to_string() {
+                "CaUsedAsEndEntity" => Failure::AuthorityAsServer,
+                "UnsupportedCriticalExtension" => Failure::CriticalExtension,
+                "UnsupportedCertVersion" => Failure::CertificateUnsupported,
+                _ => Failure::CertificateInvalid,
+            },
+            C::UnsupportedSignatureAlgorithmContext {
+                signature_algorithm_id: id,
+                ..
+            } if id[..] == *alg_id::ECDSA_SHA512 => Failure::EcdsaWithSha512,
             C::UnsupportedSignatureAlgorithmContext { .. }
             | C::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-                Failure::CertificateUnsupported
+                Failure::SignatureUnsupported
             }
             _ => Failure::CertificateInvalid,
         },
@@ -135,31 +147,42 @@ pub fn failure(session: &ClientConnection, error: &TlsError) -> Failure {
     }
 }
 
-/// Returns when the server's chain of certificates expires, s since the Unix epoch. Of those that were refused with `error`, it is
-/// known only if they have expired.
-pub fn expiry(
+/// Returns the certificates that the server needs. Of a chain that was refused with `error`, only
+/// the expiry is known, and only if that is the reason.
+pub fn chain(
     tls: &TlsHandle,
     session: &ClientConnection,
     error: Option<&TlsError>,
-) -> Option<u64> {
-    if let Some(TlsError::InvalidCertificate(CertificateError::ExpiredContext {
-        not_after, ..
-    })) = error
-    {
-        return Some(not_after.as_secs());
+) -> Option<CertificateChain> {
+    if let Some(TlsError::InvalidCertificate(error)) = error {
+        let expiry = match error {
+            CertificateError::ExpiredContext { not_after, .. } => not_after.as_secs(),
+            CertificateError::Other(reason) => reason.0.downcast_ref::<ExpiredRoot>()?.not_after,
+            _ => return None,
+        };
+        return Some(CertificateChain {
+            expiry: Some(expiry),
+            certificates: Vec::new(),
+        });
     }
     let verifier = &tls.0.downcast_ref::<ProbeTls>()?.verifier;
-    verifier.expiry(session.peer_certificates()?)
+    let sent = session.peer_certificates()?;
+    let mut certificates = verifier.describe_needed(sent, |needed| describe(needed, sent.first()?));
+    // Some authorities end all that they issue together with their own certificate, which is then
+    // the one to replace.
+    certificates.sort_by_key(|one| (one.expiry, !one.is_root, !one.is_intermediate));
+    certificates.truncate(MAX_CERTIFICATES);
+    certificates.shrink_to_fit();
+    Some(CertificateChain {
+        expiry: Some(certificates.first()?.expiry),
+        certificates,
+    })
 }
 
-/// Describes the server's certificate that has this [`expiry`], unless the chain was refused.
-pub fn certificate(session: &ClientConnection, expiry: u64) -> Option<Certificate> {
-    let chain = session.peer_certificates()?;
-    // Some authorities end all that they issue together with their own certificate, which is then the one to replace.
-    let position = chain
-        .iter()
-        .rposition(|der| x509::not_after(der) == Some(expiry))?;
-    let der = &chain[position];
+/// Describes a certificate in the chain of the server's `own` one.
+fn describe(needed: NeededCertificate<'_>, own: &[u8]) -> Option<Certificate> {
+    let NeededCertificate { der, is_root } = needed;
+    let expiry = x509::not_after(der)?;
     let shown = |name: Option<String>| {
         let name = name.unwrap_or_else(|| "unnamed".to_owned());
         name.chars()
@@ -172,6 +195,8 @@ pub fn certificate(session: &ClientConnection, expiry: u64) -> Option<Certificat
         subject: shown(x509::subject(der).or_else(|| first_dns_name(der))),
         issuer: shown(x509::issuer(der)),
         expiry,
-        is_intermediate: *der != chain[0],
+        is_intermediate: der != own,
+        is_root,
+        lifetime: x509::not_before(der).and_then(|start| expiry.checked_sub(start)),
     })
 }

@@ -1,6 +1,6 @@
 //! The interface between a prober and its engines. It is defined here so that the prober builds without eBPF.
 
-use std::{io, net::SocketAddr};
+use std::{io, net::SocketAddr, sync::Arc};
 
 use heartprobe_time::Moment;
 use heartprobe_verdicts::connection::ConnectionResult;
@@ -62,7 +62,7 @@ pub trait Engine {
 }
 
 /// A TCP or HTTP probe that is ready to be judged. An answer is already in its row.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndedConnection {
     /// Its target.
     pub target: TargetIndex,
@@ -72,6 +72,8 @@ pub struct EndedConnection {
     pub at: Moment,
     /// What became of it.
     pub result: ConnectionResult,
+    /// The server of its last redirect.
+    pub redirected_to: Option<Arc<str>>,
 }
 
 /// What a witness reports.

@@ -9,7 +9,7 @@ use heartprobe_engine::{ConnectionRequest, Dialer, Finding};
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use heartprobe_values::egress::Egress;
-use heartprobe_verdicts::connection::ConnectionResult;
+use heartprobe_verdicts::connection::{ConnectionResult, FailedProbe};
 
 use super::{
     PingLoop,
@@ -101,22 +101,15 @@ impl<W: Write> Connector<W> {
             is_printed.set(true);
             findings.push((*number, *seq, finding));
         })?;
-        while let Some(((number, seq, is_printed), result)) = dialer.pop_ended() {
+        while let Some(((number, seq, is_printed), finding)) = dialer.pop_ended() {
             if !is_printed.get() {
-                findings.push((
-                    number,
-                    seq,
-                    Finding {
-                        result,
-                        certificate_expiry: None,
-                        certificate: None,
-                    },
-                ));
+                findings.push((number, seq, finding));
             }
         }
         for (number, seq, finding) in findings {
-            let line = count(&mut self.hosts[number], seq, finding.result);
-            let expiry = finding.certificate_expiry.map(|expiry| {
+            let line = count(&mut self.hosts[number], seq, &finding);
+            let chains = finding.chains.iter().flatten();
+            let expiry = chains.filter_map(|chain| chain.expiry).min().map(|expiry| {
                 // The year 9999 is the last that a certificate can have, and that can be printed.
                 let time = UNIX_EPOCH + Duration::from_secs(expiry);
                 format!(
@@ -138,9 +131,9 @@ impl<W: Write> Connector<W> {
 }
 
 /// Counts a result for its host, and returns its line.
-fn count(host: &mut PingedHost, seq: u32, result: ConnectionResult) -> String {
+fn count(host: &mut PingedHost, seq: u32, finding: &Finding) -> String {
     let shown = host.shown();
-    let result = result.for_host(host.address.ip());
+    let result = finding.result.for_host(host.address.ip());
     match result {
         ConnectionResult::Answered { rtt, .. } => host.times.push(rtt),
         ConnectionResult::Failed(_) => host.failed += 1,
@@ -155,7 +148,13 @@ fn count(host: &mut PingedHost, seq: u32, result: ConnectionResult) -> String {
             );
             format!("{what} {shown}: seq={seq} rtt={:.3} ms", rtt as f64 / 1e6)
         }
-        ConnectionResult::Failed(failure) => format!("from {shown}: seq={seq} {failure}"),
+        ConnectionResult::Failed(failure) => {
+            let failed = FailedProbe {
+                failure,
+                redirected_to: finding.redirected_to.clone(),
+            };
+            format!("from {shown}: seq={seq} {failed}")
+        }
         ConnectionResult::Rejected(reason, by) => {
             let by = by.map_or_else(|| "this machine".to_owned(), |by| by.to_string());
             format!(

@@ -16,8 +16,8 @@ const DATE = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle
 
 const page = document.querySelector('#page');
 
-/** @typedef {{ subject: string, issuer: string, intermediate: boolean, fingerprint: string, expires: string, days_left: number,
- *     state: string, target_count: number, targets: { group: string, target: string }[] }} Certificate */
+/** @typedef {{ subject: string, issuer: string, intermediate: boolean, root: boolean, fingerprint: string, expires: string,
+ *     days_left: number, state: string, target_count: number, targets: { group: string, target: string }[] }} Certificate */
 
 /**
  * Asks for the certificates that expire next.
@@ -48,7 +48,8 @@ export function show({ certificates, total }) {
  */
 function row(certificate) {
     const { state, subject, issuer, intermediate, fingerprint } = certificate;
-    const name = element('span', { title: `SHA-256 ${fingerprint}…` }, intermediate ? `${subject} (intermediate)` : subject);
+    const role = certificate.root ? 'root' : 'intermediate';
+    const name = element('span', { title: `SHA-256 ${fingerprint}…` }, intermediate ? `${subject} (${role})` : subject);
     return [stateMark(COLOURS[state], state), name, expiry(certificate), issuer, targetLinks(certificate)];
 }
 

@@ -30,7 +30,7 @@ fn zombie_names_the_service_that_is_dead_now() {
     let zombie = verdict(State::Zombie, silent(""), 5);
     assert_eq!(
         [Probe::Tcp, Probe::Http].map(|probe| cause_with_service(zombie, probe, [].into_iter())),
-        [Cause::PortClosed, Cause::Failed(Failure::Elsewhere)]
+        [Cause::PortClosed, Cause::Failed(Failure::Elsewhere.into())]
     );
 }
 

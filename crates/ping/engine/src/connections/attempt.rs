@@ -1,6 +1,6 @@
 //! One TCP or HTTP probe, from its SYN to its result.
 
-use std::{io, net::SocketAddr, time::Duration};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use heartprobe_fleet::HttpQuery;
 use heartprobe_net::tcp::{ConnectOptions, Connection, Handshake, Poller};
@@ -8,11 +8,11 @@ use heartprobe_probes::{answer::Answer, names::RedirectNames};
 use heartprobe_time::nanos;
 use heartprobe_values::egress::Egress;
 use heartprobe_verdicts::{
-    connection::{Certificate, ConnectionResult, Failure},
+    connection::{CertificateChain, ConnectionResult, Failure},
     rejection::RejectionReason,
 };
 
-use super::{exchange::Exchange, redirects::Redirects};
+use super::{chains::Chains, exchange::Exchange, redirects::Redirects};
 use crate::socket::rejected;
 
 /// When Linux first retransmits a SYN.
@@ -57,10 +57,20 @@ impl ConnectionRequest<'_> {
 pub struct Finding {
     /// Its result.
     pub result: ConnectionResult,
-    /// When the server's certificate expires, s since the Unix epoch.
-    pub certificate_expiry: Option<u64>,
-    /// That certificate, unless it was refused.
-    pub certificate: Option<Box<Certificate>>,
+    /// The server of its last redirect.
+    pub redirected_to: Option<Arc<str>>,
+    /// The chains that it has found out, by their `ChainOwner`.
+    pub chains: [Option<CertificateChain>; 2],
+}
+
+impl Finding {
+    pub(super) const fn new(result: ConnectionResult, redirected_to: Option<Arc<str>>) -> Self {
+        Self {
+            result,
+            redirected_to,
+            chains: [None, None],
+        }
+    }
 }
 
 /// The age of a probe, ns.
@@ -80,9 +90,8 @@ pub(super) struct Attempt {
     exchange: Option<Box<Exchange>>,
     /// Set if redirects are followed.
     redirects: Option<Box<Redirects>>,
-    /// The earliest expiry among the servers so far, and its certificate.
-    certificate_expiry: Option<u64>,
-    certificate: Option<Box<Certificate>>,
+    /// Set if a server may speak TLS.
+    chains: Option<Box<Chains>>,
     is_connected: bool,
     has_result: bool,
     /// Whether the socket has had an error, or a repeated SYN, which Linux before 5.6 would count for its next connection, too.
@@ -124,8 +133,10 @@ impl Attempt {
                         request.traffic_class,
                     ))
                 }),
-            certificate_expiry: None,
-            certificate: None,
+            chains: request
+                .http
+                .filter(|query| query.may_use_tls())
+                .map(|_| Box::default()),
             is_connected: false,
             has_result: false,
             is_used_up: false,
@@ -166,7 +177,15 @@ impl Attempt {
         Some(self.conclude(result))
     }
 
-    /// Returns whether it waits for [`Self::follow_redirect`].
+    /// Returns whether [`Self::follow_redirect`] must be called, even without an event.
+    pub(super) fn needs_polling(&self) -> bool {
+        let is_connecting = !self.is_connected && !self.has_result;
+        self.redirects.as_ref().is_some_and(|redirects| {
+            redirects.is_pending() || is_connecting && redirects.has_untried_address()
+        })
+    }
+
+    /// Returns whether it waits for the address of a redirect.
     pub(super) fn has_pending_redirect(&self) -> bool {
         self.redirects
             .as_ref()
@@ -187,8 +206,12 @@ impl Attempt {
         descriptors: i32,
         poller: &Poller,
         token: u64,
+        elapsed: Elapsed,
     ) -> Option<Finding> {
-        let next = self.redirects.as_mut()?.connect(names, descriptors)?;
+        let next = self
+            .redirects
+            .as_mut()?
+            .connect(names, descriptors, elapsed)?;
         self.is_connected = false;
         let result = match next {
             Ok((connection, exchange)) if poller.add(&connection, token).is_ok() => {
@@ -203,17 +226,28 @@ impl Attempt {
 
     fn conclude(&mut self, result: ConnectionResult) -> Finding {
         self.has_result = true;
-        // A probe that ends halfway has not seen the certificates of the remaining servers.
-        let has_seen_all = !self.is_redirected()
-            || matches!(
-                result,
-                ConnectionResult::Answered { .. }
-                    | ConnectionResult::Failed(Failure::CertificateExpired)
-            );
-        Finding {
+        let mut finding = Finding::new(
             result,
-            certificate_expiry: self.certificate_expiry.filter(|_| has_seen_all),
-            certificate: self.certificate.take().filter(|_| has_seen_all),
+            self.redirects.as_deref().and_then(Redirects::origin),
+        );
+        if let Some(chains) = self.chains.take() {
+            let is_answered = matches!(result, ConnectionResult::Answered { .. });
+            finding.chains = chains.finish(is_answered, self.redirects.is_some());
+        }
+        finding
+    }
+
+    /// Returns the finding of a probe that has no result at its timeout.
+    pub(super) fn expire(mut self, elapsed: Elapsed) -> Finding {
+        self.collect_chain();
+        self.conclude(self.timed_out(elapsed))
+    }
+
+    fn collect_chain(&mut self) {
+        if let Some(chains) = &mut self.chains
+            && let Some(chain) = self.exchange.as_deref_mut().and_then(Exchange::take_chain)
+        {
+            chains.add(chain);
         }
     }
 
@@ -228,6 +262,12 @@ impl Attempt {
                 .then(|| refusal(&self.connection, self.to))
                 .flatten()
             {
+                if let Some(redirects) = &mut self.redirects
+                    && redirects.has_untried_address()
+                {
+                    redirects.skip_address();
+                    return None;
+                }
                 return Some(self.unreached(refusal));
             }
             if self.is_with_itself() {
@@ -245,18 +285,12 @@ impl Attempt {
             });
         };
         let answer = exchange.advance(self.connection.stream(), buffer)?;
-        if let Some(expiry) = exchange.certificate_expiry()
-            && self
-                .certificate_expiry
-                .is_none_or(|earliest| expiry < earliest)
-        {
-            self.certificate_expiry = Some(expiry);
-            self.certificate = exchange.certificate().map(Box::new);
-        }
+        self.collect_chain();
         let status = match answer {
             Ok(Answer::Good(status)) => status,
             Ok(Answer::Redirect(location)) => {
-                let pushed = self.redirects.as_mut()?.push(exchange.redirect(&location));
+                let redirect = self.exchange.as_ref()?.redirect(&location);
+                let pushed = self.redirects.as_mut()?.push(redirect);
                 return pushed.err().map(ConnectionResult::Failed);
             }
             // The server may have given up waiting for the request.
@@ -307,7 +341,7 @@ impl Attempt {
     }
 
     /// Returns the result if there is none at the timeout.
-    pub(super) fn timed_out(&self, elapsed: Elapsed) -> ConnectionResult {
+    fn timed_out(&self, elapsed: Elapsed) -> ConnectionResult {
         let has_answered = self.is_connected || self.is_redirected();
         // Neither a stall nor the monitor's DNS is the fault of the target.
         if has_answered && elapsed.is_stalled() || self.has_pending_redirect() {

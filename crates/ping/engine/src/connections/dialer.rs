@@ -1,6 +1,6 @@
 //! Many connections at once on one thread, each until its timeout.
 
-use std::{collections::VecDeque, io, time::Duration};
+use std::{collections::VecDeque, io, sync::Arc, time::Duration};
 
 use heartprobe_net::{
     tcp::{Connection, Poller},
@@ -56,7 +56,7 @@ pub struct Dialer<T> {
     cut_short: u64,
     /// Sockets without a connection or a port. They are closed when no probe is in flight.
     spares: Vec<(SocketKind, Connection)>,
-    /// The tokens of the probes that wait for the address of a redirect.
+    /// The tokens of the probes that wait for the address of a redirect, or may try its next one.
     resolving: Vec<u64>,
     names: RedirectNames,
     /// When it last looked for changes.
@@ -83,6 +83,7 @@ struct Entry<T> {
     /// `None` once the socket is closed.
     attempt: Option<Attempt>,
     result: Option<ConnectionResult>,
+    redirected_to: Option<Arc<str>>,
     yields: bool,
 }
 
@@ -188,6 +189,7 @@ impl<T> Dialer<T> {
             stalled,
             attempt,
             result: None,
+            redirected_to: None,
             yields,
         });
         self.open += 1;
@@ -252,7 +254,9 @@ impl<T> Dialer<T> {
             self.poller.changes()?
         };
         let now = self.account();
-        let resolving = std::mem::take(&mut self.resolving);
+        let mut resolving = std::mem::take(&mut self.resolving);
+        resolving.sort_unstable();
+        resolving.dedup();
         let retries = resolving.into_iter().map(|token| (token, None));
         let events = changes
             .iter()
@@ -274,14 +278,20 @@ impl<T> Dialer<T> {
                 }
                 finding = attempt.advance(has_error, elapsed, &mut self.buffer);
             }
-            if attempt.has_pending_redirect() {
-                finding =
-                    attempt.follow_redirect(&mut self.names, self.descriptors, &self.poller, token);
+            if attempt.needs_polling() {
+                finding = attempt.follow_redirect(
+                    &mut self.names,
+                    self.descriptors,
+                    &self.poller,
+                    token,
+                    elapsed,
+                );
                 self.resolving
-                    .extend(attempt.has_pending_redirect().then_some(token));
+                    .extend(attempt.needs_polling().then_some(token));
             }
             if let Some(finding) = finding {
                 entry.result = Some(finding.result);
+                entry.redirected_to.clone_from(&finding.redirected_to);
                 found(&entry.tag, finding);
             }
             if let Some(over) = entry.attempt.take_if(|attempt| attempt.is_over()) {
@@ -295,8 +305,9 @@ impl<T> Dialer<T> {
         Ok(!changes.is_empty())
     }
 
-    /// Removes and returns a connection whose timeout had ended at the last [`Self::advance`], with its result.
-    pub fn pop_ended(&mut self) -> Option<(T, ConnectionResult)> {
+    /// Removes and returns a connection whose timeout had ended at the last [`Self::advance`], with its finding.
+    /// That repeats no certificates which were reported before.
+    pub fn pop_ended(&mut self) -> Option<(T, Finding)> {
         let (entry, timeout) = self.queues.iter_mut().find_map(|queue| {
             let entry = queue
                 .entries
@@ -312,10 +323,12 @@ impl<T> Dialer<T> {
             self.spares.clear();
         }
         let elapsed = entry.elapsed(self.looked, self.stalled, timeout);
-        let result = entry
-            .result
-            .or_else(|| Some(entry.attempt?.timed_out(elapsed)));
-        Some((entry.tag, result.unwrap_or(ConnectionResult::Unsent)))
+        let finding = match (entry.result, entry.attempt) {
+            (Some(result), _) => Finding::new(result, entry.redirected_to),
+            (None, Some(attempt)) => attempt.expire(elapsed),
+            (None, None) => Finding::new(ConnectionResult::Unsent, None),
+        };
+        Some((entry.tag, finding))
     }
 
     /// Returns when the next timeout ends.

@@ -12,7 +12,7 @@ use heartprobe_probes::{
     tls as probe_tls,
     tls::{ClientConnection, TlsError},
 };
-use heartprobe_verdicts::connection::{Certificate, Failure, HeadReader};
+use heartprobe_verdicts::connection::{CertificateChain, Failure, HeadReader};
 
 /// How much is read at most, with certificates, headers and body. A short body is read to its end only so that the server logs no
 /// broken connection.
@@ -35,7 +35,7 @@ pub(super) struct Exchange {
     result: Option<Result<Answer, Failure>>,
     received: usize,
     is_over: bool,
-    certificate_expiry: Option<u64>,
+    chain: Option<CertificateChain>,
 }
 
 /// Why nothing more is read.
@@ -58,7 +58,7 @@ impl Exchange {
             result: None,
             received: 0,
             is_over: false,
-            certificate_expiry: None,
+            chain: None,
         }
     }
 
@@ -66,12 +66,8 @@ impl Exchange {
         self.is_over
     }
 
-    pub(super) const fn certificate_expiry(&self) -> Option<u64> {
-        self.certificate_expiry
-    }
-
-    pub(super) fn certificate(&self) -> Option<Certificate> {
-        probe_tls::certificate(self.session.as_ref()?, self.certificate_expiry?)
+    pub(super) const fn take_chain(&mut self) -> Option<CertificateChain> {
+        self.chain.take()
     }
 
     /// Returns whether the head was good, and the body is awaited.
@@ -153,9 +149,9 @@ impl Exchange {
         let length = progress(session.read_tls(&mut stream))?;
         self.received += length;
         let error: Option<TlsError> = session.process_new_packets().err();
-        self.certificate_expiry = self
-            .certificate_expiry
-            .or_else(|| probe_tls::expiry(tls, session, error.as_ref()));
+        if self.chain.is_none() && self.reader.is_some() {
+            self.chain = probe_tls::chain(tls, session, error.as_ref());
+        }
         if let Some(error) = error {
             // The alert, for the server's log.
             let _ = session.write_tls(&mut stream);

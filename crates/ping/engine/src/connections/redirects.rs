@@ -1,6 +1,9 @@
 //! The way of an HTTP probe from one server to the next.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
 use heartprobe_net::tcp::{ConnectOptions, Connection};
 use heartprobe_probes::{
@@ -10,7 +13,7 @@ use heartprobe_probes::{
 use heartprobe_values::egress::Egress;
 use heartprobe_verdicts::connection::{ConnectionResult, Failure};
 
-use super::exchange::Exchange;
+use super::{attempt::Elapsed, exchange::Exchange};
 
 /// The redirects of one probe.
 pub(super) struct Redirects {
@@ -19,8 +22,13 @@ pub(super) struct Redirects {
     /// The address of the current server.
     from: IpAddr,
     count: u8,
-    /// The redirect that has no connection yet.
-    pending: Option<Redirect>,
+    last: Option<Redirect>,
+    /// Whether the last redirect has no socket yet.
+    is_pending: bool,
+    /// The addresses of its server that were not tried, the next one last.
+    untried: Vec<IpAddr>,
+    /// The age of the probe at which the next address is tried, ns; 0 after a refusal.
+    next_try: u64,
 }
 
 impl Redirects {
@@ -30,7 +38,10 @@ impl Redirects {
             traffic_class,
             from,
             count: 0,
-            pending: None,
+            last: None,
+            is_pending: false,
+            untried: Vec::new(),
+            next_try: 0,
         }
     }
 
@@ -40,7 +51,21 @@ impl Redirects {
     }
 
     pub(super) const fn is_pending(&self) -> bool {
-        self.pending.is_some()
+        self.is_pending
+    }
+
+    pub(super) const fn has_untried_address(&self) -> bool {
+        !self.untried.is_empty()
+    }
+
+    /// Makes the next address due, because the current one has refused the connection.
+    pub(super) const fn skip_address(&mut self) {
+        self.next_try = 0;
+    }
+
+    /// Returns the server of the last valid redirect.
+    pub(super) fn origin(&self) -> Option<Arc<str>> {
+        Some(self.last.as_ref()?.origin.clone())
     }
 
     /// Notes the next redirect; `None` stands for an invalid one.
@@ -49,38 +74,58 @@ impl Redirects {
             return Err(Failure::TooManyRedirects);
         }
         self.count += 1;
-        self.pending = Some(redirect.ok_or(Failure::RedirectInvalid)?);
+        self.last = Some(redirect.ok_or(Failure::RedirectInvalid)?);
+        self.is_pending = true;
         Ok(())
     }
 
-    /// Connects to the server of the pending redirect, with a socket below `descriptors`. Returns `None` while its name is being
-    /// resolved, and the result of the probe if that ends here.
+    /// Connects to the next address of the last redirect, with a socket below `descriptors`.
+    /// Returns `None` if the probe has to wait, and its result if it ends here.
     pub(super) fn connect(
         &mut self,
         names: &mut RedirectNames,
         descriptors: i32,
+        elapsed: Elapsed,
     ) -> Option<Result<(Connection, Exchange), ConnectionResult>> {
-        let ip = match &self.pending.as_ref()?.server {
-            Server::Address(ip) => Some(*ip),
-            Server::Name(name) => {
-                // The family of the current server is known to work, and is that of the source address.
-                let addresses = names.addresses(name)?.iter().copied();
-                addresses.min_by_key(|ip| ip.is_ipv4() != self.from.is_ipv4())
+        let redirect = self.last.as_ref()?;
+        // The first failure counts, because later addresses may be of a family without a route.
+        let (mut failure, is_first) = (None, self.is_pending);
+        if is_first {
+            let addresses = match &redirect.server {
+                Server::Address(ip) => std::slice::from_ref(ip),
+                Server::Name(name) => names.addresses(name)?,
+            };
+            self.is_pending = false;
+            self.untried = match usable(self.from, addresses) {
+                Ok(addresses) => addresses,
+                Err(failure) => return Some(Err(ConnectionResult::Failed(failure))),
+            };
+        } else if elapsed.total < self.next_try {
+            return None;
+        } else if self.next_try == 0 {
+            failure = Some(ConnectionResult::Failed(Failure::RedirectUnreachable));
+        }
+        // A slower handshake would leave too little time for the request.
+        self.next_try = elapsed.total.midpoint(elapsed.timeout);
+        while let Some(ip) = self.untried.pop() {
+            match self.open(redirect, ip, descriptors) {
+                Ok(opened) => {
+                    self.from = ip;
+                    return Some(Ok(opened));
+                }
+                Err(result) if is_first => failure = failure.or(Some(result)),
+                Err(_) => {}
             }
-        };
-        let redirect = self.pending.take()?;
-        Some(self.open(redirect, ip, descriptors))
+        }
+        failure.map(Err)
     }
 
     fn open(
-        &mut self,
-        redirect: Redirect,
-        ip: Option<IpAddr>,
+        &self,
+        redirect: &Redirect,
+        ip: IpAddr,
         descriptors: i32,
     ) -> Result<(Connection, Exchange), ConnectionResult> {
-        let ip = ip.ok_or(ConnectionResult::Failed(Failure::RedirectName))?;
-        check_destination(self.from, ip).map_err(ConnectionResult::Failed)?;
-        self.from = ip;
         let to = SocketAddr::new(ip, redirect.port);
         let options = ConnectOptions {
             egress: &self.egress,
@@ -97,6 +142,21 @@ impl Redirects {
                 }
                 _ => ConnectionResult::Unsent,
             })?;
-        Ok((connection, Exchange::new(redirect.query, None, to)))
+        Ok((connection, Exchange::new(redirect.query.clone(), None, to)))
     }
+}
+
+/// Returns the addresses to which a server at `from` may redirect, the preferred one last.
+fn usable(from: IpAddr, addresses: &[IpAddr]) -> Result<Vec<IpAddr>, Failure> {
+    if addresses.is_empty() {
+        return Err(Failure::RedirectName);
+    }
+    let mut allowed: Vec<_> = addresses.iter().rev().copied().collect();
+    allowed.retain(|&ip| check_destination(from, ip).is_ok());
+    // The family of the current server is known to work, and is that of the source address.
+    allowed.sort_by_key(|ip| ip.is_ipv4() == from.is_ipv4());
+    if allowed.is_empty() {
+        return Err(Failure::RedirectInvalid);
+    }
+    Ok(allowed)
 }

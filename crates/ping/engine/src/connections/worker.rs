@@ -22,7 +22,7 @@ use heartprobe_os::{
 use heartprobe_rows::{Observed, engine::EndedConnection, received::ReceiveCounters};
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
-    connection::ConnectionResult,
+    connection::{CertificateChain, ChainOwner, ConnectionResult},
     verdict::{PingState, State},
 };
 use probe_common::{
@@ -241,7 +241,7 @@ impl WorkerThread {
                 Ok(()) => self.recorder.count(due),
                 Err(error) => {
                     self.note_error(&error, due.to);
-                    self.ended.push(due.ended(ConnectionResult::Unsent));
+                    self.ended.push(due.ended(ConnectionResult::Unsent, None));
                 }
             }
             for _ in 0..self.dialer.take_cut_short() {
@@ -263,12 +263,14 @@ impl WorkerThread {
 
     /// Takes the connections whose timeout has ended.
     fn end(&mut self, now: Moment) {
-        while let Some(((due, _), mut result)) = self.dialer.pop_ended() {
+        while let Some(((due, _), finding)) = self.dialer.pop_ended() {
+            self.recorder.record_chains(&due, finding.chains);
+            let mut result = finding.result;
             if result == ConnectionResult::Silent && self.is_conntrack_full(now) {
                 self.note_error(&io::Error::from_raw_os_error(libc::EPERM), due.to);
                 result = ConnectionResult::Unsent;
             }
-            self.ended.push(due.ended(result));
+            self.ended.push(due.ended(result, finding.redirected_to));
         }
     }
 
@@ -305,12 +307,17 @@ fn priority(pings: PingState) -> Priority {
 }
 
 impl DueProbe {
-    const fn ended(&self, result: ConnectionResult) -> EndedConnection {
+    const fn ended(
+        &self,
+        result: ConnectionResult,
+        redirected_to: Option<Arc<str>>,
+    ) -> EndedConnection {
         EndedConnection {
             target: self.target,
             seq: self.seq,
             at: self.at,
             result,
+            redirected_to,
         }
     }
 }
@@ -328,20 +335,22 @@ impl Recorder {
         }
     }
 
+    fn record_chains(&self, due: &DueProbe, chains: [Option<CertificateChain>; 2]) {
+        for (owner, chain) in ChainOwner::ALL.into_iter().zip(chains) {
+            if let Some(chain) = chain.filter(|_| self.is_current(due)) {
+                self.observed
+                    .connections
+                    .set_chain(due.target, owner, chain);
+            }
+        }
+    }
+
     /// Records a result as soon as it is known, as the receivers of pongs do.
     fn record(&self, due: &DueProbe, policy: &AnswerPolicy, finding: Finding) {
         if !self.is_current(due) {
             return;
         }
-        let connections = &self.observed.connections;
-        if let Some(expiry) = finding.certificate_expiry {
-            connections.set_certificate(due.target, expiry, finding.certificate);
-        } else if let ConnectionResult::Answered {
-            status: Some(_), ..
-        } = finding.result
-        {
-            connections.set_plain(due.target);
-        }
+        self.record_chains(due, finding.chains);
         match finding.result {
             ConnectionResult::Answered { rtt, .. } => {
                 let is_late = rtt > policy.late_after_ns;

@@ -162,7 +162,7 @@ fn of_silence(incident: &Incident, member: Option<&(Probe, Cause)>) -> String {
 
 const fn of_zombie(member: Option<&(Probe, Cause)>) -> &'static str {
     match member {
-        Some((_, Cause::Failed(failure))) => of_failure(*failure),
+        Some((_, Cause::Failed(failed))) => of_failure(failed.failure),
         Some((probe, _)) if probe.is_connection() => of_failure(Failure::Elsewhere),
         Some((Probe::Stamp, Cause::PortClosed)) => {
             "Nothing listens on the STAMP port. Check that the device's reflector is on, and uses the configured port."
@@ -207,6 +207,15 @@ const fn of_failure(failure: Failure) -> &'static str {
         }
         Failure::CertificateUntrusted | Failure::CertificateName | Failure::CertificateInvalid => {
             "Check the certificate and the chain that the server sends against ca_file and server_name of the probe."
+        }
+        Failure::RootExpired => {
+            "Renew the root certificate, and install it on all clients and in ca_file of the probe. If it is valid, check the monitor's clock."
+        }
+        Failure::EcdsaWithSha512
+        | Failure::SignatureUnsupported
+        | Failure::CriticalExtension
+        | Failure::AuthorityAsServer => {
+            "Other clients may accept this certificate. Check the server with curl, and then follow the advice in the cause."
         }
         Failure::ClientCertificate => {
             "Check cert_file and key_file of the probe, and whether that certificate has expired."
@@ -294,19 +303,19 @@ mod tests {
             (
                 IncidentKind::Zombie,
                 Probe::Tcp,
-                Cause::Failed(Failure::Refused),
+                Cause::Failed(Failure::Refused.into()),
                 "listens on this address",
             ),
             (
                 IncidentKind::Zombie,
                 Probe::Http,
-                Cause::Failed(Failure::Status(503)),
+                Cause::Failed(Failure::Status(503).into()),
                 "backends",
             ),
             (
                 IncidentKind::Zombie,
                 Probe::Http,
-                Cause::Failed(Failure::CertificateExpired),
+                Cause::Failed(Failure::CertificateExpired.into()),
                 "Renew",
             ),
         ] {

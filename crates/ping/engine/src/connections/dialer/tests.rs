@@ -35,7 +35,7 @@ fn finish(mut dialer: Dialer<()>) -> ConnectionResult {
         dialer
             .advance(|(), finding| assert!(found.replace(finding.result).is_none()))
             .unwrap();
-        let ended = dialer.pop_ended().map(|((), result)| result);
+        let ended = dialer.pop_ended().map(|((), finding)| finding.result);
         if dialer.open == 0 {
             return found.or(ended).unwrap();
         }
@@ -120,7 +120,7 @@ fn server_that_hangs_is_to_blame_unless_the_monitor_stalled() {
         assert!(dialer.advance(|(), finding| panic!("{finding:?}")).unwrap());
         let entry = dialer.queues[0].entries.front()?;
         (dialer.looked, dialer.stalled) = (entry.began + 20_000_000, entry.stalled + stalled);
-        dialer.pop_ended().map(|((), result)| result)
+        dialer.pop_ended().map(|((), finding)| finding.result)
     };
     assert_eq!(
         after_stall(0),

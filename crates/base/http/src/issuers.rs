@@ -1,0 +1,64 @@
+//! Finds the certificates that a verified chain depends on. rustls does not show the path that it
+//! has taken, and a path that lasts longer may exist.
+
+use tokio_rustls::rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
+
+use crate::{authorities::Chain, x509};
+
+/// The most issuers that are considered. It bounds the work for a server that sends hundreds.
+const MAX_ISSUERS: usize = 12;
+
+/// An intermediate certificate or a root.
+#[derive(Clone, Copy)]
+pub struct Issuer<'a> {
+    pub der: &'a CertificateDer<'a>,
+    /// Set for a root.
+    pub anchor: Option<&'a TrustAnchor<'static>>,
+}
+
+/// Returns the issuers on the path that stays valid longest. `candidates` are valid at `now`.
+pub fn needed<'a>(chain: Chain<'_>, candidates: Vec<Issuer<'a>>, now: UnixTime) -> Vec<Issuer<'a>> {
+    let mut issuers = reachable(chain.own, candidates);
+    // Names decide, which saves the signatures' CPU time, unless two keys have one name.
+    let is_ambiguous = issuers.iter().any(|one| {
+        issuers.iter().any(|other| {
+            x509::raw_subject(one.der) == x509::raw_subject(other.der)
+                && x509::raw_key(one.der) != x509::raw_key(other.der)
+        })
+    });
+    issuers.sort_by_cached_key(|issuer| x509::not_after(issuer.der));
+    let mut position = 0;
+    while position < issuers.len() {
+        let issuer = issuers.remove(position);
+        let rest = reachable(chain.own, issuers.clone());
+        let has_root = rest.iter().any(|issuer| issuer.anchor.is_some());
+        if !has_root || is_ambiguous && !is_verified(chain, &rest, now) {
+            issuers.insert(position, issuer);
+            position += 1;
+        }
+    }
+    issuers
+}
+
+/// Returns the candidates to which the names of issuers lead from a server's certificate.
+fn reachable<'a>(own: &[u8], mut candidates: Vec<Issuer<'a>>) -> Vec<Issuer<'a>> {
+    let (mut found, mut names) = (Vec::new(), vec![x509::raw_issuer(own)]);
+    while let Some(name) = names.pop() {
+        let named = candidates.extract_if(.., |issuer| x509::raw_subject(issuer.der) == name);
+        for issuer in named.take(MAX_ISSUERS - found.len()) {
+            names.push(x509::raw_issuer(issuer.der));
+            found.push(issuer);
+        }
+    }
+    found
+}
+
+fn is_verified(chain: Chain<'_>, issuers: &[Issuer<'_>], now: UnixTime) -> bool {
+    let intermediates = issuers.iter().filter(|issuer| issuer.anchor.is_none());
+    let intermediates: Vec<_> = intermediates.map(|issuer| issuer.der.clone()).collect();
+    let chain = Chain {
+        intermediates: &intermediates,
+        ..chain
+    };
+    chain.verify_by(issuers, now).is_ok()
+}
