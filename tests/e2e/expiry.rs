@@ -56,7 +56,7 @@ fn intermediate_certificate_is_one_incident_until_the_last_shard_has_replaced_it
     }
     nginx.start(&cluster.net, &[LAST], "");
     let rest = format!(
-        "  observers: 1\nengine: socket\nxdp: off\n{}",
+        "  observers: 1\nengine: socket\nxdp: off\ncertificates: {{warning_before: 14d}}\n{}",
         nginx.tls_group("198.19.0.0/28")
     );
     let start = |number| {

@@ -407,7 +407,10 @@ fn certificate_makes_one_ticket_and_then_one_page() {
     nginx.start(&net, &[], "");
     let config = nginx.tls_group("198.19.0.0/28");
     let mut receivers = Receivers::start(&net.monitor);
-    let daemon = Daemon::run(&net.monitor, &config);
+    let daemon = Daemon::run(
+        &net.monitor,
+        &format!("certificates: {{warning_before: 14d}}\n{config}"),
+    );
     let _alerting = start_alerting(&net, 14);
 
     nginx.install("any", "root", 10);

@@ -30,7 +30,7 @@ pub fn expiring(
     let urgencies = list
         .iter()
         .map(|served| (served, settings.urgency(&served.certificate, time)));
-    let due = urgencies.take_while(|(_, urgency)| *urgency != Urgency::Valid);
+    let due = urgencies.filter(|(_, urgency)| *urgency != Urgency::Valid);
     let mut findings: Vec<_> = due
         .map(|(served, urgency)| finding(served, urgency, rules, view, time))
         .collect();

@@ -101,6 +101,12 @@ impl Entry {
             Ordering::Less => false,
             Ordering::Equal => {
                 self.has_come_back |= self.replaced.take().is_some();
+                if let Some(shown) = shown
+                    && lacks_lifetime(&self.certificate)
+                    && !lacks_lifetime(shown)
+                {
+                    self.certificate = shown.clone().into();
+                }
                 true
             }
             Ordering::Greater => {
@@ -119,6 +125,11 @@ impl Entry {
 /// Orders certificates by their expiry, in the same way on all monitors. The absence of one comes last.
 fn rank(certificate: Option<&Certificate>) -> (u64, u64) {
     certificate.map_or((u64::MAX, 0), |one| (one.expiry, one.fingerprint))
+}
+
+/// Returns whether version 0.3.0 has saved or sent a certificate. A complete copy is preferred.
+const fn lacks_lifetime(certificate: &Certificate) -> bool {
+    certificate.lifetime.is_none()
 }
 
 impl Inventory {
@@ -148,7 +159,13 @@ impl Inventory {
         for (&key, &interval) in targets {
             let shown = monitors.iter().filter_map(|sightings| sightings.get(&key));
             let entry = self.targets.get_mut(&key);
-            let Some(shown) = shown.min_by_key(|shown| rank(shown.as_deref())) else {
+            let first = shown.min_by_key(|shown| {
+                (
+                    rank(shown.as_deref()),
+                    shown.as_deref().is_some_and(lacks_lifetime),
+                )
+            });
+            let Some(shown) = first else {
                 if let Some(entry) = entry {
                     entry.is_seen = false;
                 }
@@ -174,7 +191,10 @@ impl Inventory {
         entries.sort_unstable_by_key(|&(&key, entry)| (order(entry), key));
         let alike = entries.chunk_by(|one, other| order(one.1) == order(other.1));
         let served = alike.map(|entries| ServedCertificate {
-            certificate: entries[0].1.certificate.clone(),
+            certificate: (entries.iter().map(|(_, entry)| &entry.certificate))
+                .find(|copy| !lacks_lifetime(copy))
+                .unwrap_or(&entries[0].1.certificate)
+                .clone(),
             targets: entries.iter().map(|&(&key, _)| key).collect(),
             is_confirmed: entries
                 .iter()
@@ -284,5 +304,25 @@ pub mod tests {
             assert_eq!(step(&mut inventory, second, &[&[(1, expiry)]])[0].0, OLD);
         }
         assert_eq!(step(&mut inventory, 1_215, &[&[(1, NEW)]])[0].0, NEW);
+    }
+
+    #[test]
+    fn certificate_of_version_0_3_0_gets_its_lifetime_from_the_next_probe() {
+        let saved =
+            r#"{"fingerprint":7,"subject":"a","issuer":"b","expiry":9,"is_intermediate":false}"#;
+        let old: Certificate = serde_json::from_str(saved).unwrap();
+        let new = Certificate {
+            lifetime: Some(5),
+            ..old.clone()
+        };
+        let sees =
+            |key, one: &Certificate| Arc::new(Sightings::from([(key, Some(one.clone().into()))]));
+        let (mut inventory, targets) = (
+            Inventory::default(),
+            [1, 2].map(|key| (key, Duration::ZERO)).into(),
+        );
+        inventory.update(&targets, &[sees(1, &old), sees(2, &old)], Moment(0));
+        inventory.update(&targets, &[sees(2, &old), sees(2, &new)], Moment(1));
+        assert_eq!(*inventory.list(Moment(1))[0].certificate, new);
     }
 }

@@ -10,11 +10,33 @@ use heartprobe_yaml::{Field, keys};
 
 const TIMES: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(365 * 24);
 
-/// How long before its expiry a certificate has an incident.
-#[derive(Debug, PartialEq, Eq)]
+/// Automatic renewals usually happen with a third to a fifth of the lifetime left. The defaults
+/// stay below that, so that only an overdue renewal alerts.
+const WARNING: DefaultThreshold = DefaultThreshold {
+    max: Duration::from_hours(14 * 24),
+    lifetime_divisor: 6,
+};
+const CRITICAL: DefaultThreshold = DefaultThreshold {
+    max: Duration::from_hours(2 * 24),
+    lifetime_divisor: 12,
+};
+
+struct DefaultThreshold {
+    max: Duration,
+    lifetime_divisor: u64,
+}
+
+impl DefaultThreshold {
+    fn for_lifetime(&self, seconds: Option<u64>) -> Duration {
+        Duration::from_secs(seconds.unwrap_or(u64::MAX) / self.lifetime_divisor).min(self.max)
+    }
+}
+
+/// How long before its expiry a certificate has an incident. `None` stands for the default.
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct CertificateSettings {
-    warning_before: Duration,
-    critical_before: Duration,
+    warning_before: Option<Duration>,
+    critical_before: Option<Duration>,
 }
 
 /// How soon a certificate expires.
@@ -39,15 +61,6 @@ impl Urgency {
     }
 }
 
-impl Default for CertificateSettings {
-    fn default() -> Self {
-        Self {
-            warning_before: Duration::from_hours(14 * 24),
-            critical_before: Duration::from_hours(2 * 24),
-        }
-    }
-}
-
 impl CertificateSettings {
     /// Returns the most urgent certificate at `time`, and among equals the first to expire.
     pub fn most_urgent<'a>(&self, chain: &'a [Certificate], time: u64) -> Option<&'a Certificate> {
@@ -56,12 +69,22 @@ impl CertificateSettings {
             .min_by_key(|one| (Reverse(self.urgency(one, time)), one.expiry))
     }
 
+    /// Returns the times of the warning and of the critical incident, given a lifetime in s.
+    fn thresholds(&self, lifetime: Option<u64>) -> [Duration; 2] {
+        let warning = self
+            .warning_before
+            .unwrap_or(WARNING.for_lifetime(lifetime));
+        let critical = CRITICAL.for_lifetime(lifetime).min(warning);
+        [warning, self.critical_before.unwrap_or(critical)]
+    }
+
     /// Judges a certificate at `time`, ms since the Unix epoch.
     pub fn urgency(&self, certificate: &Certificate, time: u64) -> Urgency {
+        let [warning, critical] = self.thresholds(certificate.lifetime);
         match Duration::from_secs(certificate.expiry).checked_sub(Duration::from_millis(time)) {
             None => Urgency::Expired,
-            Some(left) if left < self.critical_before => Urgency::Critical,
-            Some(left) if left < self.warning_before => Urgency::Warning,
+            Some(left) if left < critical => Urgency::Critical,
+            Some(left) if left < warning => Urgency::Warning,
             Some(_) => Urgency::Valid,
         }
     }
@@ -73,7 +96,8 @@ impl SectionSettings for CertificateSettings {
         if !queries.any(heartprobe_fleet::HttpQuery::may_use_tls) {
             return Ok(());
         }
-        let [warning, critical] = [self.warning_before, self.critical_before]
+        let [warning, critical] = self
+            .thresholds(None)
             .map(|time| rounded(time.as_millis() as u64));
         writeln!(
             f,
@@ -94,22 +118,16 @@ pub const SECTION: Section = Section {
 };
 
 fn read(field: &Field<'_>) -> Option<CertificateSettings> {
-    let (keys, default) = (
-        CertificateKeys::read(field)?,
-        CertificateSettings::default(),
-    );
-    let warning_before = keys
-        .warning_before
-        .duration(&TIMES)
-        .unwrap_or(default.warning_before);
+    let keys = CertificateKeys::read(field)?;
+    let warning_before = keys.warning_before.duration(&TIMES);
     let critical_before = keys.critical_before.duration(&TIMES);
-    if critical_before > Some(warning_before) {
+    if critical_before > warning_before.or(Some(WARNING.max)) {
         keys.critical_before
             .report("is longer than warning_before; shorten it, or raise warning_before");
     }
     Some(CertificateSettings {
         warning_before,
-        critical_before: critical_before.unwrap_or(default.critical_before.min(warning_before)),
+        critical_before,
     })
 }
 
@@ -134,5 +152,41 @@ mod tests {
                 expected
             );
         }
+    }
+
+    /// Returns a certificate that is valid for these hours after the epoch.
+    fn valid(from: u64, until: u64) -> Certificate {
+        Certificate {
+            lifetime: Some((until - from) * 3_600),
+            ..Certificate::clone(&certificate(until * 3_600))
+        }
+    }
+
+    #[test]
+    fn lifetime_caps_only_the_defaults() {
+        for (lifetime, written, expected) in [
+            (24, None, [4, 2]),
+            (6 * 24, None, [24, 12]),
+            (90 * 24, None, [14 * 24, 48]),
+            (24, Some(10), [10, 2]),
+            (24, Some(1), [1, 1]),
+        ] {
+            let settings = CertificateSettings {
+                warning_before: written.map(Duration::from_hours),
+                critical_before: None,
+            };
+            assert_eq!(
+                settings.thresholds(valid(0, lifetime).lifetime),
+                expected.map(Duration::from_hours)
+            );
+        }
+    }
+
+    #[test]
+    fn short_lived_certificate_does_not_hide_its_root() {
+        let (leaf, root) = (valid(9_000, 9_024), valid(0, 9_200));
+        let (settings, chain) = (CertificateSettings::default(), [leaf.clone(), root.clone()]);
+        assert_eq!(settings.most_urgent(&chain, 9_001 * 3_600_000), Some(&root));
+        assert_eq!(settings.most_urgent(&chain, 9_023 * 3_600_000), Some(&leaf));
     }
 }
