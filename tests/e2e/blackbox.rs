@@ -40,6 +40,7 @@ server {
   location = /to-closed { return 302 http://198.19.0.2:81/; }
   location = /to-silent { return 302 http://198.18.64.1/; }
   location = /to-name { return 308 http://blog.test/; }
+  location = /to-several { return 302 http://several.test:83/; }
   location = /to-nowhere { return 302 http://nowhere.test/; }
   location = /to-https { return 301 https://shop.test/; }
   location = /to-ftp { return 302 ftp://shop.test/; }
@@ -49,6 +50,7 @@ server {
 }
 server { listen 80; server_name shop.test; return 301 https://shop.test/; }
 server { listen 80; server_name blog.test; if ($http_authorization) { return 400; } return 200; }
+server { listen 198.19.0.5:83; return 200; }
 server { listen 80; server_name wiki.test; return 502; }
 "#;
 
@@ -59,6 +61,7 @@ const MODULES: &str = "modules:
   stay: {prober: http, http: {follow_redirects: false}}
   moved: {prober: http, http: {no_follow_redirects: true, valid_status_codes: [301]}}
   body: {prober: http, http: {fail_if_body_not_matches_regexp: ['(?i)ALL\\s\\w+ well']}}
+  title: {prober: http, http: {fail_if_body_not_matches_regexp: ['<title>.{1,60}</title>']}}
   not_body: {prober: http, http: {fail_if_body_matches_regexp: [maintenance]}}
   token: {prober: http, http: {bearer_token: sesame}}
   post: {prober: http, http: {method: POST}}
@@ -88,9 +91,10 @@ const PAIRS: &[(&str, &str, &str, Expected)] = &[
     ("http_2xx", ":81", "", Down("refused")),
     ("http_2xx", "/to-root", "", Up),
     ("http_2xx", "/to-broken", "", Down("status 503")),
-    ("http_2xx", "/to-closed", "", Down("a server that accepts no connection")),
-    ("http_2xx", "/to-silent", "", Down("a server that accepts no connection")),
+    ("http_2xx", "/to-closed", "", Down("no connection; the last redirect led to http://198.19.0.2:81")),
+    ("http_2xx", "/to-silent", "", Down("no connection; the last redirect led to http://198.18.64.1")),
     ("http_2xx", "/to-name", "", Up),
+    ("http_2xx", "/to-several", "", Up),
     ("http_2xx", "/to-nowhere", "", Down("a name that has no address")),
     ("http_2xx", "/to-https", "", Down("unknown authority")),
     ("http_2xx", "/to-ftp", "", Down("an invalid URL")),
@@ -117,6 +121,8 @@ const PAIRS: &[(&str, &str, &str, Expected)] = &[
     ("body", "/broken", "", Down("status 503")),
     ("body", ":82", "", Down("breaks off")),
     ("body", "/late", "", Explained("after the first 128 KiB")),
+    ("title", "/latin-1", "", Up),
+    ("title", "/", "", Down("does not match")),
     ("not_body", "/sorry", "", Explained("fail_if_body_matches_regexp")),
     ("post", "/", "", Explained("needs method: POST")),
     ("token", "/private", "", Up),
@@ -155,10 +161,15 @@ fn start_servers(net: &Net) -> (Nginx, Dns) {
         let text = ".".repeat(before << 10) + "all is well" + &".".repeat(20_000);
         fs::write(nginx.file(page), text).unwrap();
     }
+    fs::write(nginx.file("latin-1"), b"<title>Gr\xfc\xdfe</title>").unwrap();
     nginx.start(net, &[], SERVERS);
     let dns = Dns::start(&net.monitor);
     dns.set("shop.test", "198.19.0.1");
     dns.set("blog.test", "198.19.0.3");
+    dns.write(
+        "hosts",
+        "198.19.0.4 several.test\n198.19.0.5 several.test\n",
+    );
     (nginx, dns)
 }
 

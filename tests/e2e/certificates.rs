@@ -1,6 +1,6 @@
 //! HTTPS probes of OpenSSL's server, with the certificates and algorithms of management boards and switches.
 
-use std::{fs, net::TcpStream, process::Command};
+use std::{fs, net::TcpStream, process::Command, time::Duration};
 
 use heartprobe_tests::{
     config::{after, fleet},
@@ -195,6 +195,7 @@ fn expiry_is_that_of_the_certificates_that_the_chain_needs() {
     let site = Site::new();
     site.certify("old", &format!("{P256} -days 90"));
     site.certify("root", &format!("{P256} -days 60"));
+    site.certify("namesake", &format!("{P256} -days 90 -subj /CN=root"));
     site.certify("issuer", P256);
     let leaf = "-addext basicConstraints=CA:FALSE -CA issuer.pem -CAkey issuer.key";
     site.certify("leaf", &format!("{P256} {NAME} -days 40 {leaf}"));
@@ -204,6 +205,7 @@ fn expiry_is_that_of_the_certificates_that_the_chain_needs() {
         ("long-issuer", "issuer", "root", 50),
         ("short-issuer", "issuer", "root", 20),
         ("short-root", "root", "root", 30),
+        ("expired-root", "root", "root", -1),
     ] {
         site.openssl(&format!(
             "x509 -in {of}.pem -CA {by}.pem -CAkey {by}.key -days {days} -out {name}.pem"
@@ -213,6 +215,10 @@ fn expiry_is_that_of_the_certificates_that_the_chain_needs() {
         (&["long-issuer", "expired-cross"][..], &["root"][..], "leaf"),
         (&["long-issuer", "cross"], &["old", "root"], "leaf"),
         (&["long-issuer", "cross"], &["old"], "cross"),
+        (&["long-issuer"], &["short-root"], "short-root"),
+        (&["long-issuer"], &["short-root", "root"], "leaf"),
+        (&["long-issuer"], &["expired-root", "root"], "leaf"),
+        (&["long-issuer"], &["short-root", "namesake"], "short-root"),
         (&["short-issuer", "cross"], &["root"], "short-issuer"),
         (
             &["long-issuer", "short-root"],
@@ -225,6 +231,57 @@ fn expiry_is_that_of_the_certificates_that_the_chain_needs() {
         let _server = site.serve("leaf", "-cert_chain chain.pem");
         site.expect("ca_file: ca.pem", &site.up_until(first));
     }
+    let _server = site.serve("leaf", "-cert_chain long-issuer.pem");
+    site.concatenate("ca.pem", &["expired-root", "namesake"]);
+    site.expect("ca_file: ca.pem", "the root certificate has expired");
+}
+
+#[test]
+fn chain_that_rustls_cannot_verify_gets_its_true_reason() {
+    require_root!("openssl");
+    let site = Site::new();
+    site.certify("root", "-newkey ec -pkeyopt ec_paramgen_curve:P-384");
+    for (options, cause) in [
+        ("CA:FALSE -sha384", UP),
+        ("CA:FALSE -sha512", "ECDSA with SHA-512"),
+        ("CA:FALSE -sha1", "such as SHA-1"),
+        (
+            "CA:FALSE -addext certificatePolicies=critical,2.5.29.32.0",
+            "a critical extension",
+        ),
+        ("CA:TRUE", "has CA:TRUE"),
+    ] {
+        let issuer = "-CA root.pem -CAkey root.key";
+        site.certify(
+            "leaf",
+            &format!("{P256} {NAME} {issuer} -addext basicConstraints={options}"),
+        );
+        let _server = site.serve("leaf", "");
+        site.expect("ca_file: root.pem", cause);
+    }
+}
+
+#[test]
+fn renewed_client_certificate_and_ca_file_need_no_reload() {
+    require_root!("openssl");
+    let site = Site::new();
+    site.certify("own", &format!("{P256} {NAME}"));
+    site.certify("client", P256);
+    site.concatenate("ca.pem", &["client"]);
+    let _server = site.serve("own", "-Verify 1 -verify_return_error -CAfile own.pem");
+    let at = site.files.path().display();
+    let tls =
+        format!("ca_file: {at}/ca.pem, cert_file: {at}/client.pem, key_file: {at}/client.key");
+    let keys =
+        format!("interval: 1s, late_after: 1s, probe: http, http: {{tls_config: {{{tls}}}}}");
+    let daemon = Daemon::run(
+        &site.net.monitor,
+        &format!("groups: [{{name: test, {keys}, targets: ['{URL}']}}]"),
+    );
+    daemon.until_targets(1, "zombie", Duration::from_mins(1));
+    site.certify("client", &format!("{P256} -CA own.pem -CAkey own.key"));
+    site.concatenate("ca.pem", &["own"]);
+    daemon.until_targets(1, "up", Duration::from_mins(1));
 }
 
 #[test]

@@ -1,10 +1,12 @@
-//! Incidents of certificates in a cluster with sharding. `notifications` follows one to the pager.
+//! Incidents of certificates behind redirects, and in a cluster with sharding. `notifications` follows one to the pager.
 
 use std::time::Duration;
 
 use heartprobe_tests::{
     cluster::{Cluster, configure},
     daemon::{Daemon, heartprobe},
+    net::Net,
+    process::eventually,
     require_root,
 };
 
@@ -94,4 +96,40 @@ fn intermediate_certificate_is_one_incident_until_the_last_shard_has_replaced_it
             |scrape| scrape.count("heartprobe_certificates", &[("state", "valid")]) == Some(2),
         );
     }
+}
+
+#[test]
+fn redirect_does_not_hide_the_certificate_of_the_site() {
+    const SERVERS: &str = "server { listen 444 ssl; ssl_certificate site; ssl_certificate_key site;
+        location /login { return 302 https://shop.test/; }
+        location /closed { return 302 https://shop.test:81/; }
+        location /silent { return 302 https://198.18.64.1/; } }";
+    require_root!("nginx", "openssl");
+    let (net, mut nginx) = (Net::new(), Nginx::new());
+    nginx.install("site", "root", 10);
+    nginx.install("any", "root", 1);
+    nginx.start(&net, &[], SERVERS);
+    let targets =
+        ["login", "closed", "silent"].map(|path| format!("'https://198.19.0.1:444/{path}'"));
+    let config = format!(
+        "groups: [{{name: shop, interval: 1s, probe: http, targets: [{}], http: \
+         {{follow_redirects: true, headers: {{Host: 'shop.test:444'}}, tls_config: {{ca_file: {}}}}}}}]",
+        targets.join(", "),
+        nginx.file("root.pem").display()
+    );
+    let daemon = Daemon::run(&net.monitor, &config);
+    let listed = || {
+        let page = daemon.json("certificates");
+        [0, 1].map(|at| {
+            let one = &page["certificates"][at];
+            let named = one["targets"].as_array().map_or(0, Vec::len);
+            format!("{} {} {named}", one["state"], one["days_left"])
+        })
+    };
+    let is_complete = || listed() == [r#""valid" 0 1"#, r#""valid" 9 3"#];
+    assert!(
+        eventually(Duration::from_mins(1), is_complete),
+        "{:?}",
+        listed()
+    );
 }
