@@ -123,7 +123,7 @@ fn owner_is_named_by_a_label() {
     let owner = |name| {
         let text =
             format!("{{groups: [{{name: a, targets: []}}], incidents: {{owner_label: {name}}}}}");
-        read(&text).map(|config| config.incidents.owner_label)
+        read(&text).map(|config| config.incidents.owner_label.clone())
     };
     assert_eq!(owner("team"), Ok(Some("team".to_owned())));
     assert!(owner("on call").is_err() && owner("target").is_err());
