@@ -9,9 +9,10 @@ use std::{
     time::Duration,
 };
 
+use anyhow::Context as _;
 use heartprobe_os::{
     files::{FileStamp, stamp},
-    threads,
+    supervisor::{self, Duty},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -47,7 +48,8 @@ impl<T: Send + Sync + 'static> Followed<T> {
         if files.iter().all(|file| file.is_file()) {
             let mut new = lock(&NEW);
             if new.is_none() {
-                drop(threads::start(poll_all)?);
+                supervisor::spawn("tls-files", Duty::Auxiliary, poll_all)
+                    .context("cannot start the thread that reads renewed certificates")?;
             }
             new.get_or_insert_default()
                 .push(poller(Arc::downgrade(&value.0), files, read));
@@ -93,6 +95,7 @@ fn poll_all() {
     let mut pollers = Vec::new();
     loop {
         thread::sleep(POLL_INTERVAL);
+        supervisor::progress();
         pollers.append(lock(&NEW).get_or_insert_default());
         pollers.retain_mut(|poll| poll());
     }
@@ -105,6 +108,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use std::fs;
+
+    use heartprobe_os::clock;
 
     use super::*;
 
@@ -125,5 +130,21 @@ mod tests {
         }
         drop(value);
         assert!(!poll());
+    }
+
+    #[test]
+    fn thread_is_supervised_and_reports_progress() {
+        Followed::read(Vec::new(), || Ok(())).unwrap();
+        let is_stalled = |at| {
+            let failures = supervisor::failures(at);
+            failures.iter().any(|failure| failure.name == "tls-files")
+        };
+        let now = clock::monotonic();
+        let mut moments = (0..3_600).map(|seconds| now + Duration::from_secs(seconds));
+        let stall = moments.find(|&at| is_stalled(at)).unwrap();
+        while is_stalled(stall) {
+            assert!(clock::monotonic() < stall, "the thread reports no progress");
+            thread::sleep(Duration::from_millis(50));
+        }
     }
 }
