@@ -79,7 +79,10 @@ impl<'net> Postgres<'net> {
         postgres.write("data/server.key", VALID);
         postgres.write("password", "sesame\n");
         postgres.run(&[]);
-        let mut prepare = postgres.psql("postgres", "postgres");
+        // A managed database has no superuser.
+        let admin = "--command=CREATE ROLE admin LOGIN CREATEROLE CREATEDB";
+        output(postgres.psql("postgres", "postgres").arg(admin)).expect("the server runs");
+        let mut prepare = postgres.psql("admin", "postgres");
         prepare
             .env("HEARTPROBE_WRITER_PASSWORD", "sesame")
             .env("HEARTPROBE_READER_PASSWORD", "look");
@@ -173,6 +176,31 @@ impl<'net> Postgres<'net> {
             self.psql("heartprobe_reader", "heartprobe")
                 .args(["--command", sql]),
         )
+    }
+
+    /// Makes a backup of the archive.
+    pub fn dump(&self) {
+        self.use_backup("pg_dump", &["--format=custom", "--file"]);
+    }
+
+    /// Replaces the archive with its backup.
+    pub fn restore(&self) {
+        self.use_backup("pg_restore", &["--clean"]);
+    }
+
+    fn use_backup(&self, tool: &str, options: &[&str]) {
+        let mut command = program(tool);
+        command.args([
+            "--username=postgres",
+            "--dbname=heartprobe",
+            "--port=5432",
+            "--host",
+        ]);
+        command
+            .arg(self.folder.path())
+            .args(options)
+            .arg(self.path("backup"));
+        output(&mut command).unwrap_or_else(|error| panic!("{error}"));
     }
 
     /// Runs statements as the owner of the archive, and returns the same. Panics if that fails.
