@@ -3,6 +3,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use heartprobe_live::events::{Event, Subject, restates};
+use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 
@@ -12,6 +13,9 @@ use crate::restored::RestoredVerdicts;
 /// few other monitors have voted.
 pub(super) const GRACE: Duration = Duration::from_secs(5);
 
+/// For how long after a start shards move between monitors, which judge their new hosts afresh.
+const RESHARDING: Duration = Duration::from_mins(2);
+
 #[derive(Default)]
 pub(super) struct LastRun {
     /// The verdicts that have not been judged again.
@@ -20,6 +24,8 @@ pub(super) struct LastRun {
     pub unwell: HashMap<Subject, State>,
     /// The same for the verdicts on the whole fleet of a sharded cluster, which are not restored.
     unwell_in_whole_fleet: HashMap<Subject, State>,
+    /// When this run began.
+    started: Moment,
     /// See [`PublisherMessage::Continued`](super::PublisherMessage::Continued).
     pub continued: Vec<bool>,
     /// The end of the grace period.
@@ -30,6 +36,7 @@ impl LastRun {
     pub fn set_unwell(&mut self, unwell: HashMap<Subject, State>) {
         self.unwell_in_whole_fleet.clone_from(&unwell);
         self.unwell = unwell;
+        self.started = clock::monotonic();
     }
 
     /// Lets an event about the whole fleet continue the history: an outage that goes on is no news,
@@ -38,12 +45,12 @@ impl LastRun {
         let Some(&last) = self.unwell_in_whole_fleet.get(&event.subject) else {
             return;
         };
-        event.is_restated = event.to.is_some_and(|new| restates(last, new));
+        let is_early = event.at < self.started + RESHARDING.as_nanos() as u64;
+        event.is_restated = is_early && event.to.is_some_and(|new| restates(last, new));
         if (event.from, event.to) == (Some(State::Pending), Some(State::Up)) {
             event.from = Some(last);
         }
-        // Each target is `unknown` until the other monitors are heard.
-        if !event.is_restated || event.to == Some(last) && last != State::Unknown {
+        if !event.is_restated {
             self.unwell_in_whole_fleet.remove(&event.subject);
         }
     }
