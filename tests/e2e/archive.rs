@@ -1,5 +1,7 @@
 //! The archive, in a real PostgreSQL with TLS and a password.
 
+mod repair;
+
 use std::{
     fs,
     io::Write as _,

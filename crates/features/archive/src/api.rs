@@ -40,6 +40,7 @@ struct IncidentFilter {
     since: Option<TimeParameter>,
     until: Option<TimeParameter>,
     group: Option<String>,
+    #[serde(default, deserialize_with = "IncidentKind::deserialize_known")]
     kind: Option<IncidentKind>,
     #[serde(default)]
     limit: PageSize,

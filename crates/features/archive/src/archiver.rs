@@ -1,4 +1,5 @@
-//! Keeps one connection to the database: a follower only reads through it, and a leader also writes.
+//! Keeps one connection to the database. Every monitor reads through it. The leader also writes,
+//! and a follower does so in place of a leader that cannot.
 
 use std::{
     convert::Infallible,
@@ -12,11 +13,14 @@ use tokio::{sync::watch, time::sleep};
 
 use crate::{
     board::{ArchiveBoard, Task},
+    claim,
     config::ArchiveSettings,
     database::{Database, Limits},
     error::ArchiveError,
-    heartbeat, schema,
-    upload::{LocalHistory, Progress, Upload},
+    heartbeat,
+    ownership::{OwnCluster, WriterWatch},
+    schema,
+    upload::{LocalHistory, Upload},
 };
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -26,6 +30,15 @@ const BREAK: u32 = 3;
 
 /// How often a monitor that is starting looks whether it is ready.
 const START_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Debug, PartialEq, Eq)]
+enum Role {
+    Leader,
+    /// With the name of the leader.
+    Follower(Arc<str>),
+    /// A cluster without a leader alerts nobody, so it must fall silent in the archive.
+    Leaderless,
+}
 
 pub(crate) struct Archiver {
     pub settings: Arc<ArchiveSettings>,
@@ -40,82 +53,137 @@ impl Archiver {
         while !self.history.live.observed.probers.is_ready() {
             sleep(START_INTERVAL).await;
         }
-        let mut progress = None;
         loop {
-            if let Err(error) = self.use_connection(&mut progress).await {
+            if let Err(error) = self.use_connection().await {
                 self.board.note(Task::Connection, Some(&error));
                 sleep(self.settings.interval()).await;
             }
             self.board.note(Task::Upload, None);
+            self.board.note(Task::Rows, None);
         }
     }
 
-    fn leads(&self) -> bool {
-        self.leadership.borrow().term(clock::boot_time()).is_some()
+    fn role(&self) -> Role {
+        let leadership = self.leadership.borrow();
+        match &leadership.leader {
+            _ if leadership.term(clock::boot_time()).is_some() => Role::Leader,
+            Some(leader) if leadership.is_elsewhere() => Role::Follower(leader.clone()),
+            _ => Role::Leaderless,
+        }
     }
 
-    /// Returns when the connection fails, or this monitor stops leading.
-    async fn use_connection(&self, progress: &mut Option<Progress>) -> Result<(), ArchiveError> {
+    fn own_cluster(&self) -> OwnCluster<'_> {
+        OwnCluster {
+            name: &self.settings.cluster,
+            identity: self.history.live.identity.id(),
+        }
+    }
+
+    /// Returns when the connection fails, or this monitor stops writing.
+    async fn use_connection(&self) -> Result<(), ArchiveError> {
         let interval = self.settings.interval();
         let limits = Limits {
             answer: ANSWER_TIMEOUT,
             idle: interval * (BREAK + 1),
         };
         let database = Database::connect(&self.settings, limits).await?;
-        while !self.leads() {
-            self.look(&database).await?;
-            sleep(interval).await;
-        }
-        schema::migrate(&database).await?;
-        heartbeat::claim(&database, &self.settings.cluster).await?;
+        let (role, cluster) = self.wait_for_turn(&database).await?;
         // This creates the row with the cursor.
-        self.beat(&database, Duration::ZERO).await?;
+        let (identity, _) = self.beat(&database, &cluster).await?;
+        self.board.note(Task::Connection, None);
+        if let Role::Follower(leader) = &role {
+            tracing::warn!(%leader, "the leader does not write to the archive, so this monitor does");
+        }
         // They share the connection, so that a long upload does not make this cluster look silent.
         tokio::select! {
-            result = self.beat_while_leading(&database) => result,
-            never = self.keep_uploading(&database, progress) => match never {},
+            result = self.keep_beating(&database, &role, &cluster, identity) => result,
+            never = self.keep_uploading(&database, &cluster) => match never {},
         }
     }
 
-    async fn look(&self, database: &Database) -> Result<(), ArchiveError> {
-        heartbeat::look(database, &self.settings.cluster, &self.board).await?;
-        self.board.note(Task::Connection, None);
-        Ok(())
+    /// Reads until this monitor may write. Returns in which role, and under which name.
+    async fn wait_for_turn(&self, database: &Database) -> Result<(Role, String), ArchiveError> {
+        let (mut role, mut watch) = (self.role(), WriterWatch::default());
+        loop {
+            if std::mem::replace(&mut role, self.role()) != role {
+                watch = WriterWatch::default();
+            }
+            let own = self.own_cluster();
+            let rows = heartbeat::look(database, &own, &self.board).await?;
+            watch.poll(&rows);
+            let wanted = match role {
+                Role::Leader => watch.claim_of_leader(&own, &rows),
+                Role::Follower(_) => watch.claim_of_follower(&own, &rows),
+                Role::Leaderless => None,
+            };
+            let leads = role == Role::Leader;
+            if wanted.is_some() {
+                schema::migrate(database).await?;
+            }
+            claim::release(database).await?;
+            if let Some(wanted) = wanted
+                && claim::take(database, &wanted, leads).await?
+            {
+                return Ok((role, wanted.name));
+            }
+            let error = leads.then(|| ArchiveError::NameInUse(own.name.to_owned()));
+            self.board.note(Task::Connection, error.as_ref());
+            sleep(self.settings.interval()).await;
+        }
     }
 
-    async fn beat(&self, database: &Database, steady: Duration) -> Result<(), ArchiveError> {
-        heartbeat::beat(database, &self.settings, &self.history.live, steady).await?;
-        self.look(database).await
+    /// Returns the identity that was written, and the time since the last heartbeat.
+    async fn beat(
+        &self,
+        database: &Database,
+        cluster: &str,
+    ) -> Result<(String, Duration), ArchiveError> {
+        let (live, identity) = (&self.history.live, self.history.live.identity.id());
+        let pause = heartbeat::beat(database, cluster, &identity, &self.settings, live).await?;
+        Ok((identity, pause))
     }
 
-    async fn beat_while_leading(&self, database: &Database) -> Result<(), ArchiveError> {
-        let interval = self.settings.interval();
-        let (mut steady, mut last) = (Duration::ZERO, Instant::now());
+    /// Returns when it must be decided anew who writes, or under which name.
+    async fn keep_beating(
+        &self,
+        database: &Database,
+        role: &Role,
+        cluster: &str,
+        mut identity: String,
+    ) -> Result<(), ArchiveError> {
+        let (interval, leads) = (self.settings.interval(), *role == Role::Leader);
+        let mut steady = Duration::ZERO;
         loop {
             sleep(interval).await;
-            if !self.leads() {
+            if self.role() != *role
+                || !heartbeat::has_row(database, cluster, &identity).await?
+                || !leads && claim::is_wanted_by_leader(database, cluster).await?
+            {
                 return Ok(());
             }
-            self.beat(database, steady).await?;
-            let took = std::mem::replace(&mut last, Instant::now()).elapsed();
-            steady = if took < interval * BREAK {
-                steady + took
+            let pause;
+            (identity, pause) = self.beat(database, cluster).await?;
+            steady = if pause < interval * BREAK {
+                steady + pause
             } else {
                 Duration::ZERO
             };
+            heartbeat::mark_silent(database, steady).await?;
+            let own = self.own_cluster();
+            let rows = heartbeat::look(database, &own, &self.board).await?;
+            if leads && cluster != own.name && own.namesake(&rows).is_none() {
+                return Ok(());
+            }
         }
     }
 
-    async fn keep_uploading(
-        &self,
-        database: &Database,
-        progress: &mut Option<Progress>,
-    ) -> Infallible {
-        let mut upload = Upload::new(database, &self.settings, &self.history);
+    async fn keep_uploading(&self, database: &Database, cluster: &str) -> Infallible {
+        let mut upload = Upload::new(database, cluster, &self.settings, &self.history);
         loop {
             let began = Instant::now();
-            let result = upload.run(progress).await;
+            let result = upload.run().await;
             self.board.note(Task::Upload, result.as_ref().err());
+            self.board.note(Task::Rows, upload.refusal().as_ref());
             // A large history is not read without a pause.
             sleep(
                 self.settings

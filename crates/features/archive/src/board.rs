@@ -26,6 +26,9 @@ pub(crate) type SilentCluster = (String, u64);
 pub(crate) enum Task {
     Connection,
     Upload,
+    /// Its errors, and those of the next task, do not delay the archive.
+    Name,
+    Rows,
 }
 
 #[derive(Debug)]
@@ -41,7 +44,7 @@ struct Status {
     /// Until when the database has the history of this cluster, ms since the Unix epoch. Until that is known, the monitor's start.
     archived: u64,
     /// By [`Task`].
-    errors: [Option<String>; 2],
+    errors: [Option<String>; 4],
     /// As last read, so that an unreachable database neither opens nor ends an incident. `None`: not read yet.
     silent: Option<Vec<SilentCluster>>,
 }
@@ -57,10 +60,13 @@ impl Status {
 
     fn problem(&self) -> Option<String> {
         let overdue = (self.delay() >= OVERDUE).then_some("see the log of the leader");
-        let (why, delay) = (
-            self.error().or(overdue)?,
-            rounded(self.delay().as_millis() as u64),
-        );
+        let delaying = self.errors[..Task::Name as usize]
+            .iter()
+            .find_map(Option::as_deref);
+        let Some(why) = delaying.or(overdue) else {
+            return self.error().map(str::to_owned);
+        };
+        let delay = rounded(self.delay().as_millis() as u64);
         Some(format!("the archive is {delay} behind: {why}"))
     }
 }
@@ -82,7 +88,7 @@ impl ArchiveBoard {
         *self.status() = cluster.map(|cluster| Status {
             cluster: cluster.to_owned(),
             archived: clock::unix_millis(),
-            errors: [None, None],
+            errors: Default::default(),
             silent: None,
         });
     }
@@ -105,6 +111,9 @@ impl ArchiveBoard {
         status.errors[task as usize].clone_from(&error);
         match error {
             _ if !is_news => {}
+            Some(error) if matches!(task, Task::Name | Task::Rows) => {
+                tracing::warn!(cluster = %status.cluster, "{error}");
+            }
             Some(error) => {
                 tracing::warn!(cluster = %status.cluster, "the archive is delayed: {error}");
             }

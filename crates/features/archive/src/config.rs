@@ -1,13 +1,15 @@
 //! The key `archive`.
 
-use std::{fmt, net::IpAddr, ops::RangeInclusive, path::PathBuf, sync::Arc, time::Duration};
+use std::{fmt, ops::RangeInclusive, path::PathBuf, sync::Arc, time::Duration};
 
 use heartprobe_config::section::{Section, SectionSettings};
 use heartprobe_fleet::Fleet;
 use heartprobe_http::{TlsOptions, client_config::read_tls_config};
 use heartprobe_values::duration::show;
 use heartprobe_yaml::{Field, keys};
-use tokio_postgres::config::{Config, Host, SslMode};
+use tokio_postgres::config::SslMode;
+
+use crate::servers::{EXPECTED_URL, Servers};
 
 const RETENTION: Duration = Duration::from_hours(365 * 24);
 const RETENTIONS: RangeInclusive<Duration> =
@@ -15,8 +17,6 @@ const RETENTIONS: RangeInclusive<Duration> =
 
 const SILENT_AFTER: Duration = Duration::from_mins(2);
 const SILENCES: RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_hours(24);
-
-const EXPECTED_URL: &str = "expected postgres://USER@HOST:PORT/DATABASE";
 
 pub(crate) const NO_PASSWORD: &str =
     "the file is empty; write the password of the database's user into it";
@@ -28,7 +28,7 @@ pub(crate) struct ArchiveSection(pub Option<Arc<ArchiveSettings>>);
 #[derive(Debug, PartialEq)]
 pub(crate) struct ArchiveSettings {
     /// Without the password.
-    pub server: Config,
+    pub servers: Servers,
     pub cluster: String,
     pub password_file: Option<PathBuf>,
     pub tls: TlsOptions,
@@ -45,7 +45,7 @@ impl ArchiveSettings {
     }
 
     pub fn has_tls(&self) -> bool {
-        self.server.get_ssl_mode() != SslMode::Disable
+        self.servers.options.get_ssl_mode() != SslMode::Disable
     }
 }
 
@@ -79,9 +79,9 @@ pub(crate) const SECTION: Section = Section {
 fn read(field: &Field<'_>) -> Option<ArchiveSettings> {
     let keys = ArchiveKeys::read(field)?;
     keys.url.required(EXPECTED_URL);
-    let server = keys
-        .url
-        .parse(|url| parse_url(url, keys.tls_config.is_given()));
+    let servers = keys.url.parse(|url| {
+        Servers::parse(url, keys.tls_config.is_given()).map_err(|error| error.to_string())
+    });
     keys.cluster
         .required("write a name that no other cluster has, such as fra");
     let cluster = keys.cluster.text();
@@ -107,7 +107,7 @@ fn read(field: &Field<'_>) -> Option<ArchiveSettings> {
             .silent_after
             .duration(&SILENCES)
             .unwrap_or(SILENT_AFTER),
-        server: server?,
+        servers: servers?,
         cluster: cluster?.to_owned(),
         tls: tls.unwrap_or_default(),
     })
@@ -116,67 +116,6 @@ fn read(field: &Field<'_>) -> Option<ArchiveSettings> {
 fn is_cluster_name(name: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     (1..=63).contains(&name.len()) && name.bytes().all(is_allowed)
-}
-
-/// Reads the URL of the database. Errors do not repeat it, since it may contain a password.
-fn parse_url(url: &str, has_tls_config: bool) -> Result<Config, String> {
-    if !url.starts_with("postgres://") && !url.starts_with("postgresql://") {
-        return Err(format!("invalid URL: {EXPECTED_URL}"));
-    }
-    if ["prefer", "allow", "verify-ca"]
-        .iter()
-        .any(|mode| url.contains(&format!("sslmode={mode}")))
-    {
-        return Err(
-            "this sslmode is not supported: expected verify-full, require or disable".to_owned(),
-        );
-    }
-    // The certificate is verified in both modes, and the library knows only one of the names.
-    let url = url.replace("sslmode=verify-full", "sslmode=require");
-    let mut server: Config = url.parse().map_err(|error| {
-        let cause = std::error::Error::source(&error)
-            .map_or_else(String::new, |cause| format!(" ({cause})"));
-        format!("invalid URL{cause}: {EXPECTED_URL}")
-    })?;
-    if server.get_password().is_some() {
-        return Err(
-            "the URL contains a password; put it into a file, and name that in password_file"
-                .to_owned(),
-        );
-    }
-    if server.get_hosts().is_empty() || server.get_user().is_none() {
-        return Err(format!(
-            "the URL lacks the user or the host: {EXPECTED_URL}"
-        ));
-    }
-    let is_local = |host: &Host| match host {
-        Host::Tcp(name) => {
-            name == "localhost"
-                || name
-                    .parse()
-                    .is_ok_and(|address: IpAddr| address.is_loopback())
-        }
-        Host::Unix(_) => true,
-    };
-    let is_remote = !server.get_hosts().iter().all(is_local) || !server.get_hostaddrs().is_empty();
-    let mode = match server.get_ssl_mode() {
-        SslMode::Disable if has_tls_config => {
-            return Err("sslmode=disable contradicts tls_config; remove one of them".to_owned());
-        }
-        // The library's default would fall back to plain text.
-        SslMode::Prefer if is_remote || has_tls_config => SslMode::Require,
-        SslMode::Prefer => SslMode::Disable,
-        mode => mode,
-    };
-    server.ssl_mode(mode);
-    if server.get_application_name().is_none() {
-        server.application_name("heartprobe");
-    }
-    // So that the next host of the URL gets its turn.
-    if server.get_connect_timeout().is_none() {
-        server.connect_timeout(Duration::from_secs(3));
-    }
-    Ok(server)
 }
 
 #[cfg(test)]
@@ -196,6 +135,7 @@ mod tests {
             ("db.example.org/hp", "", true),
             ("127.0.0.1,db.example.org/hp", "", true),
             ("db.example.org/hp?sslmode=disable", "", false),
+            ("localhost/hp?channel_binding=require", "", true),
             ("[::1]/hp", "", false),
             ("%2Frun%2Fpostgresql/hp", "", false),
             ("localhost/hp?sslmode=verify-full", "", true),
@@ -228,6 +168,15 @@ mod tests {
             (
                 "url: 'postgres://hp:sesame@db:port'",
                 "archive.url: invalid URL",
+            ),
+            ("url: 'postgres://hp@db?port=1,2'", "number of ports"),
+            (
+                "url: 'postgres://hp@a,b?hostaddr=::1'",
+                "number of addresses",
+            ),
+            (
+                "url: 'postgres://hp@db?sslmode=disable&channel_binding=require'",
+                "contradicts channel_binding",
             ),
             ("url: 'postgres://db/hp'", "lacks the user"),
             (

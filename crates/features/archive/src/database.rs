@@ -7,13 +7,14 @@ use heartprobe_os::{text::read_secret, threads};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{task::JoinHandle, time::timeout};
 use tokio_postgres::{
-    Client, Config,
+    Client,
     types::{ToSql, Type},
 };
 
 use crate::{
     config::{ArchiveSettings, NO_PASSWORD},
     error::ArchiveError,
+    servers::Servers,
     tls::Tls,
 };
 
@@ -42,8 +43,8 @@ impl Drop for Database {
 }
 
 /// Reads the password and the certificates. That happens for each connection, because they are rotated.
-fn read_credentials(settings: &ArchiveSettings) -> anyhow::Result<(Config, Tls)> {
-    let mut server = settings.server.clone();
+fn read_credentials(settings: &ArchiveSettings) -> anyhow::Result<(Servers, Tls)> {
+    let mut servers = settings.servers.clone();
     if let Some(file) = &settings.password_file {
         let password = read_secret(file).with_context(|| file.display().to_string())?;
         anyhow::ensure!(
@@ -51,12 +52,13 @@ fn read_credentials(settings: &ArchiveSettings) -> anyhow::Result<(Config, Tls)>
             "{}: {NO_PASSWORD}",
             file.display()
         );
-        server.password(password);
+        servers.options.password(password);
     }
     let tls = settings
         .has_tls()
         .then(|| settings.tls.config(settings.tls.verifier()?));
-    Ok((server, Tls(tls.transpose()?.map(Arc::new))))
+    let tls = Tls::new(tls.transpose()?, servers.options.get_ssl_negotiation());
+    Ok((servers, tls))
 }
 
 impl Database {
@@ -66,8 +68,8 @@ impl Database {
     ) -> Result<Self, ArchiveError> {
         let (settings, limit) = (settings.clone(), limits.answer);
         let credentials = threads::run(move || read_credentials(&settings)).await?;
-        let (server, tls) = credentials.map_err(ArchiveError::Credentials)?;
-        let connected = timeout(limit, Box::pin(server.connect(tls))).await;
+        let (servers, tls) = credentials.map_err(ArchiveError::Credentials)?;
+        let connected = timeout(limit, Box::pin(servers.connect(tls))).await;
         let (client, connection) = connected.map_err(|_| ArchiveError::Timeout(limit))??;
         let database = Self {
             client,

@@ -17,6 +17,16 @@ pub(crate) enum ArchiveError {
         "another monitor writes as cluster {0}; if this lasts longer than a minute, give each cluster its own archive.cluster"
     )]
     NameInUse(String),
+    #[error(
+        "another cluster has the name {0}, so this one is archived as {1}; give each cluster its own archive.cluster"
+    )]
+    NameTaken(String, String),
+    #[error("the archive lacks {0}")]
+    Refused(String),
+    #[error("the database is being restored; the archive continues when that has finished")]
+    Restoring,
+    #[error("cannot resolve {0}: {1}; check archive.url")]
+    Lookup(String, io::Error),
     #[error("the clocks of this monitor and the database differ by {}; set them by NTP", show(*.0))]
     Clock(Duration),
     #[error("cannot read the password or a certificate: {0:#}")]
@@ -28,6 +38,14 @@ pub(crate) enum ArchiveError {
 }
 
 impl ArchiveError {
+    /// Returns whether the database refuses a value, so that other rows may still be written.
+    pub fn is_about_content(&self) -> bool {
+        // Invalid data, a violated constraint, and an exceeded limit.
+        let is_content =
+            |state: &SqlState| matches!(state.code().get(..2), Some("22" | "23" | "54"));
+        matches!(self, Self::Database(error) if error.code().is_some_and(is_content))
+    }
+
     /// Returns whether the database lacks the tables, which the first leader creates.
     pub fn is_without_schema(&self) -> bool {
         matches!(self, Self::Database(error) if lacks_schema(error))
@@ -54,6 +72,7 @@ fn describe(error: &tokio_postgres::Error) -> String {
             }
             SqlState::DISK_FULL => "; free disk space there, or lower archive.retention",
             SqlState::INSUFFICIENT_PRIVILEGE => "; the user of archive.url must own the database",
+            SqlState::LOCK_NOT_AVAILABLE => "; a backup or a long transaction holds a lock",
             SqlState::TOO_MANY_CONNECTIONS => "; raise max_connections",
             _ => "",
         };
@@ -62,7 +81,11 @@ fn describe(error: &tokio_postgres::Error) -> String {
     let causes = iter::successors(error.source(), |cause| (*cause).source());
     let text = causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"));
     // The library does not export the kinds of its errors.
-    let advice = if text.contains("TLS") {
+    let advice = if text.contains("channel binding") {
+        "channel_binding=require needs a password by SCRAM, and a certificate signed by RSA or ECDSA"
+    } else if text.contains("TLS") && !text.contains("certificate") && !text.contains("support") {
+        "check archive.tls_config; sslnegotiation=direct needs PostgreSQL 17"
+    } else if text.contains("TLS") {
         "check archive.tls_config, or add ?sslmode=disable to archive.url"
     } else if text.contains("password missing") {
         "set archive.password_file"

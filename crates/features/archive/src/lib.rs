@@ -9,12 +9,15 @@
 mod api;
 mod archiver;
 mod board;
+mod claim;
 mod config;
 mod database;
 mod error;
 mod feature;
 mod heartbeat;
+mod ownership;
 mod schema;
+mod servers;
 mod tls;
 mod types;
 mod upload;

@@ -4,10 +4,18 @@ use crate::{database::Database, error::ArchiveError};
 
 /// Step `n` leads from version `n` to the next. A released step never changes, and a new one only adds: clusters are upgraded one by
 /// one, so older monitors go on writing to a newer schema.
-const MIGRATIONS: [&str; 1] = [include_str!("sql/schema-1.sql")];
+const MIGRATIONS: [&str; 2] = [
+    include_str!("sql/schema-1.sql"),
+    include_str!("sql/schema-2.sql"),
+];
 
 /// The leaders of several clusters may start at once.
 const BEGIN: &str = "BEGIN; SELECT pg_advisory_xact_lock(hashtextextended('heartprobe schema', 0))";
+
+/// A restore drops the tables and creates them again. It fails if a monitor is faster.
+const IS_RESTORING: &str = "
+    SELECT EXISTS (SELECT FROM pg_stat_activity
+        WHERE datname = current_database() AND application_name = 'pg_restore')::text";
 
 /// Brings the schema up to date in one transaction. After an error the connection must be dropped.
 pub(crate) async fn migrate(database: &Database) -> Result<(), ArchiveError> {
@@ -15,12 +23,12 @@ pub(crate) async fn migrate(database: &Database) -> Result<(), ArchiveError> {
     let exists = "SELECT (to_regclass('heartprobe_data.migrations') IS NOT NULL)::text";
     let mut current = 0;
     if database.ask(exists, &[]).await? {
-        current = database
-            .ask(
-                "SELECT max(version)::text FROM heartprobe_data.migrations",
-                &[],
-            )
-            .await?;
+        let version = "SELECT max(version)::text FROM heartprobe_data.migrations";
+        let version: Option<usize> = database.ask(version, &[]).await?;
+        current = version.ok_or(ArchiveError::Restoring)?;
+    }
+    if current < MIGRATIONS.len() && database.ask(IS_RESTORING, &[]).await? {
+        return Err(ArchiveError::Restoring);
     }
     for (version, migration) in (1_u32..).zip(MIGRATIONS).skip(current) {
         database.run_script(migration).await?;

@@ -8,18 +8,76 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
+use ring::digest::{Algorithm, SHA256, SHA384, SHA512, digest};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::{
     Socket,
+    config::SslNegotiation,
     tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream},
 };
 use tokio_rustls::{
     TlsConnector, client,
-    rustls::{ClientConfig, pki_types::ServerName},
+    rustls::{
+        ClientConfig,
+        pki_types::{ServerName, alg_id},
+    },
 };
 
 /// The settings of TLS; `None` if the URL disables it.
-pub(crate) struct Tls(pub Option<Arc<ClientConfig>>);
+#[derive(Clone)]
+pub(crate) struct Tls(Option<Arc<ClientConfig>>);
+
+impl Tls {
+    pub fn new(mut config: Option<ClientConfig>, negotiation: SslNegotiation) -> Self {
+        // The server refuses a direct handshake that does not name its protocol.
+        if let (Some(config), SslNegotiation::Direct) = (&mut config, negotiation) {
+            config.alpn_protocols = vec![b"postgresql".to_vec()];
+        }
+        Self(config.map(Arc::new))
+    }
+}
+
+/// Returns the hash function of a certificate's signature, which channel binding uses too
+/// (RFC 5929 §4.1). Ed25519 has none.
+fn signature_hash(certificate: &[u8]) -> Option<&'static Algorithm> {
+    /// Only the version and a serial number of 20 bytes precede the signature's algorithm.
+    const MAX_OFFSET: usize = 48;
+    let known = [
+        (
+            &SHA256,
+            [
+                alg_id::ECDSA_SHA256,
+                alg_id::RSA_PKCS1_SHA256,
+                alg_id::RSA_PSS_SHA256,
+            ],
+        ),
+        (
+            &SHA384,
+            [
+                alg_id::ECDSA_SHA384,
+                alg_id::RSA_PKCS1_SHA384,
+                alg_id::RSA_PSS_SHA384,
+            ],
+        ),
+        (
+            &SHA512,
+            [
+                alg_id::ECDSA_SHA512,
+                alg_id::RSA_PKCS1_SHA512,
+                alg_id::RSA_PSS_SHA512,
+            ],
+        ),
+    ];
+    let has = |id: &[u8]| {
+        certificate
+            .windows(id.len())
+            .take(MAX_OFFSET)
+            .any(|bytes| bytes == id)
+    };
+    known
+        .into_iter()
+        .find_map(|(hash, ids)| ids.iter().any(|id| has(id)).then_some(hash))
+}
 
 /// The handshake with one host.
 pub(crate) struct Handshake {
@@ -61,7 +119,12 @@ impl TlsConnect<Socket> for Handshake {
 
 impl TlsStream for Encrypted {
     fn channel_binding(&self) -> ChannelBinding {
-        ChannelBinding::none()
+        let (_, session) = self.0.get_ref();
+        let certificate = session.peer_certificates().and_then(<[_]>::first);
+        let hash = certificate.and_then(|der| Some(digest(signature_hash(der)?, der)));
+        hash.map_or_else(ChannelBinding::none, |hash| {
+            ChannelBinding::tls_server_end_point(hash.as_ref().to_vec())
+        })
     }
 }
 

@@ -36,10 +36,11 @@ pub struct ClusterSummary {
 pub enum ClusterState {
     /// It writes.
     Current,
-    /// Its heartbeat or its history is overdue.
-    Stale,
     /// It sent no heartbeat while another cluster could.
     Silent,
+    /// Its heartbeat or its history is overdue. A state of a later release is read as this one.
+    #[serde(other)]
+    Stale,
 }
 
 /// The hosts of a cluster. Each counts once.

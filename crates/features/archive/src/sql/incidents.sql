@@ -9,10 +9,10 @@ WITH wanted AS NOT MATERIALIZED (
     (SELECT * FROM wanted WHERE ended >= heartprobe_data.from_ms($1::bigint)
         ORDER BY ended DESC, started DESC, cluster, id LIMIT $5::bigint + $6::bigint + 1)
 ), numbered AS (
-    SELECT cluster, report, row_number() OVER (ORDER BY ended DESC, started DESC, cluster, id) - $5::bigint AS place FROM found
+    SELECT cluster, kind, report, row_number() OVER (ORDER BY ended DESC, started DESC, cluster, id) - $5::bigint AS place FROM found
 )
 SELECT json_build_object(
-    'incidents', coalesce(json_agg(report || jsonb_build_object('cluster', cluster) ORDER BY place)
+    'incidents', coalesce(json_agg(report || jsonb_build_object('cluster', cluster, 'kind', kind) ORDER BY place)
         FILTER (WHERE place BETWEEN 1 AND $6::bigint), '[]'),
     'next', CASE WHEN max(place) > $6::bigint THEN ($5::bigint + $6::bigint)::text END)::text
 FROM numbered

@@ -2,7 +2,7 @@
 
 use std::{io, ops::Range, path::PathBuf, sync::Arc};
 
-use heartprobe_history::FleetHistory;
+use heartprobe_history::{FleetHistory, HistoryOutline};
 use heartprobe_live::snapshot::{Live, Snapshot};
 use heartprobe_os::threads;
 
@@ -24,6 +24,11 @@ pub(super) struct Reading<'a> {
 }
 
 impl LocalHistory {
+    pub(super) async fn outline(&self) -> io::Result<HistoryOutline> {
+        let folder = self.folder.clone();
+        threads::run(move || HistoryOutline::read(&folder)).await?
+    }
+
     /// Evaluates a period on another thread. Returns `None` unless events are being recorded at `now`: the archive then waits, since
     /// open outages would seem to have ended.
     pub(super) async fn read<T: Send + 'static>(

@@ -6,14 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_incidents::Incident;
+use heartprobe_history::add_copied_incidents;
+use heartprobe_incidents::{Incident, Release};
 use heartprobe_live::incidents::{IncidentBoard, RECENT, archive, report::IncidentReport};
-use heartprobe_os::threads;
+use heartprobe_os::{clock, threads};
 
-use crate::{
-    database::{Database, json},
-    error::ArchiveError,
-};
+use super::{history::LocalHistory, writer::Writer};
+use crate::{database::json, error::ArchiveError};
 
 /// How many incidents one statement writes.
 const BATCH: usize = 500;
@@ -21,13 +20,14 @@ const BATCH: usize = 500;
 /// An incident can reach the disk this long after its end, ms: a monitor that was away gets it from a peer.
 const MARGIN: u64 = 15 * 60_000;
 
-/// Takes a list of `[report, groups]`.
+/// Takes a list of `[report, groups, kind]`.
 const WRITE: &str = "
     INSERT INTO heartprobe_data.incidents AS stored (cluster, id, kind, started, ended, groups, report)
-    SELECT $1, report ->> 'id', report ->> 'kind', (report ->> 'since')::timestamptz, (report ->> 'ended')::timestamptz,
+    SELECT $1, report ->> 'id', kind, (report ->> 'since')::timestamptz, (report ->> 'ended')::timestamptz,
         ARRAY(SELECT jsonb_array_elements_text(groups)), report
-    FROM (SELECT pair -> 0 AS report, pair -> 1 AS groups FROM jsonb_array_elements($2::jsonb) pair) new
-    ON CONFLICT (cluster, id) DO UPDATE SET ended = excluded.ended, groups = excluded.groups, report = excluded.report
+    FROM (SELECT item -> 0 AS report, item -> 1 AS groups, item ->> 2 AS kind FROM jsonb_array_elements($2::jsonb) item) new
+    ON CONFLICT (cluster, id) DO UPDATE
+        SET started = excluded.started, ended = excluded.ended, groups = excluded.groups, report = excluded.report
     WHERE (stored.report, stored.groups) <> (excluded.report, excluded.groups)";
 
 /// Ends the open incidents whose ids are not in the list.
@@ -36,10 +36,20 @@ const END_OTHERS: &str = "
         'ended', heartprobe_data.rfc3339(now()), 'until', coalesce(report ->> 'until', heartprobe_data.rfc3339(now())))
     WHERE cluster = $1 AND ended IS NULL AND NOT $2::jsonb ? id";
 
+/// Monitors of 0.3.0 hand this report unchanged to commands that fail on a newer kind.
+fn stored_report(incident: &Incident) -> IncidentReport {
+    IncidentReport {
+        kind: Release::V0_3.stand_in(incident.headline.kind),
+        ..incident.into()
+    }
+}
+
 /// What this connection has written.
 pub(super) struct IncidentUpload {
     /// The ended incidents in memory that are written; `None`: those on disk are not written yet.
     ended: Option<HashSet<String>>,
+    /// The incidents on disk that ended before this time are written, ms since the Unix epoch.
+    written_until: u64,
     /// From then on, an open incident that this monitor does not know was lost with a disk. Before, it may still be adopted.
     knows_all_from: Instant,
 }
@@ -48,6 +58,7 @@ impl IncidentUpload {
     pub fn new(patience: Duration) -> Self {
         Self {
             ended: None,
+            written_until: clock::unix_millis(),
             knows_all_from: Instant::now() + patience,
         }
     }
@@ -61,14 +72,20 @@ impl IncidentUpload {
         })
     }
 
-    /// Writes the open incidents, and those that have ended `since` a time in ms since the Unix epoch.
+    /// Has the next upload write all incidents again that have ended since this time.
+    pub fn repeat_since(&mut self, time: u64) {
+        self.ended = None;
+        self.written_until = self.written_until.min(time);
+    }
+
+    /// Writes the open incidents, and those that have ended since the last upload.
     pub async fn run(
         &mut self,
-        database: &Database,
-        cluster: &str,
-        board: &IncidentBoard,
-        since: u64,
+        writer: &Writer<'_>,
+        history: &LocalHistory,
     ) -> Result<(), ArchiveError> {
+        let (database, cluster, board) = (writer.database, writer.cluster, &history.live.incidents);
+        let (since, now) = (self.written_until, clock::unix_millis());
         let mut older = Vec::new();
         if let Some(folder) = board
             .folder
@@ -76,10 +93,13 @@ impl IncidentUpload {
             .filter(|_| self.needs_disk(board))
             .cloned()
         {
-            let is_new = move |incident: &Incident| {
-                incident.headline.ended >= Some(since.saturating_sub(MARGIN))
+            let is_new = move |incident: &Incident| incident.headline.ended >= Some(since);
+            let events = history.folder.clone();
+            let read = move || {
+                let mut found = archive::find(&folder, usize::MAX, is_new)?;
+                add_copied_incidents(&events, &mut found, usize::MAX, &is_new).map(|()| found)
             };
-            older = threads::run(move || archive::find(&folder, usize::MAX, is_new)).await??;
+            older = threads::run(read).await??;
         }
         let current = board.current();
         let is_unwritten = |incident: &&Arc<Incident>| {
@@ -96,13 +116,19 @@ impl IncidentUpload {
             .map(|incident| (&incident.headline.id, incident))
             .collect();
         let due: Vec<_> = due.into_values().collect();
-        for batch in due.chunks(BATCH) {
-            let pairs: Vec<_> = batch
+        let send = async |batch: &[&Arc<Incident>]| {
+            let items: Vec<_> = batch
                 .iter()
-                .map(|&one| (IncidentReport::from(&**one), &one.groups))
+                .map(|&one| (stored_report(one), &one.groups, one.headline.kind))
                 .collect();
-            database.run(WRITE, &[cluster, &json(&pairs)?]).await?;
-        }
+            database
+                .run(WRITE, &[cluster, &json(&items)?])
+                .await
+                .map(drop)
+        };
+        let describe = |incident: &&Arc<Incident>| format!("the incident {}", incident.headline.id);
+        writer.in_batches(&due, BATCH, describe, send).await?;
+        self.written_until = now.saturating_sub(MARGIN);
         self.ended = Some(
             current
                 .ended()

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 /// How long a monitor may observe a host that was already down before its own record of that outage begins.
 const DETECTION: u64 = 60_000;
 
+/// Times that differ by less are those of two monitors, and not worth rewriting a row.
+const JITTER: u64 = 1_000;
+
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Outage {
     pub started: u64,
@@ -70,8 +73,20 @@ pub(super) fn merge(
             .position(overlaps)
             .zip(local.iter().rposition(overlaps))
         {
-            if old.started < local[first].started {
-                (local[first].started, local[first].planned) = (old.started, old.planned);
+            let new = &mut local[first];
+            let knows_start =
+                old.started >= coverage.since && coverage.has_observed(old.started, new.started);
+            if old.started <= new.started && !knows_start {
+                (new.started, new.planned) = (old.started, old.planned);
+            } else if old.started.abs_diff(new.started) < JITTER {
+                new.started = old.started;
+            }
+            if old
+                .ended
+                .zip(new.ended)
+                .is_some_and(|(old, new)| old.abs_diff(new) < JITTER)
+            {
+                new.ended = old.ended;
             }
             // This monitor stopped recording before the end, and another one went on.
             if let Some(end) = local[last]
@@ -182,6 +197,12 @@ mod tests {
             true,
             &[(150, 300), (400, 410)],
         );
+    }
+
+    #[test]
+    fn false_beginning_of_a_true_outage_is_removed() {
+        let real = &[(300, 400)];
+        check(&[(0, 1_000)], &[(150, 400)], real, true, real);
     }
 
     #[test]

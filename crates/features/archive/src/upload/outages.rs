@@ -3,9 +3,11 @@
 use std::{
     collections::{BTreeMap, HashMap},
     hash::{BuildHasher as _, RandomState},
+    ops::Range,
 };
 
 use heartprobe_fleet::TargetId;
+use heartprobe_history::describe_shard;
 use heartprobe_live::snapshot::Live;
 use heartprobe_time::time_set::TimeSet;
 use serde::Serialize;
@@ -13,11 +15,9 @@ use serde::Serialize;
 use super::{
     history::Reading,
     merge::{Coverage, Outage, merge},
+    writer::{MAX_GROUP, MAX_TARGET, Writer, stored_name},
 };
-use crate::{
-    database::{Database, json},
-    error::ArchiveError,
-};
+use crate::{database::json, error::ArchiveError};
 
 /// How many hosts are read, and how many rows are written, in one statement.
 const BATCH: usize = 2_000;
@@ -25,10 +25,11 @@ const BATCH: usize = 2_000;
 /// The leader before may have missed the end of an outage shortly before the cursor, ms.
 const MARGIN: u64 = 60_000;
 
-const RECENT_HOSTS: &str = "
+const STORED_HOSTS: &str = "
     SELECT coalesce(json_agg(host), '[]')::text FROM (
         SELECT DISTINCT group_name AS group, target FROM heartprobe_data.outages
-        WHERE cluster = $1 AND (ended IS NULL OR ended >= heartprobe_data.from_ms($2::bigint))) host";
+        WHERE cluster = $1 AND (ended IS NULL OR ended >= heartprobe_data.from_ms($2::bigint))
+            AND heartprobe_data.to_ms(started) < $3::numeric) host";
 
 /// Returns a list of outages for each `[group, target, since]`. `OFFSET 0` keeps the planner on the host's own rows, even if it
 /// believes that the cluster has few.
@@ -38,7 +39,8 @@ const STORED: &str = "
             ORDER BY started), '[]')
         FROM (SELECT * FROM heartprobe_data.outages WHERE cluster = $1 AND group_name = host ->> 0 AND target = host ->> 1
             ORDER BY started OFFSET 0) own
-        WHERE ended IS NULL OR ended >= heartprobe_data.from_ms((host ->> 2)::bigint)
+        WHERE (ended IS NULL OR ended >= heartprobe_data.from_ms((host ->> 2)::bigint))
+            AND heartprobe_data.to_ms(started) < $3::numeric
     ) ORDER BY place)::text
     FROM jsonb_array_elements($2::jsonb) WITH ORDINALITY AS asked (host, place)";
 
@@ -77,14 +79,23 @@ struct Change<'a> {
     gone: bool,
 }
 
-/// Returns the hosts with outages in the period, and the time that was observed.
-pub(super) fn collect(reading: &Reading<'_>) -> (HashMap<TargetId, HostOutages>, TimeSet) {
+/// The local history of a period.
+pub(super) struct LocalOutages {
+    /// The hosts with outages, by their names in the database.
+    pub hosts: HashMap<TargetId, HostOutages>,
+    pub observed: TimeSet,
+    /// Whether the record is undamaged, and covers the whole fleet.
+    pub is_whole: bool,
+}
+
+pub(super) fn collect(reading: &Reading<'_>) -> LocalOutages {
     let (history, mut hosts) = (reading.history, HashMap::new());
     for cohort in history.cohorts(reading.snapshot) {
         let (Some(&number), Some(period)) = (cohort.targets.first(), cohort.periods.last()) else {
             continue;
         };
         let outages = history.outages(number).into_iter();
+        let outages = outages.filter(|outage| outage.time.start < reading.period.end);
         let outages = outages
             .filter(|outage| outage.is_open || outage.time.end + MARGIN >= reading.period.start);
         let outages = outages.map(|outage| Outage {
@@ -100,13 +111,20 @@ pub(super) fn collect(reading: &Reading<'_>) -> (HashMap<TargetId, HostOutages>,
             let labels = labels
                 .filter_map(|name| Some((name.clone(), period.labels.get(name)?.to_owned())))
                 .collect();
-            hosts.insert(
-                history.numbers().id(number),
-                HostOutages { labels, outages },
-            );
+            let id = history.numbers().id(number);
+            let id = TargetId {
+                group: stored_name(&id.group, MAX_GROUP).into(),
+                target: stored_name(&id.target, MAX_TARGET).into(),
+            };
+            hosts.insert(id, HostOutages { labels, outages });
         }
     }
-    (hosts, history.observed())
+    let shard = describe_shard(reading.snapshot.live, reading.period.start);
+    LocalOutages {
+        hosts,
+        observed: history.observed(),
+        is_whole: history.damage().is_empty() && shard.is_none(),
+    }
 }
 
 /// What this connection has written.
@@ -119,19 +137,27 @@ pub(super) struct OutageUpload {
 }
 
 impl OutageUpload {
+    /// Corrects the stored outages that overlap a `period`.
     pub async fn run(
         &mut self,
-        database: &Database,
-        cluster: &str,
+        writer: &Writer<'_>,
         mut local: HashMap<TargetId, HostOutages>,
+        period: &Range<u64>,
         coverage: &Coverage,
         live: &Live,
     ) -> Result<(), ArchiveError> {
+        local.retain(|_, host| {
+            host.outages
+                .retain(|outage| outage.ended.is_none_or(|end| end + MARGIN >= period.start));
+            !host.outages.is_empty()
+        });
         let before = if let Some(written) = self.written.take() {
             written
         } else {
-            let hosts: Vec<TargetId> = database
-                .ask(RECENT_HOSTS, &[cluster, &coverage.since.to_string()])
+            let [since, until] = [period.start, period.end].map(|time| time.to_string());
+            let hosts: Vec<TargetId> = writer
+                .database
+                .ask(STORED_HOSTS, &[writer.cluster, &since, &until])
                 .await?;
             hosts.into_iter().map(|host| (host, None)).collect()
         };
@@ -145,10 +171,19 @@ impl OutageUpload {
             .map(|id| (id, HostOutages::default()))
             .chain(local)
             .collect();
-        for batch in changed.chunks(BATCH) {
-            let undecided = write(database, cluster, batch, coverage, live).await?;
+        let send = async |batch: &[_]| {
+            let undecided = write(writer, batch, period, coverage, live).await?;
             written.extend(undecided.into_iter().map(|id| (id, None)));
-        }
+            Ok(())
+        };
+        writer
+            .in_batches(
+                &changed,
+                BATCH,
+                |(id, _)| format!("the outages of {id}"),
+                send,
+            )
+            .await?;
         self.written = Some(written);
         Ok(())
     }
@@ -156,21 +191,22 @@ impl OutageUpload {
 
 /// Merges and writes the outages of some hosts. Returns the hosts with an open row that awaits a local verdict.
 async fn write(
-    database: &Database,
-    cluster: &str,
+    writer: &Writer<'_>,
     hosts: &[(TargetId, HostOutages)],
+    period: &Range<u64>,
     coverage: &Coverage,
     live: &Live,
 ) -> Result<Vec<TargetId>, ArchiveError> {
+    let (database, cluster, until) = (writer.database, writer.cluster, period.end.to_string());
     let asked = hosts.iter().map(|(id, host)| {
         let first = host
             .outages
             .first()
             .map_or(u64::MAX, |outage| outage.started);
-        (&*id.group, &*id.target, first.min(coverage.since))
+        (&*id.group, &*id.target, first.min(period.start))
     });
     let asked = json(&asked.collect::<Vec<_>>())?;
-    let stored: Vec<Vec<Outage>> = database.ask(STORED, &[cluster, &asked]).await?;
+    let stored: Vec<Vec<Outage>> = database.ask(STORED, &[cluster, &asked, &until]).await?;
     let (mut changes, mut undecided) = (Vec::new(), Vec::new());
     let overview = live.overview();
     for ((id, host), stored) in hosts.iter().zip(stored) {
@@ -199,9 +235,14 @@ async fn write(
         changes.extend(gone.map(|old| change(old, true)));
     }
     drop(overview);
-    for batch in changes.chunks(BATCH) {
-        database.run(WRITE, &[cluster, &json(&batch)?]).await?;
-    }
+    let describe = |row: &Change<'_>| format!("an outage of {}/{}", row.group_name, row.target);
+    let send = async |batch: &[Change<'_>]| {
+        database
+            .run(WRITE, &[cluster, &json(&batch)?])
+            .await
+            .map(drop)
+    };
+    writer.in_batches(&changes, BATCH, describe, send).await?;
     Ok(undecided)
 }
 

@@ -5,11 +5,12 @@ use std::{collections::HashMap, ops::Range};
 use heartprobe_verdicts::availability::Availability;
 use serde::Serialize;
 
-use super::history::Reading;
-use crate::{
-    database::{Database, json},
-    error::ArchiveError,
+use super::{
+    history::Reading,
+    periods::StoredPeriod,
+    writer::{MAX_GROUP, Writer, stored_name},
 };
+use crate::{database::json, error::ArchiveError};
 
 /// A label of `topology` is summed only if it has at most so many rows: the racks of a million hosts would outweigh all outages.
 const MOST_ROWS: usize = 1_000;
@@ -17,24 +18,39 @@ const MOST_ROWS: usize = 1_000;
 /// A longer value is cut, since it is a part of an index; characters.
 const LONGEST_VALUE: usize = 200;
 
-/// Replaces the rows of a period and moves the cursor, both or neither.
+const STORED: &str = "
+    SELECT coalesce(json_agg(period ORDER BY since), '[]')::text FROM (
+        SELECT heartprobe_data.to_ms(since) AS since, max(recorded_ms) AS recorded, 1 - sum(unobserved_ms)::float8
+            / greatest(sum(up_ms + down_ms + unknown_ms + maintenance_ms + unobserved_ms), 1) AS fraction
+        FROM heartprobe_data.sums WHERE cluster = $1 AND label = ''
+            AND since >= heartprobe_data.from_ms($2::bigint) AND since < heartprobe_data.from_ms($3::bigint)
+        GROUP BY 1) period";
+
+/// Replaces the rows from `$2` to `$3` and moves the cursor, both or neither. A past period keeps
+/// the labels that have left `topology`. A cursor other than `$5` was restored from a backup since
+/// the outages were written, and stays.
 const WRITE: &str = "
     WITH new AS (
         SELECT * FROM jsonb_populate_recordset(NULL::heartprobe_data.sums, $4::jsonb)
     ), removed AS (
-        DELETE FROM heartprobe_data.sums WHERE cluster = $1 AND since = heartprobe_data.from_ms($2::bigint)
-            AND (group_name, label, value) NOT IN (SELECT group_name, label, value FROM new)
+        DELETE FROM heartprobe_data.sums WHERE cluster = $1
+            AND since >= heartprobe_data.from_ms($2::bigint) AND since < heartprobe_data.from_ms($3::bigint)
+            AND ($3::bigint > $5::bigint OR label IN (SELECT label FROM new))
+            AND (since > heartprobe_data.from_ms($2::bigint)
+                OR (group_name, label, value) NOT IN (SELECT group_name, label, value FROM new))
     ), written AS (
-        INSERT INTO heartprobe_data.sums (cluster, since, group_name, label, value, hosts, outages, continued,
-            up_ms, down_ms, unknown_ms, maintenance_ms, unobserved_ms, longest_ms)
+        INSERT INTO heartprobe_data.sums AS stored (cluster, since, group_name, label, value, hosts, outages, continued,
+            up_ms, down_ms, unknown_ms, maintenance_ms, unobserved_ms, longest_ms, recorded_ms)
         SELECT $1, heartprobe_data.from_ms($2::bigint), group_name, label, value, hosts, outages, continued,
-            up_ms, down_ms, unknown_ms, maintenance_ms, unobserved_ms, longest_ms FROM new
+            up_ms, down_ms, unknown_ms, maintenance_ms, unobserved_ms, longest_ms, recorded_ms FROM new
         ON CONFLICT (label, since, cluster, group_name, value) DO UPDATE SET
             hosts = excluded.hosts, outages = excluded.outages, continued = excluded.continued, up_ms = excluded.up_ms,
             down_ms = excluded.down_ms, unknown_ms = excluded.unknown_ms, maintenance_ms = excluded.maintenance_ms,
-            unobserved_ms = excluded.unobserved_ms, longest_ms = excluded.longest_ms
+            unobserved_ms = excluded.unobserved_ms, longest_ms = excluded.longest_ms, recorded_ms = excluded.recorded_ms
+        WHERE stored IS DISTINCT FROM excluded
     )
-    UPDATE heartprobe_data.clusters SET archived = greatest(archived, heartprobe_data.from_ms($3::bigint)) WHERE cluster = $1";
+    UPDATE heartprobe_data.clusters SET archived = heartprobe_data.from_ms($3::bigint)
+    WHERE cluster = $1 AND $3::bigint > $5::bigint AND coalesce(heartprobe_data.to_ms(archived), 0) = $5::bigint";
 
 /// A row of the table `sums`.
 #[derive(Debug, Default, Serialize)]
@@ -51,6 +67,7 @@ pub(super) struct SumRow {
     maintenance_ms: u64,
     unobserved_ms: u64,
     longest_ms: u64,
+    recorded_ms: u64,
 }
 
 impl SumRow {
@@ -85,9 +102,11 @@ pub(super) fn collect(reading: &Reading<'_>) -> Vec<SumRow> {
             .map(|&number| reading.history.outages(number))
             .unwrap_or_default();
         outages.retain(|outage| outage.time.start < period.end && period.start < outage.time.end);
-        let is_continued = outages
-            .first()
-            .is_some_and(|outage| outage.time.start < period.start);
+        // An outage that outlasts its maintenance counts in the period in which it does so.
+        let is_continued = outages.first().is_some_and(|outage| {
+            let counts_in = |time| outage.unplanned.within(time).next().is_some();
+            counts_in(0..period.start) && counts_in(period.clone())
+        });
         // With their parts on other days.
         let longest = outages
             .iter()
@@ -116,26 +135,51 @@ pub(super) fn collect(reading: &Reading<'_>) -> Vec<SumRow> {
         }
         tables.retain(|(label, rows)| label.is_empty() || rows.len() <= MOST_ROWS);
     }
+    let recorded_ms = reading.history.observed().length_within(period);
     let rows = tables.into_iter().flat_map(|(label, rows)| {
         rows.into_iter().map(move |((group, value), row)| SumRow {
-            group_name: group.to_owned(),
+            group_name: stored_name(group, MAX_GROUP).into_owned(),
             label: label.to_owned(),
             value: value.to_owned(),
+            recorded_ms,
             ..row
         })
     });
     rows.collect()
 }
 
+/// Returns the periods of a day that have sums, in order.
+pub(super) async fn stored(
+    writer: &Writer<'_>,
+    day: &Range<u64>,
+) -> Result<Vec<StoredPeriod>, ArchiveError> {
+    let [start, end] = [day.start, day.end].map(|time| time.to_string());
+    writer
+        .database
+        .ask(STORED, &[writer.cluster, &start, &end])
+        .await
+}
+
+/// Replaces the sums of a period, and moves the cursor from `archived` to the period's end.
 pub(super) async fn write(
-    database: &Database,
-    cluster: &str,
+    writer: &Writer<'_>,
     period: &Range<u64>,
     rows: &[SumRow],
+    archived: u64,
 ) -> Result<(), ArchiveError> {
-    let [start, end] = [period.start, period.end].map(|time| time.to_string());
-    database
-        .run(WRITE, &[cluster, &start, &end, &json(&rows)?])
-        .await
-        .map(drop)
+    let replace = async |rows: &[&SumRow], end: u64| {
+        let [start, end, archived] = [period.start, end, archived].map(|time| time.to_string());
+        let parameters = [writer.cluster, &start, &end, &json(&rows)?, &archived];
+        writer.database.run(WRITE, &parameters).await.map(drop)
+    };
+    let (rows, mut accepted): (Vec<_>, Vec<&SumRow>) = (rows.iter().collect(), Vec::new());
+    match replace(&rows, period.end).await {
+        Err(error) if error.is_about_content() && !rows.is_empty() => {}
+        result => return result,
+    }
+    // With an end of 0, the statement neither deletes rows nor moves the cursor.
+    let send = async |batch| replace(batch, 0).await.map(|()| accepted.extend(batch));
+    let describe = |row: &&SumRow| format!("sums of the group {}", row.group_name);
+    writer.in_batches(&rows, rows.len(), describe, send).await?;
+    replace(&accepted, period.end).await
 }
