@@ -261,10 +261,13 @@ fn archive_converges_on_the_history_of_a_sharded_cluster() {
     monitors.insert(number, returned.restart(Signal::KILL));
     until_all_count(11, &database, &monitors);
 
-    // The leader loses its network, and with it the healthy hosts of its shard.
+    // The leader loses its network for 24 s, and with it the healthy hosts of its shard.
     let number = leader(&monitors[0]);
     cluster.set_reachable(number as u8, false);
-    until_heard(&monitors[number], 0);
+    monitors[number].until("the archive is behind", WITHIN, |scrape| {
+        scrape.count("heartprobe_archive_delay_seconds", &[]) >= Some(24)
+    });
+    until_down(&monitors[(number + 1) % 3], 6);
     until_archived(&database, "fra", &monitors[(number + 1) % 3]);
     cluster.set_reachable(number as u8, true);
     until_settled(&monitors, 6);
