@@ -124,7 +124,8 @@ pub fn parse(source: &[u8], folder: &path::Path, problems: &mut Problems) -> Opt
     let top = TopKeys::read(&top)?;
     let keys = read_keys(&top.keys);
     let socket = match read_name(&top.socket) {
-        Some("off") => None,
+        // Helm and Ansible turn `off` into `false`.
+        Some("off" | "false") => None,
         Some(socket) => Some(folder.join(socket)),
         None => Some(SOCKET.into()),
     };

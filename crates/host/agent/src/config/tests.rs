@@ -105,8 +105,13 @@ services:
             "file /nonexistent/stamp, fresh 10m",
         ]
     );
-    let off = read("{monitors: [a], reflect: off, socket: off}").unwrap();
-    assert_eq!((off.reflect, off.socket), (None, None));
+    for word in ["off", "false"] {
+        let off = read(&format!(
+            "{{monitors: [a], reflect: {word}, socket: {word}}}"
+        ))
+        .unwrap();
+        assert_eq!((off.reflect, off.socket), (None, None));
+    }
 }
 
 #[test]
