@@ -1,6 +1,12 @@
 //! What processes give up: their keys are not in core dumps, and neither strangers nor programs that they start get their rights.
 
-use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
+use std::{
+    fs,
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
+    path::Path,
+    process::Command,
+    time::Duration,
+};
 
 use heartprobe_tests::{
     config::{after, fleet},
@@ -9,6 +15,7 @@ use heartprobe_tests::{
     process::{Process, poll},
     require_root,
 };
+use rustix::process::Signal;
 
 const HOST: &str = "198.19.0.1";
 
@@ -78,4 +85,26 @@ fn reflector_keeps_no_rights() {
         .map(|thread| fs::read_to_string(thread.join("status")))
         .collect();
     assert!(all.is_some(), "{rights:?}");
+}
+
+/// The chart's `hostNetwork` makes the monitor root, but without `CAP_FOWNER`.
+#[test]
+fn history_continues_in_the_files_of_another_user() {
+    require_root!("setpriv");
+    let (net, storage) = (Net::new(), folder());
+    fs::set_permissions(storage.path(), fs::Permissions::from_mode(0o777)).unwrap();
+    let first_user = heartprobe_with_capabilities();
+    let daemon = Daemon::run_by_in(first_user, storage, &net.monitor, &fleet(&[HOST]));
+    let until_recorded = |daemon: &Daemon<'_>| {
+        daemon.until("events are recorded", Duration::from_secs(40), |scrape| {
+            scrape.sum("heartprobe_events_recorded_timestamp_seconds", &[]) > 0
+        })
+    };
+    until_recorded(&daemon);
+    let mut root = Command::new("setpriv");
+    root.arg("--bounding-set=-all,+dac_override")
+        .arg(heartprobe().get_program());
+    let daemon = daemon.restart_by(root, Signal::TERM);
+    until_recorded(&daemon);
+    assert!(!daemon.log().contains("set aside"), "{}", daemon.log());
 }

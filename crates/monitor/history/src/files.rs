@@ -2,15 +2,15 @@
 
 use std::{
     fmt,
-    fs::{self, File, Metadata},
+    fs::{self, File, Metadata, Permissions},
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     ops::Range,
-    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
+    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use heartprobe_os::files::set_aside;
+use heartprobe_os::files::{replace_with, set_aside};
 use heartprobe_storage::damage::Damage;
 
 use super::{
@@ -194,7 +194,7 @@ impl HistoryWriter {
             Some(last) => last.path.clone(),
             None => path(folder, now),
         };
-        let file = open(&path)?;
+        let file = open_as_owner(&path)?;
         let known_until = last.map_or(Ok(0), |_| known_until(&file.metadata()?))?;
         // A record that was being written when the monitor was killed is no longer of use.
         let bytes = fs::read(&path)?;
@@ -278,6 +278,23 @@ fn known_until(file: &Metadata) -> io::Result<u64> {
 fn open(path: &Path) -> io::Result<File> {
     let mut options = File::options();
     options.append(true).create(true).mode(0o600).open(path)
+}
+
+/// Opens a file whose modification time this process can set. Only the owner may do that, so the
+/// file of another user, as after a change of a container's user, is replaced with a copy.
+fn open_as_owner(path: &Path) -> io::Result<File> {
+    let file = open(path)?;
+    let modified = file.metadata()?.modified()?;
+    let tried = file.set_modified(modified);
+    if !tried.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
+        return Ok(file);
+    }
+    replace_with(path, |copy| {
+        copy.set_permissions(Permissions::from_mode(0o600))?;
+        io::copy(&mut File::open(path)?, copy)?;
+        copy.set_modified(modified)
+    })?;
+    open(path)
 }
 
 fn path(folder: &Path, begun: u64) -> PathBuf {
