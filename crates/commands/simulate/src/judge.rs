@@ -164,8 +164,6 @@ pub struct Judge {
     pub detections: Detections,
     /// Deaths by loss.
     pub mistakes: Mistakes,
-    /// Whether some verdicts were not checked, because too many hosts were not up for all to have series.
-    pub has_skipped_hosts: bool,
     silent: HashMap<u32, HostSilence>,
     /// By the number of the host. They take long to compute, and never change.
     roles: Vec<HostRole>,
@@ -185,7 +183,6 @@ impl Judge {
             unknown: BTreeMap::new(),
             detections: Detections::default(),
             mistakes: Mistakes::default(),
-            has_skipped_hosts: false,
             silent: HashMap::new(),
             roles: Vec::new(),
             restarted: None,
@@ -214,13 +211,12 @@ impl Judge {
         let Some(settled) = self.settled else {
             return;
         };
-        self.has_skipped_hosts |= scrape.is_truncated;
         if self.roles.is_empty() {
             self.roles = (0..fleet.hosts).map(|number| fleet.role(number)).collect();
         }
         for (number, &held) in (0..fleet.hosts).zip(&scrape.states) {
             let role = self.roles[number as usize];
-            if held == State::Up && (role == HostRole::Well || scrape.is_truncated) {
+            if held == State::Up && role == HostRole::Well {
                 continue;
             }
             let [from, until] = scrape.between;

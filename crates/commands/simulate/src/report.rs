@@ -5,7 +5,6 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_live::exposition::MOST_EXCEPTIONS;
 use heartprobe_rig::{
     metrics::Counts,
     quantiles::quantile,
@@ -272,12 +271,6 @@ impl SimulationReport {
             unknown.len(),
             late.len()
         )?;
-        if self.judge.has_skipped_hosts {
-            writeln!(
-                f,
-                "           more than {MOST_EXCEPTIONS} hosts were not up at once; only that many were counted and checked"
-            )?;
-        }
         let describe = |kind, (&number, verdict): (&u32, &WrongVerdict)| {
             let answers = if verdict.answered {
                 "answers"

@@ -5,7 +5,6 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-use heartprobe_live::exposition::MOST_EXCEPTIONS;
 use heartprobe_os::clock;
 use heartprobe_rig::metrics::{self, Counts};
 use heartprobe_values::sample::Sample;
@@ -29,8 +28,6 @@ pub struct Scrape {
     pub engine: String,
     /// By number of the host. Hosts without series are up, and while monitors do not agree yet, a host is not.
     pub states: Vec<State>,
-    /// Whether more hosts are not up than can have series, so that the state of the others is not known.
-    pub is_truncated: bool,
     /// Pings sent, by number of the host; 0 without series.
     pub pings: Vec<u32>,
 }
@@ -42,7 +39,6 @@ impl Scrape {
         self.between = [clock::monotonic().0; 2];
         self.counts = Counts::now();
         (self.retries, self.pending, self.busiest_prober) = (0, 0, 0.0);
-        self.is_truncated = false;
         self.engine.clear();
         self.states.clear();
         self.states.resize(hosts, State::Up);
@@ -55,14 +51,9 @@ impl Scrape {
     /// # Errors
     /// Errors of `text`, and lines that are not in the format.
     pub fn read(&mut self, fleet: &Simulation, text: impl BufRead) -> io::Result<()> {
-        let mut with_series = 0;
         metrics::read_some(text, &["state", "pings_total"], |sample| {
-            with_series += usize::from(sample.name == "heartprobe_target_state");
             self.take(fleet, sample)
-        })?;
-        self.is_truncated |=
-            with_series == MOST_EXCEPTIONS && fleet.hosts as usize > MOST_EXCEPTIONS;
-        Ok(())
+        })
     }
 
     fn take(&mut self, fleet: &Simulation, sample: &Sample<'_>) -> Option<()> {
@@ -165,21 +156,6 @@ heartprobe_pings_unsent_total 1e3
         let counts = scrape.counts;
         assert_eq!((counts.pongs, counts.missed, counts.unsent), (14, 6, 2000));
         assert_eq!(counts.lag.buckets[0], (0.001, 1960));
-    }
-
-    #[test]
-    fn scrape_with_the_most_exceptions_is_truncated() {
-        let line = "heartprobe_target_state{target=\"198.18.0.1\"} 4\n";
-        for (hosts, series, is_truncated) in [
-            (200_000, 50_000, true),
-            (200_000, 49_999, false),
-            (50_000, 50_000, false),
-        ] {
-            let (mut scrape, fleet) = (Scrape::default(), Simulation { hosts, ..fleet() });
-            scrape.begin(&fleet);
-            scrape.read(&fleet, line.repeat(series).as_bytes()).unwrap();
-            assert_eq!(scrape.is_truncated, is_truncated, "{series} of {hosts}");
-        }
     }
 
     #[test]

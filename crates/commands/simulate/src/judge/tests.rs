@@ -262,20 +262,3 @@ fn late_hosts_may_be_critical_if_the_simulator_missed_their_timeouts() {
     };
     assert_eq!([true, false].map(critical), [0, 10]);
 }
-
-#[test]
-fn host_without_series_in_a_truncated_scrape_is_not_judged() {
-    let fleet = fleet(1);
-    for is_truncated in [false, true] {
-        let mut judge = Judge::new(rules());
-        judge.settled = Some(START);
-        let mut scrape = Scrape::default();
-        scrape.begin(&fleet);
-        (scrape.between, scrape.is_truncated) = ([START + 28 * SECOND; 2], is_truncated);
-        judge.look(&fleet, &scrape, Slowness::default());
-        assert_eq!(
-            [judge.wrong.is_empty(), judge.has_skipped_hosts],
-            [is_truncated; 2]
-        );
-    }
-}

@@ -1,7 +1,4 @@
 //! The series of targets with `detail: exceptions`.
-//!
-//! The exceptions are scattered over the fleet, so reading one misses the cache several times. Each is therefore read once for all
-//! families. That takes memory for each, which their limited number allows.
 
 use std::io;
 
@@ -9,75 +6,45 @@ use heartprobe_rows::marks::union;
 use probe_common::index::TargetIndex;
 
 use super::{
-    further_labels,
     target_families::{Kept, PER_TARGET, SPARSE},
-    text::{self, Text},
-    up_to_target,
+    targets::{has_sparse, write_family},
+    text::Text,
 };
-use crate::{ranking::sort_by_rank, snapshot::Snapshot};
+use crate::snapshot::Snapshot;
 
 /// At most this many targets get all families. When a site dies, Prometheus would otherwise create a million series within one
 /// scrape, and page late.
 pub(super) const MOST_COMPLETE: usize = 5_000;
 
-/// With `detail: exceptions`, at most this many targets have any series of their own.
+/// With `detail: exceptions`, monitors of version 0.3.0 give at most this many targets any series.
 pub const MOST_EXCEPTIONS: usize = 50_000;
 
-/// Writes the families for these targets, which are in ascending order.
+/// Writes the families for these targets, which are in ascending order. Returns how many of the
+/// targets lack some families.
 pub(super) fn write(
     text: &mut Text<'_>,
     snapshot: &Snapshot<'_>,
-    exceptions: Vec<TargetIndex>,
-) -> io::Result<()> {
-    let exceptions = longest_standing(snapshot, exceptions);
-    let complete = most_telling(snapshot, &exceptions);
-    let groups = &snapshot.fleet.groups;
-    let after: Vec<_> = groups.iter().map(further_labels).collect();
-    let families = PER_TARGET.iter().chain(&SPARSE);
-    let mut families: Vec<_> = families.map(|family| (family, Vec::new())).collect();
-    // The labels of all targets, and for each its group and its part of them.
-    let (mut labels, mut targets) = (Vec::new(), Vec::new());
-    for reading in snapshot.readings(Some(&exceptions)) {
-        let is_complete = complete.binary_search(&reading.index).is_ok();
-        for (family, samples) in &mut families {
-            let is_kept = match family.kept {
-                Kept::All => true,
-                Kept::Lossy => is_complete || reading.is_lossy(),
-                Kept::None => is_complete,
-            };
-            if is_kept && let Some(value) = (family.value)(&reading) {
-                samples.push((targets.len(), value));
-            }
-        }
-        let (group, start) = (reading.class.group as usize, labels.len());
-        text::target(&mut labels, reading.target.label());
-        labels.extend_from_slice(&after[group]);
-        text::end_labels(&mut labels, snapshot.fleet.labels_of(reading.target));
-        targets.push((group, start..labels.len()));
+    exceptions: &[TargetIndex],
+) -> io::Result<usize> {
+    let complete = most_telling(snapshot, exceptions);
+    let (mut lossy, mut sparse) = (Vec::new(), Vec::new());
+    for reading in snapshot.readings(Some(exceptions)) {
+        lossy.extend(reading.is_lossy().then_some(reading.index));
+        sparse.extend(has_sparse(&reading).then_some(reading.index));
     }
-    for (family, samples) in families {
-        text.family(family.name, family.kind, family.help);
-        let before = up_to_target(family.name, groups);
-        for (target, value) in samples {
-            let (group, own) = targets[target].clone();
-            text.push(&before[group]);
-            text.push(&labels[own]);
-            text.value(&value);
-            text.end()?;
-        }
+    let complete_or_lossy = union(&[&complete, &lossy]);
+    for family in &PER_TARGET {
+        let targets = match family.kept {
+            Kept::All => exceptions,
+            Kept::Lossy => &complete_or_lossy,
+            Kept::None => &complete,
+        };
+        write_family(text, snapshot, family, Some(targets))?;
     }
-    Ok(())
-}
-
-/// Returns the exceptions that get series. The oldest verdicts come first, so that a large outage replaces no series.
-fn longest_standing(snapshot: &Snapshot<'_>, mut exceptions: Vec<TargetIndex>) -> Vec<TargetIndex> {
-    if exceptions.len() <= MOST_EXCEPTIONS {
-        return exceptions;
+    for family in &SPARSE {
+        write_family(text, snapshot, family, Some(&sparse))?;
     }
-    sort_by_rank(&mut exceptions, |&target| {
-        snapshot.verdict(target).since().0.into()
-    });
-    union(&[&exceptions[..MOST_EXCEPTIONS]])
+    Ok(exceptions.len() - complete.len())
 }
 
 /// Returns the exceptions that get all families. Hosts that answer come first, because the other values of a silent host stand still.

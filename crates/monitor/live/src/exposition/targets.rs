@@ -18,10 +18,14 @@ use crate::{readings::TargetReading, snapshot::Snapshot};
 pub const SERIES_PER_HISTOGRAM: usize = TARGET_RTT_BOUNDS_NS.len() + 3;
 
 pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
-    match snapshot.detailed() {
-        Some(targets) => exceptions::write(text, snapshot, targets)?,
-        None => write_all(text, snapshot)?,
-    }
+    let abridged = match snapshot.detailed() {
+        Some(targets) => exceptions::write(text, snapshot, &targets)?,
+        None => write_all(text, snapshot).map(|()| 0)?,
+    };
+    let name = "heartprobe_abridged_targets";
+    let help = "Targets that have only the series of their state and conditions.";
+    text.family(name, "gauge", help);
+    text.sample(name, [], abridged as u64)?;
     let fleet = &snapshot.fleet;
     let has_certificates =
         fleet.detail != Detail::Groups && fleet.classes.iter().any(|class| class.http.is_some());
@@ -38,10 +42,6 @@ fn write_all(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
         write_family(text, snapshot, family, None)?;
     }
     // To iterate over the fleet takes most of the time, so it is done only once for all sparse families.
-    let has_sparse = |reading: &TargetReading<'_>| {
-        let mut families = SPARSE.iter();
-        families.any(|family| (family.value)(reading).is_some())
-    };
     let sparse = snapshot.readings(None).filter(has_sparse);
     let sparse: Vec<_> = sparse.map(|reading| reading.index).collect();
     SPARSE
@@ -49,8 +49,13 @@ fn write_all(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
         .try_for_each(|family| write_family(text, snapshot, family, Some(&sparse)))
 }
 
+pub(super) fn has_sparse(reading: &TargetReading<'_>) -> bool {
+    let mut families = SPARSE.iter();
+    families.any(|family| (family.value)(reading).is_some())
+}
+
 /// Writes a family for these targets, or for all.
-fn write_family(
+pub(super) fn write_family(
     text: &mut Text<'_>,
     snapshot: &Snapshot<'_>,
     family: &PerTarget,
