@@ -20,9 +20,9 @@ use tokio::{
 const FILE: &str = "identity.json";
 
 const MESSAGES: Messages = Messages {
-    failure: "cannot save the cluster id in",
-    advice: "trying again, until then a restart may change the id",
-    recovery: "the cluster id is saved again",
+    failure: "cannot save the cluster identity in",
+    advice: "trying again, until then a restart may change it",
+    recovery: "the cluster identity is saved again",
 };
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -112,12 +112,12 @@ fn read(file: &Path, owner: &Owner) -> Option<Identity> {
     match fs::read(file).and_then(|json| Ok(serde_json::from_slice::<Saved>(&json)?)) {
         Ok(saved) if owner.may_inherit_from(&saved.owner) => return Some(saved.identity),
         Ok(_) => {
-            tracing::info!(%path, "{path} is from another machine or cluster; taking a new cluster id");
+            tracing::info!(%path, "{path} is from another machine or cluster; taking a new cluster identity");
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => {
             let _ = set_aside(file);
-            tracing::warn!(%path, "cannot use {path}: {error}; taking a new cluster id");
+            tracing::warn!(%path, "cannot use {path}: {error}; taking a new cluster identity");
         }
     }
     None

@@ -5,6 +5,7 @@
 
 mod exceptions;
 mod incidents;
+mod monitor;
 mod services;
 mod target_families;
 mod targets;
@@ -18,6 +19,7 @@ use std::{
 
 use heartprobe_fleet::{Fleet, Group};
 use heartprobe_metrics::MonitorMetrics;
+use heartprobe_os::clock;
 use heartprobe_rows::{
     probers::ProberHealth,
     received::{Received, Source},
@@ -121,7 +123,10 @@ fn write(
     by_state(&mut text, name, &overview.fleet, &services)?;
     beats(&mut text, received)?;
     mass_failures(&mut text, snapshot)?;
-    incidents::write(&mut text, &snapshot.live.incidents.scrape())?;
+    let (identity, now) = (snapshot.live.identity.id(), clock::unix_millis() / 1000);
+    let incidents = snapshot.live.incidents.scrape();
+    incidents::write(&mut text, &incidents)?;
+    incidents::write_reported(&mut text, &incidents, &identity, now)?;
     for extension in snapshot.live.extensions.all().iter() {
         extension.write_series(&mut text)?;
     }
@@ -132,6 +137,7 @@ fn write(
     // The encoder writes word by word, and each write would be a chunk of its own.
     let rest = TextEncoder::new().encode_to_string(&metrics.gather());
     text.push(rest.map_err(io::Error::other)?.as_bytes());
+    monitor::write(&mut text, metrics, &identity, now)?;
     text.finish()
 }
 

@@ -32,7 +32,7 @@ impl Default for ClusterIdentity {
 }
 
 impl ClusterIdentity {
-    /// Returns the value of the label `cluster_id`: 16 hexadecimal digits.
+    /// Returns the value of the label `cluster_identity`: 16 hexadecimal digits.
     pub fn id(&self) -> String {
         format!("{:016x}", self.get().id)
     }

@@ -1,10 +1,10 @@
-//! The series of incidents. Alert rules need nothing else, so it carries their text in labels that never change.
+//! The series of incidents. They carry the text of alerts in labels that never change.
 
 use std::{io, sync::Arc};
 
 use heartprobe_incidents::Incident;
 
-use super::text::Text;
+use super::{monitor::IDENTITY, text::Text};
 
 const NAME: &str = "heartprobe_incident_affected";
 const WAVE: &str = "incident_wave";
@@ -61,6 +61,30 @@ pub(super) fn write(text: &mut Text<'_>, incidents: &[Arc<Incident>]) -> io::Res
             let labels = [("id", &*incident.headline.id), ("note", &*incident.note)];
             text.sample(NOTE, labels, 1)?;
         }
+    }
+    Ok(())
+}
+
+/// Writes what else the rules need of each open incident. As further labels of [`NAME`], these
+/// would page again after an upgrade, and twice in a cluster of mixed versions.
+pub(super) fn write_reported(
+    text: &mut Text<'_>,
+    incidents: &[Arc<Incident>],
+    identity: &str,
+    now: u64,
+) -> io::Result<()> {
+    let name = "heartprobe_incident_reported_timestamp_seconds";
+    text.family(name, "gauge", "The current time, for each open incident.");
+    let headlines = incidents.iter().map(|incident| &incident.headline);
+    for headline in headlines.filter(|headline| headline.ended.is_none()) {
+        let is_latency = headline.is_slower_than_usual();
+        let labels = [
+            ("id", &*headline.id),
+            ("kind", headline.kind.name()),
+            ("symptom", if is_latency { "latency" } else { "" }),
+            (IDENTITY, identity),
+        ];
+        text.sample(name, labels, now)?;
     }
     Ok(())
 }

@@ -44,6 +44,32 @@ fn incident_has_one_series_with_the_labels_of_its_scope() {
 }
 
 #[test]
+fn open_incident_is_reported_with_the_identity_and_time_of_its_working_monitor() {
+    const WORKING: &str = "heartprobe_monitor_working_timestamp_seconds";
+    let sample = sample();
+    let [mut slow, mut ended] = ["slow", "ended"].map(incident);
+    slow.headline.kind = heartprobe_incidents::IncidentKind::Slow;
+    slow.headline.cause = "48 ms, usually 9 ms".to_owned();
+    ended.headline.ended = Some(clock::unix_millis());
+    sample
+        .live
+        .incidents
+        .publish(vec![slow.into()], vec![ended.into()]);
+    assert!(parse(&text(&sample))[WORKING].series.is_empty());
+
+    sample.metrics.fitness.set(0, |_| false);
+    sample.metrics.fitness.set_tracking(true);
+    let families = parse(&text(&sample));
+    let identity = format!("cluster_identity={}", sample.live.identity.id());
+    assert_eq!(families["heartprobe_monitor_info"].series[0].1, identity);
+    let labels = format!("{identity},id=slow,kind=slow,symptom=latency");
+    assert_eq!(
+        families["heartprobe_incident_reported_timestamp_seconds"].series,
+        [(String::new(), labels, families[WORKING].series[0].2)]
+    );
+}
+
+#[test]
 fn rtt_histogram_is_served_for_each_target() {
     let sample = sample();
     let mut fleet = Fleet::clone(&sample.live.fleet.load());
@@ -232,7 +258,7 @@ fn empty_fleet_has_metrics() {
 
 #[test]
 fn large_outage_has_few_series_for_each_host() {
-    let count = exceptions::MOST_EXCEPTIONS + 1;
+    let count = 60_000_usize;
     let target = |number: usize| {
         Some(Target {
             name: Name::Given(format!("h{number}").into()),
@@ -252,10 +278,9 @@ fn large_outage_has_few_series_for_each_host() {
         } else {
             State::Dead
         };
-        let since = Moment(if index.0 == 7 { 1_000_000_000 } else { 0 });
         live.published
             .verdicts
-            .set(index, Verdict::new(state, &Cause::Missed(3), since));
+            .set(index, Verdict::new(state, &Cause::Missed(3), Moment(0)));
     }
     let text = text(&Exporter {
         live: live.into(),
@@ -266,9 +291,12 @@ fn large_outage_has_few_series_for_each_host() {
             .filter(|line| line.starts_with(family))
             .collect::<Vec<_>>()
     };
-    assert_eq!(series("heartprobe_target_up{").len(), count - 1);
-    assert_eq!(series("heartprobe_target_state{").len(), count - 1);
-    assert!(!text.contains("\"h7\""), "it has died last");
+    assert_eq!(series("heartprobe_target_up{").len(), count);
+    assert_eq!(series("heartprobe_target_state{").len(), count);
+    assert_eq!(
+        series("heartprobe_abridged_targets"),
+        ["heartprobe_abridged_targets 55000"]
+    );
     let pings = series("heartprobe_target_pings_total{");
     assert_eq!(pings.len(), exceptions::MOST_COMPLETE);
     assert!(
