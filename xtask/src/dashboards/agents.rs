@@ -3,6 +3,7 @@
 use super::{
     model::Dashboard,
     panel::{Panel, lines, ranking, states, table},
+    query::total_by_state,
 };
 
 /// Returns the dashboard.
@@ -22,7 +23,7 @@ fn services() -> [Panel; 2] {
         )
         .query(
             "{{state}}",
-            r#"sum by (state) (max by (group, state) (heartprobe_services{state!="up"}))"#,
+            &total_by_state(r#"heartprobe_services{state!="up"}"#),
         ),
         table(
             "Dead services",

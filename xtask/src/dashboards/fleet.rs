@@ -1,10 +1,9 @@
 //! The whole fleet: how many are well, who is not, and how the network is.
-//!
-//! Several monitors may watch one fleet: `max by (group, ..)` counts its hosts once.
 
 use super::{
     model::Dashboard,
     panel::{Panel, alarm, heatmap, incidents, lines, ranking, stat, states, table},
+    query::{per_cluster_by_instance, total, total_by_state},
 };
 
 /// Returns the dashboard.
@@ -19,8 +18,7 @@ pub fn dashboard() -> Dashboard {
 }
 
 fn now() -> [Panel; 6] {
-    let count =
-        |states| format!(r#"sum(max by (group, state) (heartprobe_targets{{state=~"{states}"}}))"#);
+    let count = |states| total(&format!(r#"heartprobe_targets{{state=~"{states}"}}"#));
     [
         stat("Hosts", "All targets of the chosen monitors.").query("", &count(".+")),
         stat("Answering", "The share of hosts that are up or overloaded.")
@@ -48,11 +46,11 @@ fn hosts() -> [Panel; 4] {
     [
         states("Hosts that are not up", "Number of hosts in each state except up.").query(
             "{{state}}",
-            r#"sum by (state) (max by (group, state) (heartprobe_targets{state!="up"}))"#,
+            &total_by_state(r#"heartprobe_targets{state!="up"}"#),
         ),
         states("Changes", "Number of hosts that changed to each state.").query(
             "{{state}}",
-            "sum by (state) (max by (group, state) (increase(heartprobe_state_changes_total[$__rate_interval])))",
+            &total_by_state("increase(heartprobe_state_changes_total[$__rate_interval])"),
         ),
         ranking("Worst groups", "The share of hosts that are dead or zombies. Click one to see its hosts.")
             .unit("percentunit")
@@ -115,8 +113,12 @@ fn network() -> [Panel; 4] {
 }
 
 fn jobs() -> [Panel; 2] {
-    let jobs =
-        |selector| format!("max by (job_name, target, state) (heartprobe_job_state{selector})");
+    let jobs = |selector| {
+        per_cluster_by_instance(
+            "job_name, target, state",
+            &format!("heartprobe_job_state{selector}"),
+        )
+    };
     let faulty = jobs(r#"{state=~"failed|missed|overrun"}"#);
     [
         lines(

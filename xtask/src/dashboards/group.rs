@@ -3,6 +3,7 @@
 use super::{
     model::Dashboard,
     panel::{Panel, alarm, heatmap, incidents, lines, ranking, stat, states, table},
+    query::{total, total_by_state},
     zone::smoke,
 };
 
@@ -31,7 +32,9 @@ fn quantile(share: &str) -> String {
 
 fn now() -> [Panel; 6] {
     let count = |states| {
-        format!(r#"sum(max by (state) (heartprobe_targets{{group="$group", state=~"{states}"}}))"#)
+        total(&format!(
+            r#"heartprobe_targets{{group="$group", state=~"{states}"}}"#
+        ))
     };
     [
         stat("Hosts", "All hosts of the group.").query("", &count(".+")),
@@ -42,7 +45,7 @@ fn now() -> [Panel; 6] {
         alarm("Dead", "Hosts that do not answer.").query("", &count("dead")),
         alarm("Services dead", "Services that stopped sending beats.").query(
             "",
-            r#"max(heartprobe_services{group="$group", state="dead"})"#,
+            &total(r#"heartprobe_services{group="$group", state="dead"}"#),
         ),
         stat("Median round-trip time", "Half of the pongs were faster.")
             .unit("s")
@@ -57,13 +60,13 @@ fn members() -> [Panel; 5] {
     [
         states("Hosts that are not up", "Number of hosts in each state except up.")
             .size(8, 8)
-            .query("{{state}}", r#"max by (state) (heartprobe_targets{group="$group", state!="up"})"#),
+            .query("{{state}}", &total_by_state(r#"heartprobe_targets{group="$group", state!="up"}"#)),
         states("Services that are not up", "Number of services in each state except up.")
             .size(8, 8)
-            .query("{{state}}", r#"max by (state) (heartprobe_services{group="$group", state!="up"})"#),
+            .query("{{state}}", &total_by_state(r#"heartprobe_services{group="$group", state!="up"}"#)),
         states("Changes", "Number of hosts that changed to each state.").size(8, 8).query(
             "{{state}}",
-            r#"max by (state) (increase(heartprobe_state_changes_total{group="$group"}[$__rate_interval]))"#,
+            &total_by_state(r#"increase(heartprobe_state_changes_total{group="$group"}[$__rate_interval])"#),
         ),
         table("Hosts that are not up", "At most a hundred. Click one to see its host.")
             .leads_to("target", &["group", "target"])

@@ -3,6 +3,7 @@
 use super::{
     model::Dashboard,
     panel::{incidents, lines, matrix},
+    query::per_cluster,
 };
 
 const LOSS: &str = "max by (from, to) (heartprobe_mesh_loss_ratio)";
@@ -54,7 +55,13 @@ pub fn dashboard() -> Dashboard {
             "Hosts that report, have stopped, only answer, or refuse.",
         )
         .size(12, 8)
-        .query("{{state}}", "max by (state) (heartprobe_mesh_agents)"),
+        .query(
+            "{{state}}",
+            &format!(
+                "sum by (state) ({})",
+                per_cluster("state", "heartprobe_mesh_agents")
+            ),
+        ),
     ];
     Dashboard::new(
         "mesh",

@@ -104,6 +104,10 @@ pub fn timeline(title: &str, description: &str) -> Panel {
 pub fn table(title: &str, description: &str) -> Panel {
     let options = json!({"showHeader": true, "cellHeight": "sm", "frameIndex": 0});
     let mut panel = Panel::new("table", title, description, &options);
+    // The panel's unit would show the rack 1201 as "1.20 K".
+    panel.json["fieldConfig"]["overrides"] = json!([
+        {"matcher": {"id": "byType", "options": "string"}, "properties": [{"id": "unit", "value": "string"}]},
+    ]);
     panel.json["transformations"] = json!([
         {"id": "merge", "options": {}},
         {"id": "organize", "options": {"excludeByName": {"Time": true}, "indexByName": {}, "renameByName": {}}},
@@ -348,6 +352,11 @@ impl Panel {
         let words: Vec<_> = expression.split_whitespace().collect();
         query["expr"] = of_monitors(&words.join(" ")).into();
         query["datasource"] = datasource();
+        if expression.contains("$__rate_interval") {
+            // Grafana assumes a scrape every 15 s, but Prometheus' default is a minute. A rate
+            // needs two samples, and Grafana makes its range four times this step.
+            query["interval"] = "1m".into();
+        }
         query["editorMode"] = "code".into();
         if let Some(targets) = self.json["targets"].as_array_mut() {
             targets.push(query);

@@ -7,6 +7,38 @@ pub fn datasource() -> Value {
     json!({"type": "prometheus", "uid": "${datasource}"})
 }
 
+/// Returns one series for each cluster and combination of `labels`, ready to be added up: all
+/// monitors of a cluster report its totals. `labels` must be all that the monitor gives the metric.
+pub fn per_cluster(labels: &str, series: &str) -> String {
+    let matching = format!("ignoring (cluster_identity, {labels})");
+    join_identity(labels, series, &matching, "without (cluster_identity)")
+}
+
+/// Returns the same for a metric that also has configured labels. These cannot be told from scrape
+/// labels, so monitors must differ in `job` or `instance`.
+pub fn per_cluster_by_instance(labels: &str, series: &str) -> String {
+    join_identity(labels, series, "on (job, instance)", "by (job, instance)")
+}
+
+/// Monitors up to 0.3.0 have no identity, and count as one cluster. `topk` keeps the join valid
+/// while a former identity is not yet stale.
+fn join_identity(labels: &str, series: &str, matching: &str, per_monitor: &str) -> String {
+    format!(
+        "max by (cluster_identity, {labels}) ({series} * {matching} group_left (cluster_identity) \
+         topk {per_monitor} (1, heartprobe_monitor_info) or on ({labels}) {series})"
+    )
+}
+
+/// Adds up a metric with the labels `group` and `state` over all clusters.
+pub fn total(series: &str) -> String {
+    format!("sum({})", per_cluster("group, state", series))
+}
+
+/// Adds it up for each state.
+pub fn total_by_state(series: &str) -> String {
+    format!("sum by (state) ({})", per_cluster("group, state", series))
+}
+
 /// Restricts every metric of an expression to the monitors and the filter that are chosen above the panels. Only hosts and services
 /// must have the filter's label: totals have no `rack`, and neither has the incident of a whole site.
 pub fn of_monitors(expression: &str) -> String {

@@ -133,7 +133,8 @@ fn queries_select_the_monitor_and_a_suitable_rate_interval() {
             for function in ["rate(", "increase("] {
                 for part in expression.split(function).skip(1) {
                     let range = part.split_once('[').unwrap().1;
-                    let fits = range.starts_with("$__rate_interval]") || range.starts_with("1h]");
+                    let fits = range.starts_with("$__rate_interval]") && target["interval"] == "1m"
+                        || range.starts_with("1h]");
                     assert!(fits, "{name}: {expression}");
                 }
             }
@@ -158,6 +159,18 @@ fn single_values_are_current_and_warn_if_there_is_none() {
             );
         } else if panel["type"] == "bargauge" {
             assert_eq!(defaults["min"], 0, "{name}");
+        }
+    }
+}
+
+#[test]
+fn tables_do_not_format_labels_as_numbers() {
+    for dashboard in all().into_iter().chain([super::archive::dashboard()]) {
+        let panels = list(&dashboard, "panels").iter();
+        for table in panels.filter(|panel| panel["type"] == "table") {
+            let first = &table["fieldConfig"]["overrides"][0];
+            assert_eq!(first["matcher"]["options"], "string", "{table}");
+            assert_eq!(first["properties"][0]["value"], "string", "{table}");
         }
     }
 }
