@@ -2,7 +2,7 @@
 # Replace the webhooks with your own receivers; the rest can stay as it is.
 route:
   receiver: tickets
-  group_by: [alertname, scope, group, incident_wave]     # a notification for each incident
+  group_by: [alertname, scope, group, incident_wave, id, cluster_identity]     # a notification for each incident
   group_wait: 5s              # the monitor already waits for hosts that die together
   group_interval: 1m
   repeat_interval: 12h
@@ -11,7 +11,7 @@ route:
       receiver: pager
     - matchers: [severity="info"]
       receiver: nobody
-    # Always fires. Its receiver must raise an alarm when it stops
+    # Fires while all works. Its receiver must raise an alarm when it stops
     - matchers: [alertname="Watchdog"]
       receiver: dead-mans-switch
       repeat_interval: 1m

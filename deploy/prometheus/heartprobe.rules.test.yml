@@ -637,6 +637,177 @@ tests:
           - {labels: '{alertname="HeartprobeMonitorAbsent"}', value: 1}
           - {labels: '{alertname="HeartprobeMonitorNoQuorum"}', value: 1}
 
-  - name: 'Watchdog fires without any series'
+  - name: 'a site goes dark with its monitor: it pages and keeps its alerts, although another site has the same instance'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe", dc="fra"}', values: '1x4 stale'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra", dc="fra"}', values: '1x4 stale'}
+      - {series: 'heartprobe_monitor_working_timestamp_seconds{instance="a", job="heartprobe", dc="fra"}', values: '0+30x4 stale'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", id="a1", scope="rack=r07", dc="fra"}', values: '81x4 stale'}
+      - {series: 'heartprobe_incident_reported_timestamp_seconds{instance="a", job="heartprobe", kind="down", id="a1", cluster_identity="fra", dc="fra"}', values: '0+30x4 stale'}
+      - {series: 'up{instance="a", job="heartprobe", dc="fra"}', values: '1x4 0x60'}
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe", dc="ams"}', values: '1x30 stale'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="ams", dc="ams"}', values: '1x30 stale'}
+      - {series: 'heartprobe_monitor_working_timestamp_seconds{instance="a", job="heartprobe", dc="ams"}', values: '0+30x30 stale'}
     promql_expr_test:
-      - {expr: 'count(ALERTS{alertname="Watchdog", alertstate="firing"})', eval_time: 0s, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: *firing, eval_time: 3m, exp_samples: [{labels: '{alertname="HeartprobeHostsDown"}', value: 1}]}
+      - {expr: *firing, eval_time: 3m30s, exp_samples: [{labels: '{alertname="HeartprobeHostsDown"}', value: 1}, {labels: '{alertname="HeartprobeClusterAbsent"}', value: 1}]}
+      - {expr: *firing, eval_time: 15m, exp_samples: [{labels: '{alertname="HeartprobeHostsDown"}', value: 1}, {labels: '{alertname="HeartprobeClusterAbsent"}', value: 1}]}
+      - {expr: *firing, eval_time: 20m, exp_samples: [{labels: '{alertname="HeartprobeHostsDown"}', value: 1}, {labels: '{alertname="HeartprobeClusterAbsent"}', value: 2}, {labels: '{alertname="HeartprobeMonitorAbsent"}', value: 1}]}
+
+  - name: 'a cluster is absent once its last monitor has no quorum'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x4 stale'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '1x4 stale'}
+      - {series: 'up{instance="a", job="heartprobe"}', values: '1x4 0x60'}
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x60'}
+      - {series: 'heartprobe_monitor_info{instance="b", job="heartprobe", cluster_identity="fra"}', values: '1x60'}
+      - {series: 'heartprobe_cluster_quorum{instance="b", job="heartprobe"}', values: '1x20 0x40'}
+      - {series: 'heartprobe_monitor_fit{instance="c", job="heartprobe"}', values: '1x60'}
+      - {series: 'heartprobe_monitor_info{instance="c", job="heartprobe", cluster_identity="ams"}', values: '1x60'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="HeartprobeMonitorDown"}', value: 1}]}
+      - {expr: *firing, eval_time: 20m, exp_samples: [{labels: '{alertname="HeartprobeClusterAbsent"}', value: 2}, {labels: '{alertname="HeartprobeMonitorNoQuorum"}', value: 1}]}
+
+  - name: 'neither the first id of a new member nor a rollback makes a cluster absent'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="first"}', values: '1 stale'}
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '_ 1x4 stale'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '_ 1x4 stale'}
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x30'}
+      - {series: 'heartprobe_monitor_info{instance="b", job="heartprobe", cluster_identity="fra"}', values: '1x10 stale'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - {expr: *firing, eval_time: 15m}
+
+  - name: 'a monitor that has moved to another cluster does not watch its former one'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x4 stale'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '1x4 stale'}
+      - {series: 'heartprobe_monitor_info{instance="b", job="heartprobe", cluster_identity="fra"}', values: '1 stale'}
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '_ 1x30'}
+      - {series: 'heartprobe_monitor_info{instance="b", job="heartprobe", cluster_identity="ams"}', values: '_ 1x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="HeartprobeClusterAbsent"}', value: 1}]}
+
+  - name: 'an alert ends although Prometheus missed the 0, and does not return when the monitor dies'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x4 stale _x34 1x10 stale'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '1x4 stale _x34 1x10 stale'}
+      - {series: 'heartprobe_monitor_working_timestamp_seconds{instance="a", job="heartprobe"}', values: '0+30x4 stale _x34 1200+30x10 stale'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", id="a1", scope="rack=r07"}', values: '81x4 stale'}
+      - {series: 'heartprobe_incident_reported_timestamp_seconds{instance="a", job="heartprobe", kind="down", id="a1", cluster_identity="fra"}', values: '0+30x4 stale'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 19m, exp_samples: [{labels: '{alertname="HeartprobeHostsDown"}', value: 1}, {labels: '{alertname="HeartprobeMonitorAbsent"}', value: 1}]}
+      - {expr: *firing, eval_time: 20m, exp_samples: [{labels: '{alertname="HeartprobeMonitorAbsent"}', value: 1}]}
+      - {expr: *firing, eval_time: 23m}
+      - {expr: *firing, eval_time: 40m, exp_samples: [{labels: '{alertname="HeartprobeMonitorAbsent"}', value: 1}]}
+
+  - name: 'an alert ends after the scrape labels have changed'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x4 stale'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '1x4 stale'}
+      - {series: 'heartprobe_monitor_working_timestamp_seconds{instance="a", job="heartprobe"}', values: '0+30x4 stale'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", id="a1", scope="rack=r07"}', values: '81x4 stale'}
+      - {series: 'heartprobe_incident_reported_timestamp_seconds{instance="a", job="heartprobe", kind="down", id="a1", cluster_identity="fra"}', values: '0+30x4 stale'}
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe", env="prod"}', values: '_x5 1x30'}
+      - {series: 'heartprobe_monitor_info{instance="b", job="heartprobe", cluster_identity="fra", env="prod"}', values: '_x5 1x30'}
+      - {series: 'heartprobe_monitor_working_timestamp_seconds{instance="b", job="heartprobe", env="prod"}', values: '_x5 150+30x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: [{labels: '{alertname="HeartprobeHostsDown"}', value: 1}]}
+      - {expr: *firing, eval_time: 3m30s}
+      - {expr: *firing, eval_time: 15m}
+
+  - name: 'an alert ends after the disk was replaced, once the monitor works'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x30'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="old"}', values: '1x4 stale'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="new"}', values: '_x5 1x25'}
+      - {series: 'heartprobe_monitor_working_timestamp_seconds{instance="a", job="heartprobe"}', values: '0+30x4 stale _x14 600+30x10'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", id="a1", scope="rack=r07"}', values: '81x4 stale'}
+      - {series: 'heartprobe_incident_reported_timestamp_seconds{instance="a", job="heartprobe", kind="down", id="a1", cluster_identity="old"}', values: '0+30x4 stale'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: [{labels: '{alertname="HeartprobeHostsDown"}', value: 1}]}
+      - {expr: *firing, eval_time: 10m}
+
+  - name: 'a peer whose clock is ahead ends no incident that is still reported'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x4'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '1x4'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", id="a1", scope="rack=r07"}', values: '81x4 stale'}
+      - {series: 'heartprobe_incident_reported_timestamp_seconds{instance="a", job="heartprobe", kind="down", id="a1", cluster_identity="fra"}', values: '0+30x4 stale'}
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x4'}
+      - {series: 'heartprobe_monitor_info{instance="b", job="heartprobe", cluster_identity="fra"}', values: '1x4'}
+      - {series: 'heartprobe_monitor_working_timestamp_seconds{instance="b", job="heartprobe"}', values: '3600+30x4'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="HeartprobeHostsDown"}', value: 1}]}
+
+  - name: 'the symptom of a slow incident chooses its alert, whatever the cause says'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x30'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '1x30'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="slow", id="a1", target="web-1", cause="other words"}', values: '1x30'}
+      - {series: 'heartprobe_incident_reported_timestamp_seconds{instance="a", job="heartprobe", kind="slow", id="a1", symptom="latency"}', values: '0+30x30'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="slow", id="a2", cause="48 ms, usually 9 ms"}', values: '1x30'}
+      - {series: 'heartprobe_incident_reported_timestamp_seconds{instance="a", job="heartprobe", kind="slow", id="a2"}', values: '0+30x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="HeartprobeTargetSlow"}', value: 1}, {labels: '{alertname="HeartprobeTargetOverloaded"}', value: 1}]}
+
+  - name: 'HeartprobeUnwatched leaves the faults of a monitor to their own alerts'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x30'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '1x30'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="unwatched", id="a1", scope="unwatched=unreachable"}', values: '20x4 0'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="unwatched", id="a2", scope="unwatched=storage/mon-1"}', values: '1x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="HeartprobeUnwatched"}', value: 1}]}
+      - {expr: *firing, eval_time: 3m}
+
+  - name: 'HeartprobeMonitorNoLeader: the leader of another cluster does not count, but one without an id does'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x30'}
+      - {series: 'heartprobe_monitor_info{instance="a", job="heartprobe", cluster_identity="fra"}', values: '1x30'}
+      - {series: 'heartprobe_cluster_leader{instance="a", job="heartprobe"}', values: '0x30'}
+      - {series: 'heartprobe_monitor_fit{instance="b", job="heartprobe"}', values: '1x30'}
+      - {series: 'heartprobe_monitor_info{instance="b", job="heartprobe", cluster_identity="ams"}', values: '1x30'}
+      - {series: 'heartprobe_cluster_leader{instance="b", job="heartprobe"}', values: '1x30'}
+      - {series: 'heartprobe_cluster_leader{instance="old", job="heartprobe"}', values: '1x10 0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="HeartprobeMonitorNoLeader"}', value: 1}]}
+
+  - name: 'The last text about a host says if it has not recovered'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", id="a1", since="22:05 UTC", url="u", scope="target=web/web-1", target="web-1"}', values: '1x4'}
+      - {series: 'heartprobe_incident_note{instance="a", job="heartprobe", id="a1", note="in maintenance"}', values: '1x4'}
+    alert_rule_test:
+      - alertname: HeartprobeTargetDead
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {kind: 'down', id: 'a1', since: '22:05 UTC', url: 'u', scope: 'target=web/web-1', target: 'web-1'}
+            exp_annotations:
+              summary: 'target=web/web-1: down since 22:05 UTC; in maintenance'
+              description: 'A host does not answer. u'
+              runbook_url: 'u'
+
+  - name: 'Watchdog fires only while a monitor can alert, or one of 0.3.0 works'
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '_ 1x10'}
+      - {series: 'heartprobe_monitor_alerting{instance="a", job="heartprobe"}', values: '_ 1 0 stale'}
+    promql_expr_test:
+      - {expr: &watchdog 'count(ALERTS{alertname="Watchdog", alertstate="firing"})', eval_time: 0s}
+      - {expr: *watchdog, eval_time: 30s, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: *watchdog, eval_time: 1m}
+      - {expr: *watchdog, eval_time: 1m30s, exp_samples: [{labels: '{}', value: 1}]}

@@ -9,10 +9,34 @@ groups:
   # query           The note, such as the time of recovery, changes. As a label it would make a new alert each time.
   - name: heartprobe-outages
     rules:
+      # Incidents whose 0 may never have been scraped: their cluster went on working for a minute after it last reported them.
+      # The inner term gives each cluster_identity the latest time of its monitors, even if a new disk has since changed their cluster_identity.
+      - record: heartprobe:dropped_incidents
+        expr: |
+          max by (id) (last_over_time(heartprobe_incident_reported_timestamp_seconds[1d])) + 60
+          < max by (id) (
+            0 * last_over_time(heartprobe_incident_reported_timestamp_seconds[1d])
+            + on (cluster_identity) group_left () max by (cluster_identity) (
+              0 * last_over_time(heartprobe_monitor_info[1d])
+              + ignoring (cluster_identity) group_left () last_over_time(heartprobe_monitor_working_timestamp_seconds[1d])
+            )
+          )
+          unless on (id) heartprobe_incident_affected > 0
+
+      # Slower than usual, as opposed to overloaded. Monitors up to 0.3.0 say so only in the cause
+      - record: heartprobe:latency_incidents
+        expr: |
+          group by (id) (
+            last_over_time(heartprobe_incident_reported_timestamp_seconds{symptom="latency"}[1d])
+            or last_over_time(heartprobe_incident_affected{kind="slow", cause=~".* ms, usually .*"}[1d])
+            unless on (id) last_over_time(heartprobe_incident_reported_timestamp_seconds{kind="slow"}[1d])
+          )
+
       - alert: HeartprobeHostsDown
         expr: |
           max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="down", target="", scope!="other"}[1d]))
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="down", target="", scope!="other"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
           summary: '{{ $labels.scope }}: {{ $value | printf "%.0f" }} of {{ $labels.total }} hosts down since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Hosts that have something in common do not answer. {{ $labels.url }}'
@@ -21,8 +45,9 @@ groups:
       - alert: HeartprobeTargetDead
         expr: |
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="down", target!=""}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: down since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
+          summary: '{{ $labels.scope }}: down since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'A host does not answer. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -30,6 +55,7 @@ groups:
         expr: |
           max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="zombie", scope!="other"}[1d]))
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="zombie", scope!="other"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
           summary: '{{ $labels.scope }}: {{ if $labels.target }}alive but not serving{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts alive but not serving{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Several services, or the reflector, are dead. {{ $labels.url }}'
@@ -39,6 +65,7 @@ groups:
         expr: |
           max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="service", scope!="other"}[1d]))
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="service", scope!="other"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
           summary: '{{ $labels.scope }}: {{ if $labels.target }}down{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts without {{ $labels.service }}{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'A service sends no heartbeats or reported a failure. {{ $labels.url }}'
@@ -47,33 +74,47 @@ groups:
       - alert: HeartprobeJobFailing
         expr: |
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="job"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.cause }}'
+          summary: '{{ $labels.cause }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'A job failed, did not start or runs too long. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
       - alert: HeartprobePartition
         expr: |
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="partition"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }}'
+          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Hosts answer the monitor, but do not reach each other. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
       - alert: HeartprobeClusterSilent
         expr: |
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="cluster"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.cause }}'
+          summary: '{{ $labels.cause }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'The monitors of another cluster are dead, or do not reach the archive. {{ $labels.url }}'
+          runbook_url: '{{ $labels.url }}'
+
+      # The excluded causes have their own alerts, in the next group
+      - alert: HeartprobeUnwatched
+        expr: |
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="unwatched", scope!~"unwatched=(quorum|storage|discovery|reload|overload|notifications)(/.*)?"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
+        annotations:
+          summary: '{{ $labels.cause }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          description: 'The monitor cannot watch some hosts or jobs, and would miss their failure. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
       # A warning and its critical successor are two incidents, and so two alerts
       - alert: HeartprobeCertificateExpiring
         expr: |
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="certificate"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.cause }}'
+          summary: '{{ $labels.cause }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'A certificate expires soon, or has expired. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -81,16 +122,18 @@ groups:
         expr: |
           max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d]))
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }} {{ or $labels.cause "loses pings" }}, since {{ $labels.since }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts)'
+          summary: '{{ $labels.scope }} {{ or $labels.cause "loses pings" }}, since {{ $labels.since }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Hosts that have something in common are alive, but lose pings. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
       - alert: HeartprobeTargetLoss
         expr: |
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target!=""}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }} {{ or $labels.cause "loses pings" }}, since {{ $labels.since }}'
+          summary: '{{ $labels.scope }} {{ or $labels.cause "loses pings" }}, since {{ $labels.since }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'A host is alive, but loses pings. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -98,8 +141,9 @@ groups:
         expr: |
           max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="mtu", scope!="other"}[1d]))
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="mtu", scope!="other"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ or $labels.cause "large packets are lost" }}, since {{ $labels.since }}{{ if not $labels.target }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ end }}'
+          summary: '{{ $labels.scope }}: {{ or $labels.cause "large packets are lost" }}, since {{ $labels.since }}{{ if not $labels.target }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Hosts answer small pings, but not large ones. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -107,36 +151,43 @@ groups:
         expr: |
           max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="flapping", scope!="other"}[1d]))
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="flapping", scope!="other"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ if $labels.target }}flapping{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts flapping{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
+          summary: '{{ $labels.scope }}: {{ if $labels.target }}flapping{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts flapping{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Hosts go down repeatedly. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
       - alert: HeartprobeGroupSlow
         expr: |
-          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="slow", cause=~".* ms, usually .*", target="", scope!="other"}[1d]))
-          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", cause=~".* ms, usually .*", target="", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="slow", target="", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", target="", scope!="other"}[1d])) > 0
+          and on (id) heartprobe:latency_incidents
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts)'
+          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Hosts that have something in common reply much more slowly than usual. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
       - alert: HeartprobeTargetSlow
         expr: |
-          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", cause=~".* ms, usually .*", target!=""}[1d])) > 0
+          min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", target!=""}[1d])) > 0
+          and on (id) heartprobe:latency_incidents
+          unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }}'
+          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'A host replies much more slowly than usual. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
       # for: longer than resolve_after, so that a short peak raises no alert
       - alert: HeartprobeTargetOverloaded
         expr: |
-          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="slow", cause!~".* ms, usually .*", scope!="other"}[1d]))
-          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", cause!~".* ms, usually .*", scope!="other"}[1d])) > 0
+          max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="slow", scope!="other"}[1d]))
+          and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="slow", scope!="other"}[1d])) > 0
+          unless on (id) heartprobe:latency_incidents
+          unless on (id) heartprobe:dropped_incidents
         for: 10m
         annotations:
-          summary: '{{ $labels.scope }}: {{ if $labels.target }}overloaded{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts overloaded{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
+          summary: '{{ $labels.scope }}: {{ if $labels.target }}overloaded{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts overloaded{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Hosts answer late or report too much load. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -144,9 +195,10 @@ groups:
         expr: |
           max without (instance, job) (max_over_time(heartprobe_incident_affected{kind="disputed", scope!="other"}[1d]))
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="disputed", scope!="other"}[1d])) > 0
+          unless on (id) heartprobe:dropped_incidents
         for: 10m
         annotations:
-          summary: '{{ $labels.scope }}: {{ if $labels.target }}only partly reachable{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts only partly reachable{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
+          summary: '{{ $labels.scope }}: {{ if $labels.target }}only partly reachable{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts only partly reachable{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'Hosts are alive, but some or all monitors do not reach them. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -156,12 +208,13 @@ groups:
           (
             max without (instance, job) (max_over_time(heartprobe_incident_affected{scope="other"}[1d]))
             and min without (instance, job) (last_over_time(heartprobe_incident_affected{scope="other"}[1d])) > 0
+            unless on (id) heartprobe:dropped_incidents
           )
           * on (id) group_left (doublings) count_values by (id) ("doublings",
             floor(log2(max by (id) (max_over_time(heartprobe_incident_affected{scope="other"}[1d]))))
           )
         annotations:
-          summary: 'other: {{ $value | printf "%.0f" }} more hosts with the symptom {{ $labels.kind }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}'
+          summary: 'other: {{ $value | printf "%.0f" }} more hosts with the symptom {{ $labels.kind }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
           description: 'These hosts are too many to have an incident each. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -182,15 +235,28 @@ groups:
 
   - name: heartprobe-monitors
     rules:
-      # The dead man's switch: no monitor is scraped, or none can judge its hosts. One that is behind schedule judges later, but correctly.
+      # Monitors that can judge their hosts. One that is behind schedule judges later, but correctly
+      - record: heartprobe:working_monitors
+        expr: |
+          heartprobe_monitor_fit
+          unless ignoring (reason) heartprobe_monitor_unfit{reason!="behind-schedule"} == 1
+          unless heartprobe_cluster_quorum == 0
+
+      # The monitors of the last day that share no cluster_identity with a working monitor. One that was rolled back to 0.3.0 keeps its last id
+      - record: heartprobe:monitors_of_absent_clusters
+        expr: |
+          last_over_time(heartprobe_monitor_info[1d])
+          unless ignoring (cluster_identity) (
+            last_over_time(heartprobe_monitor_info[1d]) and on (cluster_identity) (
+              (heartprobe_monitor_info or ignoring (cluster_identity) last_over_time(heartprobe_monitor_info[1d]))
+              and ignoring (cluster_identity) heartprobe:working_monitors
+            )
+          )
+
       # for: longer than a restart
       - alert: HeartprobeMonitorAbsent
         expr: |
-          absent(
-            heartprobe_monitor_fit
-            unless on (instance, job) heartprobe_monitor_unfit{reason!="behind-schedule"} == 1
-            unless on (instance, job) heartprobe_cluster_quorum == 0
-          )
+          absent(heartprobe:working_monitors)
         for: 1m
         keep_firing_for: 1m
         labels: {severity: critical}
@@ -199,19 +265,29 @@ groups:
           description: 'No working monitor is scraped. Hosts that die now are not reported.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorabsent
 
+      # With only one cluster, HeartprobeMonitorAbsent says the same
+      - alert: HeartprobeClusterAbsent
+        expr: |
+          heartprobe:monitors_of_absent_clusters
+          and on () (heartprobe:working_monitors or count(group by (cluster_identity) (last_over_time(heartprobe_monitor_info[1d]))) > 1)
+        for: 1m
+        keep_firing_for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No monitor watches the hosts of {{ $labels.instance }}.'
+          description: 'Neither {{ $labels.instance }} nor another monitor of its cluster works. Their site may be down. This alert expires a day after their last scrape.'
+          runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobeclusterabsent
+
       - alert: HeartprobeMonitorDown
         expr: |
-          up{job="heartprobe"} == 0 and on () (
-            heartprobe_monitor_fit
-            unless on (instance, job) heartprobe_monitor_unfit{reason!="behind-schedule"} == 1
-            unless on (instance, job) heartprobe_cluster_quorum == 0
-          )
+          up{job="heartprobe"} == 0 and on () heartprobe:working_monitors
+          unless ignoring (cluster_identity) heartprobe:monitors_of_absent_clusters
         for: 1m
         keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
           summary: One of several monitors is down.
-          description: 'The monitor {{ $labels.instance }} cannot be scraped. Another one watches the hosts.'
+          description: 'The monitor {{ $labels.instance }} cannot be scraped.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitordown
 
       - alert: HeartprobeMonitorBlind
@@ -222,7 +298,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: An interface of a monitor is down.
-          description: 'The monitor {{ $labels.instance }} does not reach all of its targets: an interface is down, or there is none.'
+          description: 'The monitor {{ $labels.instance }} does not reach most of its targets: an interface is down, or there is none.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitorblind
 
       - alert: HeartprobeMonitorBehindSchedule
@@ -328,10 +404,14 @@ groups:
           description: 'The opinions of the monitor {{ $labels.peer }} do not reach {{ $value }} of the others.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitornotheard
 
+      # No monitor leads at all, or only those of other clusters do. A leader up to 0.3.0 has no cluster_identity, and may belong to any
       - alert: HeartprobeMonitorNoLeader
         expr: |
           sum(heartprobe_cluster_leader) == 0
           unless on () heartprobe_cluster_quorum == 0
+          or on () group by (cluster_identity) (heartprobe_monitor_info and ignoring (cluster_identity) heartprobe_cluster_leader)
+          unless on (cluster_identity) (heartprobe_monitor_info and ignoring (cluster_identity) (heartprobe_cluster_leader == 1 or heartprobe_cluster_quorum == 0))
+          unless on () (heartprobe_cluster_leader == 1 unless ignoring (cluster_identity) heartprobe_monitor_info)
         for: 2m
         keep_firing_for: 5m
         labels: {severity: warning}
@@ -386,12 +466,14 @@ groups:
           description: 'The monitor {{ $labels.instance }} carries out no actions.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobeactionsheld
 
-      # Always fires. Send it to a service that raises an alarm when it stops: then Prometheus, Alertmanager or the delivery of alerts is broken
+      # Fires while the chain from pings to alerts works. Send it to a service that raises an alarm when it stops.
+      # Monitors up to 0.3.0 lack the first metric. The second line selects nothing, but fails when the incidents cannot be queried
       - alert: Watchdog
         expr: |
-          vector(1)
+          group(heartprobe_monitor_alerting == 1 or heartprobe:working_monitors unless heartprobe_monitor_alerting)
+          or count(last_over_time(heartprobe_incident_affected[1d])) < 0
         labels: {severity: none}
         annotations:
           summary: Alerts are delivered.
-          description: 'This alert always fires, and shows that alerts are delivered.'
+          description: 'This alert fires while a monitor works and alerts are delivered.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#watchdog

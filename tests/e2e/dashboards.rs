@@ -43,12 +43,13 @@ const RACK: &str = "  - {name: rack, targets: [198.19.1.0/29]}\n";
 
 /// What this fleet does not do: alerts of several monitors, of yesterday, of a monitor in trouble, of actions. Their tests with
 /// made-up series are beside Prometheus' rules.
-const SILENT_ALERTS: [&str; 24] = [
+const SILENT_ALERTS: [&str; 26] = [
     "HeartprobeActionFailing",
     "HeartprobeActionLimited",
     "HeartprobeActionsHeld",
     "HeartprobeArchiveDelayed",
     "HeartprobeCertificateExpiring",
+    "HeartprobeClusterAbsent",
     "HeartprobeClusterSilent",
     "HeartprobeGroupLoss",
     "HeartprobeGroupSlow",
@@ -68,6 +69,7 @@ const SILENT_ALERTS: [&str; 24] = [
     "HeartprobePartition",
     "HeartprobeTargetPathBroken",
     "HeartprobeTargetSlow",
+    "HeartprobeUnwatched",
 ];
 
 /// A query, and where it stands.

@@ -1,6 +1,8 @@
 //! From a host that dies to what reaches people: a fleet, the daemon, Prometheus with the rules, Alertmanager with the example
 //! configuration. All durations of both are divided by 30, so that a minute takes two seconds.
 
+mod sites;
+
 use std::{
     fs,
     io::{BufRead, BufReader, Read, Write},
@@ -42,6 +44,7 @@ actions: [{name: chat, trigger: incidents, webhook: {url: 'http://127.0.0.1:9080
 fn sped_up(file: &str) -> String {
     let file = repository("deploy").join(file);
     let text = fs::read_to_string(file).unwrap();
+    let text = text.replace(" + 60\n", &format!(" + {}\n", 60 / SPEED));
     let is_of_word = |char: char| char.is_ascii_alphanumeric() || char == '_';
     let words = text.split_inclusive(|char| !is_of_word(char));
     words
@@ -237,12 +240,21 @@ fn without_times(text: &str) -> String {
 
 /// Starts Prometheus and Alertmanager with the shipped files, once so many hosts are `up`.
 fn start_alerting(net: &Net, up: u32) -> (Prometheus<'_>, Process, TempDir) {
+    start_alerting_with_jobs(net, up, "")
+}
+
+fn start_alerting_with_jobs<'net>(
+    net: &'net Net,
+    up: u32,
+    jobs: &str,
+) -> (Prometheus<'net>, Process, TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let rules = folder.path().join("heartprobe.rules.yml");
     fs::write(&rules, sped_up("prometheus/heartprobe.rules.yml")).unwrap();
     let alerting = "alerting: {alertmanagers: [{static_configs: [{targets: ['127.0.0.1:9093']}]}]}";
-    let prometheus = Prometheus::start(
+    let prometheus = Prometheus::start_with_jobs(
         &net.monitor,
+        jobs,
         &format!("rule_files: ['{}']\n{alerting}\n", rules.display()),
     );
     prometheus.until("sum(heartprobe_targets{state='up'})", &[&up.to_string()]);

@@ -23,8 +23,15 @@ const DELETED: [&str; 8] = [
     "HeartprobeTargetCritical",
 ];
 
+/// The only alert that pages when its query fails.
+const ABSENT: &str = "HeartprobeMonitorAbsent";
+
+/// Selects nothing, but reads all that the rules of incidents read, and so fails when they do.
+const INCIDENT_CANARY: &str =
+    "count(last_over_time(heartprobe_incident_affected[1d]) or heartprobe:dropped_incidents) < 0";
+
 /// The alerts that are about failed scrapes, and so must not bridge them.
-const ABOUT_SCRAPES: [&str; 2] = ["HeartprobeMonitorAbsent", "HeartprobeMonitorDown"];
+const ABOUT_SCRAPES: [&str; 3] = [ABSENT, "HeartprobeClusterAbsent", "HeartprobeMonitorDown"];
 
 /// Begins the part of a summary that adds the note of an incident.
 const NOTE_QUERY: &str = "{{ range printf";
@@ -38,7 +45,36 @@ struct RuleFile {
 struct RuleGroup {
     name: String,
     interval: Option<String>,
-    rules: Vec<Alert>,
+    rules: Vec<Rule>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Rule {
+    Recording { record: String, expr: String },
+    Alert(Alert),
+}
+
+impl RuleGroup {
+    fn alerts(&self) -> impl Iterator<Item = &Alert> {
+        self.rules.iter().filter_map(|rule| match rule {
+            Rule::Alert(alert) => Some(alert),
+            Rule::Recording { .. } => None,
+        })
+    }
+}
+
+impl RuleFile {
+    /// Replaces recorded series with their expressions, so that Grafana needs no rules in Prometheus.
+    fn inline_recordings(&self, mut expression: String) -> String {
+        // Backwards, because a recording rule may use earlier ones.
+        for rule in self.groups.iter().flat_map(|group| &group.rules).rev() {
+            if let Rule::Recording { record, expr } = rule {
+                expression = expression.replace(record, &format!("({})", expr.trim()));
+            }
+        }
+        expression
+    }
 }
 
 #[derive(Deserialize)]
@@ -70,7 +106,7 @@ fn convert(rules: &str) -> Result<Value> {
     let groups = file.groups.iter().map(|group| {
         json!({
             "orgId": 1, "name": group.name, "folder": "Heartprobe", "interval": group.interval.as_deref().unwrap_or(INTERVAL),
-            "rules": group.rules.iter().map(Alert::for_grafana).collect::<Vec<_>>(),
+            "rules": group.alerts().map(|alert| alert.for_grafana(&file)).collect::<Vec<_>>(),
         })
     });
     Ok(json!({"apiVersion": 1, "groups": groups.collect::<Vec<_>>()}))
@@ -100,17 +136,61 @@ fn bridge_failed_scrapes(expression: &str) -> String {
         .collect()
 }
 
+/// Restricts an inlined recording to the incidents of its alert, by the alert's first matcher.
+/// Otherwise every rule would read a day of samples of all incidents.
+fn restrict_to_kind(expression: &str) -> String {
+    const REPORTED: &str = "heartprobe_incident_reported_timestamp_seconds";
+    let matchers = expression.split_once("heartprobe_incident_affected{kind=");
+    match matchers.and_then(|(_, rest)| rest.split_once([',', '}'])) {
+        Some((kind, _)) => expression.replace(
+            &format!("{REPORTED}["),
+            &format!("{REPORTED}{{kind={kind}}}["),
+        ),
+        None => expression.to_owned(),
+    }
+}
+
 impl Alert {
-    fn for_grafana(&self) -> Value {
+    fn query(&self, file: &RuleFile) -> String {
+        let expression = match self.expr.trim() {
+            expression if self.name == ABSENT => format!("{expression}\nor {INCIDENT_CANARY}"),
+            expression if ABOUT_SCRAPES.contains(&&*self.name) => expression.to_owned(),
+            expression => bridge_failed_scrapes(expression),
+        };
+        restrict_to_kind(&file.inline_recordings(expression))
+    }
+
+    /// Returns what the description must add to be true in Grafana.
+    fn caveat(&self) -> &'static str {
+        if self.name == ABSENT {
+            " This alert also fires when Grafana cannot query the incidents."
+        } else if self
+            .annotations
+            .values()
+            .any(|text| text.contains(NOTE_QUERY))
+        {
+            " Maintenance and removal also resolve this alert; the link says how it ended."
+        } else {
+            ""
+        }
+    }
+
+    fn for_grafana(&self, file: &RuleFile) -> Value {
         // Grafana reads `$` as the beginning of a variable of the environment, in some versions; these names need none.
         let template = |(name, text): (&String, &String)| {
             // Its templates cannot run queries.
             let text = text
                 .split_once(NOTE_QUERY)
                 .map_or(&**text, |(text, _)| text);
+            let caveat = if name == "description" {
+                self.caveat()
+            } else {
+                ""
+            };
             (
                 name.clone(),
-                text.replace("$labels", ".Labels")
+                format!("{text}{caveat}")
+                    .replace("$labels", ".Labels")
                     .replace("$value", ".Values.query.Value")
                     .into(),
             )
@@ -118,15 +198,11 @@ impl Alert {
         let annotations: serde_json::Map<_, _> = self.annotations.iter().map(template).collect();
         let on_error = match &*self.name {
             // Its `for` outlasts a restart of Prometheus.
-            "HeartprobeMonitorAbsent" => "Alerting",
+            ABSENT => "Alerting",
             // It has to stop, and `DatasourceError` names the error in a ticket.
             "Watchdog" => "Error",
             // `Alerting` and `Error` would page once for each critical rule, and `OK` would resolve open alerts.
             _ => "KeepLast",
-        };
-        let expression = match self.expr.trim() {
-            expression if ABOUT_SCRAPES.contains(&&*self.name) => expression.to_owned(),
-            expression => bridge_failed_scrapes(expression),
         };
         let mut rule = json!({
             "uid": self.name.to_lowercase(),
@@ -135,7 +211,7 @@ impl Alert {
             "data": [
                 {
                     "refId": "query", "datasourceUid": "heartprobe", "relativeTimeRange": {"from": 600, "to": 0},
-                    "model": {"refId": "query", "expr": expression, "instant": true, "range": false},
+                    "model": {"refId": "query", "expr": self.query(file), "instant": true, "range": false},
                 },
                 {
                     // Whatever the query returns is an alert, also a 0.
@@ -175,31 +251,48 @@ mod tests {
             .collect()
     }
 
+    fn query(rule: &Value) -> &str {
+        rule["data"][0]["model"]["expr"].as_str().unwrap()
+    }
+
     #[test]
-    fn incident_rules_are_short_and_the_same_as_in_prometheus() {
-        let prometheus = include_str!("../../deploy/prometheus/heartprobe.rules.yml")
-            .split_whitespace()
-            .collect::<String>();
-        let rules = shipped();
-        let expressions = rules
-            .iter()
-            .map(|rule| rule["data"][0]["model"]["expr"].as_str().unwrap());
+    fn incident_rules_are_short_and_end_dropped_incidents() {
+        let text = include_str!("../../deploy/prometheus/heartprobe.rules.yml");
+        let file: RuleFile = serde_saphyr::from_str(text).unwrap();
+        let expressions = file.groups[0].alerts().map(|alert| &alert.expr);
         let of_incidents: Vec<_> = expressions
             .filter(|expression| expression.contains("heartprobe_incident"))
             .collect();
-        assert_eq!(of_incidents.len(), 17);
+        assert_eq!(of_incidents.len(), 18);
         for expression in of_incidents {
-            assert!(expression.len() <= 400, "{expression}");
-            assert!(
-                prometheus.contains(&expression.split_whitespace().collect::<String>()),
-                "{expression}"
-            );
-            assert!(
-                !expression
-                    .replace("heartprobe_incident_affected", "")
-                    .contains("heartprobe_"),
-                "{expression}"
-            );
+            let (before, after) = expression
+                .split_once("unless on (id) heartprobe:dropped_incidents")
+                .unwrap();
+            assert!(before.len() + after.len() <= 400, "{expression}");
+            assert_eq!(&bridge_failed_scrapes(expression), expression);
+        }
+    }
+
+    #[test]
+    fn grafana_needs_no_recording_rules() {
+        let rules = shipped();
+        for rule in &rules {
+            assert!(!query(rule).contains("heartprobe:"), "{rule}");
+        }
+        assert!(query(&rules[0]).contains(r#"reported_timestamp_seconds{kind="down"}[1d]"#));
+    }
+
+    #[test]
+    fn rule_that_pages_on_errors_reads_all_that_incident_rules_read() {
+        let rules = shipped();
+        let absent = query(rules.iter().find(|rule| rule["title"] == ABSENT).unwrap());
+        let of_incidents = rules
+            .iter()
+            .map(query)
+            .filter(|query| query.contains("affected{"));
+        for selector in of_incidents.flat_map(|query| query.split("heartprobe_").skip(1)) {
+            let name = selector.split(['{', '[', ' ']).next().unwrap();
+            assert!(absent.contains(&format!("{name}[1d]")), "{name}");
         }
     }
 

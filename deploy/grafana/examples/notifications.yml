@@ -18,12 +18,12 @@ muteTimes:
 policies:
   - orgId: 1
     receiver: tickets
-    group_by: [alertname, scope, group, incident_wave]
+    group_by: [alertname, scope, group, incident_wave, id, cluster_identity]
     group_wait: 5s
     group_interval: 1m
     repeat_interval: 12h
     routes:
-      # Always fires. Its receiver must raise an alarm when it stops
+      # Fires while all works. Its receiver must raise an alarm when it stops
       - {object_matchers: [[alertname, "=", Watchdog]], receiver: dead-mans-switch, repeat_interval: 1m}
       - {object_matchers: [[severity, "=", critical]], receiver: pager}
       - {object_matchers: [[severity, "=", info]], receiver: tickets, mute_time_intervals: [always]}
