@@ -29,6 +29,7 @@ use crate::metrics::ClusterMetrics;
 
 mod bench;
 mod gossip;
+mod later_release;
 mod parsers;
 
 /// Three monitors that all observe each target.
