@@ -48,7 +48,7 @@ impl Version {
         }
     }
 
-    /// 0.2.0 has neither the archive nor incidents of certificates.
+    /// 0.2.0 lacks the archive, incidents of certificates, and the command `incidents ID`.
     fn is_0_2_0(self) -> bool {
         let printed = self.program().arg("--version").output().unwrap().stdout;
         printed.starts_with(b"heartprobe 0.2.0")
@@ -193,7 +193,8 @@ impl<'net> Trial<'net> {
         assert_eq!(
             output.status.code(),
             Some(code),
-            "{version:?} {arguments}: {output:?}"
+            "{version:?} {arguments}: {output:?}\n{}",
+            self.logs()
         );
         String::from_utf8(output.stdout).unwrap()
     }
@@ -209,8 +210,10 @@ impl<'net> Trial<'net> {
             };
             run("status --nagios", 2, "HEARTPROBE CRITICAL");
             run("incidents --since 1h", 0, "rack=r1");
-            for id in incidents(&self.monitors[number]).values() {
-                run(&format!("incidents {id}"), 0, id);
+            if !version.is_0_2_0() {
+                for id in incidents(&self.monitors[number]).values() {
+                    run(&format!("incidents {id}"), 0, id);
+                }
             }
             run("targets --state dead", 0, &host(1, 1));
             run("events --state dead", 0, &host(1, 1));
