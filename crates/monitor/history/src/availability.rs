@@ -305,7 +305,7 @@ impl FleetHistory {
                 .into_iter()
                 .flat_map(|name| self.numbers.named(name));
             parents
-                .flat_map(|parent| self.spans.maintenance(parent))
+                .flat_map(|parent| self.spans.timed_maintenance(parent))
                 .collect()
         };
         self.planned = self.causes.iter().map(|cause| of_parent(cause)).collect();
@@ -343,7 +343,7 @@ impl FleetHistory {
     }
 
     /// Returns the timeline of a target whose state is now `state`, and when it was in maintenance. A target that is cut off by a
-    /// parent in maintenance is in maintenance, too.
+    /// parent in a timed window is in maintenance, too.
     fn timeline_of(&self, number: u32, state: State) -> (StateTimeline, TimeSet) {
         let mut timeline = self.timelines.get(&number).cloned().unwrap_or_default();
         timeline.end(state, self.now, &self.gaps);

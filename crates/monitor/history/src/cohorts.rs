@@ -16,7 +16,7 @@ use probe_common::index::TargetIndex;
 use super::{
     journal::{Span, SpanKind},
     names::TargetNumbers,
-    roster::Membership,
+    roster::{Membership, UNTIL_UP},
 };
 
 /// Targets of one group that had the same labels and the same availability.
@@ -178,7 +178,17 @@ impl SpanIndex {
 
     /// Returns when a target was in maintenance.
     pub fn maintenance(&self, number: u32) -> impl Iterator<Item = Range<u64>> {
+        self.windows(number, |_| true)
+    }
+
+    /// Returns when a parent's maintenance covered its hosts. A parent that is known dead covers none.
+    pub fn timed_maintenance(&self, number: u32) -> impl Iterator<Item = Range<u64>> {
+        self.windows(number, |span| !span.labels.contains_key(UNTIL_UP))
+    }
+
+    fn windows(&self, number: u32, counts: fn(&Span) -> bool) -> impl Iterator<Item = Range<u64>> {
         self.of(number, SpanKind::Maintenance)
+            .filter(move |(span, _)| counts(span))
             .flat_map(|(span, copy)| {
                 let time = span.since..span.until;
                 let copied = self.copied.iter().filter(|_| copy.is_none());

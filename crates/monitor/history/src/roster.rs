@@ -33,6 +33,9 @@ use super::{
 /// The name of the roster folder, beside the events folder.
 const FOLDER: &str = "roster";
 
+/// The only label of a span of maintenance, if its targets are known dead.
+pub(super) const UNTIL_UP: &str = "until_up";
+
 /// How often the fleet is polled for changes. After a write, the task rests `PAUSE` times as long as the write took.
 const INTERVAL: Duration = Duration::from_millis(250);
 const PAUSE: u32 = 19;
@@ -162,16 +165,20 @@ impl Listing {
         self.maintenance
             .as_ref()
             .map_or(Some((group, target.labels)), |all| {
-                all.contains_key(&index).then_some((group, 0))
+                Some((group, all.get(&index)?.is_until_up().into()))
             })
     }
 
     fn labels(&self, index: TargetIndex) -> BTreeMap<String, String> {
-        let target = self
-            .fleet
+        if let Some(all) = &self.maintenance {
+            let known_dead = all.get(&index).filter(|window| window.is_until_up());
+            return known_dead
+                .map(|_| (UNTIL_UP.to_owned(), String::new()))
+                .into_iter()
+                .collect();
+        }
+        self.fleet
             .target(index)
-            .filter(|_| self.maintenance.is_none());
-        target
             .map(|target| label_texts(self.fleet.all_labels_of(target)))
             .unwrap_or_default()
     }

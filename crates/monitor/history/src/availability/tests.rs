@@ -9,7 +9,7 @@ use std::{
 use heartprobe_fleet::{Fleet, LabelSet, LabelSets, Name, Target, TargetId};
 use heartprobe_live::{
     events::Subject,
-    maintenance::MaintenanceWindow,
+    maintenance::{HostList, MaintenanceWindow},
     mass_failures::{FailureScope, MassFailure},
     snapshot::Live,
     verdicts::Verdict,
@@ -39,6 +39,8 @@ struct Host {
 struct Truth {
     hosts: [Host; HOSTS],
     is_monitor_stopped: bool,
+    /// Whether maintenance lasts until each host is up.
+    is_until_up: bool,
 }
 
 impl Truth {
@@ -101,7 +103,17 @@ impl Truth {
             until: UNIX_EPOCH + Duration::from_secs(1 << 35),
             ended: false,
             plan: None,
-            list: None,
+            list: self.is_until_up.then(|| {
+                let id = TargetId {
+                    group: "web".into(),
+                    target: number.to_string().into(),
+                };
+                Box::new(HostList {
+                    hosts: number.to_string(),
+                    keys: vec![id.key()],
+                    until_up: true,
+                })
+            }),
         };
         live.maintenance.configure(
             (0..HOSTS)
@@ -235,6 +247,23 @@ proptest! {
         // As in the moment after a reload.
         live.extensions.board::<crate::HistoryBoard>().membership.store(Arc::default());
         prop_assert_eq!(report(&live, &folder, since..until, seconds.len()), expected);
+    }
+}
+
+#[test]
+fn known_dead_switch_excuses_none_of_its_hosts() {
+    for (is_until_up, expected) in [(false, [1, 0, 2]), (true, [1, 2, 0])] {
+        let well = Truth {
+            is_until_up,
+            ..Truth::default()
+        };
+        let broken = well.after((0, 0)).after((4, 0));
+        let storage = tempfile::tempdir().unwrap();
+        let folder = storage.path().join("events");
+        let live = record(&[well, broken, broken], &folder);
+        let counts = report(&live, &folder, 0..3, 3);
+        let of = |host: &str| counts[&(host.to_owned(), "0".to_owned())];
+        assert_eq!([of("0"), of("1")], [[1, 0, 2], expected]);
     }
 }
 
