@@ -1,31 +1,37 @@
 //! `heartprobe replay`.
 
+mod events;
 mod file;
 mod history;
+mod maintenance;
+mod output;
+#[cfg(test)]
+mod tests;
+mod times;
 
 use std::{
-    collections::{BTreeSet, HashSet},
-    path::PathBuf,
-    process::ExitCode,
-    sync::Arc,
-    time::Duration,
+    collections::BTreeSet, ops::Range, path::PathBuf, process::ExitCode, sync::Arc, time::Duration,
 };
 
 use anyhow::anyhow;
 use heartprobe_config as config;
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Fleet, Origin};
 use heartprobe_incidents::{
     IncidentSettings, Severity,
     replay::{Outage, Replay},
-    text::{self, Locale},
+    text::Locale,
 };
 use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
 };
-use heartprobe_time::{calendar, calendar::TimeZone};
-use heartprobe_values::{duration::rounded, moment::with_local_offset};
+use heartprobe_time::calendar::TimeZone;
+use heartprobe_values::moment::with_local_offset;
 
+use self::{
+    maintenance::Window,
+    output::{Format, Notification, Outcome},
+};
 use super::api::MonitorArgs;
 
 /// The start of an outage that was under way before the replay: its host has never answered.
@@ -33,8 +39,6 @@ const ALWAYS: u64 = 0;
 
 /// How long the virtual monitor runs before the first outage.
 const LEAD_TIME: Duration = Duration::from_mins(1);
-
-const HOUR: u64 = 3_600_000;
 
 /// Show what would have paged for past outages
 ///
@@ -53,13 +57,17 @@ pub struct ReplayArgs {
     )]
     config_file: PathBuf,
 
-    /// The outages. Times are dates as in 2026-01-31 03:00:00, or Unix seconds. Without an end the host stays down; without a start it has never answered
+    /// The outages, or the output of `heartprobe events --csv`. Times are dates as in 2026-01-31 03:00:00, or Unix seconds. Without an end the host stays down; without a start it has never answered
     #[arg(value_name = "OUTAGES.csv", conflicts_with_all = ["since", "url"])]
     file: Option<PathBuf>,
 
     /// Without a file, begin at this time of the monitor's history: 7d for seven days ago, or 2026-01-31
     #[arg(long, value_name = "TIME", value_parser = with_local_offset, default_value = "30d")]
     since: String,
+
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    output: Format,
 
     #[command(flatten)]
     monitor: MonitorArgs,
@@ -71,6 +79,31 @@ struct Outages {
     known: Vec<Outage>,
     /// The names of targets that the configuration lacks.
     unknown: BTreeSet<String>,
+    maintenance: Vec<Window>,
+    /// When the first outage began according to the events, even if it is replayed from `ALWAYS`.
+    first_event: Option<u64>,
+    /// Whether the hosts that have never answered were added to a running monitor. Otherwise they
+    /// were down at its first start.
+    are_added_later: bool,
+    /// What else the replay lacks.
+    warnings: Vec<String>,
+}
+
+impl Outages {
+    /// Returns the time from the first to the last change.
+    fn period(&self) -> Range<u64> {
+        let times = self
+            .known
+            .iter()
+            .flat_map(|outage| [Some(outage.start), outage.end]);
+        let times = times.flatten().filter(|&time| time != ALWAYS);
+        let first = times
+            .clone()
+            .chain(self.first_event)
+            .min()
+            .unwrap_or(LEAD_TIME.as_millis() as u64);
+        first..times.max().unwrap_or(first)
+    }
 }
 
 impl ReplayArgs {
@@ -78,9 +111,14 @@ impl ReplayArgs {
     pub fn run(self) -> anyhow::Result<ExitCode> {
         let mut config = crate::features::load_config(&self.config_file)?;
         let lists = config.read_lists(true)?;
+        let first_listed = config.targets.len();
         config.add(&lists);
         let settings = IncidentSettings::clone(&config.incidents);
-        let fleet = Arc::new(config.take_fleet(|_| None).succeed(&Fleet::default(), &[]));
+        let mut fleet = config.take_fleet(|_| None);
+        for target in fleet.targets.iter_mut().skip(first_listed).flatten() {
+            target.origin = Origin::Listed;
+        }
+        let fleet = Arc::new(fleet.succeed(&Fleet::default(), &[]));
         let outages = match &self.file {
             Some(path) => {
                 file::read(path, &fleet).map_err(|error| anyhow!("{}: {error}", path.display()))
@@ -89,99 +127,73 @@ impl ReplayArgs {
                 runtime()?.block_on(history::read(&self.monitor.client()?, &self.since, &fleet))
             }
         };
-        let Outages { known, unknown } = match outages {
+        let mut outages = match outages {
             Ok(outages) => outages,
             Err(error) => return Ok(refuse(&error)),
         };
-        if let Some(example) = unknown.first() {
+        if let Some(example) = outages.unknown.first() {
             let missing = format!(
                 "{} lacks {} of the targets, such as {example:?}",
                 self.config_file.display(),
-                unknown.len()
+                outages.unknown.len()
             );
-            if known.is_empty() {
+            if outages.known.is_empty() {
                 return Ok(refuse(&anyhow!(
                     "{missing}; use the names of `heartprobe check-config --targets`"
                 )));
             }
-            stdout::line(format_args!(
-                "warning: {missing}; their outages are left out"
-            ))?;
+            outages
+                .warnings
+                .push(format!("{missing}; their outages are left out"));
         }
-        play(&fleet, settings, known)?;
+        let configured = maintenance::configured(&config.maintenance, &outages, &fleet);
+        outages.maintenance.extend(configured);
+        let zone = TimeZone::system();
+        let outcome = play(&fleet, settings, &outages, &zone);
+        stdout::print(match self.output {
+            Format::Text => outcome.text(&outages, &zone),
+            Format::Json => format!("{:#}\n", outcome.json(&outages, &fleet)),
+        })?;
         Ok(ExitCode::SUCCESS)
     }
 }
 
-/// Prints the pages and tickets, and a summary.
+/// Runs the outages through a virtual monitor.
 fn play(
     fleet: &Arc<Fleet>,
     settings: IncidentSettings,
-    mut outages: Vec<Outage>,
-) -> anyhow::Result<()> {
-    let times = || {
-        let times = outages
-            .iter()
-            .flat_map(|outage| [Some(outage.start), outage.end]);
-        times.flatten().filter(|&time| time != ALWAYS)
-    };
-    let (first, last) = (
-        times().min().unwrap_or(LEAD_TIME.as_millis() as u64),
-        times().max().unwrap_or(LEAD_TIME.as_millis() as u64),
-    );
-    let (start, zone) = (
-        first.saturating_sub(LEAD_TIME.as_millis() as u64),
-        TimeZone::system(),
-    );
+    outages: &Outages,
+    zone: &TimeZone,
+) -> Outcome {
+    let start = outages
+        .period()
+        .start
+        .saturating_sub(LEAD_TIME.as_millis() as u64);
     let locale = Locale {
         zone: zone.clone(),
         url: String::new(),
     };
     let mut replay = Replay::new(fleet, settings, locale, start);
-    for outage in &mut outages {
-        outage.start = outage.start.max(start);
-        replay.add(outage);
+    for outage in &outages.known {
+        replay.add(&Outage {
+            start: outage.start.max(start),
+            ..outage.clone()
+        });
     }
-    let (mut pages, mut tickets) = (Vec::new(), 0);
+    if outages.are_added_later {
+        let new = outages.known.iter().filter(|outage| outage.start == ALWAYS);
+        let new: BTreeSet<_> = new.map(|outage| outage.host).collect();
+        replay.set_new_hosts(new.into_iter().collect());
+    }
+    maintenance::apply(outages, fleet, &mut replay);
+    let mut notifications = Vec::new();
     while let Some((time, changes)) = replay.next_changes(u64::MAX) {
-        for incident in changes.opened {
-            let sort = match incident.headline.severity {
-                Severity::Critical => "page",
-                Severity::Warning => "ticket",
-                Severity::Info => continue,
-            };
-            pages.extend((sort == "page").then_some(time));
-            tickets += usize::from(sort == "ticket");
-            let time = calendar::format(time, &zone, "%F %T");
-            stdout::line(format_args!("{time}  {sort:6}  {}", incident.summary))?;
-        }
+        let opened = changes.opened.iter();
+        let notified = opened.filter(|incident| incident.headline.severity > Severity::Info);
+        notifications.extend(notified.map(|incident| Notification::new(time, incident, fleet)));
     }
-    let hosts: HashSet<_> = outages.iter().map(|outage| outage.host).collect();
-    stdout::line(format_args!(
-        "{} and {} for {} of {} in {}",
-        counted(pages.len(), "page"),
-        counted(tickets, "ticket"),
-        counted(outages.len(), "outage"),
-        text::hosts(hosts.len() as u32),
-        rounded(last - first),
-    ))?;
-    let in_hour = |at: usize| pages[at..].partition_point(|&time| time < pages[at] + HOUR);
-    if let Some(at) = (0..pages.len()).rev().max_by_key(|&at| in_hour(at)) {
-        let (count, time) = (
-            counted(in_hour(at), "page"),
-            calendar::format(pages[at], &zone, "%F %R"),
-        );
-        stdout::line(format_args!(
-            "the busiest hour began at {time}, and had {count}"
-        ))?;
+    Outcome {
+        notifications,
+        longest_wait: replay.longest_wait(),
     }
-    Ok(())
-}
-
-fn counted(count: usize, noun: &str) -> String {
-    format!(
-        "{} {noun}{}",
-        text::number(count as u32),
-        if count == 1 { "" } else { "s" }
-    )
 }

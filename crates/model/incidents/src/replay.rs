@@ -4,7 +4,7 @@ mod fleet;
 
 use std::{collections::VecDeque, ops::Range, sync::Arc, time::Duration};
 
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_time::Moment;
 use probe_common::index::TargetIndex;
 
@@ -78,6 +78,11 @@ impl Replay {
     /// Returns the open incidents, the oldest first.
     pub fn open(&self) -> Vec<Arc<Incident>> {
         self.tracker.open()
+    }
+
+    /// Returns the host that has stayed unannounced for longest so far, and for how long.
+    pub fn longest_wait(&self) -> Option<(TargetId, Duration)> {
+        self.tracker.longest_wait()
     }
 
     /// Advances to the next step at which incidents open or end, and returns its time; `None` if there is none until `limit`.

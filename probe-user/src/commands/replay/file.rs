@@ -1,19 +1,26 @@
-//! Reads outages from a CSV file with the columns `target`, `start` and `end`.
+//! Reads a CSV file of outages, or of the events that `heartprobe events --csv` prints.
 
-use std::{fs, io, path::Path, time::UNIX_EPOCH};
+use std::{
+    collections::{BTreeSet, HashMap},
+    fs, io,
+    path::Path,
+};
 
-use csv::{ReaderBuilder, StringRecord, Trim};
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_history::PastEvent;
+use heartprobe_import::table::{self, DELIMITERS, HEADER_WITHIN, OpenQuote, Row};
 use heartprobe_incidents::{IncidentKind, replay::Outage};
-use heartprobe_os::text;
-use heartprobe_values::{moment, moment::with_local_offset};
+use heartprobe_verdicts::verdict::State;
 
-use super::{ALWAYS, Outages};
+use super::{ALWAYS, Outages, events, maintenance, times::TimeReader};
 
-const COLUMNS: [&str; 3] = ["target", "start", "end"];
-
-/// The first second of the year 2200. Larger numbers are probably milliseconds.
-const LAST_SECOND: f64 = 7_258_118_400.0;
+// The headings of each column as `table::key` returns them, the best first.
+const TARGET: &[&str] = &[
+    "target", "host", "hostname", "node", "server", "device", "name",
+];
+const GROUP: &[&str] = &["group", "groupname"];
+const START: &[&str] = &["start", "started", "starttime", "startedat"];
+const END: &[&str] = &["end", "ended", "endtime", "endedat"];
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum OutageFileError {
@@ -24,155 +31,242 @@ pub(super) enum OutageFileError {
     #[error("no line has the headings target, start and end; add them as the first line")]
     NoHeadings,
     #[error("{0}")]
-    Csv(#[from] csv::Error),
+    Quote(OpenQuote),
     #[error("line {line}: {what}")]
     Row { line: u64, what: String },
 }
 
+impl OutageFileError {
+    pub fn in_row(row: &Row, what: impl Into<String>) -> Self {
+        Self::Row {
+            line: row.line,
+            what: what.into(),
+        }
+    }
+}
+
+/// A row of headings. It holds until the next one, because exports are often joined.
+struct Headings {
+    keys: Vec<String>,
+    content: Content,
+}
+
+/// What the rows below some headings are, with the positions of their times.
+#[derive(Clone, Copy)]
+enum Content {
+    Outages { start: usize, end: usize },
+    Events { time: usize },
+}
+
+fn position(keys: &[String], names: &[&str]) -> Option<usize> {
+    names
+        .iter()
+        .find_map(|name| keys.iter().position(|key| key == name))
+}
+
+impl Headings {
+    fn of(row: &Row) -> Option<Self> {
+        let keys: Vec<_> = row.cells.iter().map(|cell| table::key(cell)).collect();
+        let find = |names: &[&str]| position(&keys, names);
+        find(TARGET)?;
+        let content = if let (Some(start), Some(end)) = (find(START), find(END)) {
+            Content::Outages { start, end }
+        } else {
+            find(GROUP).and(find(&["from"])).and(find(&["to"]))?;
+            Content::Events {
+                time: find(&["time"])?,
+            }
+        };
+        Some(Self { keys, content })
+    }
+
+    /// Returns a needed heading that occurs twice.
+    fn duplicate(&self) -> Option<&String> {
+        let needed = [TARGET, GROUP, START, END].into_iter();
+        let mut needed = needed.filter_map(|names| position(&self.keys, names));
+        needed.find_map(|at| {
+            self.keys[at + 1..]
+                .iter()
+                .find(|&key| *key == self.keys[at])
+        })
+    }
+
+    /// Returns the cell under one of these headings, which is empty if there is no such column.
+    fn cell<'a>(&self, row: &'a Row, names: &[&str]) -> &'a str {
+        position(&self.keys, names).map_or("", |column| row.cell(column))
+    }
+}
+
 pub(super) fn read(path: &Path, fleet: &Fleet) -> Result<Outages, OutageFileError> {
-    let text = text::decode(&fs::read(path)?)
-        .map_err(|error| OutageFileError::Encoding(error.to_string()))?;
+    let text = table::decode(&fs::read(path)?, path).map_err(OutageFileError::Encoding)?;
     parse(&text, fleet)
 }
 
-fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = csv::Result<StringRecord>> {
-    let mut reader = ReaderBuilder::new();
-    reader
-        .delimiter(delimiter)
-        .has_headers(false)
-        .flexible(true)
-        .trim(Trim::All);
-    reader.from_reader(text.as_bytes()).into_records()
-}
-
-/// Returns the positions of the columns, if this row has their headings.
-fn positions(row: &StringRecord) -> Option<[usize; 3]> {
-    let [target, start, end] =
-        COLUMNS.map(|name| row.iter().position(|cell| cell.eq_ignore_ascii_case(name)));
-    Some([target?, start?, end?])
-}
-
-fn parse(text: &str, fleet: &Fleet) -> Result<Outages, OutageFileError> {
-    // Spreadsheets choose the delimiter by language, and may put a title above the headings.
-    let layout = b",;\t|".iter().find_map(|&delimiter| {
-        let mut rows = rows(text, delimiter);
-        let columns = rows
-            .by_ref()
-            .take(20)
-            .find_map(|row| positions(&row.ok()?))?;
-        Some((rows, columns))
-    });
-    let (rows, columns) = layout.ok_or(OutageFileError::NoHeadings)?;
-    let mut outages = Outages::default();
-    for row in rows {
-        let row = row?;
-        let [name, start, end] = columns.map(|column| row.get(column).unwrap_or_default());
-        if [name, start, end] == [""; 3] || positions(&row).is_some() {
-            continue;
-        }
-        let line = row.position().map_or(0, csv::Position::line);
-        let error = |what| OutageFileError::Row { line, what };
-        let (start, end) = (time(start).map_err(error)?, time(end).map_err(error)?);
-        if name.is_empty() {
-            return Err(error("the target is missing".to_owned()));
-        }
-        if end.is_some() && end < start {
-            return Err(error("the end is before the start".to_owned()));
-        }
-        let hosts = fleet.named(name);
-        if hosts.is_empty() {
-            outages.unknown.insert(name.to_owned());
-        }
-        outages.known.extend(hosts.into_iter().map(|host| Outage {
-            host,
-            kind: IncidentKind::Down,
-            service: None,
-            start: start.map_or(ALWAYS, |start| start.max(ALWAYS + 1)),
-            end,
-            is_judged: false,
-        }));
-    }
-    Ok(outages)
-}
-
-/// Returns a time in ms since the Unix epoch; `None` for an empty cell.
-fn time(cell: &str) -> Result<Option<u64>, String> {
-    let invalid = || {
-        format!("invalid time {cell:?}: expected a date as in 2026-01-31 03:00:00, or Unix seconds")
+/// Returns the rows. Spreadsheets choose the delimiter by language.
+fn split(text: &str) -> Result<Vec<Row>, OutageFileError> {
+    let mut tables = DELIMITERS
+        .iter()
+        .map(|&delimiter| table::split(text, delimiter));
+    let has_headings = |rows: &[Row]| {
+        rows.iter()
+            .take(HEADER_WITHIN)
+            .any(|row| Headings::of(row).is_some())
     };
-    if cell.is_empty() {
-        return Ok(None);
+    match tables.find(|(rows, _)| has_headings(rows)) {
+        Some((rows, None)) => Ok(rows),
+        Some((_, Some(quote))) => Err(OutageFileError::Quote(quote)),
+        None => Err(OutageFileError::NoHeadings),
     }
-    if let Ok(seconds) = cell.parse::<f64>() {
-        // A small number with a fraction is a spreadsheet's count of days.
-        let is_seconds =
-            (0.0..LAST_SECOND).contains(&seconds) && (seconds > 1e6 || !cell.contains('.'));
-        return is_seconds
-            .then_some(Some((seconds * 1e3) as u64))
-            .ok_or_else(invalid);
-    }
-    // Other commands also take an age, such as 2h, which means nothing in a file.
-    if cell.as_bytes().get(4) != Some(&b'-') {
-        return Err(invalid());
-    }
-    let time = moment::parse(&with_local_offset(cell)?, UNIX_EPOCH)?;
-    let time = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    (time.as_secs_f64() < LAST_SECOND)
-        .then_some(Some(time.as_millis() as u64))
-        .ok_or_else(invalid)
 }
 
-#[cfg(test)]
-mod tests {
-    use heartprobe_fleet::{Name, Target};
+pub(super) fn parse(text: &str, fleet: &Fleet) -> Result<Outages, OutageFileError> {
+    let (mut reader, mut headings) = (RowReader::default(), None);
+    for row in split(text)? {
+        if let Some(next) = Headings::of(&row) {
+            if let Some(heading) = next.duplicate() {
+                let what = format!("two columns have the heading {heading}; rename one");
+                return Err(OutageFileError::in_row(&row, what));
+            }
+            headings = Some(next);
+        } else if let Some(headings) = &headings {
+            match headings.content {
+                _ if row.is_comment() && row.filled().count() == 1 => {}
+                Content::Outages { start, end } => {
+                    reader.outage(&row, headings, [start, end], fleet)?
+                }
+                Content::Events { time } => reader.event(&row, headings, time)?,
+            }
+        } else if row.filled().count() > 1 && row.filled().any(|cell| !fleet.named(cell).is_empty())
+        {
+            let what = "an outage stands above the headings; make them the first line";
+            return Err(OutageFileError::in_row(&row, what));
+        }
+    }
+    reader.finish(fleet)
+}
 
-    use super::*;
+#[derive(Default)]
+struct RowReader {
+    times: TimeReader,
+    outages: Outages,
+    events: Vec<PastEvent>,
+    /// For the archive's view: how many outages began in maintenance, and the clusters.
+    planned: usize,
+    clusters: BTreeSet<String>,
+}
 
-    fn read(text: &str) -> Result<Vec<(u64, Option<u64>)>, String> {
-        let target = Target {
-            name: Name::Given("web-1".into()),
-            ..Target::default()
-        };
-        let outages = parse(text, &Fleet::of_group("web", vec![Some(target)]))
-            .map_err(|error| error.to_string())?;
-        Ok(outages
+impl RowReader {
+    fn outage(
+        &mut self,
+        row: &Row,
+        headings: &Headings,
+        [start, end]: [usize; 2],
+        fleet: &Fleet,
+    ) -> Result<(), OutageFileError> {
+        let error = |what: &str| Err(OutageFileError::in_row(row, what));
+        if matches!(&*row.cells, [only] if only.bytes().filter(|byte| DELIMITERS.contains(byte)).count() > 1)
+        {
+            return error("the delimiter differs from that of the headings; use one for all rows");
+        }
+        let (group, name) = (headings.cell(row, GROUP), headings.cell(row, TARGET));
+        let (start, end) = (self.times.read(row, start)?, self.times.read(row, end)?);
+        match (name, start.or(end)) {
+            ("", None) => return Ok(()),
+            ("", Some(_)) => return error("the target is missing"),
+            _ if end.is_some() && end < start => return error("the end is before the start"),
+            _ => {}
+        }
+        if ["t", "true"].contains(&&*headings.cell(row, &["planned"]).to_lowercase()) {
+            self.planned += 1;
+            return Ok(());
+        }
+        let mut hosts = fleet.named(name);
+        if !group.is_empty() {
+            let id = |&host: &_| fleet.target(host).map(|target| fleet.id_of(target));
+            hosts.retain(|host| id(host).is_some_and(|id: TargetId| *id.group == *group));
+        }
+        if hosts.is_empty() {
+            let slash = if group.is_empty() { "" } else { "/" };
+            self.outages.unknown.insert(format!("{group}{slash}{name}"));
+        } else if !headings.cell(row, &["groupname"]).is_empty() {
+            self.clusters
+                .insert(headings.cell(row, &["cluster"]).to_owned());
+        }
+        self.outages
             .known
-            .iter()
-            .map(|outage| (outage.start, outage.end))
-            .collect())
+            .extend(hosts.into_iter().map(|host| Outage {
+                host,
+                kind: IncidentKind::Down,
+                service: None,
+                start: start.map_or(ALWAYS, |start| start.max(ALWAYS + 1)),
+                end,
+                is_judged: false,
+            }));
+        Ok(())
     }
 
-    #[test]
-    fn spreadsheets_and_scripts_give_the_same_outages() {
-        for text in [
-            "target,start,end\nweb-1,60,90\nweb-1,120,\nweb-1,,30\n",
-            "Outages\n\nEnd;Cause;Target;Start\n1970-01-01T00:01:30Z;\"a;b\"; web/web-1 ;60\n;;;\n;;web-1;120\n30;;web-1;",
-        ] {
-            let expected = [
-                (60_000, Some(90_000)),
-                (120_000, None),
-                (ALWAYS, Some(30_000)),
-            ];
-            assert_eq!(read(text).unwrap(), expected);
-        }
+    fn event(
+        &mut self,
+        row: &Row,
+        headings: &Headings,
+        time: usize,
+    ) -> Result<(), OutageFileError> {
+        let error = |what: String| OutageFileError::in_row(row, what);
+        // An apostrophe keeps spreadsheets from running a cell as a formula.
+        let text = |names: &[&str]| headings.cell(row, names).trim_start_matches('\'');
+        let state = |heading: &str| match text(&[heading]) {
+            "" => Ok(None),
+            name => State::from_name(&name.to_lowercase())
+                .map(Some)
+                .ok_or_else(|| {
+                    error(format!(
+                        "unknown state {name:?}: expected one such as up or dead"
+                    ))
+                }),
+        };
+        let time = self.times.read(row, time)?;
+        self.events.push(PastEvent {
+            id: row.line,
+            time: time.ok_or_else(|| error("the time is missing".to_owned()))?,
+            group: text(GROUP).into(),
+            target: text(TARGET).into(),
+            service: Some(text(&["service"]))
+                .filter(|name| !name.is_empty())
+                .map(Into::into),
+            from: state("from")?,
+            to: state("to")?,
+            cause: text(&["cause"]).into(),
+        });
+        Ok(())
     }
 
-    #[test]
-    fn errors_name_the_line_and_the_value() {
-        for (row, expected) in [
-            (
-                "web-1,01/02/2026 10:00,",
-                "line 2: invalid time \"01/02/2026 10:00\"",
-            ),
-            ("web-1,1798000000000,", "line 2: invalid time"),
-            ("web-1,46023.5,", "line 2: invalid time"),
-            ("web-1,2h,", "line 2: invalid time"),
-            ("web-1,90,60", "line 2: the end is before the start"),
-            (",60,90", "line 2: the target is missing"),
-        ] {
-            let error = read(&format!("target,start,end\n{row}\n")).unwrap_err();
-            assert!(error.starts_with(expected), "{error}");
+    fn finish(self, fleet: &Fleet) -> Result<Outages, OutageFileError> {
+        let Self {
+            times,
+            mut outages,
+            mut events,
+            planned,
+            clusters,
+        } = self;
+        times.finish()?;
+        // The monitor lists the newest first, also among the events of one millisecond.
+        if events.first().map(|event| event.time) >= events.last().map(|event| event.time) {
+            events.reverse();
         }
-        assert!(read("web-1,60,90\n").unwrap_err().contains("headings"));
+        events.sort_by_key(|event| event.time);
+        events::add_outages(&events, None, fleet, &mut outages);
+        maintenance::add_recorded(&events, &HashMap::new(), fleet, &mut outages);
+        if planned > 0 {
+            outages
+                .warnings
+                .push(format!("planned outages are left out: {planned}"));
+        }
+        if clusters.len() > 1 {
+            outages.warnings.push(format!(
+                "the outages of {} clusters are mixed; export one cluster",
+                clusters.len()
+            ));
+        }
+        Ok(outages)
     }
 }

@@ -230,6 +230,10 @@ impl FleetView for VirtualFleet {
         self.faults_of(host).all(|fault| fault.start > self.time)
     }
 
+    fn has_ever_answered(&self, host: TargetIndex) -> bool {
+        self.maintenance.contains_key(&host) && self.has_answered(host)
+    }
+
     fn condition(&self, host: TargetIndex) -> HostCondition {
         if self.maintenance.contains_key(&host) {
             return HostCondition::Maintenance;

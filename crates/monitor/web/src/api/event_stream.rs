@@ -58,10 +58,9 @@ impl EventFilter {
             let (group, target) = hosts.split_once('/').unzip();
             return self.maintenance
                 && self.state.is_none()
-                && self
-                    .group
-                    .as_deref()
-                    .is_none_or(|wanted| group == Some(wanted) || names("group", wanted))
+                && self.group.as_deref().is_none_or(|wanted| {
+                    wanted.is_empty() || group == Some(wanted) || names("group", wanted)
+                })
                 && self.target.as_deref().is_none_or(|wanted| {
                     hosts == wanted || target == Some(wanted) || names("target", wanted)
                 });

@@ -5,13 +5,14 @@ use std::{fmt, io, path::Path, sync::Arc};
 use axum::{
     Router,
     extract::{Query, State as Shared},
-    response::Response,
+    response::{IntoResponse as _, Response},
     routing::get,
 };
 use futures_util::{StreamExt as _, stream};
 use heartprobe_history as history;
 use heartprobe_history::PastEvent;
 use heartprobe_http::problem::Problem;
+use heartprobe_live::incidents::report::rfc3339;
 use heartprobe_verdicts::verdict::State;
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +42,10 @@ pub struct EventPage {
     /// Says from when on the events cover the whole fleet, if an older version recorded only its shard; otherwise `null`.
     #[serde(default)]
     pub missing: Option<String>,
+    /// On the last page with `additions`: when the history begins. The targets of the monitor's
+    /// first start have no recorded addition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub begins: Option<String>,
 }
 
 /// Adds the field `behind` to the events that have it, so that no client needs to read their causes.
@@ -76,6 +81,9 @@ struct PastQuery {
     /// Also the beginning and the end of maintenance.
     #[serde(default)]
     maintenance: bool,
+    /// Also the addition of targets and services.
+    #[serde(default)]
+    additions: bool,
     /// At most this many; as CSV usually all.
     limit: Option<PageSize>,
     /// As JSON or CSV.
@@ -153,9 +161,16 @@ async fn list_events(
     let missing = history::describe_shard(&shared.web.exporter.live, since);
     if query.format == AnswerFormat::Json {
         let PageSize(limit) = query.limit.unwrap_or_default();
+        let has_additions = query.additions;
         // While the disk fails, those in memory are better than none.
         let (events, next) = find(&shared, query, limit).await;
+        let begins = match next {
+            Ok(None) if has_additions => read_history(&shared, history::beginning).await.ok(),
+            Err(problem) if has_additions => return problem.into_response(),
+            _ => None,
+        };
         return answer(&EventPage {
+            begins: begins.flatten().map(rfc3339),
             events,
             next: next.ok().flatten().map(|next| next.to_string()),
             missing,
@@ -218,12 +233,16 @@ async fn find(
     let is_wanted = move |event: &PastEvent| {
         (since..until).contains(&event.time)
             && query.after.is_none_or(|after| after.has(event))
-            && event.is_news()
+            && (event.is_news() || query.additions && event.from.is_none())
             && filter.has(event)
     };
     let live = &shared.web.exporter.live;
     let board = live.extensions.board::<history::HistoryBoard>();
-    let (recent, copied) = (live.whole_events().recent(), board.copied());
+    let (mut recent, copied) = (live.whole_events().recent(), board.copied());
+    if query.additions && shared.web.history.is_some() {
+        // In memory, each start of the monitor adds all targets. The disk has only true additions.
+        recent.clear();
+    }
     let oldest = recent.first().map_or(u64::MAX, |event| event.sequence);
     let is_in_memory = recent
         .first()

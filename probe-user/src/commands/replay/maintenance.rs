@@ -1,0 +1,218 @@
+//! Which hosts were in maintenance during a replay. Times are in ms since the Unix epoch.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    ops::Range,
+    sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use heartprobe_fleet::{Fleet, TargetSearch};
+use heartprobe_history::{CauseKind, PastEvent};
+use heartprobe_incidents::{
+    IncidentKind,
+    replay::{Outage, Replay},
+};
+use heartprobe_live::maintenance::{Hosts, MaintenanceWindows};
+use heartprobe_time::time_set::TimeSet;
+use probe_common::index::TargetIndex;
+
+use super::Outages;
+
+/// The event of a window's end follows its planned end by less than this.
+const END_DELAY: u64 = 5_000;
+
+#[derive(Debug)]
+pub(super) struct Window {
+    hosts: Arc<[TargetIndex]>,
+    time: Range<u64>,
+    /// Whether it covers only the hosts that were down at its beginning, each until it is up.
+    is_until_up: bool,
+}
+
+/// Returns the id in the description of a window that `maintenance add --incident` has made.
+pub(super) fn incident_id(hosts: &str) -> Option<&str> {
+    hosts.strip_prefix("incident ")
+}
+
+/// Returns the occurrences of the configuration's windows in the period of the outages.
+pub(super) fn configured(
+    windows: &MaintenanceWindows,
+    outages: &Outages,
+    fleet: &Fleet,
+) -> Vec<Window> {
+    let millis = |time: SystemTime| {
+        time.duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_millis() as u64
+    };
+    let (period, mut search, mut found) = (outages.period(), TargetSearch::new(fleet), Vec::new());
+    for window in windows.iter() {
+        let hosts: Arc<[_]> = window
+            .targets(&mut search)
+            .iter()
+            .map(TargetIndex)
+            .collect();
+        let first = window.occurrence(UNIX_EPOCH + Duration::from_millis(period.start));
+        let times: TimeSet = std::iter::successors(first, |last| window.occurrence(last.until))
+            .map(|one| millis(one.since)..millis(one.until))
+            .take_while(|time| time.start <= period.end)
+            .collect();
+        found.extend(times.within(0..u64::MAX).map(|time| Window {
+            hosts: hosts.clone(),
+            time,
+            is_until_up: false,
+        }));
+    }
+    found
+}
+
+/// Adds the windows that began within these events. `incidents` has the hosts of incidents by id.
+pub(super) fn add_recorded(
+    events: &[PastEvent],
+    incidents: &HashMap<&str, Arc<[TargetIndex]>>,
+    fleet: &Fleet,
+    outages: &mut Outages,
+) {
+    // For each description of hosts: the time of each window, and whether it lasts until up.
+    let mut recorded = BTreeMap::<&str, Vec<(Range<u64>, bool)>>::new();
+    let mut open = HashMap::<&str, Vec<usize>>::new();
+    for event in events.iter().filter(|event| event.is_maintenance()) {
+        let windows = recorded.entry(&event.target).or_default();
+        let open = open.entry(&event.target).or_default();
+        // A window can end without an event, while the monitor is stopped.
+        open.retain(|&at| windows[at].0.end.saturating_add(END_DELAY) > event.time);
+        if let Some(until) = event.maintenance_until() {
+            open.push(windows.len());
+            windows.push((event.time..until, until == u64::MAX));
+        } else if event.cause_kind() == CauseKind::MaintenanceEnds
+            && let Some(first) = (0..open.len()).min_by_key(|&at| windows[open[at]].0.end)
+        {
+            windows[open.swap_remove(first)].0.end = event.time;
+        }
+    }
+    let (start, mut search) = (outages.period().start, TargetSearch::new(fleet));
+    for (text, mut windows) in recorded {
+        windows.retain(|(time, _)| time.end > start);
+        let hosts = match incident_id(text) {
+            _ if windows.is_empty() => continue,
+            Some(id) => incidents.get(id).cloned(),
+            None => {
+                let plan = Hosts::parse(text, fleet).and_then(|hosts| hosts.plan(None));
+                plan.ok().map(|plan| {
+                    search
+                        .find(&plan.selector)
+                        .iter()
+                        .map(TargetIndex)
+                        .collect()
+                })
+            }
+        };
+        let Some(hosts) = hosts else {
+            outages.warnings.push(format!(
+                "the maintenance of {text} is left out, because its hosts are not known"
+            ));
+            continue;
+        };
+        let windows = windows.into_iter().map(|(time, is_until_up)| Window {
+            hosts: hosts.clone(),
+            time,
+            is_until_up,
+        });
+        outages.maintenance.extend(windows);
+    }
+}
+
+/// Tells the virtual monitor when each host was in maintenance.
+pub(super) fn apply(outages: &Outages, fleet: &Fleet, replay: &mut Replay) {
+    if outages.maintenance.is_empty() {
+        return;
+    }
+    let time = |outage: &Outage| (outage.host, outage.start..outage.end.unwrap_or(u64::MAX));
+    let unwell = by_host(outages.known.iter().map(time));
+    // The verdicts on a parent and on its hosts lie apart by up to the time to detect a death.
+    let detections = fleet
+        .classes
+        .iter()
+        .map(|class| class.time_to_miss(class.policy.dead_after));
+    let slack = detections.max().unwrap_or_default().as_millis() as u64;
+    let deaths = outages
+        .known
+        .iter()
+        .filter(|outage| outage.kind == IncidentKind::Down);
+    let dead = by_host(deaths.map(time).map(|(host, time)| {
+        (
+            host,
+            time.start.saturating_sub(slack)..time.end.saturating_add(slack),
+        )
+    }));
+    let mut planned = Vec::new();
+    for Window {
+        hosts,
+        time,
+        is_until_up,
+    } in &outages.maintenance
+    {
+        if !is_until_up {
+            replay.add_maintenance(hosts.clone(), time.clone());
+        }
+        for &host in hosts.iter() {
+            if *is_until_up {
+                let first = unwell
+                    .get(&host)
+                    .and_then(|own| own.within(time.clone()).next());
+                if let Some(outage) = first.filter(|outage| outage.start <= time.start + slack) {
+                    replay.add_maintenance([host].into(), outage);
+                }
+            } else if let Some(dead) = dead.get(&host) {
+                planned.extend(dead.within(time.clone()).map(|time| (host, time)));
+            }
+        }
+    }
+    let planned = by_host(planned.into_iter());
+    for (&host, dead) in &dead {
+        for time in dead.within(0..u64::MAX) {
+            for part in cut_off(host, time, &planned, fleet) {
+                replay.add_maintenance([host].into(), part);
+            }
+        }
+    }
+}
+
+fn by_host(
+    times: impl Iterator<Item = (TargetIndex, Range<u64>)>,
+) -> BTreeMap<TargetIndex, TimeSet> {
+    let mut lists = BTreeMap::<_, Vec<_>>::new();
+    times.for_each(|(host, time)| lists.entry(host).or_default().push(time));
+    lists
+        .into_iter()
+        .map(|(host, list)| (host, TimeSet::from_iter(list)))
+        .collect()
+}
+
+/// Returns the parts of `time` in which each parent of a host had a `planned` outage, or was cut
+/// off by one.
+fn cut_off(
+    host: TargetIndex,
+    time: Range<u64>,
+    planned: &BTreeMap<TargetIndex, TimeSet>,
+    fleet: &Fleet,
+) -> Vec<Range<u64>> {
+    let parents = fleet
+        .target(host)
+        .map_or(&[][..], |target| fleet.parents(target.class));
+    let mut parts = Vec::from_iter((!parents.is_empty()).then_some(time));
+    for parent in parents {
+        let Some(parent) = *parent else {
+            return Vec::new();
+        };
+        let of_parent = |part: Range<u64>| {
+            let own = planned.get(&parent).map(|own| own.within(part.clone()));
+            own.into_iter()
+                .flatten()
+                .chain(cut_off(parent, part, planned, fleet))
+        };
+        parts = parts.into_iter().flat_map(of_parent).collect();
+    }
+    parts
+}
