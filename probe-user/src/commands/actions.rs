@@ -14,7 +14,7 @@ use heartprobe_actions::{
 };
 use heartprobe_config as config;
 use heartprobe_fleet::{Fleet, ServiceId, Target};
-use heartprobe_incidents::{Evidence, IncidentKind, Severity};
+use heartprobe_incidents::{Evidence, IncidentKind, Rule, Severity};
 use heartprobe_live::{events::Subject, incidents::report::IncidentReport};
 use heartprobe_os::{
     program::{refuse, runtime},
@@ -207,6 +207,11 @@ impl TestArgs {
             affected: (!self.end).into(),
             peak: 1,
             total: 1,
+            wave: 0,
+            tally: String::new(),
+            continued: false,
+            rule: Rule::Deadline.name().to_owned(),
+            reason: Rule::Deadline.explanation().to_owned(),
             withdrawn: 0,
             summary: format!(
                 "rack=test: a test of the action {}; nothing is down",

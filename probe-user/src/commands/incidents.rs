@@ -108,15 +108,20 @@ fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
 }
 
 /// The columns of a [`row`].
-const HEAD: [&str; 7] = [
-    "when", "severity", "kind", "scope", "affected", "id", "cause",
+const HEAD: [&str; 8] = [
+    "when", "severity", "kind", "scope", "affected", "id", "rule", "cause",
 ];
 
-fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 7] {
+fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
     [
         period(incident, now),
         incident.severity.name().to_owned(),
-        incident.kind.name().to_owned(),
+        if incident.is_of_restarts() {
+            "restarted"
+        } else {
+            incident.kind.name()
+        }
+        .to_owned(),
         incident.scope.clone(),
         match (incident.kind, &incident.until) {
             (IncidentKind::Job, _) if !incident.scope.starts_with("job=*/") => "1 job".to_owned(),
@@ -125,6 +130,7 @@ fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 7] {
             (_, None) => hosts(incident.affected),
         },
         incident.id.clone(),
+        incident.rule.clone(),
         incident.cause.clone(),
     ]
 }
@@ -161,8 +167,11 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
     match &incident.until {
         Some(until) => {
             let open = match incident.ended {
+                Some(_) if incident.has_withdrawn() => ", silenced",
+                Some(_) if incident.continued => ", continued",
                 Some(_) => "",
                 None if incident.has_withdrawn() => ", silenced, not ended yet",
+                None if incident.continued => ", continued, not ended yet",
                 None => ", recovered, not ended yet",
             };
             format!(

@@ -65,7 +65,8 @@ impl<'a> Entry<'a> {
     /// Returns the word that it begins with.
     fn status(&self) -> String {
         match self.action {
-            ActionPhase::End => "RESOLVED".to_owned(),
+            ActionPhase::End if self.notice.report.has_recovered() => "RESOLVED".to_owned(),
+            ActionPhase::End => "CLOSED".to_owned(),
             ActionPhase::Start if self.notice.update => "UPDATE".to_owned(),
             ActionPhase::Start => self.notice.report.severity.name().to_uppercase(),
         }

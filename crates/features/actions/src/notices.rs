@@ -34,11 +34,16 @@ const UNKNOWN: Duration = Duration::from_mins(1);
 pub fn incident_event(
     rule: &str,
     action: ActionPhase,
-    report: IncidentReport,
+    mut report: IncidentReport,
     update: bool,
 ) -> ActionEvent {
+    // The rule was removed, or the monitor has lost the incident.
+    if action == ActionPhase::End && report.until.is_none() {
+        report.summary += "; no longer reported here, although no recovery was seen";
+    }
     let state = match report.kind {
-        _ if action == ActionPhase::End => State::Up,
+        _ if action == ActionPhase::End && !report.has_recovered() => State::Unknown,
+        _ if action == ActionPhase::End || report.is_of_restarts() => State::Up,
         IncidentKind::Down
         | IncidentKind::Job
         | IncidentKind::Partition
@@ -78,6 +83,17 @@ pub fn add_output(event: &mut ActionEvent, live: &Live) {
         notice.output = extensions
             .iter()
             .find_map(|extension| extension.output(&incident.headline));
+    }
+}
+
+/// Describes an incident for its next message. Releases up to 0.3.0 sent no wave. A later message
+/// must not add one, because Alertmanager would take it for another alert.
+fn next_report(incident: &Incident, orders: &Orders) -> IncidentReport {
+    let newest = orders.newest(&subject(&incident.headline.id));
+    let told = newest.and_then(|event| event.incident.as_ref());
+    IncidentReport {
+        wave: told.map_or(incident.headline.wave, |told| told.report.wave),
+        ..incident.into()
     }
 }
 
@@ -190,7 +206,12 @@ impl Notices {
                 Some(_) => None,
             };
             due.extend(update.map(|update| {
-                incident_event(&rule.name, ActionPhase::Start, (&**incident).into(), update)
+                incident_event(
+                    &rule.name,
+                    ActionPhase::Start,
+                    next_report(incident, orders),
+                    update,
+                )
             }));
             self.open.insert(id.clone(), watch);
         }
@@ -205,7 +226,7 @@ impl Notices {
                 Some(ended) => due.push(incident_event(
                     &rule.name,
                     ActionPhase::End,
-                    (&**ended).into(),
+                    next_report(ended, orders),
                     false,
                 )),
                 None => match unknown.get(id).copied().unwrap_or(now) {
@@ -327,6 +348,17 @@ mod tests {
         assert!(trial.run(300).is_empty());
         trial.board = IncidentBoard::default();
         assert_eq!(trial.run(70), ["end 20"]);
+    }
+
+    #[test]
+    fn end_has_the_wave_of_its_start() {
+        let mut trial = Trial::new();
+        let mut second = incident("a");
+        second.headline.wave = 1;
+        assert_eq!(next_report(&second, &trial.orders).wave, 1);
+        trial.show(20);
+        trial.run(1);
+        assert_eq!(next_report(&second, &trial.orders).wave, 0);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::{collections::HashSet, ops::Range, sync::Arc};
 
 use heartprobe_history::FleetHistory;
-use heartprobe_incidents::{Incident, IncidentKind};
+use heartprobe_incidents::{Incident, IncidentKind, Pattern};
 use heartprobe_time::time_set::overlap;
 
 use super::types::IncidentCost;
@@ -22,6 +22,7 @@ fn period(incident: &Incident) -> Range<u64> {
 /// Returns whether an incident is of a kind that is downtime, and overlaps a window.
 pub(super) fn is_outage_in(incident: &Incident, window: &Range<u64>) -> bool {
     incident.headline.kind <= IncidentKind::Service
+        && incident.headline.pattern != Pattern::Restarts
         && !overlap(&period(incident), window).is_empty()
 }
 

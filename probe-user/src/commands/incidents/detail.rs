@@ -74,8 +74,16 @@ fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
         ("first step", incident.first_step.clone()),
         ("id", Some(report.id.clone())),
         ("kind", Some(report.kind.name().to_owned())),
+        (
+            "rule",
+            Some(format!("{}: {}", report.rule, report.reason))
+                .filter(|_| !report.reason.is_empty()),
+        ),
         ("when", Some(period(report, now))),
-        ("affected", Some(affected).filter(|_| report.peak > 1)),
+        (
+            "affected",
+            Some(affected).filter(|_| report.peak > 1 && !report.is_of_restarts()),
+        ),
         ("dead parent", parent),
         ("trace", evidence.path.clone()),
         ("elsewhere", elsewhere),
@@ -94,7 +102,12 @@ fn timeline(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> 
     let report = &incident.report;
     let milestones = incident.timeline.iter().enumerate().map(|(at, milestone)| {
         let event = match (at, milestone.affected) {
+            (_, 0) if report.has_withdrawn() => {
+                "none affected; hosts were removed or are in maintenance".to_owned()
+            }
+            (_, 0) if report.continued => "continued in another incident".to_owned(),
             (_, 0) => "recovered".to_owned(),
+            (_, count) if report.is_of_restarts() => format!("{} restarted", number(count)),
             (0, affected) => format!("opened: {} affected", number(affected)),
             (_, affected) => format!("{} affected", number(affected)),
         };

@@ -17,7 +17,16 @@ fn lasting(fleet: &FleetSummary) -> Vec<&IncidentReport> {
 }
 
 fn line(incident: &IncidentReport) -> String {
-    format!("{} {}", incident.severity.name(), incident.summary)
+    // The total holds only for the moment of the page.
+    let summary = incident
+        .summary
+        .strip_suffix(&incident.tally)
+        .unwrap_or(&incident.summary);
+    format!(
+        "{} {}",
+        incident.severity.name(),
+        summary.trim_end_matches([',', ';', ' '])
+    )
 }
 
 /// Returns a line for each of the first incidents, and one with the number of the others.

@@ -35,6 +35,10 @@ pub fn alert(action: ActionPhase, notice: &IncidentNotice, now: SystemTime) -> V
         ("severity", incident.severity.name()),
     ];
     labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    // As in the metrics, the first wave lacks the label.
+    if incident.wave > 0 {
+        labels.insert("incident_wave".to_owned(), incident.wave.to_string());
+    }
     // Times in this form sort as text.
     let text = |time: SystemTime| {
         humantime::format_rfc3339_millis(time.max(SystemTime::UNIX_EPOCH)).to_string()

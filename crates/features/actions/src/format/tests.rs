@@ -119,6 +119,51 @@ fn end_resolves_what_the_start_has_triggered() {
 }
 
 #[test]
+fn second_outage_of_a_rack_is_a_new_page() {
+    let bodies = |format: MessageFormat| {
+        [("a1", 0), ("b2", 1)].map(|(id, wave)| {
+            let mut incident = incident(id);
+            incident.headline.wave = wave;
+            let event = incident_event("tell", ActionPhase::Start, (&incident).into(), false);
+            serde_json::from_str::<Value>(&format.body(&[event], SystemTime::now()).unwrap())
+                .unwrap()
+        })
+    };
+    let waves =
+        bodies(MessageFormat::Alertmanager).map(|body| body[0]["labels"]["incident_wave"].clone());
+    assert_eq!(waves, [Value::Null, json!("1")]);
+    let [first, second] = bodies(MessageFormat::PagerDuty(RoutingKey("k".into())));
+    assert_ne!(first["dedup_key"], second["dedup_key"]);
+}
+
+#[test]
+fn only_a_recovery_is_called_resolved() {
+    let closing = |change: fn(&mut heartprobe_incidents::Incident)| {
+        let mut incident = incident("a1");
+        (incident.recovered, incident.summary) = (Some(1), "r7".to_owned());
+        change(&mut incident);
+        let event = incident_event("tell", ActionPhase::End, (&incident).into(), false);
+        format!("{}: {}", event.to.name(), Entry::of(&event).unwrap().text())
+    };
+    assert_eq!(closing(|_| {}), "up: RESOLVED r7");
+    assert_eq!(
+        closing(|incident| incident.withdrawn = 1),
+        "unknown: CLOSED r7"
+    );
+    assert_eq!(
+        closing(|incident| {
+            incident.successors =
+                serde_json::from_value(json!([{"id": "b2", "scope": "fleet"}])).unwrap();
+        }),
+        "unknown: CLOSED r7"
+    );
+    assert_eq!(
+        closing(|incident| incident.recovered = None),
+        "unknown: CLOSED r7; no longer reported here, although no recovery was seen"
+    );
+}
+
+#[test]
 fn only_a_new_critical_incident_is_urgent_in_ntfy() {
     let priority = |phase| {
         let headers = MessageFormat::Ntfy.headers(&[event(phase, "down")]);

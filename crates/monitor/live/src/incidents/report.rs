@@ -6,7 +6,7 @@ use std::{
 };
 
 use heartprobe_incidents::{
-    Evidence, Incident, IncidentKind, MeshScope, Pattern, Reference, Severity,
+    Evidence, Incident, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity,
 };
 use serde::{Deserialize, Serialize};
 
@@ -30,10 +30,25 @@ pub struct IncidentReport {
     /// How many hosts went into maintenance or were removed, and so have not recovered.
     #[serde(default)]
     pub withdrawn: u32,
+    /// Distinguishes incidents of one kind and scope that are open together. The first has 0.
+    #[serde(default)]
+    pub wave: u32,
+    /// Whether its hosts went on to its `successors` without a recovery.
+    #[serde(default)]
+    pub continued: bool,
+    /// The name of the rule that opened it; empty or `unknown` if an older release did.
+    #[serde(default)]
+    pub rule: String,
+    /// That rule in words; empty if it is not known.
+    #[serde(default)]
+    pub reason: String,
     /// The incident in one sentence.
     pub summary: String,
     /// The dead parent, the first measurement, the names of hosts, or the cause of a single host's verdict; may be empty.
     pub cause: String,
+    /// The total at the moment of the page, such as `now 70 of 741 down`; may be empty.
+    #[serde(default)]
+    pub tally: String,
     /// How bad it is or last was, such as `loses 30 % of pings`, for kinds that have a measure.
     #[serde(default)]
     pub measurement: Option<String>,
@@ -59,6 +74,16 @@ pub struct IncidentReport {
 }
 
 impl IncidentReport {
+    /// Returns whether it is over because hosts have recovered. Stragglers are in `successors`.
+    pub fn has_recovered(&self) -> bool {
+        self.until.is_some() && !self.has_withdrawn() && !self.continued
+    }
+
+    /// Returns whether it counts hosts that came back, and not hosts that are down.
+    pub fn is_of_restarts(&self) -> bool {
+        self.rule == Rule::Restarts.name()
+    }
+
     /// Returns whether hosts left the incident without a recovery. Monitors up to 0.3.0 say that
     /// only in the summary.
     pub fn has_withdrawn(&self) -> bool {
@@ -85,8 +110,16 @@ impl From<&Incident> for IncidentReport {
             peak: incident.peak,
             total: headline.total.max(incident.peak),
             withdrawn: incident.withdrawn,
+            wave: headline.wave,
+            continued: !incident.successors.is_empty() && incident.eased.is_none(),
+            rule: headline.rule.name().to_owned(),
+            reason: match headline.rule {
+                Rule::Unknown => String::new(),
+                rule => rule.explanation().to_owned(),
+            },
             summary: incident.summary.clone(),
-            cause: headline.cause.clone(),
+            cause: headline.lasting_cause().to_owned(),
+            tally: headline.tally.clone(),
             measurement: incident.measurement.map(|measured| measured.to_string()),
             url: headline.url.clone(),
             labels: headline.labels.clone(),

@@ -13,7 +13,7 @@ use axum::{
 };
 use heartprobe_fleet::TargetId;
 use heartprobe_http::problem::Problem;
-use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Measurement};
+use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Measurement, Pattern};
 use heartprobe_live::{
     incidents::{
         RECENT, archive,
@@ -33,8 +33,8 @@ use super::{
 };
 use crate::WebState;
 
-/// For how long after it opened an incident is new.
-const NEW_FOR: Duration = Duration::from_hours(1);
+/// For how long an incident or a death is new.
+pub(super) const NEW_FOR: Duration = Duration::from_hours(1);
 
 /// Some incidents: the new ones, the other open ones, then the ended ones, the last to end first.
 #[derive(Debug, Serialize, Deserialize)]
@@ -132,7 +132,8 @@ pub(super) fn router() -> Router<Arc<WebState>> {
 }
 
 /// Sorts incidents as people need them at `now`, and returns how many are new. The new ones lead, and older, recovered and ended ones
-/// follow. Open ones of the same rank are sorted by severity, then with those of several hosts first, and then the latest first. Only the
+/// follow. Open ones of the same rank are sorted by severity, then with those of half a scope first, then those of several hosts,
+/// and then the latest first. Only the
 /// first few are shown, and single hosts must not push a rack out of sight. Ended ones keep their order.
 pub(super) fn new_first(incidents: &mut [Arc<Incident>], now: u64) -> usize {
     let is_new = |incident: &Incident| {
@@ -145,11 +146,13 @@ pub(super) fn new_first(incidents: &mut [Arc<Incident>], now: u64) -> usize {
         let headline = &incident.headline;
         Reverse(headline.ended.is_none().then(|| {
             let lasts = incident.recovered.is_none();
-            let is_shared = incident.peak > 1;
+            let is_shared = incident.peak > 1 && headline.pattern != Pattern::Restarts;
+            let is_half = is_shared && (1..=2 * incident.affected).contains(&headline.total);
             (
                 is_new(incident),
                 lasts,
                 headline.severity,
+                is_half,
                 is_shared,
                 headline.opened,
             )
@@ -357,6 +360,7 @@ mod tests {
             ("last week", 5_000, Severity::Critical),
             ("this morning", 61, Severity::Critical),
             ("recovered", 2, Severity::Critical),
+            ("most", 50, Severity::Critical),
             ("rack", 30, Severity::Critical),
             ("ticket", 3, Severity::Warning),
             ("host", 5, Severity::Critical),
@@ -365,12 +369,12 @@ mod tests {
             ("ended first", 3, Severity::Critical),
         ]
         .map(make);
-        assert_eq!(new_first(&mut incidents, now), 4);
+        assert_eq!(new_first(&mut incidents, now), 5);
         assert_eq!(
             incidents
                 .map(|incident| incident.headline.id.clone())
                 .join(", "),
-            "rack, latest host, host, ticket, this morning, last week, recovered, ended last, ended first"
+            "most, rack, latest host, host, ticket, this morning, last week, recovered, ended last, ended first"
         );
     }
 }

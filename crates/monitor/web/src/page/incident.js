@@ -54,6 +54,7 @@ function facts(incident) {
     const hosts = addressOf(isGroup ? { group: selector[0][1], state } : { label, state });
     return [
         ['First step', incident.first_step],
+        ['Rule', incident.reason && `${incident.rule}: ${incident.reason}`],
         ['Since', since(incident)],
         ['Until', until && since({ since: until })],
         ['Dead parent', parent && element('span', {}, hostLink(parent), `, with ${number(behind)} hosts behind it`)],
@@ -72,8 +73,11 @@ function facts(incident) {
  * @param {object} incident
  * @returns {(string | HTMLElement)[][]}
  */
-function course({ since: began, timeline, ended }) {
-    const size = ({ affected }, at) => (affected === 0 ? 'recovered' : `${at === 0 ? 'opened: ' : ''}${number(affected)} affected`);
+function course({ since: began, timeline, ended, rule, withdrawn, continued }) {
+    const over = continued ? 'continued in another incident' : 'recovered';
+    const none = withdrawn > 0 ? 'none affected; hosts were removed or are in maintenance' : over;
+    const what = rule === 'restarts' ? 'restarted' : 'affected';
+    const size = ({ affected }, at) => (affected === 0 ? none : `${at === 0 ? 'opened: ' : ''}${number(affected)} ${what}`);
     const rows = [[began, 'first symptom'], ...timeline.map((step, at) => [step.time, size(step, at)]), [ended, 'closed']];
     return rows.filter(([time]) => time).map(([time, event]) => [since({ since: time }), event]);
 }

@@ -27,9 +27,9 @@ const [headlines, page] = ['#headlines', '#page'].map((selector) => document.que
  * @param {Incident} incident
  * @returns {HTMLElement}
  */
-export function severityMark({ severity, until, ended, withdrawn }) {
-    if (until && !ended && withdrawn > 0) {
-        return element('span', { className: 'state unknown' }, 'silenced');
+export function severityMark({ severity, until, ended, withdrawn, continued }) {
+    if (until && (withdrawn > 0 || continued)) {
+        return element('span', { className: 'state unknown' }, withdrawn > 0 ? 'silenced' : 'continued');
     }
     const colour = until ? 'up' : { critical: 'dead', warning: 'overloaded', info: 'unknown' }[severity];
     return element('span', { className: `state ${colour}` }, ended ? 'ended' : until ? 'recovered' : severity);
@@ -40,7 +40,10 @@ export function severityMark({ severity, until, ended, withdrawn }) {
  * @param {Incident} incident
  * @returns {string}
  */
-export function symptom({ kind, scope, affected, peak, total, cause, measurement, labels, until, summary, mesh }) {
+export function symptom({ kind, scope, affected, peak, total, cause, measurement, labels, until, summary, mesh, rule, withdrawn }) {
+    if (rule === 'restarts') {
+        return summary.slice(scope.length + 2).replace(/, (since|from) \d\d:.*/, '');
+    }
     if (mesh || kind === 'partition') {
         return summary.slice(mesh || summary.startsWith(`${scope}: `) ? scope.length + 2 : 0).replace(/, (since|from) \d\d:.*/, '');
     }
@@ -62,7 +65,8 @@ export function symptom({ kind, scope, affected, peak, total, cause, measurement
         return `${until ? measurement.replace('loses', 'lost') : measurement}${hosts && ` (${hosts.trim()})`}`;
     }
     const tense = until ? (isSingle ? 'was ' : 'were ') : '';
-    return `${hosts}${tense}${words[kind] ?? kind}${cause && `, ${cause}`}`;
+    const left = withdrawn > 0 ? `; ${isSingle ? '' : `${number(withdrawn)} `}removed or in maintenance` : '';
+    return `${hosts}${tense}${words[kind] ?? kind}${cause && `, ${cause}`}${left}`;
 }
 
 /**
