@@ -11,7 +11,10 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::api::{ClientArgs, DEFAULT_URL, unanswered};
+use super::{
+    api::{ClientArgs, DEFAULT_URL, unanswered},
+    targets::paging_sentence,
+};
 
 /// More than any answer has.
 const MAX_ANSWER: usize = 1 << 16;
@@ -66,8 +69,13 @@ impl AskArgs {
         let maintenance = answer["maintenance"].as_str();
         let maintenance =
             maintenance.map_or_else(String::new, |why| format!("; in maintenance: {why}"));
+        let paging = serde_json::from_value(answer["paging"].clone());
+        let paging = paging.map_or_else(
+            |_| String::new(),
+            |paging| format!(". {}", paging_sentence(&paging)),
+        );
         stdout::print(format!(
-            "{group} {target}: {state} since {since}, {cause}{maintenance}\n"
+            "{group} {target}: {state} since {since}, {cause}{maintenance}{paging}\n"
         ))?;
         let is_down = status == StatusCode::SERVICE_UNAVAILABLE;
         Ok(ExitCode::from(u8::from(is_down)))

@@ -9,8 +9,10 @@ use heartprobe_os::{
 use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::{
     csv::csv,
+    paging::PagingReport,
     targets::{TargetPage, TargetSummary},
 };
+use jiff::{Timestamp, ZonedDateTime};
 
 use super::api::{ApiArgs, ApiClient, query};
 
@@ -132,7 +134,10 @@ fn list(page: &TargetPage) -> String {
             target.id.target.to_string(),
             verdict.state.clone(),
             humantime::format_duration(age).to_string(),
-            why(target),
+            match &target.paging {
+                Some(paging) => format!("{}. {}", why(target), paging_sentence(paging)),
+                None => why(target),
+            },
         ]
     }));
     let mut text = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left)).to_string();
@@ -140,6 +145,21 @@ fn list(page: &TargetPage) -> String {
         text.push_str("and more; --limit shows up to 1000\n");
     }
     text
+}
+
+/// Says whether a host has paged. The time is local, and has its date unless that is today's.
+pub fn paging_sentence(paging: &PagingReport) -> String {
+    let now = ZonedDateTime::now();
+    paging.sentence(|time| {
+        let time = time.parse::<Timestamp>().unwrap_or_default();
+        let time = time.to_zoned_datetime(now.time_zone().clone());
+        let format = if time.date() == now.date() {
+            "%R"
+        } else {
+            "%F %R"
+        };
+        time.strftime(format).to_string()
+    })
 }
 
 /// Returns why a target is in its state, and what else matters at once: first what explains the rest, because the end may be cut.

@@ -15,6 +15,7 @@ use heartprobe_live::{
     overview::{Overview, SubjectReading},
     snapshot::Live,
 };
+use heartprobe_web::api::paging::PagingReport;
 use serde_json::json;
 
 use super::{
@@ -77,6 +78,7 @@ fn respond(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &s
         "since": humantime::format_rfc3339_millis(since).to_string(),
         "cause": reading.cause.to_string(),
         "maintenance": reading.maintenance.map(|window| &window.reason),
+        "paging": PagingReport::of(overview, reading.index),
     });
     (status(reading).0, as_json(&body)).into_response()
 }

@@ -10,6 +10,7 @@ pub mod incidents;
 mod layout;
 pub mod maintenance;
 mod monitor;
+pub mod paging;
 pub mod parameters;
 pub mod selection;
 pub mod services;

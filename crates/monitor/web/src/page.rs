@@ -66,6 +66,7 @@ const FILES: &[(&str, &str)] = files![
     "navigation.js",
     "overview.js",
     "page.css",
+    "paging.js",
     "paint.js",
     "pings.js",
     "place.js",

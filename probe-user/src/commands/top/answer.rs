@@ -142,7 +142,7 @@ async fn ask(
     };
     let (summary, states, targets, opened, events) = tokio::try_join!(
         api.get_again("summary", &mut last.summary),
-        api.get_again("states?behind=true", &mut last.states),
+        api.get_again("states?behind=true&paging=true", &mut last.states),
         targets,
         opened,
         last.events.read(api, filters)

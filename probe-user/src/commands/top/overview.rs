@@ -1,7 +1,10 @@
 //! Draws the fleet: groups with their hosts by state, a sign for each host, those in trouble, and the last events.
 
 use heartprobe_verdicts::verdict::State;
-use heartprobe_web::api::states::{self, FleetStates};
+use heartprobe_web::api::{
+    paging::Novelty,
+    states::{self, FleetStates},
+};
 use ratatui::{
     Frame,
     layout::{Constraint, Layout, Rect},
@@ -13,9 +16,9 @@ use ratatui::{
 use super::{
     answer::{TopAnswer, TopOrder},
     view::{GROUPS, TopList, TopView},
-    widgets::{fitted, rule, short, state, style, target_state, without_behind},
+    widgets::{fitted, novelty, rule, short, state, style, target_state, without_behind},
 };
-use crate::commands::targets::why;
+use crate::commands::targets::{paging_sentence, why};
 
 /// The columns of the list of groups.
 const COLUMNS: [State; 7] = [
@@ -128,17 +131,15 @@ fn draw_groups(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAn
     draw_list(frame, area, table.header(head), cursor);
 }
 
-/// Returns the states of all hosts in the group, or of the whole fleet.
-fn wanted_states(fleet: &FleetStates, group: Option<&str>) -> Vec<State> {
+/// Returns the characters of all hosts in the group, or of the whole fleet.
+fn wanted_states(fleet: &FleetStates, group: Option<&str>) -> Vec<u8> {
     let groups = fleet.groups.iter();
     let groups = groups.filter(|known| group.is_none_or(|group| known.group == group));
-    groups
-        .flat_map(|group| group.states.bytes().map(states::state))
-        .collect()
+    groups.flat_map(|group| group.states.bytes()).collect()
 }
 
 /// Draws a sign for each host. Where they do not fit, each stands for several, and shows the worst of them.
-fn draw_map(frame: &mut Frame<'_>, area: Rect, states: &[State]) {
+fn draw_map(frame: &mut Frame<'_>, area: Rect, states: &[u8]) {
     let rows = area.height.saturating_sub(1);
     let hosts = states
         .len()
@@ -146,9 +147,13 @@ fn draw_map(frame: &mut Frame<'_>, area: Rect, states: &[State]) {
         .max(1);
     let worst = states
         .chunks(hosts)
-        .filter_map(|some| some.iter().max_by_key(|state| state.severity()));
+        .filter_map(|some| some.iter().max_by_key(|&&host| badness(host)));
     let signs: Vec<_> = worst
-        .map(|&state| Span::styled(sign(state), style(state)))
+        .map(|&host| match (states::novelty(host), states::state(host)) {
+            (Novelty::Unannounced, state) => Span::styled("!", style(state).bold().reversed()),
+            (Novelty::Usual, state) => Span::styled(sign(state), style(state)),
+            (Novelty::Old, state) => Span::styled("x", style(state).dim()),
+        })
         .collect();
     let lines = signs.chunks(area.width.max(1).into());
     let lines: Vec<_> = lines.map(|line| Line::from(line.to_vec())).collect();
@@ -157,6 +162,13 @@ fn draw_map(frame: &mut Frame<'_>, area: Rect, states: &[State]) {
         _ => format!("{} hosts, the worst of each {hosts}", states.len()),
     };
     frame.render_widget(Paragraph::new(lines).block(rule(&title, false)), area);
+}
+
+/// Ranks the hosts that share a sign. An old death must not hide a new one.
+fn badness(character: u8) -> impl Ord {
+    let state = states::state(character);
+    let is_down = matches!(state, State::Dead | State::Zombie);
+    (is_down, states::novelty(character), state.severity())
 }
 
 fn sign(state: State) -> &'static str {
@@ -192,13 +204,23 @@ fn draw_targets(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopA
     let rest = rest(area, &widths);
     let rows = targets.iter().map(|target| {
         let verdict = &target.verdict;
+        let (mark, emphasis) = match novelty(target) {
+            Novelty::Unannounced => ("!", Style::new().bold()),
+            Novelty::Usual => (" ", Style::new()),
+            Novelty::Old => (" ", Style::new().dim()),
+        };
+        let text = match &target.paging {
+            Some(paging) => format!("{}. {}", why(target), paging_sentence(paging)),
+            None => why(target),
+        };
         Row::new([
-            Line::from(vec![" ".into(), target_state(target)]),
+            Line::from(vec![mark.into(), target_state(target)]),
             fitted(Line::from(&*target.id.group), group),
             fitted(Line::from(&*target.id.target), name),
             Line::from(short(verdict.age_seconds)),
-            fitted(Line::from(why(target)), rest),
+            fitted(Line::from(text), rest),
         ])
+        .style(emphasis)
     });
     let widths = widths.map(Constraint::Length).into_iter();
     let widths = widths.chain([Constraint::Fill(1)]);

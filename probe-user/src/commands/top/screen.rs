@@ -32,6 +32,7 @@ const HELP: &str = "
  ?              these keys
  q              quit
 
+ On the map, ! is down and not announced yet, and x has been down for over an hour.
  In the first line of a list, the cursor stays there. Elsewhere it stays on its host.";
 
 /// Draws the whole screen.

@@ -14,7 +14,7 @@ use super::{
     overview::draw_events,
     widgets::{fitted, rule, short, state, target_state},
 };
-use crate::commands::targets::why;
+use crate::commands::targets::{paging_sentence, why};
 
 /// The height of the chart, with its title.
 const CHART: u16 = 5;
@@ -29,6 +29,8 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, detail: &Targ
         target_state(target).bold(),
         format!(" for {age}: {}", why(target)).into(),
     ])];
+    let paging = target.paging.as_ref().map(paging_sentence);
+    lines.extend(paging.map(|sentence| Line::from(format!(" {sentence}"))));
     lines.extend(facts(target).into_iter().map(|(name, value)| {
         Line::from(vec![Span::from(format!(" {name:<12}")).dim(), value.into()])
     }));

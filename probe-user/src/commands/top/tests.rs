@@ -95,6 +95,45 @@ fn fleet_fits_on_the_smallest_terminal() {
 }
 
 #[test]
+fn unannounced_hosts_and_wholly_dead_groups_come_first() {
+    let dead = |name, age: u32, state: &str| {
+        let mut target = target(name, "dead", 3);
+        target["age_seconds"] = age.into();
+        target["paging"] = json!({"state": state, "reason": "why"});
+        target
+    };
+    let targets = [
+        dead("stale", 4_000, "paged"),
+        dead("fresh", 60, "paged"),
+        dead("late", 4_000, "waiting"),
+    ];
+    let mut view = view(&[]);
+    let mut answer = answer(&view.query, &targets);
+    answer.summary.groups = serde_json::from_value(json!([
+        {"group": "web", "targets": {"up": 715, "dead": 26}, "services": {}},
+        {"group": "ldap", "targets": {"dead": 3}, "services": {}},
+    ]))
+    .unwrap();
+    answer.states.groups[0].states = "1M4E".to_owned();
+    view.update(Ok(answer));
+    let screen = screen(&view, 100, 24, NOW);
+    let parts = [
+        "\" ldap",
+        "\" web",
+        "●x✖!",
+        "!dead",
+        "late",
+        "Not announced yet",
+        "fresh",
+        "stale",
+    ];
+    assert!(
+        parts.map(|part| screen.find(part).expect(part)).is_sorted(),
+        "{screen}"
+    );
+}
+
+#[test]
 fn hosts_behind_a_dead_parent_are_drawn_and_counted_as_down() {
     let mut behind = target("web-3", "unknown", 0);
     behind["behind"] = true.into();

@@ -8,10 +8,14 @@ use std::{
 use heartprobe_fleet::TargetId;
 use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_verdicts::verdict::State;
+use heartprobe_web::api::paging::Novelty;
 use heartprobe_web::api::summary::GroupSummary;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use super::answer::{TopAnswer, TopOrder, TopQuery};
+use super::{
+    answer::{TopAnswer, TopOrder, TopQuery},
+    widgets::novelty,
+};
 
 /// The lines of the list of groups. If there are more groups, the worst come first.
 pub const GROUPS: usize = 6;
@@ -134,9 +138,17 @@ impl TopView {
         if self.is_held && last == Some(&answer.query) {
             return;
         }
-        let groups = &mut answer.summary.groups;
-        if groups.len() > GROUPS {
-            sort_by_rank(groups, |group| -i128::from(in_trouble(group)));
+        sort_by_rank(&mut answer.summary.groups, |group| -in_trouble(group));
+        // In a list with healthy hosts, old deaths must not come last.
+        let query = &answer.query;
+        if query.order == TopOrder::Worst && !query.all && query.text.is_empty() {
+            sort_by_rank(&mut answer.targets.targets, |target| {
+                match novelty(target) {
+                    Novelty::Unannounced => 0,
+                    Novelty::Usual => 1,
+                    Novelty::Old => 2,
+                }
+            });
         }
         self.answer = Some(answer);
         self.move_by(|_| 0);
@@ -256,14 +268,15 @@ impl TopView {
     }
 }
 
-/// Returns how many targets of a group are not up, or nobody knows.
-fn in_trouble(group: &GroupSummary) -> u64 {
-    let counts = group.targets.iter();
-    let counts = counts.filter(|(name, _)| {
-        let state = State::from_name(name).unwrap_or_default();
-        state.severity() >= State::Unknown.severity()
-    });
-    counts.map(|(_, count)| *count).fold(0, u64::saturating_add)
+/// Returns how many billionths of a group's targets are not up, apart from those in maintenance.
+fn in_trouble(group: &GroupSummary) -> i128 {
+    let states = State::ALL.into_iter();
+    let states = states.filter(|state| state.severity() >= State::Unknown.severity());
+    let count: i128 = states
+        .map(|state| i128::from(group.without_maintenance(state)[0]))
+        .sum();
+    let all: i128 = group.targets.values().copied().map(i128::from).sum();
+    count * 1_000_000_000 / all.max(1)
 }
 
 impl TopList {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use heartprobe_verdicts::verdict::State;
-use heartprobe_web::api::targets::TargetSummary;
+use heartprobe_web::api::{paging::Novelty, targets::TargetSummary};
 use ratatui::{
     style::{Color, Style, Stylize as _},
     text::{Line, Span},
@@ -25,6 +25,13 @@ pub fn target_state(target: &TargetSummary) -> Span<'_> {
     } else {
         state(&target.verdict.state)
     }
+}
+
+/// Returns how much attention a target needs.
+pub fn novelty(target: &TargetSummary) -> Novelty {
+    target.paging.as_ref().map_or(Novelty::Usual, |paging| {
+        Novelty::of_outage(paging.is_waiting(), target.verdict.age_seconds)
+    })
 }
 
 /// Returns how a state is written.

@@ -1,7 +1,7 @@
 //! The state of every target in one answer, one character each: what the map of the page shows.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
@@ -19,7 +19,10 @@ use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
-use super::layout::{self, Part, Zones};
+use super::{
+    layout::{self, Part, Zones},
+    paging::{Novelty, is_down},
+};
 use crate::{WebState, representation::Representation};
 
 /// How long an answer also serves others, so that a hundred open pages cost no more than a few. The page asks later than this
@@ -29,6 +32,10 @@ const SHARED_FOR: Duration = Duration::from_millis(250);
 /// The first character of the states of targets in maintenance, and that of all others.
 const MAINTENANCE: u8 = b'a';
 const USUAL: u8 = b'0';
+
+/// The same for targets that are down, by their [`Novelty`].
+const UNANNOUNCED: u8 = b'A';
+const OLD: u8 = b'I';
 
 /// Follows the numbers of the states: `unknown` behind a dead parent.
 const BEHIND: u8 = 7;
@@ -47,16 +54,18 @@ pub struct LastStates {
 pub(super) struct StatesKind {
     /// By how many levels of the topology the targets are arranged; `None`: by group.
     pub levels: Option<usize>,
-    /// Whether targets behind a dead parent have their own character.
-    pub behind: bool,
+    pub alphabet: Alphabet,
 }
 
 /// Which characters are used.
-#[derive(Debug, Deserialize)]
-struct StatesQuery {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize)]
+pub(super) struct Alphabet {
     /// Write `7`, or `h` in maintenance, for targets that are `unknown` behind a dead parent.
     #[serde(default)]
-    behind: bool,
+    pub behind: bool,
+    /// Count from `A` for targets that are down and unannounced, and from `I` for old deaths.
+    #[serde(default)]
+    pub paging: bool,
 }
 
 /// The states of all targets.
@@ -82,10 +91,11 @@ pub struct GroupStates {
 
 /// Returns the state in which people see the target with this character: one behind a dead parent looks dead.
 pub fn state(character: u8) -> State {
-    let first = if character >= MAINTENANCE {
-        MAINTENANCE
-    } else {
-        USUAL
+    let first = match character {
+        MAINTENANCE.. => MAINTENANCE,
+        OLD.. => OLD,
+        UNANNOUNCED.. => UNANNOUNCED,
+        _ => USUAL,
     };
     match character.wrapping_sub(first) {
         BEHIND => State::Dead,
@@ -93,24 +103,50 @@ pub fn state(character: u8) -> State {
     }
 }
 
-/// Returns the character of each index of the fleet. With `behind`, a target behind a dead parent has its own.
-pub(super) fn characters(overview: &Overview<'_>, behind: bool) -> String {
+/// Returns how much attention the target with this character needs.
+pub const fn novelty(character: u8) -> Novelty {
+    match character {
+        UNANNOUNCED..OLD => Novelty::Unannounced,
+        OLD..MAINTENANCE => Novelty::Old,
+        _ => Novelty::Usual,
+    }
+}
+
+/// Returns the character of each index of the fleet.
+pub(super) fn characters(overview: &Overview<'_>, alphabet: Alphabet) -> String {
+    let paging = overview.own.live.incidents.paging.load();
+    let waiting = paging.waiting().take_while(|_| alphabet.paging);
+    let waiting: HashSet<_> = waiting
+        .filter_map(|key| overview.fleet.find_key(key))
+        .collect();
     let mut all = vec![USUAL + State::Up as u8; overview.fleet.targets.len()];
     let unusual = overview.other_than_up().into_iter();
     for index in unusual.chain(overview.maintenance.keys().copied()) {
-        all[index.get()] = character(overview, index, behind);
+        all[index.get()] = character(overview, index, alphabet, waiting.contains(&index));
     }
     String::from_utf8(all).expect("digits and letters")
 }
 
-fn character(overview: &Overview<'_>, index: TargetIndex, behind: bool) -> u8 {
+fn character(
+    overview: &Overview<'_>,
+    index: TargetIndex,
+    alphabet: Alphabet,
+    is_waiting: bool,
+) -> u8 {
     let first = if overview.maintenance.contains_key(&index) {
         MAINTENANCE
+    } else if alphabet.paging && is_down(overview, index) {
+        let age = overview.own.age(overview.verdict(index).since());
+        match Novelty::of_outage(is_waiting, age.as_secs_f64()) {
+            Novelty::Unannounced => UNANNOUNCED,
+            Novelty::Usual => USUAL,
+            Novelty::Old => OLD,
+        }
     } else {
         USUAL
     };
     let state = overview.verdict(index).state();
-    if behind && state == State::Unknown && overview.is_behind_dead_parent(index) {
+    if alphabet.behind && state == State::Unknown && overview.is_behind_dead_parent(index) {
         return first + BEHIND;
     }
     first + state as u8
@@ -123,15 +159,15 @@ pub(super) fn router() -> Router<Arc<WebState>> {
 /// Returns the state of every target, one character each.
 async fn get_states(
     Shared(shared): Shared<Arc<WebState>>,
-    Query(StatesQuery { behind }): Query<StatesQuery>,
+    Query(alphabet): Query<Alphabet>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let kind = StatesKind {
         levels: None,
-        behind,
+        alphabet,
     };
     let states = shared.states.get(kind, || {
-        read(&shared.web.exporter.live, &shared.states, behind)
+        read(&shared.web.exporter.live, &shared.states, alphabet)
     })?;
     Ok(states.answer(&headers))
 }
@@ -163,12 +199,12 @@ impl LastStates {
     }
 }
 
-fn read(live: &Live, last: &LastStates, behind: bool) -> FleetStates {
+fn read(live: &Live, last: &LastStates, alphabet: Alphabet) -> FleetStates {
     let overview = live.overview();
     let fleet = &overview.fleet;
     let (parts, all) = (
         last.groups.get(fleet, || layout::by_group(fleet)),
-        characters(&overview, behind),
+        characters(&overview, alphabet),
     );
     let states = parts.iter().map(|part| part.pick(&all));
     let known_dead = overview.count_by_group(overview.known_dead().map(|(index, _)| index));

@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     answer,
+    paging::PagingReport,
     parameters::{PageSize, Position, Selector, StateList},
     selection::{Order, TargetMatcher, TextMatcher, find_group},
 };
@@ -55,6 +56,9 @@ pub struct TargetSummary {
     pub verdict: VerdictReport,
     /// Why it is in maintenance, if it is.
     pub maintenance: Option<String>,
+    /// Whether it has paged, or when it will; `null` unless it is down.
+    #[serde(default)]
+    pub paging: Option<PagingReport>,
     /// Whether it is `unknown` behind a dead parent.
     #[serde(default)]
     pub behind: bool,
@@ -229,6 +233,7 @@ impl TargetSummary {
             verdict: VerdictReport::new(&overview.own, known.verdict, &known.cause),
             maintenance: known.maintenance.map(|window| window.reason.clone()),
             behind: overview.is_behind_dead_parent(known.index),
+            paging: PagingReport::of(overview, known.index),
             flapping: known.is_flapping,
             lossy: false,
             loss: None,
@@ -283,6 +288,9 @@ impl TargetSummary {
             behind: overview
                 .in_whole(reading.index)
                 .is_some_and(|index| overview.is_behind_dead_parent(index)),
+            paging: overview
+                .in_whole(reading.index)
+                .and_then(|index| PagingReport::of(overview, index)),
             flapping: reading.is_flapping(),
             lossy: reading.is_lossy(),
             loss: reading

@@ -18,7 +18,7 @@ use super::{
     layout::{self, Zones},
     parameters::Selector,
     selection::{TargetMatcher, find_group},
-    states::{StatesKind, characters},
+    states::{Alphabet, StatesKind, characters},
 };
 use crate::WebState;
 
@@ -35,6 +35,9 @@ struct ZoneQuery {
     /// As for `/api/v1/states`.
     #[serde(default)]
     behind: bool,
+    /// As for `/api/v1/states`.
+    #[serde(default)]
+    paging: bool,
 }
 
 /// The states of all targets.
@@ -73,7 +76,11 @@ async fn get_zones(
     {
         levels.truncate(last + 1);
     }
-    let (overview, behind) = (live.overview(), query.behind);
+    let overview = live.overview();
+    let alphabet = Alphabet {
+        behind: query.behind,
+        paging: query.paging,
+    };
     let labels = query.label.map(|label| label.read(&overview.fleet));
     let labels = labels.transpose()?;
     let group = query.group.map(|name| find_group(&overview.fleet, &name));
@@ -89,11 +96,11 @@ async fn get_zones(
             .filter(|&(index, target)| matcher.matches(&overview, index, target));
         let zones = layout::by_labels(fleet, &mut wanted, &levels);
         matcher.check()?;
-        return Ok(answer(&read(&overview, &zones, levels, behind)));
+        return Ok(answer(&read(&overview, &zones, levels, alphabet)));
     }
     let kind = StatesKind {
         levels: Some(levels.len()),
-        behind,
+        alphabet,
     };
     let states = shared.states.get(kind, || {
         let fleet = &overview.fleet;
@@ -101,13 +108,18 @@ async fn get_zones(
         let mut layouts = layouts.lock().unwrap_or_else(PoisonError::into_inner);
         let arrange = || layout::by_labels(fleet, &mut fleet.iter(), &levels);
         let zones = layouts.entry(levels.clone()).or_insert_with(arrange);
-        read(&overview, zones, levels, behind)
+        read(&overview, zones, levels, alphabet)
     })?;
     Ok(states.answer(&headers))
 }
 
-fn read(overview: &Overview<'_>, zones: &Zones, levels: Vec<String>, behind: bool) -> ZoneStates {
-    let all = characters(overview, behind);
+fn read(
+    overview: &Overview<'_>,
+    zones: &Zones,
+    levels: Vec<String>,
+    alphabet: Alphabet,
+) -> ZoneStates {
+    let all = characters(overview, alphabet);
     let zones = zones.iter().map(|(values, part)| Zone {
         values: values.clone(),
         states: part.pick(&all),

@@ -4,6 +4,8 @@ import { SHOWN_NOT_UP, STATES, WORST_FIRST } from './states.js';
 
 const ZERO = '0'.charCodeAt();
 const IN_MAINTENANCE = 'a'.charCodeAt();
+const UNANNOUNCED = 'A'.charCodeAt();
+const OLD = 'I'.charCodeAt();
 const UP = ZERO + STATES.indexOf('up');
 
 /** How bad each character is. Hosts in maintenance are not as bad as others. */
@@ -14,9 +16,14 @@ const MEANINGS = [];
 
 STATES.forEach((state, index) => {
     const badness = WORST_FIRST.length - WORST_FIRST.indexOf(state);
-    BADNESS[ZERO + index] = 10 + badness;
+    // An old death must not hide a new one in the same cell.
+    BADNESS[UNANNOUNCED + index] = 30 + badness;
+    BADNESS[ZERO + index] = (['dead', 'down', 'zombie'].includes(state) ? 20 : 10) + badness;
+    BADNESS[OLD + index] = 10 + badness;
     BADNESS[IN_MAINTENANCE + index] = badness;
     MEANINGS[ZERO + index] = { state, inMaintenance: false };
+    MEANINGS[UNANNOUNCED + index] = { state, isUnannounced: true };
+    MEANINGS[OLD + index] = { state, isOld: true };
     MEANINGS[IN_MAINTENANCE + index] = { state, inMaintenance: true };
 });
 
@@ -31,7 +38,9 @@ export class Group {
             counts[host] += 1;
         }
         // Without those in maintenance: nobody needs to look at them.
-        this.counts = Object.fromEntries(STATES.map((state, index) => [state, counts[ZERO + index]]));
+        this.counts = Object.fromEntries(STATES.map((state, index) => [state, counts[ZERO + index] + counts[UNANNOUNCED + index] + counts[OLD + index]]));
+        this.hasUnannounced = counts.subarray(UNANNOUNCED, OLD).some(Boolean);
+        this.hasOld = counts.subarray(OLD, IN_MAINTENANCE).some(Boolean);
         this.inMaintenance = counts.subarray(IN_MAINTENANCE).reduce((sum, count) => sum + count, 0);
         this.notUp = SHOWN_NOT_UP.reduce((sum, state) => sum + this.counts[state], 0);
     }

@@ -2,6 +2,7 @@
 
 import { addressOf } from './address.js';
 import { ask } from './api.js';
+import { pagingSentence } from './paging.js';
 import { NOT_UP, shownState, stateFilter, stateMark, stateName } from './states.js';
 import { element, number, since, update } from './text.js';
 
@@ -28,8 +29,8 @@ export function showHosts(page, view) {
     const isFiltered = view.group || view.label || view.state || view.text || view.maintenance;
     const all = isFiltered ? element('a', { href: addressOf({ isWall: view.isWall }) }, 'show all') : '';
     update(title, [[location.search, () => element('span', {}, heading(view), ' ', all)]]);
-    const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance }) =>
-        [group, target, state, behind, since, cause, flapping, lossy && loss, maintenance, location].join();
+    const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance, paging }) =>
+        [group, target, state, behind, since, cause, flapping, lossy && loss, maintenance, JSON.stringify(paging), location].join();
     update(
         rows,
         page.targets.map((target) => [signature(target), () => row(target, view)]),
@@ -57,6 +58,6 @@ function row(target, view) {
         element('td', {}, stateMark(shownState(target))),
         element('th', { scope: 'row' }, name, ' ', view.group ? '' : inGroup),
         element('td', {}, since(target)),
-        element('td', {}, why),
+        element('td', {}, why, ...(target.paging && maintenance === null ? ['. ', pagingSentence(target.paging)] : [])),
     );
 }

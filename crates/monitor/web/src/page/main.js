@@ -83,7 +83,7 @@ async function loadReport() {
 /** Shows the states of all hosts as soon as they are there: the lists of a large fleet take longer. */
 async function loadStates(monitor) {
     // The monitor's topology decides which map is drawn.
-    const [states] = await Promise.all([askIfChanged('states?behind=true', tag), monitor]);
+    const [states] = await Promise.all([askIfChanged('states?behind=true&paging=true', tag), monitor]);
     if (states) {
         tag = states.tag;
         fleetVersion = states.answer.fleet;

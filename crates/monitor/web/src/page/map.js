@@ -79,7 +79,9 @@ function choose(cell) {
     if (!cell) {
         const hosts = layout.hosts > 1 ? `${number(layout.hosts)} hosts, in the colour of the worst` : 'a host';
         const half = groups.some((group) => group.inMaintenance > 0) ? '. Half a cell: in maintenance' : '';
-        text.textContent = `Each cell is ${hosts}${half}`;
+        const framed = groups.some((group) => group.hasUnannounced) ? '. Framed: down, and not announced yet' : '';
+        const pale = groups.some((group) => group.hasOld) ? '. Pale: down for over an hour' : '';
+        text.textContent = `Each cell is ${hosts}${framed}${pale}${half}`;
         return;
     }
     const { x, y } = cornerOf(layout, cell);

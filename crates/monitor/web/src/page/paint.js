@@ -3,7 +3,10 @@
 import { STATES } from './states.js';
 
 /** How strong the colour of a cell is in which hardly a host is not up. */
-const FAINTEST = 0.35;
+const FAINTEST = 0.6;
+
+/** How strong it is for hosts that have been down for long, or are in maintenance. */
+const OLD = 0.35;
 
 /** Paints the cells of a layout. It keeps their colours, so that scrolling is fast. */
 export class Painter {
@@ -13,6 +16,7 @@ export class Painter {
         Object.assign(this, { groups, layout, width, height, scale });
         this.style = getComputedStyle(document.documentElement);
         this.colours = Object.fromEntries(STATES.map((state) => [state, parseColour(this.style.getPropertyValue(`--${state}`))]));
+        this.ink = (255 << 24) | parseColour(this.style.getPropertyValue('--ink'));
         this.pen = canvas.getContext('2d');
         this.image = this.pen.createImageData(width, height);
         this.pixels = new Uint32Array(this.image.data.buffer);
@@ -48,22 +52,32 @@ export class Painter {
         const { blocks, hosts } = this.layout;
         const group = this.groups[blocks[number].group];
         const { position, share } = group.worst(cell * hosts, hosts);
-        const { state, inMaintenance } = group.state(position);
+        const { state, inMaintenance, isUnannounced, isOld } = group.state(position);
         // One dead host of a hundred can be seen, and looks different from a hundred.
-        const strength = state === 'up' ? 1 : FAINTEST + (1 - FAINTEST) * share;
-        const colour = ((2 * Math.round(127 * strength) + (inMaintenance ? 0 : 1)) << 24) | this.colours[state];
+        const strength = state === 'up' || isUnannounced ? 1 : isOld || inMaintenance ? OLD : FAINTEST + (1 - FAINTEST) * share;
+        // The second bit of strength is clear if the cell has a frame.
+        const colour = ((4 * Math.round(63 * strength) + (isUnannounced ? 0 : 2) + (inMaintenance ? 0 : 1)) << 24) | this.colours[state];
         this.cells[number][cell] = colour;
         return this.cells[number][cell];
     }
 
     /** Fills a cell at this place of the canvas, px of the page. */
     fill(colour, x, y) {
-        const { width, height, scale, pixels } = this;
         const { size } = this.layout;
         const side = size - (size > 6 ? 2 : size > 4 ? 1 : 0);
         const upper = (colour >>> 24) & 1 ? y : y + side / 2;
-        const [begin, end] = [Math.round(x * scale), Math.min(width, Math.round((x + side) * scale))];
-        const last = Math.min(height, Math.round((y + side) * scale));
+        const frame = (colour >>> 24) & 2 ? 0 : Math.max(1, Math.round(side / 5));
+        if (frame) {
+            this.rectangle(this.ink, x, upper, x + side, y + side);
+        }
+        this.rectangle(colour | (2 << 24), x + frame, upper + frame, x + side - frame, y + side - frame);
+    }
+
+    /** Fills the area between these edges, px of the page. */
+    rectangle(colour, left, upper, right, lower) {
+        const { width, height, scale, pixels } = this;
+        const [begin, end] = [Math.round(left * scale), Math.min(width, Math.round(right * scale))];
+        const last = Math.min(height, Math.round(lower * scale));
         for (let line = Math.max(0, Math.round(upper * scale)); line < last; line += 1) {
             for (let pixel = line * width + begin; pixel < line * width + end; pixel += 1) {
                 pixels[pixel] = colour;

@@ -3,6 +3,7 @@
 import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { lastEvents } from './events.js';
+import { pagingSentence } from './paging.js';
 import { pings } from './pings.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
 import { shownState, stateAfter, stateMark } from './states.js';
@@ -63,7 +64,7 @@ export function show({ found, changes, smoke }, { group, target }, monitor) {
     const moment = monitor.age_seconds < 3600 ? Date.now() : Math.floor(Date.now() / 60_000);
     showParts(page, [
         ...name,
-        [[state, found.behind, begin, cause, flapping, maintenance, found.lossy && found.loss, found.mtu_limit], () => verdict(found)],
+        [[state, found.behind, begin, cause, flapping, maintenance, found.paging, found.lossy && found.loss, found.mtu_limit], () => verdict(found)],
         [found.recent_rtt_seconds, () => pings(found)],
         graph,
         [[changes, state, moment], () => timeline(found, changes, monitor.age_seconds)],
@@ -88,6 +89,7 @@ function verdict(found) {
         ' since ',
         since(found),
         `: ${found.cause}.${lossy}${mtu}${flapping}${maintenance}${elsewhere}`,
+        ...(found.paging ? [element('br'), pagingSentence(found.paging)] : []),
     );
 }
 

@@ -77,7 +77,7 @@ export async function askZones(view) {
     if (!isByZone(view)) {
         return null;
     }
-    const { levels, zones } = await ask('zones', { by: arrangement(view), group: view.group, label: view.label, behind: true });
+    const { levels, zones } = await ask('zones', { by: arrangement(view), group: view.group, label: view.label, behind: true, paging: true });
     if (zones.length === 0) {
         return [new Group({ group: 'no host', states: '' })];
     }

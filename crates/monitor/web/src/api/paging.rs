@@ -1,0 +1,147 @@
+//! Whether a host that is down has paged.
+
+use heartprobe_incidents::{PagingState, Severity};
+use heartprobe_live::{incidents::report::rfc3339, overview::Overview};
+use heartprobe_verdicts::verdict::State;
+use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize};
+
+use super::incidents::NEW_FOR;
+
+/// Whether a host has paged, or when it will.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PagingReport {
+    /// `paged`, `ticket`, `waiting` or `excused`.
+    pub state: String,
+    /// Why, for people.
+    pub reason: String,
+    /// When a waiting host is announced at the latest; `null` if that is not known.
+    pub due: Option<String>,
+    /// The id of the incident that counts the host.
+    pub incident: Option<String>,
+    /// When that incident opened.
+    pub opened: Option<String>,
+    /// The severity with which the host is announced; `null` if that is not known yet.
+    pub severity: Option<Severity>,
+}
+
+impl PagingReport {
+    /// Describes a host; `None` if it is not down.
+    pub fn of(overview: &Overview<'_>, index: TargetIndex) -> Option<Self> {
+        if overview.is_wholly_up(index) {
+            return None;
+        }
+        let key = overview.fleet.key_of(overview.fleet.target(index)?);
+        let Some(paging) = overview.own.live.incidents.paging.load().get(key) else {
+            return is_down(overview, index).then(|| Self {
+                state: PagingState::Waiting.name().to_owned(),
+                reason: "the verdict is new, or this monitor cannot judge at the moment".to_owned(),
+                due: None,
+                incident: None,
+                opened: None,
+                severity: None,
+            });
+        };
+        let headline = paging.incident.as_ref().map(|incident| &incident.headline);
+        Some(Self {
+            state: paging.state.name().to_owned(),
+            due: paging.due.map(rfc3339),
+            incident: headline.map(|headline| headline.id.clone()),
+            opened: headline.map(|headline| rfc3339(headline.opened)),
+            severity: Some(paging.severity),
+            reason: paging.reason,
+        })
+    }
+
+    /// Returns whether nobody has been told of the host yet, although somebody will be.
+    pub fn is_waiting(&self) -> bool {
+        self.state == PagingState::Waiting.name()
+    }
+
+    /// Returns a sentence such as `Paged at 23:14, incident fbfe98.` `show` formats its time.
+    pub fn sentence(&self, show: impl Fn(&str) -> String) -> String {
+        let reason = &self.reason;
+        let incident = self
+            .incident
+            .as_ref()
+            .map(|id| format!(", incident {id}"))
+            .unwrap_or_default();
+        let [past, future] = match self.severity {
+            Some(Severity::Critical) => ["Paged", "Pages"],
+            Some(Severity::Info) => [
+                "Listed without a notification",
+                "Is listed without a notification",
+            ],
+            _ => ["Got a ticket", "Gets a ticket"],
+        };
+        match (&*self.state, &self.opened, &self.due) {
+            ("paged" | "ticket", Some(opened), _) => {
+                format!("{past} at {}{incident}.", show(opened))
+            }
+            ("waiting", _, Some(due)) => format!("{future} at {}: {reason}.", show(due)),
+            ("waiting", ..) => format!("Not announced yet: {reason}."),
+            ("excused", ..) => format!("Needs no page: {reason}{incident}."),
+            (state, ..) => format!("{state}: {reason}{incident}."),
+        }
+    }
+}
+
+/// How much attention a host needs, the least first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Novelty {
+    /// It has been down for more than an hour, and waits for no page.
+    Old,
+    /// Any other host.
+    Usual,
+    /// It is down, and waits for its page or ticket.
+    Unannounced,
+}
+
+impl Novelty {
+    /// Classifies a host that has been down for so many seconds.
+    pub fn of_outage(is_waiting: bool, seconds: f64) -> Self {
+        if is_waiting {
+            Self::Unannounced
+        } else if seconds > NEW_FOR.as_secs_f64() {
+            Self::Old
+        } else {
+            Self::Usual
+        }
+    }
+}
+
+pub(super) fn is_down(overview: &Overview<'_>, index: TargetIndex) -> bool {
+    matches!(overview.verdict(index).state(), State::Dead | State::Zombie)
+        || overview.is_behind_dead_parent(index)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn sentence_says_whether_and_when_somebody_is_told() {
+        for (mut paging, expected) in [
+            (
+                json!({"state": "paged", "severity": "critical", "opened": "23:14", "incident": "fb"}),
+                "Paged at 23:14, incident fb.",
+            ),
+            (
+                json!({"state": "waiting", "severity": "critical", "due": "23:27"}),
+                "Pages at 23:27: why.",
+            ),
+            (
+                json!({"state": "waiting", "severity": "warning", "due": "23:27"}),
+                "Gets a ticket at 23:27: why.",
+            ),
+            (json!({"state": "waiting"}), "Not announced yet: why."),
+            (json!({"state": "excused"}), "Needs no page: why."),
+        ] {
+            paging["reason"] = "why".into();
+            let paging: PagingReport = from_value(paging).unwrap();
+            assert_eq!(paging.sentence(str::to_owned), expected);
+        }
+    }
+}
