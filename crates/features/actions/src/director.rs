@@ -38,7 +38,7 @@ use super::{
     kind::ServerContext,
     observation::Observation,
     pace::Pace,
-    permission::{Mandate, Permission},
+    permission::{Fitness, Mandate, Permission},
     runner::{Origins, RuleRunner},
     storage,
 };
@@ -104,10 +104,12 @@ pub struct Director {
     last_runner_number: u64,
     events: Receiver<Arc<Event>>,
     origins: Origins,
-    /// For rules that steer, and for those that [notify](ActionRule::notifies). Unfitness interrupts only the first.
+    /// For rules that steer, and for those that [notify](ActionRule::notifies). Lateness interrupts only the first.
     observations: [Observation; 2],
-    /// Whether the monitor was fit at the last poll.
-    is_fit: bool,
+    /// When the observations last followed the dead hosts.
+    followed_dead: Moment,
+    /// The monitor's fitness at the last poll.
+    fitness: Fitness,
     /// Since when this monitor has been the stand-in of a cluster without a leader.
     leaderless: Option<Moment>,
     /// When this thread ran last, also if the machine slept since.
@@ -149,7 +151,8 @@ impl Director {
             last_runner_number: 0,
             origins: HashMap::new(),
             observations: Default::default(),
-            is_fit: false,
+            followed_dead: Moment(0),
+            fitness: Fitness::Blind,
             leaderless: None,
             last_run: clock::boot_time(),
             caught_up: Moment(0),
@@ -269,8 +272,9 @@ impl Director {
         self.follow_events();
         let live = self.options.live.clone();
         let before = std::mem::replace(&mut self.last_run, clock::boot_time());
-        let is_fit = self.options.metrics.fitness.is_fit();
-        if std::mem::replace(&mut self.is_fit, is_fit) != is_fit {
+        let (is_fit, reasons) = self.options.metrics.fitness.get();
+        let fitness = Fitness::new(is_fit, &reasons);
+        if std::mem::replace(&mut self.fitness, fitness) != fitness {
             self.last_poll = (0, Moment(0));
         }
         let is_ready = live.observed.probers.is_ready();
@@ -279,9 +283,10 @@ impl Director {
         if is_interrupted || !is_fit {
             steering.interrupt(now);
         }
-        if is_interrupted {
+        if is_interrupted || fitness == Fitness::Blind {
             notifying.interrupt(now);
         }
+        self.follow_dead(&live, now);
         let stands_in = self.options.leadership.borrow().stands_in;
         self.leaderless = stands_in.then(|| self.leaderless.unwrap_or(now));
         if self.shared_orders.are_shared()
@@ -331,6 +336,34 @@ impl Director {
         }
     }
 
+    /// Shows the observations how this monitor's own pings to dead hosts fare.
+    fn follow_dead(&mut self, live: &Live, now: Moment) {
+        let reads_verdicts = |runner: &RuleRunner| runner.rule.trigger == Trigger::Verdicts;
+        if now < self.followed_dead + RULE_INTERVAL || !self.runners.iter().any(reads_verdicts) {
+            return;
+        }
+        self.followed_dead = now;
+        let overview = live.overview();
+        let fleet = &overview.fleet;
+        let dead = overview.not_up().into_iter().filter_map(|index| {
+            let own = if overview.is_shared() {
+                overview
+                    .own
+                    .fleet
+                    .find_key(fleet.key_of(fleet.target(index)?))?
+            } else {
+                index
+            };
+            let pings = live.observed.target_states.get(own);
+            (pings.state == State::Dead).then_some((index, pings))
+        });
+        let dead: Vec<_> = dead.collect();
+        for observation in &mut self.observations {
+            observation.follow(fleet, now);
+            observation.follow_dead(&dead, now);
+        }
+    }
+
     /// Has each rule decide at `now`.
     fn evaluate(&mut self, live: &Live, overview: &Overview<'_>, now: Moment) {
         for observation in &mut self.observations {
@@ -341,7 +374,7 @@ impl Director {
             let rule = runner.rule.clone();
             let permission = Permission::new(
                 self.is_held,
-                self.is_fit || rule.notifies(),
+                self.fitness.allows(&rule),
                 mandate.term(&rule.trigger),
             );
             if permission == Permission::Nothing {

@@ -5,7 +5,10 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Class, Fleet, Service};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{session::SessionPolicy, verdict::State};
+use heartprobe_verdicts::{
+    session::SessionPolicy,
+    verdict::{PingState, State},
+};
 use probe_common::index::TargetIndex;
 
 /// The maximum delay until rules see a verdict.
@@ -24,6 +27,16 @@ pub struct Observation {
     moved: HashMap<TargetIndex, Moment>,
     /// When groups got the targets of a list that was unread. These may have verdicts of the last run.
     completed: HashMap<Arc<str>, Moment>,
+    dead: HashMap<TargetIndex, DeadHost>,
+}
+
+/// A dead host stays dead while its link is down, but its count of missed pings stands still.
+#[derive(Clone, Copy, Debug)]
+struct DeadHost {
+    pings: PingState,
+    changed: Moment,
+    /// When the count was last found standing still.
+    hidden: Moment,
 }
 
 impl Observation {
@@ -49,6 +62,25 @@ impl Observation {
         self.moved.extend(moved.map(|(index, _)| (index, now)));
     }
 
+    /// Takes the ping states of all dead hosts at `now`, to find those that no ping reaches.
+    pub fn follow_dead(&mut self, dead: &[(TargetIndex, PingState)], now: Moment) {
+        let hosts = dead.iter().filter_map(|&(index, pings)| {
+            let class = self.fleet.class_of(self.fleet.target(index)?);
+            let mut host = self.dead.get(&index).copied().unwrap_or(DeadHost {
+                pings,
+                changed: now,
+                hidden: Moment(0),
+            });
+            if host.pings != pings {
+                (host.pings, host.changed) = (pings, now);
+            } else if now.since(host.changed + MARGIN) > judging_time(class, State::Dead) {
+                host.hidden = now;
+            }
+            class.pinged.then_some((index, host))
+        });
+        self.dead = hosts.collect();
+    }
+
     /// Returns whether a target, or one of its services, has been observed for so long at `now` that it would have left this
     /// state if it were alive.
     pub fn is_enough(
@@ -64,6 +96,10 @@ impl Observation {
         let since = self.moved.get(&target).copied().unwrap_or(self.since);
         let completed = self.completed.get(&self.fleet.group_of(known).name);
         let since = since.max(completed.copied().unwrap_or_default());
+        let since = self
+            .dead
+            .get(&target)
+            .map_or(since, |host| since.max(host.hidden));
         let time = match service {
             Some(service) => beat_time(service.policy),
             None => judging_time(self.fleet.class_of(known), state),
@@ -98,8 +134,32 @@ fn beat_time(policy: SessionPolicy) -> u64 {
 #[cfg(test)]
 mod tests {
     use heartprobe_fleet::ExpectedService;
+    use heartprobe_verdicts::verdict::{Outcome, Policy};
 
     use super::*;
+
+    #[test]
+    fn rules_wait_only_for_the_dead_host_that_a_link_hides() {
+        use Outcome::{Missed, Unsent};
+
+        let (mut observation, mut now) = (Observation::default(), Moment(0));
+        observation.follow(&heartprobe_web::testing::groups().live.whole_fleet(), now);
+        let mut dead = [0, 1].map(|index| (TargetIndex(index), PingState::default()));
+        let mut run = |count, outcomes: [Outcome; 2]| {
+            for _ in 0..count {
+                now = now + Class::default().interval;
+                for ((_, pings), outcome) in dead.iter_mut().zip(outcomes) {
+                    *pings = pings.after(outcome, Policy::default());
+                }
+                observation.follow_dead(&dead, now);
+            }
+            dead.map(|(index, _)| observation.is_enough(index, None, State::Dead, now))
+        };
+        assert_eq!(run(1_000, [Missed, Missed]), [true, true]);
+        assert_eq!(run(4, [Unsent, Missed]), [false, true]);
+        assert_eq!(run(3, [Missed, Missed]), [false, true]);
+        assert_eq!(run(1, [Missed, Missed]), [true, true]);
+    }
 
     #[test]
     fn rules_wait_for_pings_but_not_for_a_daily_beat() {

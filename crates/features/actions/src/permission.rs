@@ -2,6 +2,7 @@
 
 use heartprobe_incidents::Severity;
 use heartprobe_live::leadership::Term;
+use heartprobe_metrics::Unfit;
 use heartprobe_time::BootTime;
 
 use crate::{ActionRule, Trigger};
@@ -24,6 +25,38 @@ impl Permission {
             _ if is_held || !is_fit => Self::Nothing,
             Some(_) => Self::Act,
             None => Self::Decide,
+        }
+    }
+}
+
+/// How far a monitor's verdicts can be trusted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fitness {
+    /// Verdicts are right and on time.
+    Fit,
+    /// Verdicts are late, but right.
+    Late,
+    /// A dead host or service may have recovered unnoticed.
+    Blind,
+}
+
+impl Fitness {
+    /// Returns the fitness of a monitor that is fit, or unfit for these reasons.
+    pub const fn new(is_fit: bool, reasons: &[Unfit]) -> Self {
+        match reasons {
+            _ if is_fit => Self::Fit,
+            [Unfit::BehindSchedule] => Self::Late,
+            _ => Self::Blind,
+        }
+    }
+
+    /// Returns whether a rule may run. A webhook for verdicts may restart a host, so it must not
+    /// get a stale verdict.
+    pub fn allows(self, rule: &ActionRule) -> bool {
+        match self {
+            Self::Fit => true,
+            Self::Late => rule.notifies(),
+            Self::Blind => rule.trigger != Trigger::Verdicts,
         }
     }
 }
@@ -66,7 +99,7 @@ impl Mandate {
 }
 
 impl ActionRule {
-    /// Returns whether the rule sends messages, which go on while the monitor is unfit.
+    /// Returns whether the rule sends messages, which go on while the monitor is behind schedule.
     pub(crate) fn notifies(&self) -> bool {
         self.trigger != Trigger::Verdicts || self.action.webhook().is_some()
     }
@@ -83,6 +116,36 @@ mod tests {
     use heartprobe_live::leadership::Leadership;
 
     use super::*;
+    use crate::{Action, Webhook};
+
+    #[test]
+    fn webhook_for_verdicts_gets_late_verdicts_but_no_stale_ones() {
+        let webhook = Action::Webhook(Webhook {
+            urls: Vec::new(),
+            client: heartprobe_http::HttpClient::default(),
+            secrets: Vec::new(),
+            headers: Vec::new(),
+            body: None,
+            format: None,
+            timeout: std::time::Duration::ZERO,
+        });
+        let pager = ActionRule::pager("pager");
+        let [webhook, command] = [webhook, pager.action.clone()]
+            .map(|action| ActionRule::sample("rule", Trigger::Verdicts, action));
+        let allowed = |reasons: &[Unfit]| {
+            let fitness = Fitness::new(reasons.is_empty(), reasons);
+            [&pager, &webhook, &command].map(|rule| fitness.allows(rule))
+        };
+        assert_eq!(allowed(&[]), [true; 3]);
+        assert_eq!(allowed(&[Unfit::BehindSchedule]), [true, true, false]);
+        for reason in [Unfit::LinkDown, Unfit::ReceiveOverflow, Unfit::Stalled] {
+            assert_eq!(allowed(&[reason]), [true, false, false]);
+            assert_eq!(
+                allowed(&[reason, Unfit::BehindSchedule]),
+                [true, false, false]
+            );
+        }
+    }
 
     #[test]
     fn only_incidents_are_reported_without_a_leader_or_a_majority() {

@@ -44,7 +44,7 @@ impl Director {
             let (trigger, notifies) = (&runner.rule.trigger, runner.rule.notifies());
             let is_catching_up =
                 *trigger != Trigger::Verdicts && now < self.caught_up && !runner.is_cut_off;
-            let may_send = (self.is_fit || notifies) && !is_catching_up;
+            let may_send = self.fitness.allows(&runner.rule) && !is_catching_up;
             let Some(term) = mandate.term(trigger).filter(|_| may_send) else {
                 continue;
             };
