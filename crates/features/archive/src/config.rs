@@ -169,15 +169,6 @@ mod tests {
                 "url: 'postgres://hp:sesame@db:port'",
                 "archive.url: invalid URL",
             ),
-            ("url: 'postgres://hp@db?port=1,2'", "number of ports"),
-            (
-                "url: 'postgres://hp@a,b?hostaddr=::1'",
-                "number of addresses",
-            ),
-            (
-                "url: 'postgres://hp@db?sslmode=disable&channel_binding=require'",
-                "contradicts channel_binding",
-            ),
             ("url: 'postgres://db/hp'", "lacks the user"),
             (
                 "url: 'postgres://hp@db?sslmode=prefer'",

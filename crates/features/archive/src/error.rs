@@ -5,6 +5,8 @@ use std::{error::Error as _, io, iter, time::Duration};
 use heartprobe_values::duration::show;
 use tokio_postgres::error::SqlState;
 
+use crate::servers::UrlError;
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ArchiveError {
     #[error("{}", describe(.0))]
@@ -25,6 +27,8 @@ pub(crate) enum ArchiveError {
     Refused(String),
     #[error("the database is being restored; the archive continues when that has finished")]
     Restoring,
+    #[error("archive.url: {0}")]
+    Url(#[from] UrlError),
     #[error("cannot resolve {0}: {1}; check archive.url")]
     Lookup(String, io::Error),
     #[error("the clocks of this monitor and the database differ by {}; set them by NTP", show(*.0))]

@@ -21,11 +21,13 @@ pub(crate) const EXPECTED_URL: &str = "expected postgres://USER@HOST:PORT/DATABA
 
 const DEFAULT_PORT: u16 = 5432;
 
+const CHANNEL_BINDING: &str = "channel_binding=require";
+
 /// How long a server has until the next one gets its turn, unless the URL has `connect_timeout`.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What is wrong with a URL. No message repeats the URL, since it may contain a password.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub(crate) enum UrlError {
     #[error("invalid URL{0}: {EXPECTED_URL}")]
     Syntax(String),
@@ -41,11 +43,19 @@ pub(crate) enum UrlError {
     Count(&'static str),
 }
 
+impl UrlError {
+    /// Returns whether the monitor starts all the same, as 0.3.0 does with such a URL.
+    fn stops_only_the_archive(&self) -> bool {
+        matches!(self, Self::Count(_) | Self::NeedsTls(CHANNEL_BINDING))
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Servers {
     /// What all servers have in common. It has no host, address or port.
     pub options: Config,
-    list: Vec<Server>,
+    /// With an error, each connection fails.
+    list: Result<Vec<Server>, UrlError>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -130,6 +140,19 @@ impl Server {
 
 impl Servers {
     pub fn parse(url: &str, has_tls_config: bool) -> Result<Self, UrlError> {
+        match Self::parse_strictly(url, has_tls_config) {
+            Err(error) if error.stops_only_the_archive() => {
+                tracing::warn!("archive.url: {error}; until then nothing is archived");
+                Ok(Self {
+                    options: Config::new().ssl_mode(SslMode::Disable).clone(),
+                    list: Err(error),
+                })
+            }
+            result => result,
+        }
+    }
+
+    fn parse_strictly(url: &str, has_tls_config: bool) -> Result<Self, UrlError> {
         if !url.starts_with("postgres://") && !url.starts_with("postgresql://") {
             return Err(UrlError::Syntax(String::new()));
         }
@@ -139,17 +162,17 @@ impl Servers {
         }
         // The certificate is verified in both modes, and the library knows only one of the names.
         let url = url.replace("sslmode=verify-full", "sslmode=require");
-        let list = list_servers(&url)?;
         let mut options = parse_part(&url, |key| !matches!(key, "host" | "hostaddr" | "port"))?;
-        if options.get_password().is_some() {
+        if parse(&url)?.get_password().is_some() {
             return Err(UrlError::Password);
         }
+        let list = list_servers(&url)?;
         // Channel binding fails behind a proxy that ends TLS, so the URL has to ask for it.
         if !url.contains("channel_binding=") {
             options.channel_binding(ChannelBinding::Disable);
         }
         let needs_tls = match options.get_channel_binding() {
-            ChannelBinding::Require => Some("channel_binding=require"),
+            ChannelBinding::Require => Some(CHANNEL_BINDING),
             _ => has_tls_config.then_some("tls_config"),
         };
         let mode = match (options.get_ssl_mode(), needs_tls) {
@@ -166,12 +189,15 @@ impl Servers {
         if options.get_connect_timeout().is_none() {
             options.connect_timeout(CONNECT_TIMEOUT);
         }
-        Ok(Self { options, list })
+        Ok(Self {
+            options,
+            list: Ok(list),
+        })
     }
 
     /// Connects to the first server that works. The caller limits the time of the last one.
     pub async fn connect(
-        mut self,
+        self,
         tls: Tls,
     ) -> Result<(Client, Connection<Socket, Encrypted>), ArchiveError> {
         let turn = *self
@@ -179,13 +205,14 @@ impl Servers {
             .get_connect_timeout()
             .unwrap_or(&CONNECT_TIMEOUT);
         let limit = |is_last| if is_last { Duration::MAX } else { turn };
-        let count = self.list.len();
+        let mut list = self.list?;
+        let count = list.len();
         if self.options.get_load_balance_hosts() == LoadBalanceHosts::Random {
-            self.list.rotate_left(clock::unix_millis() as usize % count);
+            list.rotate_left(clock::unix_millis() as usize % count);
         }
         // A refusal says more than a timeout, so a timeout does not replace it.
         let mut failure = ArchiveError::Timeout(turn);
-        for (number, server) in (1..).zip(&self.list) {
+        for (number, server) in (1..).zip(&list) {
             let resolved = timeout(limit(number == count), server.resolve(self.options.clone()));
             let Ok(resolved) = resolved.await else {
                 continue;
@@ -211,6 +238,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn contradiction_is_kept_for_the_connection_and_does_not_stop_the_monitor() {
+        for (url, said) in [
+            ("db?port=1,2", "number of ports"),
+            ("a,b?hostaddr=::1", "number of addresses"),
+            (
+                "db?sslmode=disable&channel_binding=require",
+                "contradicts channel_binding",
+            ),
+        ] {
+            let servers = Servers::parse(&format!("postgres://hp@{url}"), false).unwrap();
+            let error = ArchiveError::from(servers.list.unwrap_err()).to_string();
+            assert!(error.contains(said), "{error}");
+        }
+    }
+
+    #[test]
     fn each_host_gets_its_port() {
         for (url, expected) in [
             ("hp@a/db", &[5432][..]),
@@ -223,7 +266,7 @@ mod tests {
         ] {
             let Servers { options, list } =
                 Servers::parse(&format!("postgres://{url}"), false).unwrap();
-            let ports: Vec<_> = list.iter().map(|server| server.port).collect();
+            let ports: Vec<_> = list.unwrap().iter().map(|server| server.port).collect();
             assert_eq!(ports, expected, "{url}");
             assert_eq!(
                 (options.get_user(), options.get_dbname()),
