@@ -22,6 +22,10 @@ const RESULTS: &[&str] = &[
     "exitstatus",
     "statuscode",
     "returncode",
+    "lastexitcode",
+    "errorcode",
+    "errorlevel",
+    "errno",
     "code",
     "rc",
     "ret",
@@ -105,7 +109,7 @@ fn parameters(query: &str) -> impl Iterator<Item = (&str, &str)> {
 
 /// Returns what the query of a path for success says. Scripts for other monitors put the result there.
 fn outcome_in(query: &str) -> Result<Outcome, &'static str> {
-    let query = query.trim_end_matches('/').to_ascii_lowercase();
+    let query = snake_case(query.trim_end_matches('/')).replace("%20", "+");
     let query = query.strip_suffix("/0").unwrap_or(&query);
     if parameters(query).any(|pair| matches!(pair, ("status", "down") | ("state", "fail"))) {
         Ok(Outcome::Failed)
@@ -118,20 +122,34 @@ fn outcome_in(query: &str) -> Result<Outcome, &'static str> {
     }
 }
 
+/// Returns a query in lower case, with the name `jobStatus` as `job_status`.
+fn snake_case(query: &str) -> String {
+    let (mut lower, mut is_name, mut last) = (String::new(), true, '&');
+    for letter in query.chars() {
+        is_name = letter == '&' || is_name && letter != '=';
+        if is_name && last.is_ascii_lowercase() && letter.is_ascii_uppercase() {
+            lower.push('_');
+        }
+        lower.push(letter.to_ascii_lowercase());
+        last = letter;
+    }
+    lower
+}
+
 /// Returns whether a script may have appended a suffix to a URL with a query, as in `$URL/$?`.
 fn has_suffix(query: &str) -> bool {
     let Some((before, suffix)) = query.rsplit_once('/') else {
         return false;
     };
     let (name, value) = parameters(before).last().unwrap_or_default();
-    let last_word = value.rsplit(['+', '%', '/']).next().unwrap_or_default();
+    let last_word = value.rsplit('+').next().unwrap_or_default();
     match Signal::parse(suffix) {
         None => false,
         // Not the path in `dir=/var/log`.
         Some(Signal::Log) => !value.starts_with('/'),
         // Not the fraction in `msg=copied+3/3`.
-        Some(Signal::End(Outcome::Exit(_))) => {
-            !TEXTS.contains(&name) || last_word.parse::<u64>().is_err()
+        Some(Signal::End(Outcome::Exit(total))) => {
+            !(TEXTS.contains(&name) && last_word.parse().is_ok_and(|part: u8| part <= total))
         }
         Some(_) => true,
     }
@@ -199,6 +217,13 @@ mod tests {
             ("/t?msg=db-1/3", Err(MISPLACED_SUFFIX)),
             ("/t?create=1/1", Err(MISPLACED_SUFFIX)),
             ("/t?rid=ID/log", Err(MISPLACED_SUFFIX)),
+            ("/t?msg=copied+3/3/1", Err(MISPLACED_SUFFIX)),
+            ("/t?msg=backup+20260110/1", Err(MISPLACED_SUFFIX)),
+            ("/t?msg=took%2042/2", Err(MISPLACED_SUFFIX)),
+            ("/t?hostName=dbOne&jobStatus=Ok&errorlevel=0", end(0)),
+            ("/t?jobStatus=aborted", Err(UNCLEAR_RESULT)),
+            ("/t?host=a&errorCount=2", Err(UNCLEAR_RESULT)),
+            ("/t?ERRORLEVEL=1", Err(UNCLEAR_RESULT)),
             ("/t?status=", Err(UNCLEAR_RESULT)),
             ("/t?exitCode=1", Err(UNCLEAR_RESULT)),
             ("/t?job_status=aborted", Err(UNCLEAR_RESULT)),
