@@ -70,20 +70,24 @@ fn archive_of_0_3_0_is_migrated_and_repaired_after_a_restore() {
     until_rows(&database, counts, "7|7", &daemon);
 
     // This backup lacks rows from days before its cursor, and has one that never happened.
-    database.change(
-        "UPDATE heartprobe_data.outages SET target = 'healthy' WHERE cause = 'at midnight';
+    // The outage of a host that this monitor does not know must remain.
+    database.change(&format!(
+        "INSERT INTO heartprobe_data.outages SELECT started, ended, planned, cluster, group_name, 'foreign', '', labels
+            FROM heartprobe_data.outages WHERE cause = 'at midnight';
+         UPDATE heartprobe_data.outages SET target = '{}' WHERE cause = 'at midnight';
          DELETE FROM heartprobe_data.sums WHERE cluster = 'fra' AND since < now() - interval '1 day'",
-    );
+        host(4, 1)
+    ));
     database.dump();
     fleet.kill(&host(1, 1));
     until_rows(
         &database,
         "SELECT count(*) FROM heartprobe.outages WHERE cluster = 'fra'",
-        "8",
+        "9",
         &daemon,
     );
     database.restore();
-    until_rows(&database, counts, "8|8", &daemon);
+    until_rows(&database, counts, "9|8", &daemon);
     let old = "SELECT target FROM heartprobe.outages WHERE cause = 'at midnight'";
     until_rows(&database, old, &host(3, 1), &daemon);
 
@@ -92,7 +96,7 @@ fn archive_of_0_3_0_is_migrated_and_repaired_after_a_restore() {
          ALTER TABLE heartprobe_data.sums ADD CHECK (value <> 'r02' OR outages = 0)",
     );
     fleet.kill(&rack(2));
-    until_rows(&database, counts, "12|13", &daemon);
+    until_rows(&database, counts, "13|13", &daemon);
     until_archived(&database, "fra", &daemon);
     until_printed(&net.monitor, "status", "the archive lacks ");
     assert_eq!(database.read(OLD_HISTORY).unwrap(), old_history);

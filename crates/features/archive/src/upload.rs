@@ -80,19 +80,30 @@ struct Cursor {
     archived: u64,
     /// Until then, monitors with another identity wrote.
     inherited: u64,
-    /// The cursor when a part of the local history was first found incomplete. The database may
+    /// The cursor when the recent local history was first found incomplete. The database may
     /// have what is missing there.
     before_damage: Option<u64>,
 }
 
 impl Cursor {
-    /// Returns from when on a reading of the local history may correct the database.
+    /// Returns from when on a reading of the recent history may correct the database.
     fn correctable_since(&mut self, is_whole: bool) -> u64 {
         if is_whole {
+            self.before_damage = None;
             return self.inherited;
         }
         self.inherited
             .max(*self.before_damage.get_or_insert(self.archived))
+    }
+
+    /// The same for a past day, which was archived before it lost a part or its copies.
+    fn past_correctable_since(&self, is_whole: bool, outline: &HistoryOutline) -> u64 {
+        let intact_since = if is_whole {
+            outline.copies_since
+        } else {
+            self.archived
+        };
+        self.inherited.max(intact_since)
     }
 }
 
@@ -237,12 +248,15 @@ impl<'a> Upload<'a> {
         let Some(local) = self.history.read(window, now, outages::collect).await? else {
             return Ok(None);
         };
+        let since = if period.end <= self.cursor.archived {
+            self.cursor
+                .past_correctable_since(local.is_whole, &self.outline)
+        } else {
+            self.cursor.correctable_since(local.is_whole)
+        };
         let coverage = Coverage {
             observed: local.observed,
-            since: self
-                .cursor
-                .correctable_since(local.is_whole)
-                .max(period.start),
+            since: since.max(period.start),
             archived: self.cursor.archived,
         };
         let period = coverage.since.max(self.expiry())..period.end;
@@ -291,4 +305,20 @@ impl<'a> Upload<'a> {
         }
         Ok(Some(count))
     }
+}
+
+#[test]
+fn history_that_has_lost_a_part_does_not_correct_what_was_archived_before() {
+    let (mut cursor, mut outline) = (Cursor::default(), HistoryOutline::default());
+    cursor.archived = 10;
+    assert_eq!(cursor.correctable_since(false), 10);
+    cursor.archived = 90;
+    assert_eq!(cursor.correctable_since(false), 10);
+    assert_eq!(cursor.past_correctable_since(false, &outline), 90);
+    assert_eq!(cursor.correctable_since(true), 0);
+    assert_eq!(cursor.correctable_since(false), 90);
+
+    assert_eq!(cursor.past_correctable_since(true, &outline), 0);
+    outline.copies_since = 40;
+    assert_eq!(cursor.past_correctable_since(true, &outline), 40);
 }

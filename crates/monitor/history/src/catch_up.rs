@@ -17,6 +17,7 @@ use heartprobe_live::snapshot::Live;
 use heartprobe_os::{clock, supervisor};
 use tokio::sync::watch;
 
+pub(crate) use self::ledger::copies_since;
 pub use self::topic::HistoryTopic;
 use self::{
     ledger::Ledger,

@@ -6,13 +6,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{copies, files::dated_files};
+use super::{catch_up::copies_since, copies, files::dated_files};
 
 /// The files of the history at one moment. Times are wall-clock ms since the Unix epoch.
 #[derive(Debug, Default)]
 pub struct HistoryOutline {
     /// The earliest time that has a record, if any has.
     pub start: Option<u64>,
+    /// Copies before this time may have been dropped, which uncovers the worse record of this
+    /// monitor, such as that of a time in which it was cut off.
+    pub copies_since: u64,
     /// The copies from other monitors, each with its start.
     copies: BTreeSet<(u64, PathBuf)>,
 }
@@ -29,7 +32,11 @@ impl HistoryOutline {
             .collect();
         let own = dated_files(folder)?.into_iter().map(|file| file.time.start);
         let start = own.chain(copies.first().map(|(start, _)| *start)).min();
-        Ok(Self { start, copies })
+        Ok(Self {
+            start,
+            copies_since: copies_since(folder)?,
+            copies,
+        })
     }
 
     /// Returns the earliest time that a copy has replaced since an `earlier` outline.

@@ -209,11 +209,13 @@ async fn write(
     let stored: Vec<Vec<Outage>> = database.ask(STORED, &[cluster, &asked, &until]).await?;
     let (mut changes, mut undecided) = (Vec::new(), Vec::new());
     let overview = live.overview();
-    for ((id, host), stored) in hosts.iter().zip(stored) {
-        let is_up = overview
-            .fleet
-            .find(id)
-            .is_none_or(|index| overview.verdict(index).state().is_up());
+    for ((id, host), mut stored) in hosts.iter().zip(stored) {
+        let index = overview.fleet.find(id);
+        // This monitor may never have watched the host: under 0.3.0, clusters could share a name.
+        if index.is_none() && host.outages.is_empty() {
+            stored.retain(|outage| outage.ended.is_none());
+        }
+        let is_up = index.is_none_or(|index| overview.verdict(index).state().is_up());
         let merged = merge(&stored, host.outages.clone(), is_up, coverage);
         let is_open = |outages: &[Outage]| outages.iter().any(|outage| outage.ended.is_none());
         undecided.extend((is_open(&merged) && !is_open(&host.outages)).then(|| id.clone()));

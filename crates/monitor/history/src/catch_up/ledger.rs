@@ -65,6 +65,14 @@ fn file(events: &Path) -> PathBuf {
     copies::folder(events).join(FILE)
 }
 
+/// Returns from when on the monitor keeps the copies that it needs.
+pub(crate) fn copies_since(events: &Path) -> io::Result<u64> {
+    let saved = read_frames::<OwnRanks>(&file(events))?;
+    Ok(saved
+        .and_then(|mut frames| frames.pop()?)
+        .map_or(0, |own| own.floor))
+}
+
 impl Ledger {
     /// Opens the ledger of a monitor that was stopped during `absence`, which starts at 0 if the monitor has no events.
     pub fn open(folder: HistoryFolder, absence: Range<u64>) -> Self {
