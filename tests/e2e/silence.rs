@@ -106,12 +106,11 @@ impl Frozen {
         let ids: Vec<_> = named.map(|(id, _)| id).collect();
         assert!(!ids.is_empty(), "no thread {name}");
         for &id in &ids {
-            // SAFETY: these calls are given no memory to read or write.
-            let is_stopped = unsafe {
-                libc::ptrace(libc::PTRACE_SEIZE, id, 0_usize, 0_usize) == 0
-                    && libc::ptrace(libc::PTRACE_INTERRUPT, id, 0_usize, 0_usize) == 0
-                    && libc::waitpid(id, std::ptr::null_mut(), libc::__WALL) == id
-            };
+            // SAFETY: the call is given no memory to read or write.
+            let trace = |request| unsafe { libc::ptrace(request, id, 0_usize, 0_usize) } == 0;
+            // SAFETY: a null pointer asks for no status.
+            let wait = || unsafe { libc::waitpid(id, std::ptr::null_mut(), libc::__WALL) } == id;
+            let is_stopped = trace(libc::PTRACE_SEIZE) && trace(libc::PTRACE_INTERRUPT) && wait();
             assert!(is_stopped, "{name}: {}", io::Error::last_os_error());
         }
         Self(ids)

@@ -60,7 +60,7 @@ impl Watchdog {
             let (began, sent) = (Instant::now(), self.send().await);
             match (&sent, std::mem::replace(&mut is_failing, sent.is_err())) {
                 (Err(error), false) => {
-                    tracing::warn!("watchdog: request to {server} failed: {error}; trying again")
+                    tracing::warn!("watchdog: request to {server} failed: {error}; trying again");
                 }
                 (Ok(()), true) => tracing::info!("watchdog: {server} accepts requests again"),
                 _ => {}

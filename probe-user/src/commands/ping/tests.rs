@@ -19,7 +19,7 @@ use super::{pinger::after, *};
 const KEY: Key = Key::from_bytes([7; 16]);
 
 /// Longer than any wait in these tests.
-const LONG: Duration = LONGEST_TIMEOUT;
+const LONG: Duration = Duration::from_secs(4);
 
 const SHORT: Duration = Duration::from_millis(20);
 

@@ -80,7 +80,7 @@ pub(super) fn add_outages(
                 let judged = class.time_to_miss(class.policy.dead_after).as_millis() as u64;
                 // The first answer has no event, so an early addition may precede a restart.
                 let is_recent = |&added: &u64| event.time < added + judged + SLACK;
-                course.added = if begins.filter(is_recent).is_some() {
+                course.added = if begins.as_ref().is_some_and(is_recent) {
                     Some(ALWAYS)
                 } else {
                     course.added.filter(is_recent)

@@ -132,7 +132,7 @@ pub(super) fn parse(text: &str, fleet: &Fleet) -> Result<Outages, OutageFileErro
             match headings.content {
                 _ if row.is_comment() && row.filled().count() == 1 => {}
                 Content::Outages { start, end } => {
-                    reader.outage(&row, headings, [start, end], fleet)?
+                    reader.outage(&row, headings, [start, end], fleet)?;
                 }
                 Content::Events { time } => reader.event(&row, headings, time)?,
             }

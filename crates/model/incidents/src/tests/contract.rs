@@ -202,6 +202,6 @@ fn checker_notices_a_breach_of_each_rule() {
     notices("rule 2", |history| history.fleet.extra_waits = [0, 15]);
     notices("rule 3", |history| history.settings.topology.clear());
     notices("rule 4", |history| {
-        history.garble = |page| page.text = page.text.replace("now ", "#")
+        history.garble = |page| page.text = page.text.replace("now ", "#");
     });
 }

@@ -96,7 +96,7 @@ fn crash_loop_pages_once() {
         let mut trial = Trial::new(&with_ldap(LDAP));
         for (number, &host) in (0..).zip(hosts) {
             (0..30).for_each(|round| {
-                trial.fail([host], None, 60 + round * 120 + number * 37, Some(98))
+                trial.fail([host], None, 60 + round * 120 + number * 37, Some(98));
             });
         }
         assert_eq!(pages(&mut trial), [expected]);
@@ -108,7 +108,7 @@ fn alert_keeps_firing_through_changes_of_the_inventory() {
     let whole = with_ldap(LDAP);
     let regrouped = changed(&whole, |fleet| fleet.groups[0].name = "new".into());
     let renamed = changed(&regrouped, |fleet| {
-        fleet.targets[7].as_mut().unwrap().name = Name::Given("seven".into())
+        fleet.targets[7].as_mut().unwrap().name = Name::Given("seven".into());
     });
     let mut trial = Trial::new(&whole);
     trial.kill([7], MINUTE);

@@ -40,7 +40,7 @@ pub fn without(fleet: &Fleet, hosts: impl IntoIterator<Item = u32>) -> Arc<Fleet
     changed(fleet, |fleet| {
         hosts
             .into_iter()
-            .for_each(|host| fleet.targets[host as usize] = None)
+            .for_each(|host| fleet.targets[host as usize] = None);
     })
 }
 

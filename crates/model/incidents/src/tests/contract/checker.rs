@@ -11,6 +11,7 @@ const STRIDE: u64 = 3;
 
 /// What is true of a host at one moment.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct Host {
     pub is_listed: bool,
     pub is_in_maintenance: bool,

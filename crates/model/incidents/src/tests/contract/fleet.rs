@@ -73,7 +73,7 @@ impl RandomFleet {
                 incident_after: wait[0],
                 incident_backoff: wait[1],
                 is_critical: !random.random_bool(lab),
-                owner: (has_owners && name % 3 > 0).then(|| (name % 3).to_string()),
+                owner: (has_owners && !name.is_multiple_of(3)).then(|| (name % 3).to_string()),
                 ..Host::default()
             };
             let fault = random.random_bool(0.03).then_some((IncidentKind::Down, 0));
@@ -136,7 +136,7 @@ impl RandomFleet {
                     machine
                         .fault
                         .get_or_insert((kind, now + random.random_range(0..spread)))
-                        .0 = kind
+                        .0 = kind;
                 }
                 6 => machine.crash_loop = crash_loop,
                 7..10 => (machine.fault, machine.crash_loop) = (None, [0; 3]),
