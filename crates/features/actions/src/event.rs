@@ -69,7 +69,7 @@ impl From<State> for ReportedState {
     }
 }
 
-/// An order, with all that receivers may need. Its JSON is documented in `docs/actions-reference.md`.
+/// An order, with all that receivers may need. Its JSON is documented in `docs/actions.md`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActionEvent {
     /// The same in every attempt, so that receivers can detect duplicates.

@@ -1,4 +1,4 @@
-//! Actions: what happens outside of heartprobe when a verdict changes. See `docs/actions.md` and `docs/actions-reference.md`.
+//! Actions: what happens outside of heartprobe when a verdict changes. See `docs/actions.md`.
 //!
 //! An *order* is one start or end of an action, queued until it is delivered. [`Selection`] decides which targets a rule acts on,
 //! and [`Orders`] which orders are due. Both are pure: they do no I/O and have no clock. The director evaluates the rules on its
