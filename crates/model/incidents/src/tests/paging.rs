@@ -312,3 +312,43 @@ fn waiting_host_pages_although_each_monitor_loses_its_storage() {
     }
     assert_eq!(world.paged()[3..], ["target=all/250"]);
 }
+
+#[test]
+fn lone_hosts_of_a_group_with_one_deadline_share_a_page() {
+    let mut trial = Trial::new(&with_ldap(LDAP));
+    trial.kill([7, 2_500], MINUTE);
+    assert_eq!(pages(&mut trial), ["6 deadline group=all"]);
+    assert_eq!(trial.opened[0].1.affected, 2);
+}
+
+#[test]
+fn total_counts_the_removed_hosts_of_all_owners() {
+    let whole = with_ldap(LDAP);
+    let settings = IncidentSettings {
+        owner_label: Some("site".into()),
+        ..IncidentSettings::default()
+    };
+    let mut trial = Trial::with(&whole, settings);
+    trial.kill([LDAP[0]], MINUTE);
+    trial
+        .run_until(2 * MINUTE)
+        .replay
+        .set_fleet(&without(&whole, [LDAP[0]]));
+    trial.kill([LDAP[1]], 3 * MINUTE);
+    let totals = trial
+        .run_until(DAY)
+        .opened
+        .iter()
+        .map(|(_, own)| &own.headline.tally);
+    assert_eq!(totals.collect::<Vec<_>>(), ["now 2 of 3 down"; 2]);
+}
+
+#[test]
+fn start_without_history_names_a_few_hosts() {
+    let mut trial = Trial::new(&with_ldap(LDAP));
+    trial.kill([1, 2_500], 0);
+    assert_eq!(
+        trial.run_until(DAY).pages(),
+        ["fleet: 2 of 3,000 hosts down, no answer yet from 1 and 2500"]
+    );
+}

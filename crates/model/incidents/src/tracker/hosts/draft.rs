@@ -145,7 +145,11 @@ impl Assignment<'_> {
             _ if topic.kind == IncidentKind::Down
                 && (hosts.iter()).all(|&host| self.hosts.troubles.history(host).is_new()) =>
             {
-                "none of them has answered yet".to_owned()
+                let names = (hosts.len() <= MAX_NAMES).then(|| self.names(decision));
+                names.map_or_else(
+                    || "none of them has answered yet".to_owned(),
+                    |names| format!("no answer yet from {names}"),
+                )
             }
             _ => {
                 let (count, total) = (hosts.len(), total as usize);
@@ -207,7 +211,9 @@ impl Assignment<'_> {
                     && (own.scope.is_unbounded() || domains.contains(&extent, host))
                     && !has(&own.hosts, host)
             });
-            draft.down = draft.count + others.count() as u32;
+            let removed = (whole.removed.len() - own.removed.len()) as u32;
+            draft.down = draft.count + removed + others.count() as u32;
+            draft.total += removed * u32::from(own.scope != IncidentScope::Other);
             let total = Some(draft.total).filter(|&total| total > 0);
             if draft.down > draft.count || total.is_none() {
                 let total = total.unwrap_or(domains.hosts).max(draft.down);

@@ -351,15 +351,34 @@ impl Assignment<'_> {
         }
         for hosts in self.machines(topic, &all) {
             if let Some(&rule) = hosts.iter().find_map(|host| due.get(host)) {
-                decisions.push(Decision::new(
-                    rule,
-                    topic,
-                    self.scope_of_machine(&hosts),
-                    hosts,
-                ));
+                let scope = if rule == Rule::Deadline && self.shares_deadline(&hosts, &searched) {
+                    IncidentScope::label("group", group_of(fleet, hosts[0]))
+                } else {
+                    self.scope_of_machine(&hosts)
+                };
+                decisions.push(Decision::new(rule, topic, scope, hosts));
             }
         }
         decisions
+    }
+
+    /// Returns whether a lone host has waited together with others of its group, which would page
+    /// within seconds.
+    fn shares_deadline(&self, machine: &[TargetIndex], waiting: &[TargetIndex]) -> bool {
+        let (fleet, host) = (self.fleet(), machine[0]);
+        let soon = self.now + 2 * interval_of(fleet, host);
+        let is_alike = |&other: &TargetIndex| {
+            other != host
+                && group_of(fleet, other) == group_of(fleet, host)
+                && self.hosts.audience(other) == self.hosts.audience(host)
+                && self
+                    .hosts
+                    .deadline(other)
+                    .is_some_and(|(due, _)| due <= soon)
+        };
+        machine.len() == 1
+            && class_of(fleet, host).is_some_and(|class| !class.incident_after.is_zero())
+            && waiting.iter().any(is_alike)
     }
 
     /// Hosts that stay down after most of their outage has recovered get a narrower incident.
