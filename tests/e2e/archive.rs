@@ -33,7 +33,7 @@ const WITHIN: Duration = Duration::from_mins(1);
 const ADDRESS: &str = "198.19.250.1";
 
 /// The incident of the host that is dead from the start.
-const STANDING: &str = "down fleet";
+const STANDING: &str = "down target=web/198.19.1.1";
 
 /// For each cluster and rack: its outages, and how many of them are open.
 const OUTAGES: &str = "SELECT cluster, labels ->> 'rack', count(*), count(*) - count(ended) \
@@ -129,7 +129,7 @@ fn each_outage_is_archived_once_whatever_fails() {
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     let outage = |daemon: &Daemon<'_>, number| {
         fleet.kill(&rack(number));
-        until_open(daemon, &[STANDING, &format!("down rack=r0{number}")]);
+        until_open(daemon, &[&format!("down rack=r0{number}"), STANDING]);
         until_down(daemon, 6);
         fleet.revive(&rack(number));
         until_open(daemon, &[STANDING]);
@@ -281,7 +281,7 @@ fn clusters_see_each_other_and_notice_a_silent_one() {
     until_printed(
         here,
         "status --all-clusters",
-        "warning ams: fleet: 1 of 33 hosts down since",
+        "critical ams: target=web/198.19.1.1: down since",
     );
     until_printed(here, "report --all-clusters --by rack", "fra/r05");
     until_printed(here, "report --all-clusters --by rack", "ams/r05");

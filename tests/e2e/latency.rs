@@ -67,8 +67,7 @@ fn history_survives_a_kill_and_is_drawn() {
             .is_some()
     );
     let dead = format!("group=web&target={}", host(2, 1));
-    // The dead host has never answered, so it is stale inventory.
-    until_open(&daemon, &["down fleet", "loss rack=r01"]);
+    until_open(&daemon, &["down target=web/198.19.0.1", "loss rack=r01"]);
 
     daemon = daemon.restart(Signal::KILL);
     let report = json(&daemon, "latency?label=site=lon,rack=r01&since=30d");

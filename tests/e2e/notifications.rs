@@ -1,6 +1,7 @@
 //! From a host that dies to what reaches people: a fleet, the daemon, Prometheus with the rules, Alertmanager with the example
 //! configuration. All durations of both are divided by 30, so that a minute takes two seconds.
 
+mod contract;
 mod sites;
 
 use std::{
@@ -35,7 +36,7 @@ const SPEED: u64 = 30;
 /// Beside the fleet: 3,243 hosts in 3 sites and 40 racks.
 const CONFIG: &str = "\
 metrics: {detail: groups}
-defaults: {interval: 2s, timeout: 1s, late_after: 1s, witnesses: off}
+defaults: {interval: 2s, timeout: 1s, late_after: 1s, witnesses: off, incident_after: 0s}
 incidents: {resolve_after: 2s}
 actions: [{name: chat, trigger: incidents, webhook: {url: 'http://127.0.0.1:9080/slack', format: slack}}]
 ";
@@ -260,7 +261,7 @@ fn start_alerting_with_jobs<'net>(
     prometheus.until("sum(heartprobe_targets{state='up'})", &[&up.to_string()]);
     // Until the first scrape, for five seconds, no monitor was there.
     prometheus.until(
-        "count(ALERTS{alertname!='Watchdog', cause!='never answered'}) or vector(0)",
+        "count(ALERTS{alertname!='Watchdog', scope!='fleet'}) or vector(0)",
         &["0"],
     );
     let routes = folder.path().join("alertmanager.yml");
@@ -273,12 +274,13 @@ fn start_alerting_with_jobs<'net>(
 fn one_outage_sends_one_page() {
     const RACK: &str = "rack=r07: 81 of 81 hosts down, behind tor-r07";
     const RACKS: [&str; 2] = [
-        "rack=r01: 81 of 81 hosts down, behind tor-r01",
+        "rack=r01: 80 of 81 hosts down, behind tor-r01; now 81 of 81 down",
         "rack=r04: 81 of 81 hosts down, behind tor-r04",
     ];
     const SITE: &str = "site=fra: 1054 of 1054 hosts down, behind fra";
-    const EARLY: &str = "target=web/198.19.32.1: down, 3 missed in a row";
-    const BESIDE: &str = "target=db/198.19.16.2: down, 3 missed in a row";
+    const EARLY: &str = "target=web/198.19.32.1: down, 3 missed in a row; now 1 of 800 down in web";
+    const BESIDE: &str =
+        "target=db/198.19.16.2: down, 3 missed in a row; now 261 of 800 down in db";
     const ABSENT: &str = "No monitor watches the hosts.";
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
@@ -305,7 +307,7 @@ fn one_outage_sends_one_page() {
     receivers.expect("firing", &[EARLY]);
     fleet.kill(&rack(1));
     fleet.kill(&rack(4));
-    receivers.expect("firing", &[&RACKS[0].replace("81 of", "80 of"), RACKS[1]]);
+    receivers.expect("firing", &RACKS);
     fleet.revive(&rack(1));
     fleet.revive(&rack(4));
     receivers.expect_resolved(&["rack=r01", "rack=r04"]);
@@ -350,7 +352,7 @@ fn one_outage_sends_one_page() {
 
 #[test]
 fn fleet_that_is_never_healthy_hides_no_outage() {
-    const CONFIG: &str = "metrics: {detail: groups}\ndefaults: {interval: 500ms, timeout: 450ms, late_after: 450ms, witnesses: off}\n";
+    const CONFIG: &str = "metrics: {detail: groups}\ndefaults: {interval: 500ms, timeout: 450ms, late_after: 450ms, witnesses: off, incident_after: 0s}\n";
     require_root!("prometheus", "prometheus-alertmanager", "nft");
     let net = Net::new();
     let (fleet, files) = (Racks::start(&net, 15, 48), folder());
@@ -367,7 +369,7 @@ fn fleet_that_is_never_healthy_hides_no_outage() {
     );
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     let _alerting = start_alerting(&net, fleet.targets() - 22);
-    receivers.until_ticket("fleet: 22 of 738 hosts down, never answered");
+    receivers.expect_page("fleet: 22 of 738 hosts down, none of them has answered yet");
     for (rack, role) in (3..9).zip(["db", "cache", "batch"].into_iter().zip(2..).cycle()) {
         fleet.kill(&host(rack, role.1));
         receivers.expect_page(&format!("target={}/{}: down", role.0, host(rack, role.1)));
