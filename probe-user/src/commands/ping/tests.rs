@@ -351,6 +351,7 @@ fn errors_say_what_to_change() {
         (&["::ffff:127.0.0.1"], "write 127.0.0.1"),
         (&["--key", "/nonexistent/key", "::1"], "/nonexistent/key"),
         (&["-i", "10ms", "-t", "1s", "::1"], "in flight"),
+        (&["-t", "5s", "::1"], "at most 4s"),
         (&["--icmp", "[::1]:99"], "ICMP has none"),
     ] {
         let error = line(words).unwrap().check().unwrap_err();
@@ -358,7 +359,6 @@ fn errors_say_what_to_change() {
     }
     for words in [
         &[][..],
-        &["-t", "5s", "::1"],
         &["-t", "0s", "::1"],
         &["-i", "0s", "::1"],
         &["-i", "10", "::1"],
