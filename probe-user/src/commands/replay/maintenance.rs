@@ -47,6 +47,12 @@ pub(super) fn configured(
             .as_millis() as u64
     };
     let (period, mut search, mut found) = (outages.period(), TargetSearch::new(fleet), Vec::new());
+    // The deadline of the last outage may fall into a later window.
+    let waits = fleet
+        .classes
+        .iter()
+        .map(|class| class.incident_after + class.incident_backoff);
+    let longest_wait = waits.max().unwrap_or_default().as_millis() as u64;
     for window in windows.iter() {
         let hosts: Arc<[_]> = window
             .targets(&mut search)
@@ -56,7 +62,7 @@ pub(super) fn configured(
         let first = window.occurrence(UNIX_EPOCH + Duration::from_millis(period.start));
         let times: TimeSet = std::iter::successors(first, |last| window.occurrence(last.until))
             .map(|one| millis(one.since)..millis(one.until))
-            .take_while(|time| time.start <= period.end)
+            .take_while(|time| time.start <= period.end.saturating_add(longest_wait))
             .collect();
         found.extend(times.within(0..u64::MAX).map(|time| Window {
             hosts: hosts.clone(),
@@ -86,7 +92,11 @@ pub(super) fn add_recorded(
             open.push(windows.len());
             windows.push((event.time..until, until == u64::MAX));
         } else if event.cause_kind() == CauseKind::MaintenanceEnds
-            && let Some(first) = (0..open.len()).min_by_key(|&at| windows[open[at]].0.end)
+            && let Some(first) = (0..open.len()).max_by_key(|&at| {
+                // The event does not name its window. Unless one has expired, ending the longest hides no page.
+                let end = windows[open[at]].0.end;
+                (end <= event.time, end)
+            })
         {
             windows[open.swap_remove(first)].0.end = event.time;
         }

@@ -250,6 +250,18 @@ fn host_pages_only_after_its_maintenance() {
     );
     assert_eq!(notified(&events(&[begins, dies])), ["03:40 1"]);
     assert_eq!(notified(&events(&[begins, dies, ends])), ["03:20 1"]);
+    let longer = (
+        1,
+        ",web/web-1,,,\"maintenance begins, until 2026-01-31T03:55:00Z: fan\"",
+    );
+    assert_eq!(
+        notified(&events(&[begins, longer, dies, ends])),
+        ["03:40 1"]
+    );
+    assert_eq!(
+        notified("target,start,end\nweb-1,2026-01-31 01:59:30Z,"),
+        ["02:30 1"]
+    );
 }
 
 #[test]
