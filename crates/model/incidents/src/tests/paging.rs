@@ -88,6 +88,17 @@ fn primary_pages_at_once_and_by_name_while_its_group_is_in_backoff() {
 }
 
 #[test]
+fn page_of_a_backoff_first_names_the_host_that_stayed_down() {
+    let mut trial = Trial::new(&fleet_with_web());
+    for (number, host) in (0..).zip(web(0..200)) {
+        trial.fail([host], None, (1 + number / 10) * MINUTE, Some(2 * MINUTE));
+    }
+    trial.kill([2_995], 10 * MINUTE + 30);
+    let pages = trial.run_until(DAY).pages();
+    assert!(pages[3].contains("namely 2995, "), "{pages:#?}");
+}
+
+#[test]
 fn crash_loop_pages_once() {
     for (hosts, expected) in [
         (&LDAP[..], "1 half group=ldap"),

@@ -1,6 +1,6 @@
 //! Writes the headline and the evidence of a new incident of hosts.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use probe_common::index::TargetIndex;
 
@@ -170,9 +170,14 @@ impl Assignment<'_> {
             .collect();
         targets.sort_by_cached_key(|&(host, target)| {
             let class = fleet.class_of(target);
+            // The host that stayed down must not be lost among those that are rebooting.
+            let deadline =
+                (decision.rule == Rule::Backoff).then(|| Some(self.hosts.deadline(host)?.0));
+            let deadline = deadline.flatten().unwrap_or(Duration::MAX);
             let is_news = self.hosts.waiting.get(host).is_some();
             (
                 Reverse(is_news),
+                deadline,
                 class.incident_after + class.incident_backoff,
             )
         });
