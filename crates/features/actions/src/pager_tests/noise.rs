@@ -1,15 +1,18 @@
 //! Counts the pages of each true cause, by their text alone.
 
-use std::fmt;
+use std::{fmt, ops::Range};
 
 use super::{
-    fleet::Layout,
+    fleet::{Layout, RACK},
     pagers::Page,
     week::{Cause, Sort, Week},
 };
 
 /// The seconds within which a rack or a site pages.
 const RACK_DEADLINE: u64 = 22;
+
+/// The seconds after which a host pages during a backoff.
+const BACKOFF_DEADLINE: Range<u64> = 310..320;
 
 /// How many pages each of some causes got.
 #[derive(Debug, Default)]
@@ -109,6 +112,20 @@ impl<'a> Reading<'a> {
         }
     }
 
+    /// Returns whether its hosts are half of those that other outages had left of its scope.
+    fn is_half_of_the_rest(&self) -> bool {
+        let total = self
+            .text
+            .split_once("now ")
+            .map_or("", |(_, total)| total)
+            .replace(',', "");
+        let numbers: Vec<usize> = total
+            .split(' ')
+            .filter_map(|word| word.parse().ok())
+            .collect();
+        matches!(numbers[..], [down, size] if size >= RACK as usize && self.count >= size - down)
+    }
+
     /// Returns whether the page can be about a host.
     fn covers(&self, layout: &Layout, host: u32) -> bool {
         if self.named.contains(&host) || self.named.len() == self.count {
@@ -157,7 +174,16 @@ fn cause_of(week: &Week, page: &Reading<'_>) -> Option<usize> {
             fresh += if page.time < time + 180 { hits } else { 0 };
             all += hits;
         }
-        (all > 0).then_some((fresh, all, at))
+        // Such a page only takes the rebooting hosts along.
+        let is_due = cause.sort != Sort::Reboot
+            && cause.strikes.iter().any(|(time, hosts)| {
+                BACKOFF_DEADLINE.contains(&page.time.saturating_sub(*time))
+                    && page
+                        .named
+                        .first()
+                        .is_some_and(|first| hosts.contains(first))
+            });
+        (all > 0).then_some((is_due, fresh, all, at))
     };
     let causes = week.causes.iter().enumerate();
     let active = causes.filter(|(_, cause)| (cause.start..cause.end + 30).contains(&page.time));
@@ -188,7 +214,11 @@ pub fn score(week: &Week, pages: &[Page]) -> Score {
         .filter(|(cause, _)| !cause.strikes.is_empty())
     {
         match cause.sort {
-            Sort::Reboot => score.reboots.0.push(own.len() + 1),
+            Sort::Reboot => {
+                // Other outages can leave so little of a rack that a small batch must page by rule 3.
+                let pages = own.iter().filter(|page| !page.is_half_of_the_rest());
+                score.reboots.0.push(pages.count() + 1);
+            }
             Sort::Single | Sort::Stuck => {}
             Sort::Racks => score.racks.0.push(own.len()),
             Sort::Steps => score.shared.0.push(own.len()),
