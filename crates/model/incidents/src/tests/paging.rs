@@ -264,6 +264,18 @@ fn racks_after_the_third_page_as_their_site() {
 }
 
 #[test]
+fn further_rack_without_a_backoff_pages_with_all_its_hosts() {
+    let mut world = World::new(fleet(3_000, true), 1);
+    world.settings.topology = vec!["site".into(), "rack".into()];
+    for number in 0..4 {
+        world.kill(rack(number * 5));
+        world.run(MINUTE);
+    }
+    assert_eq!(world.paged()[3..], ["site=0"]);
+    assert_eq!(world.pages[3].headline.count, 20);
+}
+
+#[test]
 fn mixed_rack_pages_each_owner_once_with_the_labels_of_their_hosts() {
     for monitors in [1, 3] {
         let mut world = World::new(fleet(400, true), monitors);

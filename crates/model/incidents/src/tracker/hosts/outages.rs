@@ -299,12 +299,19 @@ impl Assignment<'_> {
                     .push(host);
             }
         }
+        let all = self.unannounced(topic, Stage::Gathering);
+        // The rest of a zone may still be without a verdict when its first host is due.
+        for (&zone, hosts) in &mut zones {
+            hosts.extend(
+                all.iter()
+                    .filter(|&&host| self.wider_zone(host, &spreading) == Some(zone)),
+            );
+        }
         let zones = zones.into_iter();
         let mut decisions: Vec<_> = zones
             .flat_map(|(zone, hosts)| self.by_symptom(Rule::Spreading, zone, hosts))
             .collect();
 
-        let all = self.unannounced(topic, Stage::Gathering);
         let in_group = |group| {
             all.iter()
                 .copied()
