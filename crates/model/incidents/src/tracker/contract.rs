@@ -110,6 +110,10 @@ impl Contract {
 
     pub fn note_page(&mut self, of: (&str, &Audience), at: Clock) {
         let backoff = self.backoff(of);
+        // A page can count a silent host before its death has cleared the last backoff.
+        if backoff.end().is_some_and(|end| end <= at) {
+            backoff.pages.clear();
+        }
         if backoff.end().is_none() {
             backoff.pages.push(at);
             // An adopted incident may be older than the known ones.
