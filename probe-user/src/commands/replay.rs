@@ -1,5 +1,6 @@
 //! `heartprobe replay`.
 
+mod error;
 mod events;
 mod file;
 mod history;

@@ -7,14 +7,11 @@ use std::{
 
 use tokio_rustls::rustls::{
     CertificateError, Error, OtherError, RootCertStore,
-    client::verify_server_cert_signed_by_trust_anchor,
-    pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime},
-    server::ParsedCertificate,
+    pki_types::{CertificateDer, UnixTime},
 };
 
 use crate::{
-    issuers::{self, Issuer},
-    tls::{ExpiredRoot, NeededCertificate},
+    issuers::{self, Chain, Issuer},
     x509,
 };
 
@@ -44,12 +41,21 @@ pub struct Authorities {
     certificates: Vec<CertificateDer<'static>>,
 }
 
-/// The certificates that a server has sent, and the algorithms for their signatures.
-#[derive(Clone, Copy)]
-pub struct Chain<'a> {
-    pub own: &'a CertificateDer<'a>,
-    pub intermediates: &'a [CertificateDer<'a>],
-    pub algorithms: &'a [&'a dyn SignatureVerificationAlgorithm],
+/// The chain needs a root that has expired, or is not valid yet.
+#[derive(Debug, thiserror::Error)]
+#[error("the root certificate has expired or is not valid yet")]
+pub struct ExpiredRoot {
+    /// The end of its validity, s since the Unix epoch.
+    pub not_after: u64,
+}
+
+/// A certificate without which a server would be refused.
+#[derive(Clone, Copy, Debug)]
+pub struct NeededCertificate<'a> {
+    /// The certificate.
+    pub der: &'a [u8],
+    /// Whether it is the trusted authority at the end of the chain.
+    pub is_root: bool,
 }
 
 impl Authorities {
@@ -156,25 +162,6 @@ impl Authorities {
 fn is_valid(der: &[u8], now: UnixTime) -> bool {
     let (start, end) = (x509::not_before(der), x509::not_after(der));
     (start.unwrap_or(0)..=end.unwrap_or(u64::MAX)).contains(&now.as_secs())
-}
-
-impl Chain<'_> {
-    /// Verifies the chain by the roots among `issuers`.
-    pub fn verify_by(self, issuers: &[Issuer<'_>], time: UnixTime) -> Result<(), Error> {
-        let roots = issuers.iter().filter_map(|issuer| issuer.anchor.cloned());
-        self.verify(&roots.collect(), time)
-    }
-
-    fn verify(self, roots: &RootCertStore, time: UnixTime) -> Result<(), Error> {
-        let own = ParsedCertificate::try_from(self.own)?;
-        verify_server_cert_signed_by_trust_anchor(
-            &own,
-            roots,
-            self.intermediates,
-            time,
-            self.algorithms,
-        )
-    }
 }
 
 /// Checks a server's certificate that is trusted itself. rustls refuses it if it is marked as an authority's, as `openssl req -x509`

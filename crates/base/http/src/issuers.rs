@@ -1,9 +1,14 @@
 //! Finds the certificates that a verified chain depends on. rustls does not show the path that it
 //! has taken, and a path that lasts longer may exist.
 
-use tokio_rustls::rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use tokio_rustls::rustls::{
+    Error, RootCertStore,
+    client::verify_server_cert_signed_by_trust_anchor,
+    pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime},
+    server::ParsedCertificate,
+};
 
-use crate::{authorities::Chain, x509};
+use crate::x509;
 
 /// The most issuers that are considered. It bounds the work for a server that sends hundreds.
 const MAX_ISSUERS: usize = 12;
@@ -61,4 +66,31 @@ fn is_verified(chain: Chain<'_>, issuers: &[Issuer<'_>], now: UnixTime) -> bool 
         ..chain
     };
     chain.verify_by(issuers, now).is_ok()
+}
+
+/// The certificates that a server has sent, and the algorithms for their signatures.
+#[derive(Clone, Copy)]
+pub struct Chain<'a> {
+    pub own: &'a CertificateDer<'a>,
+    pub intermediates: &'a [CertificateDer<'a>],
+    pub algorithms: &'a [&'a dyn SignatureVerificationAlgorithm],
+}
+
+impl Chain<'_> {
+    /// Verifies the chain by the roots among `issuers`.
+    pub fn verify_by(self, issuers: &[Issuer<'_>], time: UnixTime) -> Result<(), Error> {
+        let roots = issuers.iter().filter_map(|issuer| issuer.anchor.cloned());
+        self.verify(&roots.collect(), time)
+    }
+
+    pub fn verify(self, roots: &RootCertStore, time: UnixTime) -> Result<(), Error> {
+        let own = ParsedCertificate::try_from(self.own)?;
+        verify_server_cert_signed_by_trust_anchor(
+            &own,
+            roots,
+            self.intermediates,
+            time,
+            self.algorithms,
+        )
+    }
 }

@@ -16,10 +16,12 @@ use tokio_rustls::rustls::{
     sign::CertifiedKey,
 };
 
+pub use crate::authorities::{ExpiredRoot, NeededCertificate};
 use crate::{
-    authorities::{Authorities, Chain},
+    authorities::Authorities,
     certificates::{cryptography, read_certificates, read_identity},
     followed::Followed,
+    issuers::Chain,
     x509,
 };
 
@@ -130,23 +132,6 @@ impl ResolvesClientCert for Followed<CertifiedKey> {
     "it has X.509 version 1 or an RSA key below 2,048 bits; replace it, or set insecure_skip_verify"
 )]
 pub struct OutdatedCertificate;
-
-/// The chain needs a root that has expired, or is not valid yet.
-#[derive(Debug, thiserror::Error)]
-#[error("the root certificate has expired or is not valid yet")]
-pub struct ExpiredRoot {
-    /// The end of its validity, s since the Unix epoch.
-    pub not_after: u64,
-}
-
-/// A certificate without which a server would be refused.
-#[derive(Clone, Copy, Debug)]
-pub struct NeededCertificate<'a> {
-    /// The certificate.
-    pub der: &'a [u8],
-    /// Whether it is the trusted authority at the end of the chain.
-    pub is_root: bool,
-}
 
 /// Which servers are accepted.
 #[derive(Debug)]

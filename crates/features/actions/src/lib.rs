@@ -33,6 +33,7 @@ mod orders;
 mod pace;
 #[cfg(test)]
 mod pager_tests;
+mod peer_releases;
 mod permission;
 mod reasons;
 mod rule_targets;

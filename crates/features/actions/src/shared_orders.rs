@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use crate::{
     event::{ActionEvent, ActionPhase},
-    topic::PeerReleases,
+    peer_releases::PeerReleases,
 };
 
 /// The maximum number of finished entries that are kept. They stop a monitor that was away from bringing back old orders.

@@ -3,8 +3,6 @@
 //! Releases up to 0.3.0 close the stream if such a message has a kind of incident that they do not
 //! know. Those orders travel as a [carried](carry) field, which these releases ignore.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-
 use futures_util::future::BoxFuture;
 use heartprobe_cluster::{
     Membership, SILENCE,
@@ -33,27 +31,6 @@ struct Heard {
     orders: Option<TargetOrders>,
     /// Monitors do not announce their version, but only 0.3.0 and later send this field.
     page_url: Option<IgnoredAny>,
-}
-
-/// A bit for each monitor that is known to run 0.3.0 or later.
-#[derive(Debug, Default)]
-pub(crate) struct PeerReleases(AtomicU64);
-
-impl PeerReleases {
-    /// Returns the oldest release that a monitor may run.
-    fn of(&self, monitor: usize) -> Release {
-        match self.0.load(Relaxed) >> monitor & 1 {
-            0 => Release::V0_2,
-            _ => Release::V0_3,
-        }
-    }
-
-    fn set(&self, monitor: usize, release: Release) {
-        match release {
-            Release::V0_2 => self.0.fetch_and(!(1 << monitor), Relaxed),
-            Release::V0_3 => self.0.fetch_or(1 << monitor, Relaxed),
-        };
-    }
 }
 
 /// What one stream has been told.

@@ -9,7 +9,7 @@ use heartprobe_values::duration::show;
 use heartprobe_yaml::{Field, keys};
 use tokio_postgres::config::SslMode;
 
-use crate::servers::{EXPECTED_URL, Servers};
+use crate::{error::EXPECTED_URL, servers::Servers};
 
 const RETENTION: Duration = Duration::from_hours(365 * 24);
 const RETENTIONS: RangeInclusive<Duration> =

@@ -5,8 +5,6 @@ use std::{error::Error as _, io, iter, time::Duration};
 use heartprobe_values::duration::show;
 use tokio_postgres::error::SqlState;
 
-use crate::servers::UrlError;
-
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ArchiveError {
     #[error("{}", describe(.0))]
@@ -97,4 +95,32 @@ fn describe(error: &tokio_postgres::Error) -> String {
         "check that the database of archive.url runs"
     };
     format!("{text}; {advice}")
+}
+
+pub(crate) const EXPECTED_URL: &str = "expected postgres://USER@HOST:PORT/DATABASE";
+
+pub(crate) const CHANNEL_BINDING: &str = "channel_binding=require";
+
+/// What is wrong with a URL. No message repeats the URL, since it may contain a password.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub(crate) enum UrlError {
+    #[error("invalid URL{0}: {EXPECTED_URL}")]
+    Syntax(String),
+    #[error("this sslmode is not supported: expected verify-full, require or disable")]
+    SslMode,
+    #[error("the URL contains a password; put it into a file, and name that in password_file")]
+    Password,
+    #[error("the URL lacks the user or the host: {EXPECTED_URL}")]
+    Incomplete,
+    #[error("sslmode=disable contradicts {0}; remove one of them")]
+    NeedsTls(&'static str),
+    #[error("the URL has another number of {0} than of hosts; give one for each host")]
+    Count(&'static str),
+}
+
+impl UrlError {
+    /// Returns whether the monitor starts all the same, as 0.3.0 does with such a URL.
+    pub(crate) fn stops_only_the_archive(&self) -> bool {
+        matches!(self, Self::Count(_) | Self::NeedsTls(CHANNEL_BINDING))
+    }
 }

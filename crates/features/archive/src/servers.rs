@@ -13,42 +13,14 @@ use tokio_postgres::{
 };
 
 use crate::{
-    error::ArchiveError,
+    error::{ArchiveError, CHANNEL_BINDING, UrlError},
     tls::{Encrypted, Tls},
 };
 
-pub(crate) const EXPECTED_URL: &str = "expected postgres://USER@HOST:PORT/DATABASE";
-
 const DEFAULT_PORT: u16 = 5432;
-
-const CHANNEL_BINDING: &str = "channel_binding=require";
 
 /// How long a server has until the next one gets its turn, unless the URL has `connect_timeout`.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// What is wrong with a URL. No message repeats the URL, since it may contain a password.
-#[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub(crate) enum UrlError {
-    #[error("invalid URL{0}: {EXPECTED_URL}")]
-    Syntax(String),
-    #[error("this sslmode is not supported: expected verify-full, require or disable")]
-    SslMode,
-    #[error("the URL contains a password; put it into a file, and name that in password_file")]
-    Password,
-    #[error("the URL lacks the user or the host: {EXPECTED_URL}")]
-    Incomplete,
-    #[error("sslmode=disable contradicts {0}; remove one of them")]
-    NeedsTls(&'static str),
-    #[error("the URL has another number of {0} than of hosts; give one for each host")]
-    Count(&'static str),
-}
-
-impl UrlError {
-    /// Returns whether the monitor starts all the same, as 0.3.0 does with such a URL.
-    fn stops_only_the_archive(&self) -> bool {
-        matches!(self, Self::Count(_) | Self::NeedsTls(CHANNEL_BINDING))
-    }
-}
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Servers {

@@ -2,13 +2,12 @@
 
 use std::collections::HashMap;
 
-use heartprobe_fleet::{Class, LabelSets, MOST_CLASSES};
-use probe_common::index::ClassIndex;
+use heartprobe_fleet::{Class, LabelSets};
 
 use super::{
     budget::Budget,
     target::ConfiguredTarget,
-    targets::{ItemError, Rules, Targets},
+    targets::{ClassNumbers, Rules, Targets},
 };
 
 /// The targets that were read so far.
@@ -45,58 +44,5 @@ impl TargetTable {
             budget: &mut self.budget,
             known: HashMap::new(),
         }
-    }
-}
-
-/// An index of a list of classes that only grows. Each virtual host and each URL has a class.
-#[derive(Debug, Default)]
-pub(super) struct ClassNumbers {
-    numbers: HashMap<Class, usize>,
-    /// How many classes of the list are in the index.
-    indexed: usize,
-}
-
-impl ClassNumbers {
-    /// Returns the number of a class, which is added if it is new.
-    pub(super) fn find_or_add(
-        &mut self,
-        classes: &mut Vec<Class>,
-        class: Class,
-    ) -> Result<ClassIndex, ItemError> {
-        self.numbers
-            .extend(classes[self.indexed..].iter().cloned().zip(self.indexed..));
-        self.indexed = classes.len();
-        let number = self.numbers.get(&class).copied().unwrap_or(classes.len());
-        if number >= MOST_CLASSES {
-            return Err(ItemError::TooMany(format!(
-                "more than {MOST_CLASSES} different sets of settings, of which each virtual host and each path of a URL is one; \
-                 use the same settings for more targets"
-            )));
-        }
-        if number == classes.len() {
-            classes.push(class);
-        }
-        Ok(ClassIndex(number as u16))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use heartprobe_fleet::HttpQuery;
-
-    use super::*;
-
-    #[test]
-    fn virtual_hosts_keep_their_numbers_up_to_the_limit() {
-        let class = |site: usize| Class {
-            http: Some(HttpQuery::default().with_host(&format!("site-{site}.test"))),
-            ..Class::default()
-        };
-        let (mut numbers, mut classes) = (ClassNumbers::default(), vec![class(0), class(1)]);
-        for site in (0..=MOST_CLASSES).chain([7]) {
-            let number = numbers.find_or_add(&mut classes, class(site)).ok();
-            assert_eq!(number, u16::try_from(site).ok().map(ClassIndex));
-        }
-        assert_eq!(classes.len(), MOST_CLASSES);
     }
 }

@@ -4,6 +4,7 @@
 //! and needs no memory for each target.
 
 mod exceptions;
+mod family;
 mod incidents;
 mod monitor;
 mod services;

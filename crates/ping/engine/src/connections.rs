@@ -4,6 +4,7 @@
 mod attempt;
 mod chains;
 mod dialer;
+mod elapsed;
 mod exchange;
 mod redirects;
 mod worker;

@@ -2,17 +2,17 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    fs, io,
+    fs,
     path::Path,
 };
 
 use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_history::PastEvent;
-use heartprobe_import::table::{self, DELIMITERS, HEADER_WITHIN, OpenQuote, Row};
+use heartprobe_import::table::{self, DELIMITERS, HEADER_WITHIN, Row};
 use heartprobe_incidents::{IncidentKind, replay::Outage};
 use heartprobe_verdicts::verdict::State;
 
-use super::{ALWAYS, Outages, events, maintenance, times::TimeReader};
+use super::{ALWAYS, Outages, error::OutageFileError, events, maintenance, times::TimeReader};
 
 // The headings of each column as `table::key` returns them, the best first.
 const TARGET: &[&str] = &[
@@ -21,29 +21,6 @@ const TARGET: &[&str] = &[
 const GROUP: &[&str] = &["group", "groupname"];
 const START: &[&str] = &["start", "started", "starttime", "startedat"];
 const END: &[&str] = &["end", "ended", "endtime", "endedat"];
-
-#[derive(Debug, thiserror::Error)]
-pub(super) enum OutageFileError {
-    #[error("{0}")]
-    Read(#[from] io::Error),
-    #[error("{0}")]
-    Encoding(String),
-    #[error("no line has the headings target, start and end; add them as the first line")]
-    NoHeadings,
-    #[error("{0}")]
-    Quote(OpenQuote),
-    #[error("line {line}: {what}")]
-    Row { line: u64, what: String },
-}
-
-impl OutageFileError {
-    pub fn in_row(row: &Row, what: impl Into<String>) -> Self {
-        Self::Row {
-            line: row.line,
-            what: what.into(),
-        }
-    }
-}
 
 /// A row of headings. It holds until the next one, because exports are often joined.
 struct Headings {

@@ -5,7 +5,7 @@ use std::{ops::Range, time::UNIX_EPOCH};
 use heartprobe_import::table::Row;
 use heartprobe_values::moment::{self, with_local_offset};
 
-use super::file::OutageFileError;
+use super::error::OutageFileError;
 
 /// The first second of the year 2200. Larger numbers are probably milliseconds.
 const MAX_SECOND: f64 = 7_258_118_400.0;

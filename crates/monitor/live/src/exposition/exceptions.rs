@@ -6,8 +6,8 @@ use heartprobe_rows::marks::union;
 use probe_common::index::TargetIndex;
 
 use super::{
+    family::{has_sparse, write_family},
     target_families::{Kept, PER_TARGET, SPARSE},
-    targets::{has_sparse, write_family},
     text::Text,
 };
 use crate::snapshot::Snapshot;

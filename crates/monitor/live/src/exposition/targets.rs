@@ -4,15 +4,16 @@ use std::io;
 
 use heartprobe_fleet::Detail;
 use heartprobe_rows::histograms::TARGET_RTT_BOUNDS_NS;
-use probe_common::index::TargetIndex;
 
 use super::{
-    bounds, exceptions, further_labels,
-    target_families::{CERTIFICATE, PER_TARGET, PerTarget, SPARSE},
-    text::{self, Text},
+    bounds, exceptions,
+    family::{has_sparse, write_family},
+    further_labels,
+    target_families::{CERTIFICATE, PER_TARGET, SPARSE},
+    text::Text,
     up_to_target,
 };
-use crate::{readings::TargetReading, snapshot::Snapshot};
+use crate::snapshot::Snapshot;
 
 /// Series of a target's own histogram, with its sum, count and last bucket.
 pub const SERIES_PER_HISTOGRAM: usize = TARGET_RTT_BOUNDS_NS.len() + 3;
@@ -47,43 +48,6 @@ fn write_all(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
     SPARSE
         .iter()
         .try_for_each(|family| write_family(text, snapshot, family, Some(&sparse)))
-}
-
-pub(super) fn has_sparse(reading: &TargetReading<'_>) -> bool {
-    let mut families = SPARSE.iter();
-    families.any(|family| (family.value)(reading).is_some())
-}
-
-/// Writes a family for these targets, or for all.
-pub(super) fn write_family(
-    text: &mut Text<'_>,
-    snapshot: &Snapshot<'_>,
-    family: &PerTarget,
-    targets: Option<&[TargetIndex]>,
-) -> io::Result<()> {
-    let groups = &snapshot.fleet.groups;
-    let before = up_to_target(family.name, groups);
-    let (mut last_set, mut last_labels) = (None, Vec::new());
-    let after: Vec<_> = groups.iter().map(further_labels).collect();
-    text.family(family.name, family.kind, family.help);
-    for reading in snapshot.readings(targets) {
-        let Some(value) = (family.value)(&reading) else {
-            continue;
-        };
-        let group = reading.class.group as usize;
-        text.push(&before[group]);
-        text.target(reading.target.label());
-        // Neighbours usually share their labels.
-        let set = Some((group, reading.target.labels));
-        if std::mem::replace(&mut last_set, set) != set {
-            last_labels.clone_from(&after[group]);
-            text::end_labels(&mut last_labels, snapshot.fleet.labels_of(reading.target));
-        }
-        text.push(&last_labels);
-        text.value(&value);
-        text.end()?;
-    }
-    Ok(())
 }
 
 pub(super) fn write_histograms(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {

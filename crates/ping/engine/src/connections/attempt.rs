@@ -12,7 +12,7 @@ use heartprobe_verdicts::{
     rejection::RejectionReason,
 };
 
-use super::{chains::Chains, exchange::Exchange, redirects::Redirects};
+use super::{chains::Chains, elapsed::Elapsed, exchange::Exchange, redirects::Redirects};
 use crate::socket::rejected;
 
 /// When Linux first retransmits a SYN.
@@ -71,15 +71,6 @@ impl Finding {
             chains: [None, None],
         }
     }
-}
-
-/// The age of a probe, ns.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Elapsed {
-    pub(super) total: u64,
-    /// The part of the total in which the monitor was stalled.
-    pub(super) stalled: u64,
-    pub(super) timeout: u64,
 }
 
 /// A probe whose socket is open.
@@ -357,13 +348,6 @@ impl Attempt {
         } else {
             ConnectionResult::Failed(Failure::Timeout)
         }
-    }
-}
-
-impl Elapsed {
-    /// Returns whether the monitor has taken so much of the timeout that the host is not to blame.
-    const fn is_stalled(self) -> bool {
-        self.stalled > self.timeout / 4
     }
 }
 

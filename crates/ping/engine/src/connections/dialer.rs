@@ -11,7 +11,10 @@ use heartprobe_probes::names::RedirectNames;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::connection::ConnectionResult;
 
-use super::attempt::{Attempt, ConnectionRequest, Elapsed, Finding, SocketKind};
+use super::{
+    attempt::{Attempt, ConnectionRequest, Finding, SocketKind},
+    elapsed::Elapsed,
+};
 
 /// A longer gap between two polls of the connections counts as a stall of the monitor.
 const STALL: Duration = Duration::from_millis(20);

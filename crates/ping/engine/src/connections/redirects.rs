@@ -13,7 +13,7 @@ use heartprobe_probes::{
 use heartprobe_values::egress::Egress;
 use heartprobe_verdicts::connection::{ConnectionResult, Failure};
 
-use super::{attempt::Elapsed, exchange::Exchange};
+use super::{elapsed::Elapsed, exchange::Exchange};
 
 /// The redirects of one probe.
 pub(super) struct Redirects {
