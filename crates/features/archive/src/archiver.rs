@@ -143,7 +143,7 @@ impl Archiver {
         Ok((identity, pause))
     }
 
-    /// Returns when it must be decided anew who writes, or under which name.
+    /// Returns when it is time to decide again who writes, or under which name.
     async fn keep_beating(
         &self,
         database: &Database,

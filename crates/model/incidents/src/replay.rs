@@ -65,7 +65,7 @@ impl Replay {
         self.fleet.add(outage);
     }
 
-    /// Puts hosts into maintenance for a time that has not begun yet. `u64::MAX` is no end.
+    /// Puts hosts into maintenance for a time that has not begun yet. `u64::MAX` means forever.
     pub fn add_maintenance(&mut self, hosts: Arc<[TargetIndex]>, time: Range<u64>) {
         self.fleet.add_maintenance(hosts, time);
     }

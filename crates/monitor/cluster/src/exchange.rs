@@ -434,7 +434,7 @@ impl VoteExchange {
         }
     }
 
-    /// Takes in a message that is no ballot.
+    /// Takes in a message other than a ballot.
     fn hear(&self, from: usize, bytes: &[u8]) -> anyhow::Result<()> {
         if MemberStatus::is_in(bytes) {
             let mut is_valid = false;

@@ -349,7 +349,7 @@ impl Recorder {
         states.sort_by_key(|event| event.time);
         // Changes during the gap become listed events. They reuse the ids of the missed events, of which there were at least as many.
         let newest = self.live.whole_events().sequence();
-        // With shards, a start dates the verdicts of the last run anew.
+        // With shards, a start gives the verdicts of the last run new timestamps.
         let is_sharded_start = !self.are_new_recorded && self.live.shared.get().is_some();
         let is_restated = |event: &PastEvent| {
             let states = unwell.get(&event.subject()).zip(event.to);

@@ -39,7 +39,7 @@ impl LastRun {
         self.started = clock::monotonic();
     }
 
-    /// Lets an event about the whole fleet continue the history: an outage that goes on is no news,
+    /// Lets an event about the whole fleet continue the history: an outage that goes on is not new,
     /// and a first answer ends one.
     pub fn continue_history(&mut self, event: &mut Event) {
         let Some(&last) = self.unwell_in_whole_fleet.get(&event.subject) else {

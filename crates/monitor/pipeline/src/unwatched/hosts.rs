@@ -148,7 +148,7 @@ impl UnwatchedHosts {
         for host in overview.other_than_up() {
             let verdict = overview.verdict(host);
             let is_unknown = verdict.state() == State::Unknown;
-            // While a monitor of the cluster restarts, unknown hosts are pending. That is no recovery.
+            // While a monitor of the cluster restarts, unknown hosts are pending. They have not recovered.
             if (is_unknown || verdict.state() == State::Pending && !before.is_empty())
                 // The condition excludes maintenance, dead parents and mass failures.
                 && view.condition(host) == HostCondition::Unknown

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Which messages of a target have carried its name.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct MatchedName {
-    /// The configured address or DNS name. A target with another one starts anew.
+    /// The configured address or DNS name. If it changes, the target starts from scratch.
     endpoint: String,
     pongs: bool,
     services: Vec<String>,
