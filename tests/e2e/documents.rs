@@ -230,6 +230,20 @@ fn functions_named_in_pages_exist() {
     assert!(count > 20, "{count}");
 }
 
+/// Returns the first and the last cell of each row in a page's tables of failures.
+fn failures(page: &str) -> Vec<(String, String)> {
+    let text = fs::read_to_string(root().join(page)).unwrap();
+    let tables = text.split("\n| what fails").skip(1);
+    let rows =
+        tables.flat_map(|table| table.lines().skip(2).map_while(|row| row.strip_prefix('|')));
+    rows.map(|row| {
+        let mut cells = row.split_terminator('|').map(str::trim);
+        let failure = cells.next().unwrap().replace("](../", "](");
+        (failure, cells.next_back().unwrap().to_owned())
+    })
+    .collect()
+}
+
 #[test]
 fn every_reliability_claim_has_a_test() {
     let root = root();
@@ -237,18 +251,12 @@ fn every_reliability_claim_has_a_test() {
     for folder in ["tests/e2e", "crates", "probe-user/src", "probe-common/src"] {
         tests_in(&root.join(folder), &mut tests);
     }
-    let document = fs::read_to_string(root.join("docs/reliability.md")).unwrap();
-    let tables = document.split("\n| what fails").skip(1);
-    let rows = tables.flat_map(|table| {
-        table
-            .lines()
-            .skip(2)
-            .take_while(|row| row.starts_with("| "))
-    });
-    let rows: Vec<_> = rows.collect();
-    assert!(rows.len() > 20, "{rows:?}");
-    for row in rows {
-        let proofs = row.trim_end_matches(" |").rsplit_once(" | ").unwrap().1;
+    let claims = failures("docs/reliability.md");
+    let rows = failures("docs/internals/failure-tests.md");
+    assert!(claims.len() > 20, "{claims:?}");
+    assert_eq!(claims.len(), rows.len(), "both pages need each failure");
+    for ((claim, _), (row, proofs)) in claims.iter().zip(&rows) {
+        assert_eq!(claim, row);
         for proof in proofs.split(", ") {
             assert!(
                 tests.contains(proof.trim_matches('`')),
