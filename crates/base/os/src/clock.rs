@@ -1,4 +1,4 @@
-//! The clocks, and whether the real-time clock is synchronised.
+//! The clocks, and whether the real-time clock is synchronised or was stepped.
 
 use std::time::Duration;
 
@@ -7,6 +7,10 @@ use rustix::time::{ClockId, clock_gettime};
 
 /// Two readings of a clock that are closer together than this were not interrupted.
 const TIGHT: Duration = Duration::from_micros(1);
+
+/// The smallest change of the real-time clock that counts as a step, ms. A leap second counts, even
+/// with the error of two readings. Stored histories are read by this value, so do not raise it.
+pub const MIN_STEP_MS: u64 = 900;
 
 /// A clock, for code that also runs in virtual time.
 pub trait Clock {
@@ -50,9 +54,19 @@ pub fn unix_millis() -> u64 {
     realtime() / 1_000_000
 }
 
-/// Returns when this machine booted by the real-time clock, ms since the Unix epoch. Only a step of that clock changes it.
-pub fn boot_unix_millis() -> i64 {
-    offset_from(ClockId::Boottime).cast_signed() / 1_000_000
+/// Returns the real time since the Unix epoch, and when this machine booted by that clock, in ms.
+///
+/// Only a [`step`] changes the latter. Both come from one reading, so no step falls between them.
+pub fn realtime_and_boot() -> (Duration, i64) {
+    let (real, offset) = realtime_with_offset(ClockId::Boottime);
+    (Duration::from_nanos(real), offset.cast_signed() / 1_000_000)
+}
+
+/// Returns by how many ms the real-time clock was set forward, or back if negative, given its
+/// offset from a steady clock `before` and `after`, in ms. `None` means that it was not stepped.
+pub fn step(before: i64, after: i64) -> Option<i64> {
+    let step = after.saturating_sub(before);
+    (step.unsigned_abs() >= MIN_STEP_MS).then_some(step)
 }
 
 /// Returns the real-time clock minus the monotonic clock, in nanoseconds (modulo 2^64).
@@ -60,17 +74,17 @@ pub fn boot_unix_millis() -> i64 {
 /// The thread may be preempted between reading the two clocks, which would inflate round-trip times on a busy machine. So the clocks
 /// are read up to three times, and the tightest reading counts.
 pub fn offset() -> u64 {
-    offset_from(ClockId::Monotonic)
+    realtime_with_offset(ClockId::Monotonic).1
 }
 
-fn offset_from(clock: ClockId) -> u64 {
-    let mut best = (u64::MAX, 0);
+fn realtime_with_offset(clock: ClockId) -> (u64, u64) {
+    let mut best = (u64::MAX, (0, 0));
     for _ in 0..3 {
         let before = read(clock);
         let real = realtime();
         let width = read(clock) - before;
         if width < best.0 {
-            best = (width, real.wrapping_sub(before + width / 2));
+            best = (width, (real, real.wrapping_sub(before + width / 2)));
         }
         if width < nanos(TIGHT) {
             break;
@@ -96,6 +110,24 @@ fn read(clock: ClockId) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn leap_second_is_a_step_and_a_slow_reading_is_none() {
+        assert_eq!(step(5_000, 4_001), Some(-999));
+        assert_eq!(step(-400, 599), Some(999));
+        assert_eq!(step(5_000, 5_500), None);
+        assert_eq!(step(5_000, 4_500), None);
+        // The earlier offset can come from a damaged file.
+        assert_eq!(step(i64::MIN, 1), Some(i64::MAX));
+    }
+
+    #[test]
+    fn real_time_is_the_boot_plus_the_uptime() {
+        let uptime = || (boot_time().0 / 1_000_000).cast_signed();
+        let (before, (real, boot), after) = (uptime(), realtime_and_boot(), uptime());
+        // Each value is rounded down to ms.
+        assert!((before..=after + 1).contains(&(real.as_millis() as i64 - boot)));
+    }
 
     #[test]
     fn offset_converts_between_clocks() {

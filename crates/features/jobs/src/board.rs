@@ -18,7 +18,6 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_os::clock;
 use probe_common::siphash::identity;
 
 pub use self::{
@@ -102,10 +101,7 @@ impl Default for JobBoard {
             has_listened: false.into(),
             version: 0.into(),
             survey: Mutex::default(),
-            clock: || WallClock {
-                now: clock::unix_millis(),
-                boot: clock::boot_unix_millis(),
-            },
+            clock: WallClock::read,
         }
     }
 }

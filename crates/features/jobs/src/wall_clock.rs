@@ -1,9 +1,6 @@
-//! Finds steps of the wall clock. Recorded times move with a step, so that every report keeps its age.
+//! The wall clock of jobs. Recorded times move with its steps, so that every report keeps its age.
 
-use std::time::Duration;
-
-/// A smaller step is ignored.
-const LEAST_STEP: Duration = Duration::from_secs(1);
+use heartprobe_os::clock;
 
 /// A clock that shows an earlier time (2001) has not been set yet, as after a boot without a battery.
 pub(crate) const SET: u64 = 1_000_000_000_000;
@@ -18,12 +15,19 @@ pub struct WallClock {
 }
 
 impl WallClock {
+    /// Reads the clock of this machine.
+    pub(crate) fn read() -> Self {
+        let (now, boot) = clock::realtime_and_boot();
+        Self {
+            now: now.as_millis() as u64,
+            boot,
+        }
+    }
+
     /// Returns by how many ms the clock was stepped since it showed this boot time.
     pub(crate) fn step_since(self, boot: i64) -> Option<i64> {
-        let step = self.boot.saturating_sub(boot);
         // Recorded times do not fit before an unset clock, so they wait until it is set.
-        (step.unsigned_abs() >= LEAST_STEP.as_millis() as u64 && (step > 0 || self.now >= SET))
-            .then_some(step)
+        clock::step(boot, self.boot).filter(|&step| step > 0 || self.now >= SET)
     }
 
     /// Returns the boot time by the clock of an earlier boot, which has shown `latest`. That clock was ahead if `latest` is in the future.

@@ -13,6 +13,7 @@ use std::{
 };
 
 use heartprobe_live::snapshot::Snapshot;
+use heartprobe_os::clock::MIN_STEP_MS;
 use heartprobe_storage::damage::Damage;
 use heartprobe_time::time_set::TimeSet;
 use heartprobe_verdicts::{
@@ -24,7 +25,6 @@ use probe_common::index::TargetIndex;
 use self::departures::{Departure, LINGER};
 use super::{
     cause::CauseKind,
-    clock::STEP,
     cohorts::{Cohort, SpanIndex, TargetPeriod, WholeFleet},
     copies::{self, CopyFile},
     epochs::Epochs,
@@ -86,7 +86,7 @@ impl FleetHistory {
             return Err(io::Error::new(io::ErrorKind::NotFound, "there is none"));
         };
         // The recorder may not have followed the last step yet.
-        let skew = Some(board.clock.read().skew).filter(|&skew| skew >= last.skew + STEP);
+        let skew = Some(board.clock.read().skew).filter(|&skew| skew >= last.skew + MIN_STEP_MS);
         let skew = skew.unwrap_or(last.skew);
         let whole = WholeFleet::of(snapshot);
         let mut history = Self {

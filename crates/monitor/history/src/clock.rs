@@ -6,18 +6,15 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use heartprobe_os::clock;
+use heartprobe_os::clock::{self, MIN_STEP_MS};
 use heartprobe_time::Moment;
-
-/// A smaller change of the clock is ignored. A leap second counts.
-pub(super) const STEP: u64 = 900;
 
 const MILLISECOND: i64 = 1_000_000;
 
 /// How the wall clock is set between two steps.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ClockSetting {
-    /// See [`clock::offset`].
+    /// See [`clock::offset`]. A suspend raises it like a step forward, and so leaves a gap.
     offset: u64,
     pub skew: u64,
     /// The latest time that the clock has shown before a step back; 0: there was none.
@@ -41,12 +38,16 @@ impl ClockSetting {
     }
 
     /// Returns whether there was a step between an earlier setting and this one.
-    pub const fn differs_from(self, earlier: Self) -> bool {
-        self.ahead_of(earlier).unsigned_abs() >= STEP || self.skew != earlier.skew
+    pub fn differs_from(self, earlier: Self) -> bool {
+        self.step_since(earlier).is_some() || self.skew != earlier.skew
     }
 
-    const fn ahead_of(self, other: Self) -> i64 {
-        self.offset.wrapping_sub(other.offset) as i64 / MILLISECOND
+    fn step_since(self, earlier: Self) -> Option<i64> {
+        // Subtract first: rounding each offset could add a millisecond to the skew.
+        clock::step(
+            0,
+            self.offset.wrapping_sub(earlier.offset) as i64 / MILLISECOND,
+        )
     }
 }
 
@@ -83,7 +84,7 @@ impl HistoryClock {
     pub fn continue_from(&self, end: u64, skew: u64) -> ClockSetting {
         self.change(|setting| {
             setting.skew = setting.skew.max(skew);
-            if let back @ STEP.. = end.saturating_sub(setting.steady()) {
+            if let back @ MIN_STEP_MS.. = end.saturating_sub(setting.steady()) {
                 setting.repeats_until = setting.repeats_until.max(end - setting.skew);
                 setting.skew += back;
             }
@@ -111,8 +112,8 @@ impl HistoryClock {
             let error = self.error.load(std::sync::atomic::Ordering::Relaxed);
             setting.offset = setting.offset.wrapping_add_signed(error * MILLISECOND);
         }
-        if let Ok(back @ STEP..) = u64::try_from(before.ahead_of(*setting)) {
-            setting.skew += back;
+        if let Some(step @ ..0) = setting.step_since(before) {
+            setting.skew += step.unsigned_abs();
             setting.repeats_until = setting.repeats_until.max(before.now());
         }
         change(&mut setting);

@@ -10,13 +10,13 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use heartprobe_os::files::{replace_with, set_aside};
+use heartprobe_os::{
+    clock::MIN_STEP_MS,
+    files::{replace_with, set_aside},
+};
 use heartprobe_storage::damage::Damage;
 
-use super::{
-    clock::STEP,
-    record::{Record, decode, visit},
-};
+use super::record::{Record, decode, visit};
 
 /// The extension of event files. The stem is the file's start in [steady time](super::clock).
 const EXTENSION: &str = "events";
@@ -90,7 +90,7 @@ pub fn dated_files(folder: &Path) -> io::Result<Vec<DatedFile>> {
             if let Some(before) = dated.last_mut() {
                 before.time.end = known_until;
             }
-            if file.begun >= at.saturating_add(skew + STEP) {
+            if file.begun >= at.saturating_add(skew + MIN_STEP_MS) {
                 skew = file.begun - at;
             }
             start = start.min(at);

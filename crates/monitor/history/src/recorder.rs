@@ -35,7 +35,7 @@ use super::{
     HistoryBoard, HistoryEnd, HistoryFolder, PastEvent,
     backlog::Backlog,
     catch_up::{self, HistoryTopic},
-    clock::{ClockSetting, STEP},
+    clock::ClockSetting,
     files::{HistoryWriter, MARK_INTERVAL, dated_files},
     parents::UnexplainedHosts,
     record::{DISCOVERED, Record, is_unwell},
@@ -246,7 +246,8 @@ impl Recorder {
             return writer.write(&self.begin(at, before, None)?);
         }
         // Rounding must not look like a gap.
-        let seamless = Some(at + new.skew - old.skew).filter(|time| time.abs_diff(before) < STEP);
+        let seamless = Some(at + new.skew - old.skew)
+            .filter(|time| time.abs_diff(before) < clock::MIN_STEP_MS);
         let before = seamless.unwrap_or(before);
         writer.mark_complete(before)?;
         writer.begin(&self.begin(at, before, None)?, at + new.skew)
@@ -290,7 +291,7 @@ impl Recorder {
         while let Some(event) = backlog.pop() {
             let (mut past, time) = (PastEvent::from(&*event), self.setting.wall(event.at));
             // The clock was stepped between the event and now.
-            if past.time.abs_diff(time) >= STEP {
+            if past.time.abs_diff(time) >= clock::MIN_STEP_MS {
                 past.time = time;
             }
             if event.is_restated {

@@ -12,11 +12,9 @@ use heartprobe_os::clock;
 
 use super::{LAST_SECOND, Maintenance, MaintenanceWindow};
 
-/// A smaller change of the wall clock does not count as a step, ms. Clocks of a cluster may differ by as much without notice.
-const LEAST_STEP: i64 = 2_000;
-
-/// If reading both clocks takes longer, the thread was interrupted, and their difference is not used.
-const LONGEST_READING: Duration = Duration::from_millis(100);
+/// How far ahead a window from another monitor may begin, ms. A cluster does not correct smaller
+/// differences between its clocks.
+const MAX_PEER_LEAD: i64 = 2_000;
 
 impl Maintenance {
     /// Returns the time by the wall clock. If the clock was set since the last call, it first moves the windows.
@@ -24,13 +22,9 @@ impl Maintenance {
         let offset = self.clock_offset.lock();
         let mut known = offset.unwrap_or_else(PoisonError::into_inner);
         // The boot time includes suspend, during which maintenance runs out, too.
-        let (boot, now) = (clock::boot_time(), SystemTime::now());
-        if clock::boot_time().since(boot) > LONGEST_READING {
-            return now;
-        }
-        let offset = millis(now) - (boot.0 / 1_000_000) as i64;
-        let step = offset - *known.get_or_insert(offset);
-        if step.abs() >= LEAST_STEP {
+        let (now, offset) = clock::realtime_and_boot();
+        let now = UNIX_EPOCH + now;
+        if let Some(step) = clock::step(*known.get_or_insert(offset), offset) {
             *known = Some(offset);
             self.follow_step(step, now);
         }
@@ -41,7 +35,7 @@ impl Maintenance {
     fn follow_step(&self, step: i64, now: SystemTime) {
         // A window from the future was saved by a clock that was right, and this step may be the correction.
         let moves = |window: &MaintenanceWindow| {
-            window.is_immediate() && millis(window.since) <= millis(now) - step + LEAST_STEP
+            window.is_immediate() && millis(window.since) <= millis(now) - step + MAX_PEER_LEAD
         };
         let has_moved = self.windows.send_if_modified(|windows| {
             if !windows.iter().any(|window| moves(window)) {

@@ -390,6 +390,18 @@ fn window_without_a_start_time_keeps_its_remaining_time_over_clock_steps() {
 }
 
 #[test]
+fn small_steps_add_up_and_move_a_window_like_a_leap_second() {
+    let maintenance = after_step(0, window("a", "web", HOUR), -1, 2);
+    let until = maintenance.current()[0].until;
+    let set_back = || {
+        *maintenance.clock_offset.lock().unwrap().as_mut().unwrap() += 600;
+        maintenance.current()[0].until
+    };
+    assert_eq!(set_back(), until);
+    assert_eq!(until.duration_since(set_back()).unwrap().as_secs(), 1);
+}
+
+#[test]
 fn window_with_a_start_time_follows_the_clock() {
     let planned = || window("a", "rack!=r1", HOUR);
     assert_eq!(hours_left(&after_step(5, planned(), 4, 7)), Some(2));
