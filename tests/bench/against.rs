@@ -1,10 +1,15 @@
-//! Two daemons that do the same work in turn: what counts is the ratio. One of them is another build, or belongs to a cluster.
+//! Two builds that do the same work in turn: what counts is the ratio.
 
-use std::{path::Path, process::Command, time::Duration};
+use std::{
+    io,
+    path::Path,
+    process::Command,
+    time::{Duration, Instant},
+};
 
+use heartprobe_rig::monitor;
 use heartprobe_tests::{
-    cluster::folder_with_key,
-    daemon::{Daemon, heartprobe, heartprobe_at},
+    daemon::{Daemon, folder, heartprobe, heartprobe_at},
     process::poll,
 };
 
@@ -12,7 +17,6 @@ use crate::{
     Plan,
     fleet::{Engine, Fleet},
     progress, rate,
-    scrape::scrape,
     table::{self, median, megabytes, time},
 };
 
@@ -32,15 +36,10 @@ const FIGURES: [(&str, Written); 4] = [
     ("memory", megabytes),
 ];
 
-/// The largest fleet of a monitor whose cluster is measured.
-const FLEET: u32 = 100_000;
-
 /// A daemon that is compared with another one.
 struct Candidate<'a> {
     name: &'a str,
     program: &'a dyn Fn() -> Command,
-    /// The first lines of its configuration.
-    top: &'a str,
 }
 
 impl Candidate<'_> {
@@ -69,7 +68,7 @@ impl Candidate<'_> {
         let help = (self.program)().args(["run", "--help"]).output();
         let help = help.expect("the program runs").stdout;
         let has_storage = String::from_utf8_lossy(&help).contains("--storage.path");
-        let (program, folder) = ((self.program)(), folder_with_key('1'));
+        let (program, folder) = ((self.program)(), folder());
         Daemon::run_measured(program, has_storage, folder, &fleet.net.monitor, config)
     }
 }
@@ -79,43 +78,23 @@ pub fn run(plan: &Plan, other: &Path) {
     let other = Candidate {
         name: "other",
         program: &|| heartprobe_at(other),
-        top: "",
     };
     let this = Candidate {
         name: "this",
         program: &heartprobe,
-        top: "",
     };
     println!("This build beside another one\n");
-    compare(plan, &plan.sizes, [other, this]);
-}
-
-/// Compares a monitor of a cluster with one that has no others.
-pub fn run_cluster(plan: &Plan) {
-    let alone = Candidate {
-        name: "alone",
-        program: &heartprobe,
-        top: "",
-    };
-    // The other monitor does not exist, so all of the machine is for this one.
-    let member = Candidate {
-        name: "in a cluster",
-        top: "cluster: {name: a, monitors: {a: 198.18.0.1, b: 198.18.0.9}, keys: {current: cluster-key}}\n",
-        ..alone
-    };
-    let largest = plan.sizes.iter().copied().filter(|&size| size <= FLEET);
-    println!("What a cluster costs the pings of its monitors\n");
-    compare(plan, &Vec::from_iter(largest.max()), [alone, member]);
+    compare(plan, [other, this]);
 }
 
 /// Measures and prints.
-fn compare(plan: &Plan, sizes: &[u32], [one, two]: [Candidate<'_>; 2]) {
+fn compare(plan: &Plan, [one, two]: [Candidate<'_>; 2]) {
     let ratio = format!("{} / {}", two.name, one.name);
     let mut table = table::new(&["", "targets", "", one.name, two.name, &ratio, "noise"]);
     let mut slower = Vec::new();
     for engine in plan.engines().filter(|&engine| one.has(engine)) {
         let fleet = Fleet::of(engine);
-        for &targets in sizes.iter().filter(|&&size| size <= engine.most()) {
+        for &targets in plan.sizes.iter().filter(|&&size| size <= engine.most()) {
             progress(engine.name(), targets);
             let (mut ones, mut twos) = (Vec::new(), Vec::new());
             for _ in 0..plan.rounds {
@@ -171,17 +150,17 @@ fn measure(
     targets: u32,
 ) -> [f64; 4] {
     let interval = plan.interval;
-    let config =
-        |detail| candidate.top.to_owned() + &Fleet::config(targets, engine, interval, detail);
+    let config = |detail| Fleet::config(targets, engine, interval, detail);
     let daemon = candidate.run(fleet, &config("groups"));
     let inside = rate::measure(&daemon, engine, targets, interval, plan.window);
     daemon.configure(&config("all"));
     daemon.reload_and_wait();
     // Some builds answer a reload before their scrapes show it.
     let complete = || {
-        let answer = scrape(&fleet.net.monitor, Daemon::web(), "identity");
-        let (seconds, text) = answer.expect("it serves");
-        (text.len() > LEAST_BYTES * targets as usize).then_some(seconds)
+        let begin = Instant::now();
+        let mut body = monitor::get(fleet.net.monitor.shared(), "/metrics").expect("it serves");
+        let bytes = io::copy(&mut body, &mut io::sink()).expect("it serves") as usize;
+        (bytes > LEAST_BYTES * targets as usize).then(|| begin.elapsed().as_secs_f64())
     };
     let scrapes = (0..plan.scrapes).map(|_| {
         poll(Duration::from_mins(1), complete).expect("a scrape has series for every target")

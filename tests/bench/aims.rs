@@ -12,7 +12,21 @@ use crate::{
 /// One aim: in words, what was measured in words, and whether that reaches it.
 pub type Aim = (String, String, bool);
 
-/// A table of them; nothing where there are none.
+/// Returns the aim that a figure does not exceed `limit`.
+pub fn at_most(what: &str, measured: f64, limit: f64, format: fn(f64) -> String) -> Aim {
+    (
+        format!("{what}: at most {}", format(limit)),
+        format(measured),
+        measured <= limit,
+    )
+}
+
+/// Returns the aim that something never happens.
+pub fn none(what: &str, count: usize) -> Aim {
+    (format!("no {what}"), count.to_string(), count == 0)
+}
+
+/// A table of aims; nothing where there are none.
 pub struct Aims(pub Vec<Aim>);
 
 /// The bound of a bucket, s: a lag below it is below 2 ms.

@@ -5,13 +5,13 @@ use std::{
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
+use heartprobe_rig::monitor::poll;
 use heartprobe_tests::{
     daemon::{Daemon, folder, heartprobe},
     memory::Memory,
     net::{Namespace, Net},
     postgres::Postgres,
     privilege,
-    process::poll,
 };
 
 use crate::{

@@ -9,13 +9,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_rig::usage::Usage;
 use heartprobe_tests::{
     daemon::Daemon,
     frame::{Datagram, Wrapping},
     junk::PING_PORT,
     net::WIRE,
-    packet::Frames,
 };
 use probe_common::{
     index::InterfaceIndex,
@@ -27,28 +25,10 @@ use self::xdp_socket::{TX_RING, XdpSocket};
 use crate::{
     cost,
     fleet::{Engine, Fleet},
-    line::Line,
 };
 
 /// How many different pings are sent in turn.
 const TARGETS: u32 = 4096;
-
-/// Measures a loop over an AF_XDP socket, and one over a packet socket.
-pub fn lines(fleet: &Fleet, window: Duration) -> Vec<Line> {
-    let _receiver = receiver(fleet);
-    let socket = Frames::open_to_send(&fleet.net.monitor);
-    let send = |batch: &[Vec<u8>]| socket.send_all(batch);
-    vec![
-        af_xdp(fleet, window),
-        measure("bare loop, packet socket", window, &frames(fleet), send),
-    ]
-}
-
-/// Measures a loop over an AF_XDP socket, while a monitor receives the pongs.
-pub fn af_xdp_with_receiver(fleet: &Fleet, window: Duration) -> Line {
-    let _receiver = receiver(fleet);
-    af_xdp(fleet, window)
-}
 
 /// Starts a monitor whose XDP program verifies the pongs, and drops them as stale.
 fn receiver(fleet: &Fleet) -> Daemon<'_> {
@@ -59,15 +39,16 @@ fn receiver(fleet: &Fleet) -> Daemon<'_> {
     )
 }
 
-/// Measures a loop over an AF_XDP socket.
-pub fn af_xdp(fleet: &Fleet, window: Duration) -> Line {
+/// Returns the CPU time that a loop over an AF_XDP socket takes for a ping and its reply, s.
+pub fn cpu_per_ping(fleet: &Fleet, window: Duration) -> f64 {
+    let _receiver = receiver(fleet);
     let monitor = &fleet.net.monitor;
     let shown = monitor.ip(&format!("-oneline link show dev {WIRE}"));
     let index = shown.split(':').next().and_then(|index| index.parse().ok());
     let index = InterfaceIndex(index.expect("ip prints the index first"));
     let socket = monitor.enter(|| XdpSocket::open(index, 0));
     let mut socket = socket.expect("the queue is free");
-    measure("bare loop, AF_XDP", window, &frames(fleet), |batch| {
+    measure(window, &frames(fleet), |batch| {
         for frame in batch {
             socket.queue(|to| {
                 to[..frame.len()].copy_from_slice(frame);
@@ -100,29 +81,14 @@ fn frames(fleet: &Fleet) -> Vec<Vec<u8>> {
     (0..TARGETS).map(to_host).collect()
 }
 
-fn measure(
-    name: &'static str,
-    window: Duration,
-    frames: &[Vec<u8>],
-    mut send: impl FnMut(&[Vec<u8>]) -> usize,
-) -> Line {
+fn measure(window: Duration, frames: &[Vec<u8>], mut send: impl FnMut(&[Vec<u8>]) -> usize) -> f64 {
     let used = || cost::cpu_time(std::process::id()).unwrap_or_default();
-    let (begin, machine, before, mut sent) = (Instant::now(), Usage::now(&[]), used(), 0);
+    let (begin, before, mut sent) = (Instant::now(), used(), 0);
     while begin.elapsed() < window {
         sent += frames
             .chunks(TX_RING as usize)
             .map(&mut send)
             .sum::<usize>();
     }
-    let cost = Usage::now(&[]).since(&machine);
-    Line {
-        name,
-        targets: TARGETS,
-        each: String::new(),
-        pings: sent as f64,
-        lost: 0.0,
-        own: used() - before,
-        machine: cost.machine,
-        seconds: cost.seconds,
-    }
+    (used() - before) / sent as f64
 }

@@ -2,7 +2,7 @@
 
 use std::{fs, thread, time::Duration};
 
-use heartprobe_rig::usage::{self, Cost, Usage, cores};
+use heartprobe_rig::usage::{Cost, Usage, cores};
 
 /// Processor time that a process has used so far, all its threads together, to the nanosecond; `None` if it is gone.
 pub fn cpu_time(pid: u32) -> Option<f64> {
@@ -16,16 +16,6 @@ pub fn cpu_time(pid: u32) -> Option<f64> {
     // SAFETY: the call writes to `time`, which outlives it; an id that is not a clock makes it fail.
     let failed = unsafe { libc::clock_gettime(clock, &raw mut time) };
     (error == 0 && failed == 0).then_some(time.tv_sec as f64 + time.tv_nsec as f64 * 1e-9)
-}
-
-/// Returns for how long the threads of a process with this name have run, s.
-pub fn thread_time(pid: u32, name: &str) -> f64 {
-    let threads = usage::threads(pid).into_iter();
-    let named = threads.filter(|thread| thread.0 == name);
-    named
-        .map(|(_, seconds)| seconds)
-        .reduce(|sum, seconds| sum + seconds)
-        .unwrap_or(f64::NAN)
 }
 
 /// Waits for `window`, and returns what these processes and the machine used meanwhile.

@@ -3,35 +3,18 @@
 //! Absolute figures on a shared machine mean little; each table holds what it is to be compared with.
 
 mod against;
-mod agent;
 mod aims;
-mod api;
 mod archive;
 mod bare;
-mod beats;
-mod connections;
 mod cost;
-mod faults;
 mod fleet;
-mod flood;
-mod history;
-mod kinds;
 mod line;
-mod mesh;
-mod million;
-mod outage;
-mod page;
 mod peers;
 mod plot;
-mod probers;
 mod production;
 mod rate;
 mod reliability;
-mod report;
-mod restart;
 mod rtt;
-mod scrape;
-mod simulation;
 mod table;
 
 use std::{env, fs, path::PathBuf, process::ExitCode, time::Duration};
@@ -64,8 +47,7 @@ struct Plan {
 const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,PART…]] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability
-parts: production, faults, rate, probers, peers, connections, outage, history, report, archive, rtt, scrape, beats, flood, agent, mesh, million, restart, api, page, cluster
-parts that run only alone: kernel, votes";
+parts: rate, peers, production (which includes labels and routes), labels, routes, archive, rtt";
 
 impl Plan {
     fn from_arguments(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
@@ -95,10 +77,7 @@ impl Plan {
                     plan.sizes = sizes.map_err(|_| USAGE)?;
                 }
                 "--only" => {
-                    let parts = arguments
-                        .next()
-                        .filter(|parts| parts.split(',').all(is_part));
-                    plan.only = parts.ok_or(USAGE)?.split(',').map(Into::into).collect();
+                    plan.only = parts(&arguments.next().ok_or(USAGE)?)?;
                 }
                 "--reliability" => plan.reliability = true,
                 "--plot" => plan.plot = Some(arguments.next().ok_or(USAGE)?.into()),
@@ -169,33 +148,40 @@ fn progress(what: &str, targets: u32) {
 }
 
 /// The name of a part, whether it needs the time of a full run, and its measurement.
-type Part = (&'static str, bool, fn(&Plan, Baseline));
+type Part = (&'static str, bool, fn(&Plan));
 
 /// The parts that add nothing to the plot, in the order in which they run.
-const PARTS: [Part; 19] = [
-    ("production", true, |plan, _| production::run(plan)),
-    ("faults", true, |plan, _| faults::run(plan)),
-    ("probers", true, |plan, _| probers::run(plan)),
-    ("connections", true, |plan, _| connections::run(plan)),
-    ("outage", false, |plan, _| outage::run(plan)),
-    ("report", true, |_, _| report::run()),
-    ("history", true, |_, _| history::run()),
-    ("archive", true, |plan, _| archive::run(plan)),
-    ("rtt", false, |plan, _| rtt::run(plan)),
-    ("scrape", false, |plan, _| scrape::run(plan)),
-    ("beats", false, beats::run),
-    ("flood", false, |plan, _| flood::run(plan)),
-    ("agent", false, |plan, _| agent::run(plan)),
-    ("mesh", true, |plan, _| mesh::run(plan)),
-    ("million", true, |_, _| million::run()),
-    ("restart", true, |plan, _| restart::run(plan)),
-    ("api", true, |_, _| api::run()),
-    ("page", false, |_, _| page::run()),
-    ("cluster", false, |plan, _| against::run_cluster(plan)),
+const PARTS: [Part; 5] = [
+    ("production", true, production::run),
+    ("labels", true, production::labels::run),
+    ("routes", false, production::routes::run),
+    ("archive", true, archive::run),
+    ("rtt", false, rtt::run),
 ];
 
-fn is_part(name: &str) -> bool {
-    ["rate", "peers"].contains(&name) || PARTS.iter().any(|part| part.0 == name)
+/// The parts of earlier releases.
+const REMOVED: &str = "agent api beats cluster connections faults flood history kernel mesh \
+    million outage page probers report restart scrape votes";
+
+/// Returns the parts that the value of `--only` selects.
+fn parts(names: &str) -> Result<Vec<String>, String> {
+    let mut parts = Vec::new();
+    for name in names.split(',') {
+        if REMOVED.split(' ').any(|removed| removed == name) {
+            return Err(format!(
+                "error: the part {name} was removed; production measures a whole monitor, and \
+                 `heartprobe simulate` a load of your choice\n{USAGE}"
+            ));
+        }
+        if !["rate", "peers"].contains(&name) && PARTS.iter().all(|part| part.0 != name) {
+            return Err(format!("error: there is no part {name}\n{USAGE}"));
+        }
+        if name == "production" {
+            parts.extend(["labels".into(), "routes".into()]);
+        }
+        parts.push(name.into());
+    }
+    Ok(parts)
 }
 
 fn main() -> ExitCode {
@@ -212,7 +198,7 @@ fn main() -> ExitCode {
         );
         return ExitCode::FAILURE;
     }
-    if let Err(missing) = privilege::check(&["ethtool", "ip", "fping", "gzip"]) {
+    if let Err(missing) = privilege::check(&["ethtool", "ip", "fping"]) {
         eprintln!("error: the bench needs network namespaces and eBPF: {missing}");
         return ExitCode::FAILURE;
     }
@@ -240,7 +226,6 @@ fn main() -> ExitCode {
     let mut lines = Vec::new();
     if plan.has("rate") {
         lines.extend(rate::run(&plan, baseline));
-        kinds::run(&plan);
     }
     if plan.has("peers") {
         lines.extend(peers::run(&plan, baseline));
@@ -253,7 +238,7 @@ fn main() -> ExitCode {
     }
     for (name, needs_full, measure) in PARTS {
         if plan.has(name) && (!needs_full || plan.is_full()) {
-            measure(&plan, baseline);
+            measure(&plan);
         }
     }
     ExitCode::SUCCESS
@@ -270,14 +255,20 @@ mod tests {
     #[test]
     fn only_selects_several_parts() {
         let selected = plan("--only rate,peers").unwrap();
-        let parts = ["rate", "peers", "mesh"].map(|part| selected.has(part));
+        let parts = ["rate", "peers", "rtt"].map(|part| selected.has(part));
         assert_eq!(parts, [true, true, false]);
         assert!(plan("--only rate,pears").is_err());
     }
 
     #[test]
+    fn removed_part_is_named() {
+        let error = plan("--only rate,million").err().unwrap();
+        assert!(error.contains("the part million was removed"), "{error}");
+    }
+
+    #[test]
     fn plot_without_its_parts_is_refused() {
-        assert!(plan("--only mesh --plot a.svg").is_err());
+        assert!(plan("--only rtt --plot a.svg").is_err());
         assert!(plan("--only rate --plot a.svg").is_ok());
         assert!(plan("--plot a.svg").is_ok());
     }

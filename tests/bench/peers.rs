@@ -16,9 +16,9 @@ use heartprobe_tests::{daemon::Daemon, privilege};
 use crate::{
     Plan,
     cost::Baseline,
-    fleet::{Engine, Fleet},
+    fleet::{Engine, Fleet, MOST},
     line::{self, Line},
-    probers, progress, rate,
+    progress, rate,
 };
 
 /// One of them.
@@ -112,7 +112,8 @@ fn own(fleet: &Fleet, plan: &Plan) -> Vec<Line> {
     let mut lines = Vec::new();
     for engine in Engine::extremes() {
         let steady = OWN_SIZES.map(|targets| (targets, Duration::from_secs(1)));
-        let unlimited = (probers::crowd(engine), probers::INTERVAL);
+        // More pings than two probers can send.
+        let unlimited = ((3 * engine.most()).min(MOST), Duration::from_millis(300));
         for (targets, each) in steady.into_iter().chain([unlimited]) {
             progress(engine.name(), targets);
             let config = Fleet::config(targets, engine, each, "groups");

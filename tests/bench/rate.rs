@@ -146,7 +146,7 @@ pub fn measure(
 }
 
 /// Waits until every host is known to be up, and a little longer: a daemon's first pings wait for neighbours.
-pub fn warm_up(daemon: &Daemon<'_>, targets: u32, interval: Duration) {
+fn warm_up(daemon: &Daemon<'_>, targets: u32, interval: Duration) {
     // Not all can be up earlier, and to ask in vain takes long in an emulator.
     thread::sleep(interval);
     daemon.until(

@@ -1,4 +1,4 @@
-//! Table 2: the round-trip time as XDP takes it, beside the one that the sockets take, idle and busy.
+//! The round-trip time as XDP takes it, beside the one that the sockets take, idle and busy.
 //!
 //! All see the same fleet over the same wire; what differs is where the pong's time is taken.
 

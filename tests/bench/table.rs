@@ -26,6 +26,11 @@ pub fn megabytes(bytes: f64) -> String {
     format!("{} MB", digits(bytes / 1e6))
 }
 
+/// Returns a fraction in percent.
+pub fn percent(fraction: f64) -> String {
+    format!("{} %", digits(fraction * 100.0))
+}
+
 /// Returns a number with as many digits as mean something.
 pub fn digits(number: f64) -> String {
     match number {

@@ -74,21 +74,6 @@ impl Junk {
         Self::OldBeats,
     ];
 
-    /// As a table calls it.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::ForgedPongs => "pongs with an invalid tag",
-            Self::OldPongs => "recorded pongs",
-            Self::OtherProtocol => "another protocol",
-            Self::CutPongs => "truncated pongs",
-            Self::Fragments => "fragments",
-            Self::ForgedStamp => "STAMP with an invalid tag",
-            Self::EchoReplies => "echo replies",
-            Self::ForgedBeats => "beats with an invalid tag",
-            Self::OldBeats => "recorded beats",
-        }
-    }
-
     /// Returns number `number` of such datagrams to an unkeyed monitor. It has those MAC addresses: the monitor's, then the
     /// sender's.
     fn datagram(self, number: u32, [destination_mac, source_mac]: [[u8; 6]; 2]) -> Datagram {
@@ -175,23 +160,8 @@ impl Flood {
     pub fn start(net: &Net, kinds: &[Junk]) -> Self {
         let macs = [&net.monitor, &net.fleet].map(Namespace::mac);
         let of_number = |number| kinds.iter().map(move |kind| kind.frame(number, macs));
-        Self::send(&net.fleet, (0..FRAMES).flat_map(of_number).collect())
-    }
-
-    /// Sends pings with an invalid tag to hosts, likewise.
-    pub fn to_hosts(net: &Net) -> Self {
-        let macs = [&net.monitor, &net.fleet].map(Namespace::mac);
-        let frame = |number| {
-            let ping = Message::ping(number, 1, 7, 1).encode(&stranger());
-            let pong = Junk::ForgedPongs.datagram(number, macs);
-            let ping = pong.answer(ping.to_bytes().to_vec());
-            ping.frame(&Wrapping::default())
-        };
-        Self::send(&net.monitor, (0..FRAMES).map(frame).collect())
-    }
-
-    fn send(from: &Namespace, frames: Vec<Vec<u8>>) -> Self {
-        let wire = Frames::open(from);
+        let frames: Vec<_> = (0..FRAMES).flat_map(of_number).collect();
+        let wire = Frames::open(&net.fleet);
         let sent = Arc::new(AtomicU64::new(0));
         let count = sent.clone();
         let send = move || {

@@ -32,20 +32,15 @@ impl Frames {
     pub fn open(namespace: &Namespace) -> Self {
         Self(
             namespace
-                .enter(|| open(libc::ETH_P_ALL as u16, false))
+                .enter(|| open(false))
                 .unwrap_or_else(|error| panic!("packet socket: {error}")),
         )
     }
 
     /// Opens one that also sees the frames that leave. They get their time in the sender's system call, whatever else wants the CPU.
     pub fn open_both_ways(namespace: &Namespace) -> Self {
-        let opened = namespace.enter(|| open(libc::ETH_P_ALL as u16, true));
+        let opened = namespace.enter(|| open(true));
         Self(opened.expect("a packet socket"))
-    }
-
-    /// Opens one that receives nothing, and sends as cheaply as it can.
-    pub fn open_to_send(namespace: &Namespace) -> Self {
-        Self(namespace.enter(|| open(0, false)).expect("a packet socket"))
     }
 
     /// Returns the next frame that arrived; `None` if none came in time.
@@ -113,26 +108,22 @@ impl Frames {
     }
 }
 
-fn open(protocol: u16, outgoing: bool) -> io::Result<Socket> {
+fn open(outgoing: bool) -> io::Result<Socket> {
     // No protocol yet: nothing is to be received before the socket is bound to the wire.
     let socket = Socket::new(Domain::PACKET, Type::RAW, None)?;
-    if protocol == 0 {
-        set(&socket, libc::SOL_PACKET, libc::PACKET_QDISC_BYPASS)?;
-    } else {
-        set(&socket, libc::SOL_SOCKET, libc::SO_TIMESTAMPNS)?;
-        set(&socket, libc::SOL_PACKET, libc::PACKET_AUXDATA)?;
-        // What is sent here is not what was received: own answers would come back as pings otherwise.
-        if !outgoing {
-            set(&socket, libc::SOL_PACKET, libc::PACKET_IGNORE_OUTGOING)?;
-        }
-        socket.set_recv_buffer_size(16 << 20)?;
+    set(&socket, libc::SOL_SOCKET, libc::SO_TIMESTAMPNS)?;
+    set(&socket, libc::SOL_PACKET, libc::PACKET_AUXDATA)?;
+    // What is sent here is not what was received: own answers would come back as pings otherwise.
+    if !outgoing {
+        set(&socket, libc::SOL_PACKET, libc::PACKET_IGNORE_OUTGOING)?;
     }
+    socket.set_recv_buffer_size(16 << 20)?;
     let index = rustix::net::netdevice::name_to_index(&socket, WIRE)?;
     let mut storage = SockAddrStorage::zeroed();
     // SAFETY: a `sockaddr_ll` is an address, and zeroes are a valid one.
     let wire = unsafe { storage.view_as::<libc::sockaddr_ll>() };
     wire.sll_family = libc::AF_PACKET as u16;
-    wire.sll_protocol = protocol.to_be();
+    wire.sll_protocol = (libc::ETH_P_ALL as u16).to_be();
     wire.sll_ifindex = index as i32;
     let length = size_of::<libc::sockaddr_ll>() as libc::socklen_t;
     // SAFETY: the storage holds an address of that length.

@@ -138,17 +138,4 @@ impl<'net> Sites<'net> {
             router.run("nft", &[&script]);
         }
     }
-
-    /// Returns the bytes that all hosts have sent, with the headers of Ethernet.
-    pub fn sent_bytes(&self) -> u64 {
-        let sent = |rack: &Namespace| {
-            let links: serde_json::Value =
-                serde_json::from_str(&rack.ip("-j -s link")).expect("ip writes JSON");
-            let links = links.as_array().expect("a list").iter();
-            links
-                .filter_map(|link| link["stats64"]["tx"]["bytes"].as_u64())
-                .sum::<u64>()
-        };
-        self.racks.iter().map(sent).sum()
-    }
 }

@@ -8,28 +8,14 @@ use std::{
     process::Command,
 };
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 
 use crate::{
     process::{self, cargo},
     setup,
 };
 
-/// The parts of the bench that need the daemon's insides, and so stand among its tests: each with what it measures, its package and its test.
-const INNER: [(&str, &str, (&str, &str)); 2] = [
-    (
-        "kernel",
-        "the kernel's part",
-        ("heartprobe-kernel", "transmit::bench::cost_of_each_part"),
-    ),
-    (
-        "votes",
-        "what votes cost",
-        ("heartprobe-cluster", "tests::bench::cost_of_votes"),
-    ),
-];
-
-/// Builds and measures; the bench itself is `tests/bench/`, but for its [`INNER`] parts.
+/// Builds and measures; the bench itself is `tests/bench/`.
 pub fn run(root: &Path, arguments: &[String]) -> Result<()> {
     let mut arguments = arguments.to_vec();
     if let Some(other) = take_value("--against", &mut arguments) {
@@ -45,22 +31,8 @@ pub fn run(root: &Path, arguments: &[String]) -> Result<()> {
             .to_str()
             .context("the repository's path is not UTF-8")?;
         arguments.extend(["--against".into(), other.into()]);
-        return fleet(root, &arguments);
     }
-    if arguments.iter().any(|argument| argument == "--reliability") {
-        return fleet(root, &arguments);
-    }
-    let only = value_of("--only", &arguments).cloned();
-    let is_inner = |only: &str| INNER.iter().any(|(part, ..)| *part == only);
-    if !only.as_deref().is_some_and(is_inner) {
-        fleet(root, &arguments)?;
-    }
-    for (part, what, test) in INNER {
-        if only.as_deref().is_none_or(|only| only == part) {
-            inner(root, what, test)?;
-        }
-    }
-    Ok(())
+    fleet(root, &arguments)
 }
 
 fn value_of<'a>(option: &str, arguments: &'a [String]) -> Option<&'a String> {
@@ -136,21 +108,4 @@ fn fleet(root: &Path, arguments: &[String]) -> Result<()> {
             .env("PATH", env::join_paths(folders)?)
             .args(arguments),
     )
-}
-
-/// Runs a test that measures something.
-fn inner(root: &Path, what: &str, (package, test): (&str, &str)) -> Result<()> {
-    eprintln!("measuring {what}");
-    let output = cargo()
-        .current_dir(root)
-        .args(["test", "--quiet", "--release", "-p", package, "--lib"])
-        .args([test, "--", "--ignored", "--nocapture"])
-        .output()?;
-    // To its standard output the test writes what every test does.
-    let told = String::from_utf8_lossy(&output.stderr);
-    if !output.status.success() {
-        bail!("{test} failed: {told}");
-    }
-    println!("{}", told.trim_end());
-    Ok(())
 }

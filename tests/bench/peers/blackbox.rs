@@ -16,14 +16,6 @@ use crate::{
 
 pub const PROGRAM: &str = "prometheus-blackbox-exporter";
 
-/// How it probes.
-pub struct Module<'a> {
-    /// The keys of the module besides its timeout.
-    pub keys: &'a str,
-    /// What stands before and after a host in the target.
-    pub around: [&'a str; 2],
-}
-
 /// As many ask at a time: at 1,000 targets a probe may then take 32 ms.
 const WORKERS: usize = 32;
 
@@ -40,24 +32,9 @@ struct Asked {
 
 /// Has it ping so many targets once a second each.
 pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, String> {
-    let module = Module {
-        keys: "prober: icmp",
-        around: ["", ""],
-    };
-    measure_module(fleet, &module, targets, window)
-}
-
-/// The same with any module.
-pub fn measure_module(
-    fleet: &Fleet,
-    module: &Module<'_>,
-    targets: u32,
-    window: Duration,
-) -> Result<Line, String> {
-    let config = format!("modules: {{bench: {{timeout: 900ms, {}}}}}\n", module.keys);
-    let exporter = Exporter::start(fleet, PROGRAM, &config, 9115)?;
-    let ([before, after], hosts) = (module.around, addresses(targets));
-    let hosts: Vec<_> = hosts.map(|host| format!("{before}{host}{after}")).collect();
+    let config = "modules: {bench: {timeout: 900ms, prober: icmp}}\n";
+    let exporter = Exporter::start(fleet, PROGRAM, config, 9115)?;
+    let hosts: Vec<_> = addresses(targets).map(|host| host.to_string()).collect();
     let asked = Asked::default();
     let workers = WORKERS.min(hosts.len());
     let line = thread::scope(|scope| {
@@ -157,7 +134,7 @@ impl Connection {
         Ok(bytes)
     }
 
-    /// Reads a body that comes in chunks, as the longer one of an HTTP probe does.
+    /// Reads a body that comes in chunks, as any of more than 2 KiB does.
     fn read_chunks(&mut self) -> io::Result<Vec<u8>> {
         let mut body = Vec::new();
         loop {

@@ -2,8 +2,9 @@
 
 use std::{fmt::Write as _, fs, process::Command, time::Duration};
 
+use heartprobe_rig::monitor::poll;
 use heartprobe_rig::usage::Usage;
-use heartprobe_tests::process::{Process, poll};
+use heartprobe_tests::process::Process;
 use tempfile::NamedTempFile;
 
 use crate::{

@@ -2,10 +2,11 @@
 
 use std::{fs, process::Command, thread, time::Duration};
 
+use heartprobe_rig::monitor::poll;
 use heartprobe_rig::usage::Usage;
 use heartprobe_tests::{
     net::{Namespace, WIRE},
-    process::{Process, poll},
+    process::Process,
 };
 use rustix::process::Signal;
 

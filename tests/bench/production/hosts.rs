@@ -3,7 +3,7 @@
 
 use std::{
     collections::VecDeque,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     num::NonZeroU16,
     sync::atomic::{AtomicBool, Ordering::Relaxed},
     thread,
@@ -50,7 +50,7 @@ fn reflector() -> Reflector {
 }
 
 impl Hosts {
-    /// Attaches the XDP program. All hosts are dead at first.
+    /// Attaches the XDP program. All hosts answer at first.
     pub fn attach(net: &Net, inventory: Inventory) -> Self {
         let mut kernel = SimulateKernel::load().expect("the program loads");
         kernel.set_reflector(&reflector()).expect("it has the map");
@@ -62,7 +62,7 @@ impl Hosts {
         let simulation = Simulation {
             first: IpAddr::from(FIRST_ADDRESS).into(),
             hosts,
-            faulty: [hosts, 0, 0, 0, 0],
+            faulty: [0; 5],
             loss_ppm: 100_000,
             stride: stride(1, hosts),
             ..Simulation::default()
@@ -71,16 +71,28 @@ impl Hosts {
         Self { kernel, simulation }
     }
 
-    /// Lets all hosts answer, or with `has_faults` all but the usual fractions.
-    pub fn start(&mut self, has_faults: bool) {
+    /// Gives the usual fractions of hosts their faults, and answers for them during `measure`.
+    pub fn with_faults(&mut self, net: &Net, measure: impl FnOnce(&mut Self) + Send) {
         // Dead, flapping, lossy, late, in an outage. Half of the late hosts are slow, and the others reboot.
-        let permille = if has_faults {
-            [23, 0, 10, 20, 0]
-        } else {
-            [0; 5]
-        };
+        let permille = [23, 0, 10, 20, 0];
         self.simulation.faulty = permille.map(|permille| self.simulation.hosts / 1_000 * permille);
         self.kernel.set(&self.simulation).expect("it has the map");
+        let stop = AtomicBool::new(false);
+        thread::scope(|scope| {
+            scope.spawn(|| answer_late_hosts(net, &stop));
+            // A thread of its own, so that its panic ends the other one.
+            let measured = scope.spawn(|| measure(self)).join();
+            stop.store(true, Relaxed);
+            measured.expect("the measurement ends");
+        });
+    }
+
+    /// Returns the address of a healthy host that no list has.
+    pub fn spare(&self, number: u32) -> Ipv4Addr {
+        let mut healthy = Inventory::spares().filter(|&address| self.is_healthy(address.into()));
+        healthy
+            .nth(number as usize)
+            .expect("most hosts are healthy")
     }
 
     /// Silences the first site. The simulation then begins behind it, with a seed that keeps the role of every other host.
@@ -103,7 +115,7 @@ impl Hosts {
 }
 
 /// Answers for the slow and the rebooting hosts until `stop` is set.
-pub fn answer_late_hosts(net: &Net, stop: &AtomicBool) {
+fn answer_late_hosts(net: &Net, stop: &AtomicBool) {
     let options = SocketOptions {
         receive_buffer: 8 << 20,
         send_buffer: 8 << 20,

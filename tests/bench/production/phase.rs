@@ -1,38 +1,40 @@
-//! What the monitor did and used during one minute, and the table of such minutes.
+//! What the monitor did and used during one minute.
 
 use std::{collections::BTreeMap, time::Instant};
 
-use comfy_table::Table;
 use heartprobe_rig::{metrics, metrics::Counts, usage};
 use heartprobe_tests::daemon::Daemon;
 use heartprobe_verdicts::verdict::State;
 
-use super::hosts::Hosts;
+use super::{PHASE, hosts::Hosts, setup::Setup};
 use crate::{
+    aims::{Aims, at_most, none},
     cost,
-    table::{self, bound, digits, megabytes, time},
+    table::{self, bound, digits, megabytes, percent, time},
 };
+
+/// Threads that use fewer cores are not listed.
+const MIN_LISTED: f64 = 0.002;
 
 /// The monitor's counters at one moment.
 pub struct Reading {
     at: Instant,
-    counts: Counts,
+    pub counts: Counts,
     cpu: f64,
     /// How long the monitor took to serve this scrape, s.
     served: f64,
     /// CPU time by the name of the thread. Threads that end in between, such as those of requests, are missing.
     threads: BTreeMap<String, f64>,
     /// Healthy hosts that are neither `up` nor `pending`.
-    false_verdicts: usize,
+    pub false_verdicts: usize,
 }
 
 /// The difference between two readings.
 pub struct Phase {
-    pub name: &'static str,
     pub counts: Counts,
     /// Cores that the monitor used.
-    pub cores: f64,
-    pub false_verdicts: usize,
+    cores: f64,
+    false_verdicts: usize,
     /// The longest scrape as Prometheus timed it, s, and its samples.
     pub scrape: [f64; 2],
     /// The last scrape without Prometheus' own work, s.
@@ -44,11 +46,7 @@ pub struct Phase {
 impl Reading {
     pub fn take(daemon: &Daemon<'_>, hosts: &Hosts) -> Self {
         let (at, cpu) = (Instant::now(), cost::cpu_time(daemon.id()));
-        let mut threads = BTreeMap::new();
-        for (name, seconds) in usage::threads(daemon.id()) {
-            let name = name.trim_end_matches(|last: char| last == '-' || last.is_ascii_digit());
-            *threads.entry(name.to_owned()).or_default() += seconds;
-        }
+        let threads = threads(daemon);
         let (text, mut counts, mut false_verdicts) = (daemon.metrics(), Counts::now(), 0);
         let served = at.elapsed().as_secs_f64();
         let read = metrics::read_some(text.as_bytes(), &["state"], |sample| {
@@ -71,68 +69,91 @@ impl Reading {
 }
 
 impl Phase {
-    pub fn between(
-        name: &'static str,
-        [before, after]: [&Reading; 2],
-        scrape: [f64; 2],
-        daemon: &Daemon<'_>,
-    ) -> Self {
+    pub fn between([before, after]: [&Reading; 2], setup: &Setup<'_>) -> Self {
+        let max = |series| {
+            let query = format!("max_over_time({series}[{}s])", PHASE.as_secs());
+            let value = setup.prometheus.query(&query).pop();
+            value
+                .and_then(|value| value.parse().ok())
+                .unwrap_or(f64::NAN)
+        };
+        let scrape = ["scrape_duration_seconds", "scrape_samples_scraped"].map(max);
         let seconds = (after.at - before.at).as_secs_f64();
         let used = |(name, cpu): (&String, &f64)| {
             let used = cpu - before.threads.get(name).unwrap_or(&0.0);
             (name.clone(), used / seconds)
         };
         Self {
-            name,
             counts: after.counts.since(&before.counts),
             cores: (after.cpu - before.cpu) / seconds,
             false_verdicts: after.false_verdicts,
             scrape,
             served: after.served,
             threads: after.threads.iter().map(used).collect(),
-            memory: usage::memory(daemon.id(), "VmRSS:"),
+            memory: usage::memory(setup.daemon.id(), "VmRSS:"),
         }
     }
 
-    /// Returns the CPU time of the whole monitor for each ping, s.
-    pub fn cpu_per_ping(&self) -> f64 {
-        self.cores / self.counts.rate()
+    /// Prints its figures and aims. `bare` is the bare loop's CPU time per ping, s.
+    pub fn print(&self, name: &str, bare: f64) {
+        let per_ping = self.cores / self.counts.rate();
+        let mut table = table::new(&["", name]);
+        let mut row = |name: &str, cell: String| {
+            table.add_row([name, &cell]);
+        };
+        row("pings a second", digits(self.counts.rate()));
+        row("CPU, of one core", percent(self.cores));
+        for (thread, &cores) in self
+            .threads
+            .iter()
+            .filter(|(_, cores)| **cores >= MIN_LISTED)
+        {
+            row(&format!("of that, thread {thread}"), percent(cores));
+        }
+        row("CPU time per ping", time(per_ping));
+        row(
+            "lag, 99th percentile",
+            bound(self.counts.lag.quantile(0.99)),
+        );
+        row("a scrape, as the monitor serves it", time(self.served));
+        row(
+            "longest scrape, as Prometheus times it",
+            time(self.scrape[0]),
+        );
+        row("samples in a scrape", digits(self.scrape[1]));
+        row("unsent pings", self.counts.unsent.to_string());
+        let outside = self.cores / self.threads["prober"] - 1.0;
+        let aims = Aims(vec![
+            at_most(
+                "CPU per ping, relative to the bare loop",
+                per_ping / bare,
+                1.6,
+                digits,
+            ),
+            at_most(
+                "CPU outside the probers, relative to theirs",
+                outside,
+                0.15,
+                percent,
+            ),
+            at_most("resident memory", self.memory as f64, 500e6, megabytes),
+            none("false verdict at the end", self.false_verdicts),
+        ]);
+        println!("{table}\n\n{aims}");
     }
 }
 
-/// Returns a table with a column for each phase.
-pub fn table(phases: &[Phase]) -> Table {
-    let percent = |cores: f64| format!("{} %", digits(cores * 100.0));
-    let head: Vec<_> = [""]
-        .into_iter()
-        .chain(phases.iter().map(|phase| phase.name))
-        .collect();
-    let mut table = table::new(&head);
-    let mut row = |name: &str, cell: &dyn Fn(&Phase) -> String| {
-        table.add_row([name.to_owned()].into_iter().chain(phases.iter().map(cell)));
-    };
-    row("pings a second", &|phase| digits(phase.counts.rate()));
-    row("CPU, of one core", &|phase| percent(phase.cores));
-    for thread in ["prober", "publisher", "incidents"] {
-        row(&format!("of that, thread {thread}"), &|phase| {
-            percent(phase.threads.get(thread).copied().unwrap_or_default())
-        });
+/// Returns the CPU time by the name of the thread, without its number, s.
+fn threads(daemon: &Daemon<'_>) -> BTreeMap<String, f64> {
+    let mut threads = BTreeMap::new();
+    for (name, seconds) in usage::threads(daemon.id()) {
+        let name = name.trim_end_matches(|last: char| last == '-' || last.is_ascii_digit());
+        *threads.entry(name.to_owned()).or_default() += seconds;
     }
-    row("CPU time per ping", &|phase| time(phase.cpu_per_ping()));
-    row("resident memory", &|phase| megabytes(phase.memory as f64));
-    row("lag, 99th percentile", &|phase| {
-        bound(phase.counts.lag.quantile(0.99))
-    });
-    row("a scrape, as the monitor serves it", &|phase| {
-        time(phase.served)
-    });
-    row("longest scrape, as Prometheus times it", &|phase| {
-        time(phase.scrape[0])
-    });
-    row("samples in a scrape", &|phase| digits(phase.scrape[1]));
-    row("unsent pings", &|phase| phase.counts.unsent.to_string());
-    row("false verdicts at the end", &|phase| {
-        phase.false_verdicts.to_string()
-    });
-    table
+    threads
+}
+
+/// Returns the CPU time of all threads but the probers, including threads that have ended, s.
+pub fn cpu_outside_probers(daemon: &Daemon<'_>) -> f64 {
+    cost::cpu_time(daemon.id()).expect("the monitor runs") - threads(daemon)["prober"]
 }

@@ -1,0 +1,104 @@
+//! What happens to a running monitor: discovery replaces one host, a reload, and a restart.
+
+use std::time::{Duration, Instant};
+
+use heartprobe_rig::monitor::{is_ready, poll};
+use heartprobe_tests::net::Net;
+use rustix::process::Signal;
+
+use super::{
+    INTERVAL, WITHIN,
+    hosts::Hosts,
+    phase::{Reading, cpu_outside_probers},
+    setup::{self, PRIORITY, SCRAPE_INTERVAL, Setup, with_priority},
+};
+use crate::{
+    aims::{Aims, at_most, none},
+    table::time,
+};
+
+/// Covers a scrape, an evaluation of the rules, and Alertmanager's `group_wait`.
+const UNTIL_PAGE: Duration = Duration::from_secs(35);
+
+/// Compares two windows in which one host is replaced with two idle ones. Each window has one
+/// scrape. The lower of two counts, because the monitor also has work that is due once a minute.
+pub fn replace_one_host(setup: &mut Setup<'_>, hosts: &Hosts) {
+    let mut slowest = Duration::ZERO;
+    let windows = [None, Some(0), Some(1), None].map(|turn| {
+        let (start, before) = (Instant::now(), cpu_outside_probers(&setup.daemon));
+        if let Some(turn) = turn {
+            slowest = slowest.max(setup::replace_host(&setup.daemon, hosts, setup.lists, turn));
+        }
+        setup.wait_until(start + SCRAPE_INTERVAL);
+        cpu_outside_probers(&setup.daemon) - before
+    });
+    let cost = (windows[1].min(windows[2]) - windows[0].min(windows[3])).max(0.0);
+    let [slowest, interval] = [slowest, INTERVAL].map(|time| time.as_secs_f64());
+    let aims = Aims(vec![
+        at_most("CPU time to replace one host", cost, 0.5, time),
+        at_most("time until the new host is pinged", slowest, interval, time),
+    ]);
+    let windows = windows.map(time).join(", ");
+    println!("CPU time outside the probers (idle, change, change, idle): {windows}\n\n{aims}");
+}
+
+/// Reloads a configuration with one more group.
+pub fn reload(setup: &mut Setup<'_>, hosts: &Hosts) {
+    let added = format!("- {{name: added, targets: [{}]}}\n", hosts.spare(2));
+    setup
+        .daemon
+        .configure(&(setup::config(setup.lists) + &added));
+    let (unsent, start) = (setup.daemon.counts().unsent, Instant::now());
+    setup.daemon.reload_and_wait();
+    println!("A reload takes {}.\n", time(start.elapsed().as_secs_f64()));
+    // A later page counts against the restart.
+    println!(
+        "{}",
+        aftermath(setup, hosts, "reload", unsent, 3 * INTERVAL)
+    );
+}
+
+/// Stops the monitor, and starts it with the same storage.
+pub fn restart(mut setup: Setup<'_>, net: &Net, hosts: &Hosts) {
+    let (start, mut stop, daemon) = (Instant::now(), 0.0, setup.daemon);
+    setup.daemon = with_priority(PRIORITY, || {
+        daemon.restart_unready(Signal::TERM, || stop = start.elapsed().as_secs_f64())
+    });
+    poll(WITHIN, || is_ready(net.monitor.shared()).then_some(())).expect("the monitor is ready");
+    let ready = time(start.elapsed().as_secs_f64());
+    println!("A restart takes {ready}, from the signal until the monitor is ready.\n");
+    let mut aims = aftermath(&mut setup, hosts, "restart", 0, UNTIL_PAGE);
+    aims.0
+        .push(at_most("time until the monitor stops", stop, 5.0, time));
+    println!("{aims}");
+}
+
+/// Checks all verdicts once an interval. `unsent` is the monitor's counter before the change.
+fn aftermath(
+    setup: &mut Setup<'_>,
+    hosts: &Hosts,
+    change: &str,
+    unsent: u64,
+    length: Duration,
+) -> Aims {
+    let (end, mut false_verdicts) = (Instant::now() + length, 0);
+    let last = loop {
+        let (now, reading) = (Instant::now(), Reading::take(&setup.daemon, hosts));
+        false_verdicts = false_verdicts.max(reading.false_verdicts);
+        if now >= end {
+            break reading;
+        }
+        setup.wait_until(end.min(now + INTERVAL));
+    };
+    Aims(vec![
+        none(
+            &format!("unsent ping after the {change}"),
+            (last.counts.unsent - unsent) as usize,
+        ),
+        none(&format!("false verdict after the {change}"), false_verdicts),
+        none(
+            &format!("second page after the {change}"),
+            setup.pages.len().saturating_sub(1),
+        ),
+    ])
+}

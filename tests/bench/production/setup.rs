@@ -1,0 +1,132 @@
+//! The monitor, and the programs around it.
+
+use std::{
+    io::{BufRead as _, BufReader, Write as _},
+    net::TcpListener,
+    path::Path,
+    thread,
+    time::{Duration, Instant},
+};
+
+use heartprobe_rig::monitor::poll;
+use heartprobe_tests::{daemon::Daemon, net::Net, prometheus::Prometheus, repository};
+use serde_json::Value;
+
+use super::{INTERVAL, POLL, WITHIN, hosts::Hosts, inventory::Inventory};
+
+/// How much lower the monitor's nice value is, since in production the other programs have
+/// machines of their own. Its background threads then have the priority of these programs.
+pub const PRIORITY: i32 = 10;
+
+pub const SCRAPE_INTERVAL: Duration = Duration::from_secs(15);
+
+/// A monitor whose pages are counted.
+pub struct Setup<'a> {
+    pub daemon: Daemon<'a>,
+    pub prometheus: Prometheus<'a>,
+    pub lists: &'a Path,
+    /// When each page about the first site arrived.
+    pub pages: Vec<Instant>,
+    pager: TcpListener,
+}
+
+impl<'a> Setup<'a> {
+    pub fn start(net: &'a Net, inventory: Inventory, lists: &'a Path) -> Self {
+        let pager = net.monitor.enter(|| TcpListener::bind("127.0.0.1:9080"));
+        let pager = pager.expect("the namespace is ours");
+        pager.set_nonblocking(true).expect("a socket");
+        Self {
+            daemon: start_monitor(net, inventory, lists),
+            prometheus: Prometheus::start_with_config(&net.monitor, &prometheus_config()),
+            lists,
+            pages: Vec::new(),
+            pager,
+        }
+    }
+
+    /// Waits, and receives pages meanwhile.
+    pub fn wait_until(&mut self, end: Instant) {
+        while let Some(left) = end.checked_duration_since(Instant::now()) {
+            thread::sleep(left.min(POLL));
+            let pages = pages(&self.pager)
+                .into_iter()
+                .filter(|page| page.contains("site=s0:"));
+            self.pages.extend(pages.map(|_| Instant::now()));
+        }
+    }
+}
+
+/// Gives the programs that `start` starts a nice value that is lower by `priority`.
+pub fn with_priority<T>(priority: i32, start: impl FnOnce() -> T) -> T {
+    rustix::process::nice(-priority).expect("root may");
+    let started = start();
+    rustix::process::nice(priority).expect("root may");
+    started
+}
+
+/// Returns the monitor's configuration. More groups can be appended.
+pub fn config(lists: &Path) -> String {
+    format!(
+        "topology: [site, row, rack]\ngroups:\n- {{name: fleet, file_sd_configs: [{{files: ['{}/*.json']}}]}}\n",
+        lists.display()
+    )
+}
+
+/// Writes the lists, starts a monitor, and waits until every host has a verdict.
+pub fn start_monitor<'a>(net: &'a Net, inventory: Inventory, lists: &Path) -> Daemon<'a> {
+    inventory.write(lists, 0);
+    let daemon = with_priority(PRIORITY, || Daemon::run(&net.monitor, &config(lists)));
+    let is_judged = || {
+        let targets = &daemon.json("summary")["groups"][0]["targets"];
+        (targets["pending"].is_null() && !targets["dead"].is_null()).then_some(())
+    };
+    thread::sleep(3 * INTERVAL);
+    poll(WITHIN, is_judged).expect("all hosts are judged");
+    daemon
+}
+
+/// Replaces one host, another in each turn. Returns the time until the API shows the new one as up.
+pub fn replace_host(daemon: &Daemon<'_>, hosts: &Hosts, lists: &Path, turn: u32) -> Duration {
+    let address = hosts.spare(turn);
+    Inventory::replace_host(lists, turn, address);
+    let start = Instant::now();
+    let is_up = || {
+        // Requests cost the monitor CPU time, too.
+        thread::sleep(POLL / 5);
+        let answer = daemon
+            .get(&format!("/api/v1/targets/fleet/{address}"))
+            .ok()?;
+        let target: Value = serde_json::from_str(&answer.body).ok()?;
+        (target["state"] == "up").then_some(())
+    };
+    poll(WITHIN, is_up).expect("the new host is pinged");
+    start.elapsed()
+}
+
+fn prometheus_config() -> String {
+    format!(
+        "global: {{scrape_interval: {SCRAPE_INTERVAL:?}, evaluation_interval: {SCRAPE_INTERVAL:?}}}\nrule_files: ['{}']\n\
+         alerting: {{alertmanagers: [{{static_configs: [{{targets: ['127.0.0.1:9093']}}]}}]}}\n\
+         scrape_configs: [{{job_name: heartprobe, static_configs: [{{targets: ['{}']}}]}}]\n",
+        repository("deploy/prometheus/heartprobe.rules.yml").display(),
+        Daemon::web()
+    )
+}
+
+/// Answers Alertmanager's pending requests, and returns the bodies of those for the pager.
+fn pages(receiver: &TcpListener) -> Vec<String> {
+    let mut pages = Vec::new();
+    while let Ok((mut stream, _)) = receiver.accept() {
+        let _ = stream.set_read_timeout(Some(POLL));
+        // The body is one line of JSON.
+        let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+        let mut lines = lines.peekable();
+        let is_page = lines
+            .peek()
+            .is_some_and(|line| line.starts_with("POST /pager"));
+        pages.extend(lines.find(|line| line.starts_with('{')).filter(|_| is_page));
+        let _ =
+            stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+    }
+    pages
+}
