@@ -27,7 +27,6 @@ use super::{
 };
 use crate::metrics::ClusterMetrics;
 
-mod bench;
 mod gossip;
 mod later_release;
 mod parsers;

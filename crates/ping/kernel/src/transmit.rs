@@ -348,6 +348,3 @@ fn refusal(errno: u32) -> TransmitError {
 
 #[cfg(test)]
 mod tests;
-
-#[cfg(test)]
-mod bench;

@@ -97,7 +97,6 @@ function show(answers) {
         showSilence(answered);
         return;
     }
-    const isFirst = !answered;
     answered = new Date();
     let content;
     [report, content] = answers;
@@ -112,10 +111,6 @@ function show(answers) {
             showFleet();
         }
         PAGES[view.page].show(content, view, report);
-    }
-    if (isFirst) {
-        // So that the bench can tell how long it took.
-        performance.mark('shown');
     }
 }
 
