@@ -23,10 +23,13 @@ pub fn difference(old: &Fleet, new: &Fleet) -> Vec<FleetChange> {
     let place = |fleet: &Fleet, target| fleet.target(target).map(|t| (t.address, t.class));
     let mut services: Vec<(TargetIndex, ServiceIndex)> = changed_services(old, new).collect();
     services.sort_unstable();
+    let hosts = services.iter().map(|&(host, _)| host);
+    let mut targets: Vec<_> = new.unequal_targets(old).chain(hosts).collect();
+    targets.sort();
+    targets.dedup();
     let mut services = services.into_iter().peekable();
     let mut steps = Vec::new();
-    let targets = old.targets.len().max(new.targets.len()) as u32;
-    for target in (0..targets).map(TargetIndex) {
+    for target in targets {
         let is_its = |&(of, _): &(TargetIndex, ServiceIndex)| of == target;
         let (before, after) = (place(old, target), place(new, target));
         match (before, after) {

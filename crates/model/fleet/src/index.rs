@@ -19,7 +19,24 @@ impl Numbers {
     pub(super) fn new(pairs: impl Iterator<Item = (u32, u32)>) -> Self {
         let pairs = pairs.map(|(key, number)| u64::from(key) << 32 | u64::from(number));
         let mut pairs: Vec<u64> = pairs.collect();
+        pairs.shrink_to_fit();
         pairs.sort_unstable();
+        Self(pairs)
+    }
+
+    /// Returns a copy without the `removed` pairs, which it must have, and with the `added` ones.
+    fn patched(&self, removed: &Self, added: &Self) -> Self {
+        let mut pairs = Vec::with_capacity(self.0.len() + added.0.len() - removed.0.len());
+        let [mut removed, mut added] = [removed, added].map(|some| some.0.iter().peekable());
+        for pair in &self.0 {
+            while let Some(&new) = added.next_if(|&new| new < pair) {
+                pairs.push(new);
+            }
+            if removed.next_if_eq(&pair).is_none() {
+                pairs.push(*pair);
+            }
+        }
+        pairs.extend(added);
         Self(pairs)
     }
 
@@ -48,6 +65,11 @@ impl Numbers {
 /// Returns a key for a value of any type.
 pub(super) fn hash(of: &impl Hash) -> u32 {
     (FixedState::default().hash_one(of) >> 32) as u32
+}
+
+/// Returns the part of a key that a target has in common with its services.
+const fn upper_half(key: u64) -> u32 {
+    (key >> 32) as u32
 }
 
 /// The index of a fleet, created on first use. A copy of the fleet creates its own, since it may change.
@@ -104,13 +126,27 @@ impl Fleet {
 
     /// Returns the candidates for the key of a target or service. Hash collisions rarely add a wrong one.
     pub fn alike(&self, key: u64) -> impl Iterator<Item = TargetIndex> {
-        // A service's key has the same upper half as its target's key.
-        let upper = |key: u64| (key >> 32) as u32;
-        let numbers = self.index.targets.get_or_init(|| {
-            let targets = self.iter();
-            Numbers::new(targets.map(|(index, target)| (upper(self.key_of(target)), index.0)))
-        });
-        numbers.get(upper(key)).map(TargetIndex)
+        let all = || self.index_of(self.iter().map(|(number, _)| number));
+        let numbers = self.index.targets.get_or_init(all);
+        numbers.get(upper_half(key)).map(TargetIndex)
+    }
+
+    fn index_of(&self, targets: impl Iterator<Item = TargetIndex>) -> Numbers {
+        let key = |number| Some(upper_half(self.key_of(self.target(number)?)));
+        Numbers::new(targets.filter_map(|number| Some((key(number)?, number.0))))
+    }
+
+    /// Derives the index from that of an `older` fleet, if that is less work than a new one.
+    pub(super) fn inherit_index(&self, older: &Self) {
+        if let Some(known) = older.index.targets.get()
+            && self.has_classes_of(older)
+            && self.unequal_targets(older).count() <= self.targets.len() / 2
+        {
+            self.index.targets.get_or_init(|| {
+                let changed = |fleet: &Self| fleet.index_of(self.unequal_targets(older));
+                known.patched(&changed(older), &changed(self))
+            });
+        }
     }
 
     /// Builds the index now, so that no later lookup has to wait for it.

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 
+use super::ChunkedVec;
+
 /// Names and values, in the order of their source.
 pub type LabelSet = Arc<[(Arc<str>, Arc<str>)]>;
 
 /// Collects sets of labels while a fleet is created.
 #[derive(Debug, Default)]
 pub struct LabelSets {
-    sets: Vec<LabelSet>,
+    sets: ChunkedVec<LabelSet>,
     numbers: HashMap<LabelSet, u32>,
     /// The last answer. The targets of one item of a list share their set.
     last: Option<(LabelSet, u32)>,
@@ -36,7 +38,7 @@ impl LabelSets {
     }
 
     /// Starts with the sets of a fleet, which keep their numbers.
-    pub fn from(sets: Vec<LabelSet>) -> Self {
+    pub fn from(sets: ChunkedVec<LabelSet>) -> Self {
         let numbers = sets.iter().cloned().zip(1..).collect();
         Self {
             sets,
@@ -46,7 +48,7 @@ impl LabelSets {
     }
 
     /// Returns all sets, for [`Fleet::labels`](super::Fleet::labels).
-    pub fn into_sets(self) -> Vec<LabelSet> {
+    pub fn into_sets(self) -> ChunkedVec<LabelSet> {
         self.sets
     }
 }

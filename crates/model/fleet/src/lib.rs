@@ -5,6 +5,8 @@
 mod address;
 mod body_pattern;
 mod capacity;
+mod changes;
+mod chunks;
 mod detail;
 mod difference;
 mod hash;
@@ -52,6 +54,7 @@ pub use self::{
     address::TargetAddress,
     body_pattern::{BodyPattern, BodyPatternError, BodySearch},
     capacity::{Capacity, MOST_CLASSES, MOST_GROUPS},
+    chunks::ChunkedVec,
     detail::Detail,
     difference::{FleetChange, difference},
     hash::mix,
@@ -84,9 +87,9 @@ pub struct Fleet {
     /// Which targets have their own series.
     pub detail: Detail,
     /// Labels of single targets.
-    pub labels: Vec<LabelSet>,
+    pub labels: ChunkedVec<LabelSet>,
     /// By target number; `None` if the number is free.
-    pub targets: Vec<Option<Target>>,
+    pub targets: ChunkedVec<Option<Target>>,
     /// By service number; `None` if the number is free.
     pub services: Vec<Option<Service>>,
     /// Finds targets by their ids.
@@ -281,7 +284,7 @@ impl Fleet {
     /// Returns all targets with their numbers.
     #[inline]
     pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &Target)> {
-        let targets = (0..).map(TargetIndex).zip(&self.targets);
+        let targets = (0..).map(TargetIndex).zip(self.targets.iter());
         targets.filter_map(|(index, target)| Some((index, target.as_ref()?)))
     }
 
@@ -308,11 +311,12 @@ impl Fleet {
     #[must_use]
     pub fn at_addresses(mut self, resolve: impl Fn(&str) -> Option<HostAddresses>) -> Self {
         self.version += 1;
-        for target in self.targets.iter_mut().flatten() {
-            let found = target.host_name().and_then(&resolve);
-            if let Some(ip) =
-                found.and_then(|found| found.of(self.classes[target.class.get()].family))
-            {
+        let moved = self.iter().filter_map(|(number, target)| {
+            let ip = resolve(target.host_name()?)?.of(self.class_of(target).family)?;
+            (target.address.map(|at| at.ip()) != Some(ip)).then_some((number, ip))
+        });
+        for (number, ip) in moved.collect::<Vec<_>>() {
+            if let Some(target) = &mut self.targets[number.get()] {
                 target.move_to(ip);
             }
         }
@@ -397,7 +401,7 @@ impl Fleet {
         Self {
             groups: vec![Group::named(name)],
             classes: vec![Class::default()],
-            targets,
+            targets: targets.into(),
             ..Self::default()
         }
     }

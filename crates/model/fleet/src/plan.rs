@@ -23,6 +23,7 @@ impl Stage {
     /// Creates the stage from one fleet to the next.
     pub fn new(old: &Fleet, new: Fleet) -> Self {
         let changes = difference(old, &new);
+        new.inherit_index(old);
         // The prober looks at parents, and must not wait for the index that is created here.
         new.parents(ClassIndex::default());
         let fleet = Arc::new(new);

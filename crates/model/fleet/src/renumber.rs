@@ -8,7 +8,7 @@ use std::{
 use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::{
-    Class, Fleet, Group, Identity, Target,
+    ChunkedVec, Class, Fleet, Group, Identity, Target,
     index::{Numbers, hash},
 };
 
@@ -38,7 +38,7 @@ pub(super) fn renumber(new: Fleet, old: &Fleet) -> Fleet {
         ..class
     });
     let class_numbers = place_classes(&mut fleet.classes, classes, old);
-    let targets = new.targets.into_iter().flatten().map(|target| Target {
+    let targets = new.targets.into_items().flatten().map(|target| Target {
         class: class_numbers[target.class.get()],
         ..target
     });
@@ -51,46 +51,48 @@ fn place_targets(
     targets: impl Iterator<Item = Target>,
     classes: &[Class],
     old: &Fleet,
-) -> Vec<Option<Target>> {
-    let mut placed = Vec::new();
-    placed.resize_with(old.targets.len(), || None);
+) -> ChunkedVec<Option<Target>> {
+    // A chunk in which no target changes stays shared with the old fleet.
+    let mut placed = old.targets.clone();
+    let mut is_kept = vec![false; placed.len()];
     let numbers = LazyCell::new(|| {
         let key = |known| hash(&old.identity(known));
         Numbers::new(old.iter().map(|(index, known)| (key(known), index.0)))
     });
-    let mut fresh = Vec::new();
+    let mut free = old.free_numbers();
     let mut next = 0;
     for target in targets {
         let who = (classes[target.class.get()].group, Identity::of(&target));
         // Most targets keep their order, so look just after the previous match first.
-        let mut near = old.targets.iter().enumerate().skip(next).take(NEAR);
+        let mut near = next..old.targets.len().min(next + NEAR);
         let is_known = |known: &Target| old.identity(known) == who;
         let number = near
-            .find(|(_, known)| known.as_ref().is_some_and(is_known))
-            .map(|(number, _)| number)
+            .find(|&number| old.targets[number].as_ref().is_some_and(is_known))
             .or_else(|| {
                 let mut alike = numbers.get(hash(&who)).map(|number| number as usize);
                 alike.find(|&number| old.targets[number].as_ref().is_some_and(is_known))
             });
-        match number {
-            Some(number) => {
+        if let Some(number) = number {
+            (is_kept[number], next) = (true, number + 1);
+            if old.targets[number].as_ref() != Some(&target) {
                 placed[number] = Some(target);
-                next = number + 1;
             }
-            None => fresh.push(target),
+        } else if let Some(number) = free.next() {
+            placed.set(number, Some(target));
         }
     }
-    let free = (0..).filter(|&number| old.targets.get(number).is_none_or(Option::is_none));
-    for (number, target) in free.zip(fresh) {
-        if placed.len() <= number {
-            placed.resize_with(number + 1, || None);
-        }
-        placed[number] = Some(target);
+    for (number, _) in old.iter().filter(|(number, _)| !is_kept[number.get()]) {
+        placed[number.get()] = None;
     }
     placed
 }
 
 impl Fleet {
+    /// Returns the numbers that new targets can take, without end.
+    pub(super) fn free_numbers(&self) -> impl Iterator<Item = usize> {
+        (0..).filter(|&number| self.targets.get(number).is_none_or(Option::is_none))
+    }
+
     /// Removes the later duplicates of a target within its group. Returns a message and the former index for each duplicate that has
     /// the same name but another endpoint.
     pub fn drop_repeated(&mut self) -> Vec<(TargetIndex, String)> {

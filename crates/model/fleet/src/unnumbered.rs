@@ -18,7 +18,7 @@ impl Fleet {
     /// Returns all targets without numbers.
     pub(super) fn into_unnumbered(mut self) -> Self {
         let targets = std::mem::take(&mut self.targets);
-        self.unnumbered(targets.into_iter().flatten())
+        self.unnumbered(targets.into_items().flatten())
     }
 
     /// Returns a fleet of these targets, with only the groups, classes and sets of labels that they need.
@@ -66,7 +66,7 @@ impl Fleet {
     pub(super) fn without_removed(&self, next: &Self) -> Self {
         let mut kept = self.clone();
         kept.version += 1;
-        for (target, next) in kept.targets.iter_mut().zip(&next.targets) {
+        for (target, next) in kept.targets.iter_mut().zip(next.targets.iter()) {
             if next.is_none() {
                 *target = None;
             }

@@ -136,7 +136,7 @@ impl Domains {
             }
         }
         let mut of_label_set = vec![Box::default()];
-        for set in &fleet.labels {
+        for set in fleet.labels.iter() {
             let domains = set.iter().filter_map(|(name, value)| {
                 let (hosts, domain) = labels.get_mut(&(&**name, &**value))?;
                 (*hosts >= LEAST_LABELLED).then(|| {

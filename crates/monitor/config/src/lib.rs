@@ -36,7 +36,7 @@ mod transmit;
 
 use std::{mem, net::IpAddr, path, sync::Arc};
 
-use heartprobe_fleet::{Class, Detail, Fleet, Group, LabelSet, Probe};
+use heartprobe_fleet::{ChunkedVec, Class, Detail, Fleet, Group, LabelSet, Probe};
 use heartprobe_incidents::IncidentSettings;
 use heartprobe_live::maintenance::MaintenanceWindows;
 pub use heartprobe_yaml::problem::{Errors, Place};
@@ -94,7 +94,7 @@ pub struct Config {
     /// Each group under each of its policies.
     pub classes: Vec<Class>,
     /// The labels that targets have of their own.
-    pub labels: Vec<LabelSet>,
+    pub labels: ChunkedVec<LabelSet>,
     /// Which targets have series of their own; `None`: chosen by the number of targets.
     pub detail: Option<Detail>,
     /// In the order of the file, networks as single hosts.

@@ -231,7 +231,9 @@ impl World {
     /// Gives every target another number.
     pub fn reload(&mut self) {
         let mut fleet = Fleet::clone(&self.hosts.fleet);
-        fleet.targets.rotate_right(7);
+        let mut targets: Vec<_> = fleet.targets.iter().cloned().collect();
+        targets.rotate_right(7);
+        fleet.targets = targets.into();
         self.hosts.shift = (self.hosts.shift + 7) % fleet.targets.len() as u32;
         self.hosts.fleet = Arc::new(fleet);
         self.hosts.domains = Arc::new(Domains::new(&self.hosts.fleet, |_| None));

@@ -172,7 +172,7 @@ impl RandomFleet {
         fleet.groups = (0..7)
             .map(|group| Group::named(&format!("g{group}")))
             .collect();
-        fleet.targets = vec![None; self.shift];
+        fleet.targets = vec![None; self.shift].into();
         let id = |machine: &Machine| TargetId {
             group: format!("g{}", machine.group).into(),
             target: machine.name.to_string().into(),
