@@ -147,7 +147,7 @@ pub fn file_sd(bytes: &[u8]) {
     let source = source.expect("this configuration is valid");
     for file in ["web.yml", "web.json"].map(Path::new) {
         let mut problems = Problems::new(file);
-        let listing = source.parse(file, bytes, &mut problems);
+        let listing = source.parse(file, bytes, None, &mut problems);
         assert!(
             listing.is_some() || problems.len() > 0,
             "refused without a reason"

@@ -65,8 +65,8 @@ impl Capacity {
     /// Checks that a fleet fits, including the slots of recently removed targets, which cannot be reused yet.
     ///
     /// # Errors
-    /// If there are not.
-    pub(super) fn check(self, fleet: &Fleet) -> Result<(), Refusal> {
+    /// If it does not.
+    pub fn check(self, fleet: &Fleet) -> Result<(), Refusal> {
         for (what, count, limit, full) in [
             ("targets", fleet.targets.len(), self.targets, NUMBERS),
             ("services", fleet.services.len(), self.services, NUMBERS),

@@ -19,6 +19,7 @@ pub mod literal;
 pub mod matchers;
 mod parents;
 mod part;
+mod patch;
 pub mod pattern;
 mod plan;
 mod probe;
@@ -65,6 +66,7 @@ pub use self::{
     labels::{LabelSet, LabelSets},
     parents::is_own_parent,
     part::{GroupDigest, Part},
+    patch::{FleetPatch, PatchLimits},
     plan::{Stage, plan},
     probe::Probe,
     search::TargetSearch,
@@ -98,6 +100,8 @@ pub struct Fleet {
     pub part: Option<Arc<Part>>,
     /// The lists whose targets are missing in it.
     pub unread: Arc<[UnreadList]>,
+    /// Decides whether the next fleet can be a patch of this one.
+    pub patch_limits: PatchLimits,
 }
 
 /// Targets that share labels and a histogram.

@@ -2,7 +2,7 @@
 
 use std::{
     cell::LazyCell,
-    collections::{HashMap, HashSet},
+    collections::{BTreeSet, HashMap, HashSet},
 };
 
 use probe_common::index::{ClassIndex, TargetIndex};
@@ -30,6 +30,7 @@ pub(super) fn renumber(new: Fleet, old: &Fleet) -> Fleet {
         labels: new.labels,
         part: new.part,
         unread: new.unread,
+        patch_limits: new.patch_limits,
         ..Fleet::default()
     };
     let group_numbers = place_groups(&mut fleet.groups, new.groups, old);
@@ -122,9 +123,11 @@ impl Fleet {
                 problems.push((index, what));
             }
         }
-        for index in repeated {
-            self.targets[index.get()] = None;
-        }
+        let dropped = repeated
+            .iter()
+            .filter_map(|index| self.targets[index.get()].take());
+        let hashes: BTreeSet<_> = dropped.map(|target| hash(&Identity::of(&target))).collect();
+        self.patch_limits.repeated = hashes.into_iter().collect();
         problems
     }
 

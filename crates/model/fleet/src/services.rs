@@ -124,9 +124,10 @@ impl Fleet {
 
     /// Collects configured and adopted services, each name once for each target, and gives them the numbers that they have in
     /// `old`. Numbers that only `old` uses stay free until the next time.
-    fn place_services(&mut self, old: &Self, adopted: &[Adopted]) {
+    pub(super) fn place_services(&mut self, old: &Self, adopted: &[Adopted]) {
         let mut services = Vec::new();
-        for (target, at) in self.iter() {
+        let has_any = self.classes.iter().any(|class| !class.services.is_empty());
+        for (target, at) in self.iter().take_while(|_| has_any) {
             let class = self.class_of(at);
             if class.services.is_empty() {
                 continue;

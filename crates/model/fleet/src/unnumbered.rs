@@ -18,7 +18,9 @@ impl Fleet {
     /// Returns all targets without numbers.
     pub(super) fn into_unnumbered(mut self) -> Self {
         let targets = std::mem::take(&mut self.targets);
-        self.unnumbered(targets.into_items().flatten())
+        let mut fleet = self.unnumbered(targets.into_items().flatten());
+        fleet.patch_limits = self.patch_limits;
+        fleet
     }
 
     /// Returns a fleet of these targets, with only the groups, classes and sets of labels that they need.

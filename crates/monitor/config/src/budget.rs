@@ -1,5 +1,6 @@
 //! The limits on the size of a fleet. They are checked before networks and services are expanded, so that no file uses up the memory.
 
+use heartprobe_fleet::shares::TargetShare;
 use heartprobe_os::memory;
 
 /// The maximum number of targets per monitor.
@@ -31,6 +32,20 @@ impl Budget {
             services: 0,
             memory: memory::available().unwrap_or(u64::MAX),
         }
+    }
+
+    /// Returns a budget for the whole fleet of a monitor with this shard, if it has one.
+    pub(super) fn of_shard(share: Option<&TargetShare>) -> Self {
+        let mut budget = Self::new();
+        if let Some(by) = share.and_then(|share| share.by.last()) {
+            budget.share(by.weights(), by.observers.into());
+        }
+        budget
+    }
+
+    /// Returns the targets and the services that were counted.
+    pub(super) const fn used(&self) -> (usize, usize) {
+        (self.targets, self.services)
     }
 
     /// Sets the limit for a sharded fleet, so that no monitor exceeds its own limit even when only a majority of the monitors is

@@ -20,6 +20,7 @@ mod listing;
 mod maintenance;
 mod overrides;
 mod parents;
+mod patch;
 pub mod relabel;
 pub mod section;
 pub mod selectors;
@@ -55,6 +56,7 @@ pub use self::{
     cluster::ClusterConfig,
     listed::{ReadList, add_listed},
     listing::Listing,
+    patch::patch_listed,
     services::Beats,
     source::{TargetLists, TargetSource},
     target::{ConfiguredTarget, TargetHost},

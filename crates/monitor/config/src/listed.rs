@@ -6,12 +6,13 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_fleet::{Detail, Fleet, LabelSets, Origin, Target, shares::TargetShare};
+use heartprobe_fleet::{Class, Detail, Fleet, LabelSets, Origin, Target, shares::TargetShare};
 use heartprobe_values::egress::HostAddresses;
 use heartprobe_yaml::problem::{Errors, Problems};
 
 use super::{
-    Config, ConfiguredTarget, TargetLists, TargetSource, listing::Listing, table::TargetTable,
+    Config, ConfiguredTarget, TargetLists, TargetSource, budget::Budget, listing::Listing,
+    table::TargetTable,
 };
 
 /// A list with its targets.
@@ -44,9 +45,7 @@ pub fn add_listed(
         return Ok(BTreeMap::new());
     }
     let mut table = TargetTable::new();
-    if let Some(by) = share.and_then(|share| share.by.last()) {
-        table.budget.share(by.weights(), by.observers.into());
-    }
+    table.budget = Budget::of_shard(share);
     table.classes = std::mem::take(&mut fleet.classes);
     table.labels = LabelSets::from(std::mem::take(&mut fleet.labels));
     let services = fleet.targets.iter().flatten();
@@ -66,26 +65,37 @@ pub fn add_listed(
         if problems.len() > 0 {
             return Err(problems.into_errors());
         }
-        let targets = table.targets.drain(..).map(|wanted| {
-            let family = table.classes[wanted.class.get()].family;
-            Target {
-                origin: Origin::Listed,
-                ..wanted.into_target(|name| resolve(name)?.of(family))
-            }
-        });
+        let targets = table.targets.drain(..);
+        let targets = targets.map(|target| into_listed(target, &table.classes, &resolve));
         fleet.targets.extend(targets.map(Some));
     }
     fleet.classes = table.classes;
     fleet.labels = table.labels.into_sets();
     let problems = drop_repeated(fleet, &starts);
-    // It does not change back when the fleet shrinks a little: that would end and begin series of all targets.
-    let suits = Detail::of(fleet.len());
-    fleet.detail = detail.unwrap_or(if fleet.detail == Detail::All {
-        suits
-    } else {
-        fleet.detail
-    });
+    settle_detail(fleet, detail);
     Ok(problems)
+}
+
+/// Converts a target of a list, with the current address of its name.
+pub(super) fn into_listed(
+    target: ConfiguredTarget,
+    classes: &[Class],
+    resolve: &impl Fn(&str) -> Option<HostAddresses>,
+) -> Target {
+    let family = classes[target.class.get()].family;
+    Target {
+        origin: Origin::Listed,
+        ..target.into_target(|name| resolve(name)?.of(family))
+    }
+}
+
+/// Sets the `configured` detail, or else the one for the fleet's size. That does not change back
+/// when the fleet shrinks, because the series of all targets would end and begin.
+pub(super) fn settle_detail(fleet: &mut Fleet, configured: Option<Detail>) {
+    fleet.detail = configured.unwrap_or_else(|| match fleet.detail {
+        Detail::All => Detail::of(fleet.len()),
+        reduced => reduced,
+    });
 }
 
 /// Removes targets that their group already has. `lists` are the files, each with the index of its first target. Returns what is

@@ -1,7 +1,11 @@
 //! The targets that a file lists, before it is known how they are probed.
 
-use std::{ops::RangeInclusive, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    borrow::Cow, hash::BuildHasher as _, iter, ops::RangeInclusive, path::PathBuf, sync::Arc,
+    time::Duration,
+};
 
+use foldhash::HashMap;
 use heartprobe_fleet::LabelSet;
 use heartprobe_yaml::problem::Place;
 
@@ -13,11 +17,16 @@ pub(super) const REFRESHES: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_hours(24);
 
 /// What one file lists.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Listing {
     /// The file.
     pub file: PathBuf,
-    pub(super) sets: Vec<ListedSet>,
+    /// The labels of each run of targets, and its length.
+    runs: Vec<(LabelSet, usize)>,
+    /// Each target as a [`PackedTarget`]. Listings stay in memory, to be compared with the next.
+    packed: Vec<u8>,
+    /// How many targets and services count against the limits of the monitor.
+    pub(super) size: (usize, usize),
     /// Its invalid entries.
     pub skipped: Skipped,
 }
@@ -43,25 +52,120 @@ impl Skipped {
 impl Listing {
     /// Returns how many targets it lists, with a network as one.
     pub fn count(&self) -> usize {
-        self.sets.iter().map(|set| set.targets.len()).sum()
+        self.runs.iter().map(|(_, length)| length).sum()
+    }
+
+    pub(super) fn push(&mut self, target: &ListedTarget<'_>, labels: LabelSet) {
+        match self.runs.last_mut() {
+            Some((last, length)) if is_same_set(last, &labels) => *length += 1,
+            _ => self.runs.push((labels, 1)),
+        }
+        let packed: PackedTarget<'_> = (target.texts(), target.place.line, target.place.column);
+        self.packed = postcard::to_extend(&packed, std::mem::take(&mut self.packed))
+            .expect("a vector takes any text and number");
+    }
+
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.runs.shrink_to_fit();
+        self.packed.shrink_to_fit();
+    }
+
+    pub(super) fn label_sets(&self) -> impl Iterator<Item = &LabelSet> {
+        self.runs.iter().map(|(labels, _)| labels)
+    }
+
+    /// Returns the targets in order.
+    pub(super) fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
+        self.packed_entries().map(unpack)
+    }
+
+    fn packed_entries(&self) -> impl Iterator<Item = (PackedTarget<'_>, &LabelSet)> {
+        let mut rest = &*self.packed;
+        let targets = iter::from_fn(move || {
+            let target;
+            (target, rest) = postcard::take_from_bytes(rest).ok()?;
+            Some(target)
+        });
+        let runs = self.runs.iter();
+        targets.zip(runs.flat_map(|(labels, length)| iter::repeat_n(labels, *length)))
+    }
+
+    /// Returns the entries that were removed since an `older` version, and those that were added.
+    /// All other entries have kept their order, which decides between duplicates.
+    pub(super) fn difference<'a>(&'a self, older: &'a Self) -> [Vec<Entry<'a>>; 2] {
+        // A wrong position only makes the difference larger, so a hash of the texts will do.
+        let hasher = foldhash::fast::RandomState::default();
+        let mut positions = HashMap::with_capacity_and_hasher(older.count(), hasher.clone());
+        let key = |target: &PackedTarget<'_>| hasher.hash_one(target.0);
+        positions.extend(
+            older
+                .packed_entries()
+                .map(|(target, _)| key(&target))
+                .zip(0..),
+        );
+        let mut old = older.packed_entries().enumerate().peekable();
+        let (mut removed, mut added) = (Vec::new(), Vec::new());
+        for (target, labels) in self.packed_entries() {
+            if old.peek().is_some_and(|(_, (next, _))| next.0 != target.0)
+                && let Some(&position) = positions.get(&key(&target))
+            {
+                while let Some((_, skipped)) = old.next_if(|&(at, _)| at < position) {
+                    removed.push(unpack(skipped));
+                }
+            }
+            let same =
+                old.next_if(|(_, (next, set))| next.0 == target.0 && is_same_set(set, labels));
+            if same.is_none() {
+                added.push(unpack((target, labels)));
+            }
+        }
+        removed.extend(old.map(|(_, entry)| unpack(entry)));
+        [removed, added]
     }
 }
 
-/// Targets that have the same labels.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct ListedSet {
-    pub(super) labels: LabelSet,
-    pub(super) targets: Vec<ListedTarget>,
+fn is_same_set(one: &LabelSet, other: &LabelSet) -> bool {
+    Arc::ptr_eq(one, other) || one == other
+}
+
+/// A target with its own labels.
+pub(super) type Entry<'a> = (ListedTarget<'a>, &'a LabelSet);
+
+/// The address, the name and the virtual host of a target.
+type Texts<'a> = (&'a str, Option<&'a str>, Option<&'a str>);
+
+/// A target with its line and column, as postcard stores it.
+type PackedTarget<'a> = (Texts<'a>, u32, u32);
+
+fn unpack<'a>((target, labels): (PackedTarget<'a>, &'a LabelSet)) -> Entry<'a> {
+    let ((text, name, virtual_host), line, column) = target;
+    let target = ListedTarget {
+        text: text.into(),
+        place: Place { line, column },
+        name: name.map(Into::into),
+        virtual_host: virtual_host.map(Into::into),
+    };
+    (target, labels)
 }
 
 /// A target, or a network of them.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct ListedTarget {
+#[derive(Debug)]
+pub(super) struct ListedTarget<'a> {
     /// An address, a name or a network, with or without a port.
-    pub(super) text: Box<str>,
+    pub(super) text: Cow<'a, str>,
     pub(super) place: Place,
     /// A name of its own.
-    pub(super) name: Option<Box<str>>,
+    pub(super) name: Option<Cow<'a, str>>,
     /// A `Host` of its own.
-    pub(super) virtual_host: Option<Arc<str>>,
+    pub(super) virtual_host: Option<Cow<'a, str>>,
+}
+
+impl ListedTarget<'_> {
+    fn texts(&self) -> Texts<'_> {
+        (
+            &self.text,
+            self.name.as_deref(),
+            self.virtual_host.as_deref(),
+        )
+    }
 }

@@ -125,9 +125,19 @@ impl TargetSource {
     /// # Errors
     /// If it cannot be parsed, exceeds a limit, or has only invalid targets: a line for each problem.
     pub fn read(&self, file: &path::Path, text: &anyhow::Result<Bytes>) -> Result<Listing, Errors> {
+        self.read_again(file, text, None)
+    }
+
+    /// Works like [`Self::read`], and shares memory with the `previous` version of the list.
+    pub fn read_again(
+        &self,
+        file: &path::Path,
+        text: &anyhow::Result<Bytes>,
+        previous: Option<&Listing>,
+    ) -> Result<Listing, Errors> {
         let mut problems = Problems::new(file);
         let listing = match text {
-            Ok(text) => self.parse(file, text, &mut problems),
+            Ok(text) => self.parse(file, text, previous, &mut problems),
             Err(error) => {
                 let what = format!("cannot read the targets: {error:#}");
                 problems.add(Place::default(), Path::Top, what);
@@ -142,6 +152,7 @@ impl TargetSource {
         &self,
         file: &path::Path,
         text: &[u8],
+        previous: Option<&Listing>,
         problems: &mut Problems,
     ) -> Option<Listing> {
         let ending = file.extension().unwrap_or_default();
@@ -156,7 +167,7 @@ impl TargetSource {
             TargetLists::Dns(list) => ("__meta_dns_name", list.name.to_string()),
         };
         let mut table = TargetTable::new();
-        let mut reader = ListReader::new(file, origin, table.targets_of(0, &self.rules));
+        let mut reader = ListReader::new(file, origin, table.targets_of(0, &self.rules), previous);
         yaml::parse_list(text, format, problems, &mut |item| reader.read_item(item));
         reader.finish(problems)
     }

@@ -1,7 +1,6 @@
 //! The targets of all groups, with the classes and label sets that they refer to.
 
-use std::collections::HashMap;
-
+use foldhash::HashMap;
 use heartprobe_fleet::{Class, LabelSets};
 
 use super::{
@@ -42,7 +41,7 @@ impl TargetTable {
             labels: &mut self.labels,
             all: &mut self.targets,
             budget: &mut self.budget,
-            known: HashMap::new(),
+            known: HashMap::default(),
         }
     }
 }

@@ -1,11 +1,8 @@
 //! The targets of a group, networks as single hosts, each with the class that its settings make.
 
-use std::{
-    collections::{HashMap, hash_map::Entry},
-    path::PathBuf,
-    sync::Arc,
-};
+use std::{collections::hash_map::Entry, path::PathBuf, sync::Arc};
 
+use foldhash::HashMap;
 use heartprobe_fleet::{
     Class, HttpQuery, LabelSet, LabelSets, MOST_CLASSES, Probe, TargetId, relabel::RelabelRule,
 };
@@ -155,14 +152,12 @@ impl Targets<'_> {
 
     /// Adds what a file lists.
     pub(super) fn add_listing(&mut self, listing: &Listing, problems: &Problems) {
-        for set in &listing.sets {
-            for target in &set.targets {
-                match self.add_listed(target, set.labels.clone()) {
-                    Ok(()) => {}
-                    Err(ItemError::Wrong(what)) => problems.add(target.place, Path::Top, what),
-                    Err(ItemError::TooMany(what)) => {
-                        return problems.add(target.place, Path::Top, what);
-                    }
+        for (target, labels) in listing.entries() {
+            match self.add_listed(&target, labels.clone()) {
+                Ok(()) => {}
+                Err(ItemError::Wrong(what)) => problems.add(target.place, Path::Top, what),
+                Err(ItemError::TooMany(what)) => {
+                    return problems.add(target.place, Path::Top, what);
                 }
             }
         }
@@ -171,7 +166,7 @@ impl Targets<'_> {
     /// Adds one target of a list.
     pub(super) fn add_listed(
         &mut self,
-        target: &ListedTarget,
+        target: &ListedTarget<'_>,
         labels: LabelSet,
     ) -> Result<(), ItemError> {
         let item = Item {
@@ -338,7 +333,7 @@ impl Targets<'_> {
                     port,
                     http: settings.http(),
                     parents: settings.parents().to_vec(),
-                    numbers: HashMap::new(),
+                    numbers: HashMap::default(),
                 }
             }),
         };

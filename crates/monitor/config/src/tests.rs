@@ -4,6 +4,7 @@ mod encodings;
 mod files;
 mod lists;
 mod mappings;
+mod patches;
 mod probes;
 mod secrets;
 mod settings;

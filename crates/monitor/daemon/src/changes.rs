@@ -15,10 +15,16 @@ use super::{
 
 /// The next changes to plan. They wait here while a plan is made.
 #[derive(Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "any of them can be due together"
+)]
 pub(super) struct Due {
     /// Names have other addresses.
     pub(super) names: bool,
-    /// Services were adopted, or files list other targets.
+    /// Discovered lists have changed.
+    pub(super) lists: bool,
+    /// The fleet must be rebuilt from all sources, as when services were adopted.
     pub(super) sources: bool,
     /// This monitor's shard has changed.
     pub(super) share: bool,
@@ -89,12 +95,21 @@ impl Daemon {
         } else if let Some(part) = &self.fleet.part
             && due.share
             && !due.sources
+            && !due.lists
             && !due.names
         {
             let adopted = self.adoption.services().to_vec();
             let desired = DesiredFleet::PartOf(part.whole.clone(), adopted);
             (ChangeReason::Share, desired)
-        } else if due.sources || due.share {
+        } else if due.lists && !due.sources && !due.share && self.can_patch() {
+            listed = self.discovery.newest(&self.fleet, None);
+            (
+                ChangeReason::Sources,
+                DesiredFleet::Relisted {
+                    has_moved: due.names,
+                },
+            )
+        } else if due.sources || due.lists || due.share {
             listed = self.discovery.newest(&self.fleet, None);
             (
                 if due.share {
@@ -123,6 +138,11 @@ impl Daemon {
         self.planner.begin(inputs, desired);
     }
 
+    /// Only a rebuild finds the hosts of adopted services, and the problems that lists still have.
+    fn can_patch(&self) -> bool {
+        self.adoption.services().is_empty() && !self.discovery.has_problems()
+    }
+
     /// Takes a finished plan. A refused one changes nothing.
     pub(super) fn finish_plan(&mut self, planned: PlanResult) {
         let Progress::Planning(cause) = mem::take(&mut self.progress) else {
@@ -142,7 +162,8 @@ impl Daemon {
             }
             (Err(refusal), ChangeReason::Config(settings)) => {
                 self.reloaded(Err(refusal), settings.answer);
-                // Targets that were to move with it have not.
+                // The other changes of this plan are still due.
+                self.due.sources = true;
                 self.due.share = self.fleet.part.is_some();
             }
             (Err(refusal), ChangeReason::Share) => {

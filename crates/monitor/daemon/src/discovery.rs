@@ -64,6 +64,11 @@ impl Discovery {
         Arc::new(self.files.listed(sources, fleet, &self.listed))
     }
 
+    /// Returns whether the last plan left out targets of a list.
+    pub(super) fn has_problems(&self) -> bool {
+        !self.list_problems.is_empty()
+    }
+
     /// Reports the lists with targets that are not probed. Each problem is logged once.
     pub(super) fn report_lists(&mut self, problems: ListProblems) {
         let said: BTreeSet<String> = problems.values().cloned().collect();

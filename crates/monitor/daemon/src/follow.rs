@@ -57,7 +57,7 @@ impl Daemon {
                 Some(check) = link_checks.recv() => self.router.use_link_check(&mut self.monitor, &check),
                 routes = self.router.hops.ready() => self.use_routes(routes?).await?,
                 Ok(()) = self.names.changed() => self.due.names = true,
-                Ok(()) = self.discovery.files.changed() => self.due.sources = true,
+                Ok(()) = self.discovery.files.changed() => self.due.lists = true,
                 Ok(()) = self.share.changed() => self.due.share = true,
                 plan = self.planner.ready() => self.finish_plan(plan?),
                 () = self.monitor.live.observed.probers.until_settled(version), if awaits_fleet => self.settled(),

@@ -1,12 +1,9 @@
 //! Reads the items of a list of targets. Lists are written by other programs from what people type into an inventory, so an
 //! invalid target or label is skipped, and the rest is used.
 
-use std::{
-    collections::{HashMap, HashSet},
-    path,
-    sync::Arc,
-};
+use std::{path, sync::Arc};
 
+use foldhash::{HashMap, HashSet};
 use heartprobe_fleet::{
     LabelSet,
     relabel::{Labels, try_relabel},
@@ -20,7 +17,7 @@ use heartprobe_yaml::{
 use crate::{
     TargetHost,
     labels::{self, check_name, has_label, one_line, unreserved},
-    listing::{ListedSet, ListedTarget, Listing, Skipped},
+    listing::{ListedTarget, Listing, Skipped},
     targets::{ItemError, Targets},
 };
 
@@ -45,7 +42,7 @@ struct NamedTarget {
     text: Box<str>,
     host: TargetHost,
     port: u16,
-    virtual_host: Option<Arc<str>>,
+    virtual_host: Option<Box<str>>,
 }
 
 /// Makes a listing from one item after the other.
@@ -56,7 +53,9 @@ pub struct ListReader<'a> {
     /// Tries each target with the settings of its group.
     trial: Targets<'a>,
     items: usize,
-    sets: Vec<ListedSet>,
+    listing: Listing,
+    /// The sets of labels so far, and those of the list's previous version, which the fleet holds.
+    sets: HashSet<LabelSet>,
     /// The names and values of labels, each stored once.
     texts: HashSet<Arc<str>>,
     /// The names that relabel rules have given.
@@ -69,15 +68,25 @@ pub struct ListReader<'a> {
 }
 
 impl<'a> ListReader<'a> {
-    pub fn new(file: &'a path::Path, origin: (&'static str, String), trial: Targets<'a>) -> Self {
+    pub fn new(
+        file: &'a path::Path,
+        origin: (&'static str, String),
+        trial: Targets<'a>,
+        previous: Option<&Listing>,
+    ) -> Self {
         Self {
             file,
             origin,
             trial,
             items: 0,
-            sets: Vec::new(),
-            texts: HashSet::new(),
-            names: HashMap::new(),
+            listing: Listing::default(),
+            sets: previous
+                .iter()
+                .flat_map(|old| old.label_sets())
+                .cloned()
+                .collect(),
+            texts: HashSet::default(),
+            names: HashMap::default(),
             has_valid_target: false,
             skipped: Problems::new(file),
             refusal: None,
@@ -95,7 +104,6 @@ impl<'a> ListReader<'a> {
         let virtual_host = labels
             .iter()
             .find(|label| label.name == VIRTUAL_HOST && !label.value.is_empty());
-        let virtual_host = virtual_host.map(|label| self.intern(label.value));
         for (index, node) in targets.iter().enumerate() {
             if self.refusal.is_some() {
                 return;
@@ -108,14 +116,14 @@ impl<'a> ListReader<'a> {
                 text: text.trim().into(),
                 place: node.place,
                 name: None,
-                virtual_host: virtual_host.clone(),
+                virtual_host: virtual_host.map(|label| label.value.into()),
             };
             let labelled = match &shared {
                 Some(shared) => Some((target, shared.clone())),
                 None => self.relabel(target, &labels, &path, &labels_path),
             };
             if let Some((target, labels)) = labelled {
-                self.add(target, labels, &path);
+                self.add(&target, labels, &path);
             }
         }
     }
@@ -133,25 +141,24 @@ impl<'a> ListReader<'a> {
             *problems = self.skipped;
             return None;
         }
-        self.sets.shrink_to_fit();
-        Some(Listing {
-            file: self.file.to_owned(),
-            sets: self.sets,
-            skipped: Skipped {
-                count: self.skipped.len(),
-                reasons: self.skipped.into_errors().0,
-            },
-        })
+        self.listing.shrink_to_fit();
+        self.file.clone_into(&mut self.listing.file);
+        self.listing.size = self.trial.budget.used();
+        self.listing.skipped = Skipped {
+            count: self.skipped.len(),
+            reasons: self.skipped.into_errors().0,
+        };
+        Some(self.listing)
     }
 
     /// Applies the rules of the group. Returns the target with its labels, unless it is dropped or invalid.
     fn relabel(
         &mut self,
-        target: ListedTarget,
+        target: ListedTarget<'_>,
         labels: &[Label<'_>],
         path: &Path<'_>,
         labels_path: &Path<'_>,
-    ) -> Option<(ListedTarget, LabelSet)> {
+    ) -> Option<(ListedTarget<'static>, LabelSet)> {
         let place = target.place;
         let labels = labels
             .iter()
@@ -181,13 +188,13 @@ impl<'a> ListReader<'a> {
             return None;
         };
         let target = ListedTarget {
-            text: address.trim().into(),
+            text: address.trim().to_owned().into(),
             place,
-            name: (!name.is_empty()).then(|| name.into()),
+            name: (!name.is_empty()).then(|| name.into_owned().into()),
             virtual_host: labels
                 .get(VIRTUAL_HOST)
                 .filter(|host| !host.is_empty())
-                .map(|host| self.intern(host)),
+                .map(|host| host.clone().into()),
         };
         let labels = labels
             .iter()
@@ -219,7 +226,12 @@ impl<'a> ListReader<'a> {
                 Err(what) => self.skipped.add(label.place, path.key(label.name), what),
             }
         }
-        set.into()
+        if let Some(known) = self.sets.get(&*set) {
+            return known.clone();
+        }
+        let set = LabelSet::from(set);
+        self.sets.insert(set.clone());
+        set
     }
 
     fn intern(&mut self, text: &str) -> Arc<str> {
@@ -232,8 +244,8 @@ impl<'a> ListReader<'a> {
     }
 
     /// Adds a target if it can be probed.
-    fn add(&mut self, target: ListedTarget, labels: LabelSet, path: &Path<'_>) {
-        match self.check(&target, &labels) {
+    fn add(&mut self, target: &ListedTarget<'_>, labels: LabelSet, path: &Path<'_>) {
+        match self.check(target, &labels) {
             Ok(()) => self.has_valid_target = true,
             Err(ItemError::Wrong(what)) => return self.skipped.add(target.place, path, what),
             Err(ItemError::TooMany(what)) => {
@@ -241,16 +253,10 @@ impl<'a> ListReader<'a> {
                 return;
             }
         }
-        match self.sets.last_mut() {
-            Some(set) if set.labels == labels => set.targets.push(target),
-            _ => self.sets.push(ListedSet {
-                labels,
-                targets: vec![target],
-            }),
-        }
+        self.listing.push(target, labels);
     }
 
-    fn check(&mut self, target: &ListedTarget, labels: &LabelSet) -> Result<(), ItemError> {
+    fn check(&mut self, target: &ListedTarget<'_>, labels: &LabelSet) -> Result<(), ItemError> {
         self.trial.all.clear();
         // Numbering the labels of a large list takes time, and only overrides can make them invalid.
         let labels = self
@@ -265,12 +271,16 @@ impl<'a> ListReader<'a> {
         };
         let name = tried.name.unwrap_or_default();
         let is_request = self.trial.classes[tried.class.get()].http.is_some();
-        let virtual_host = target.virtual_host.clone().filter(|_| is_request);
+        let virtual_host = target
+            .virtual_host
+            .as_deref()
+            .filter(|_| is_request)
+            .map(Box::from);
         let first = self
             .names
             .entry(name.clone())
             .or_insert_with(|| NamedTarget {
-                text: target.text.clone(),
+                text: (*target.text).into(),
                 host: tried.host.clone(),
                 port: tried.port,
                 virtual_host: virtual_host.clone(),

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use anyhow::Context as _;
-use heartprobe_config::{Config, Listing, TargetSource, add_listed};
+use heartprobe_config::{Config, Listing, TargetSource, add_listed, patch_listed};
 use heartprobe_fleet::{Adopted, Capacity, Detail, Fleet, Stage, TargetId, UnreadList, plan};
 use heartprobe_kernel::Pages;
 use heartprobe_metrics::{ListId, ListProblems};
@@ -40,6 +40,11 @@ pub enum DesiredFleet {
     PartOf(Arc<Fleet>, Vec<Adopted>),
     /// What is configured now, what files list, and these services.
     Current(Vec<Adopted>),
+    /// Like [`Self::Current`], if no service is adopted and only lists have changed.
+    Relisted {
+        /// Whether names have other addresses too.
+        has_moved: bool,
+    },
     /// Like [`Self::Current`], but from a new configuration.
     Configured(Box<Config>, Vec<Adopted>),
 }
@@ -86,6 +91,10 @@ impl PlanInputs {
                 Ok(Plan::new(vec![Stage::new(&self.current, fleet)]))
             }
             DesiredFleet::PartOf(whole, adopted) => Ok(Plan::new(self.take_part(whole, adopted)?)),
+            DesiredFleet::Relisted { has_moved } => match self.patch(has_moved) {
+                Some(plan) => Ok(plan),
+                None => self.plan(DesiredFleet::Current(Vec::new())),
+            },
             DesiredFleet::Current(adopted) => {
                 let fleet = self.current.whole().configured().at_addresses(resolve);
                 self.plan_with_lists(fleet, &self.listed_before, &adopted)
@@ -96,6 +105,28 @@ impl PlanInputs {
                 self.plan_with_lists(fleet, &Arc::new(before), &adopted)
             }
         }
+    }
+
+    /// Plans for the changed entries of the lists alone; `None` if the fleet must be rebuilt.
+    fn patch(&self, has_moved: bool) -> Option<Plan> {
+        let lists = [&*self.listed_before.lists, &self.listed.lists];
+        let (whole, share) = (self.current.whole(), self.share.as_deref());
+        let resolve = |name: &str| self.names.both(name);
+        let mut fleet = patch_listed(whole, lists, self.detail, share, resolve)?;
+        if has_moved {
+            fleet = fleet.at_addresses(resolve);
+        }
+        fleet.unread = self.listed.unread.clone();
+        let stages = if share.is_some() {
+            self.take_part(Arc::new(fleet), Vec::new()).ok()?
+        } else {
+            self.capacity.check(&fleet).ok()?;
+            vec![Stage::new(&self.current, fleet)]
+        };
+        Some(Plan {
+            listed: Some(self.listed.clone()),
+            ..Plan::new(stages)
+        })
     }
 
     /// Plans for what is configured and adopted, with what files list now. Lists that have become too large are no reason to refuse

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -21,6 +21,7 @@ use heartprobe_os::{
     supervisor, threads,
 };
 use hyper::body::Bytes;
+use ring::digest::{Digest, SHA256, digest};
 use tokio::sync::watch;
 
 use super::{Listings, ReadProgress, SourceState, lock};
@@ -53,6 +54,8 @@ pub(super) struct FileState {
     stamp: Option<FileStamp>,
     /// The last valid content.
     listing: Option<Arc<Listing>>,
+    /// The hash of the text of `listing`, and the source whose rules have read it.
+    parsed: Option<(Digest, Arc<TargetSource>)>,
     /// The last error that was logged.
     logged_error: Option<String>,
     /// What was logged of its invalid entries.
@@ -142,7 +145,7 @@ impl Reader {
     }
 
     /// Reads the files that have changed, or all, and delivers what they list.
-    fn read(&mut self, wanted: &TargetSource, all: bool) {
+    fn read(&mut self, wanted: &Arc<TargetSource>, all: bool) {
         let files = match wanted.files() {
             Ok(files) => files,
             Err(error) => {
@@ -197,7 +200,7 @@ impl Reader {
     /// Reads the files that have changed, or all. Returns the texts that list something new.
     fn read_files(
         &mut self,
-        wanted: &TargetSource,
+        wanted: &Arc<TargetSource>,
         files: &[PathBuf],
         all: bool,
     ) -> Vec<(PathBuf, Bytes)> {
@@ -213,19 +216,20 @@ impl Reader {
             }
             known.stamp = stamp;
             let mut text = wanted.text(file);
-            let mut listing = wanted.read(file, &text);
+            let mut listing = known.parse(wanted, file, &text);
             let is_flawless = listing.as_ref().is_ok_and(|read| read.skipped.count == 0);
             if !is_flawless && stamp.is_none() && !wanted.is_remote() {
                 // It may be half written.
                 thread::sleep(DEBOUNCE);
                 text = wanted.text(file);
-                listing = wanted.read(file, &text);
+                listing = known.parse(wanted, file, &text);
             }
-            let listing = listing.map_err(|errors| errors.to_string());
             let error = listing.as_ref().err().cloned();
             if listing.is_err() && known.listing.is_none() {
                 known.listing = self.saved.read(wanted, file).map(Arc::new);
             }
+            let valid = text.as_ref().ok().filter(|_| listing.is_ok());
+            known.parsed = valid.map(|text| (digest(&SHA256, text), wanted.clone()));
             let is_new = known.take(listing);
             if let Some(Listing { skipped, .. }) = known.listing.as_deref() {
                 metrics.set_skipped(group, file, skipped.count, &skipped.reasons);
@@ -240,8 +244,25 @@ impl Reader {
 }
 
 impl FileState {
+    /// Parses a text, unless the same rules have parsed the same text the last time.
+    fn parse(
+        &self,
+        source: &Arc<TargetSource>,
+        file: &Path,
+        text: &anyhow::Result<Bytes>,
+    ) -> Result<Arc<Listing>, String> {
+        if let (Some((hash, by)), Some(listing), Ok(text)) = (&self.parsed, &self.listing, text)
+            && Arc::ptr_eq(by, source)
+            && hash.as_ref() == digest(&SHA256, text).as_ref()
+        {
+            return Ok(listing.clone());
+        }
+        let listing = source.read_again(file, text, self.listing.as_deref());
+        listing.map(Arc::new).map_err(|errors| errors.to_string())
+    }
+
     /// Stores the result of a read, and returns whether the targets have changed. An error keeps the previous targets.
-    fn take(&mut self, read: Result<Listing, String>) -> bool {
+    fn take(&mut self, read: Result<Arc<Listing>, String>) -> bool {
         match read {
             Ok(listing) => {
                 if self.logged_error.take().is_some() {
@@ -252,9 +273,9 @@ impl FileState {
                     listing.skipped.log();
                     self.skipped.clone_from(&listing.skipped.reasons);
                 }
-                let is_new = self.listing.as_deref() != Some(&listing);
+                let is_new = self.listing.as_ref() != Some(&listing);
                 if is_new {
-                    self.listing = Some(Arc::new(listing));
+                    self.listing = Some(listing);
                 }
                 return is_new;
             }

@@ -1,0 +1,127 @@
+//! Derives the next fleet from a few changed entries of discovered lists. The result equals a fleet
+//! that is built from all lists, and whatever would make that hard to ensure is left to a rebuild.
+
+use std::sync::Arc;
+
+use foldhash::HashMap;
+
+use super::{Class, Fleet, Identity, LabelSet, Target, index::hash};
+
+/// Patches never free a set of labels or a class. A rebuild does, when they have added one for
+/// this many targets.
+const TARGETS_PER_APPENDED: usize = 8;
+const MIN_APPENDED: usize = 64;
+
+/// What a patch must know about the last rebuild of a fleet.
+#[derive(Clone, Debug, Default)]
+pub struct PatchLimits {
+    /// The sorted hashes of the identities that are listed more than once in a group.
+    pub(super) repeated: Arc<[u32]>,
+    /// How many sets of labels and classes were added since.
+    pub(super) appended: usize,
+}
+
+/// The difference between two versions of the discovered lists. A changed target is both removed
+/// and added.
+#[derive(Debug)]
+pub struct FleetPatch {
+    /// The classes of the fleet, followed by new ones.
+    pub classes: Vec<Class>,
+    /// The targets that are no longer listed.
+    pub removed: Vec<Target>,
+    /// The newly listed targets, in the order of the lists, each with its own labels.
+    pub added: Vec<(Target, LabelSet)>,
+}
+
+/// What a patch does with one identity.
+#[derive(Default)]
+struct Touched {
+    is_removed: bool,
+    is_added: bool,
+    /// Its number in the old fleet.
+    number: Option<usize>,
+}
+
+impl Fleet {
+    /// Returns the next fleet, or `None` if it must be rebuilt. This one must have no adopted
+    /// services.
+    pub fn patched(&self, patch: &FleetPatch) -> Option<Self> {
+        let touched = self.find_touched(patch)?;
+        let mut next = self.clone();
+        next.version += 1;
+        next.classes.clone_from(&patch.classes);
+        for removed in touched.values().filter(|one| !one.is_added) {
+            next.targets[removed.number?] = None;
+        }
+        // A replacement usually has the labels of the host that it replaces.
+        let old = touched
+            .values()
+            .filter_map(|one| self.targets[one.number?].as_ref());
+        let old = old.filter_map(|target| Some((self.label_set(target)?, target.labels)));
+        let no_labels = LabelSet::default();
+        let mut sets: HashMap<_, _> = old.chain([(&no_labels, 0)]).collect();
+        let mut free = self.free_numbers();
+        for (target, set) in &patch.added {
+            let number = touched[&patch.identity(target)].number;
+            let number = number.or_else(|| free.next())?;
+            let labels = *sets.entry(set).or_insert_with(|| {
+                next.labels.push(set.clone());
+                next.labels.len() as u32
+            });
+            let target = Some(Target {
+                labels,
+                ..target.clone()
+            });
+            if self.targets.get(number) != Some(&target) {
+                next.targets.set(number, target);
+            }
+        }
+        let size = |fleet: &Self| fleet.labels.len() + fleet.classes.len();
+        next.patch_limits.appended += size(&next) - size(self);
+        if next.patch_limits.appended > MIN_APPENDED + next.targets.len() / TARGETS_PER_APPENDED {
+            return None;
+        }
+        next.place_services(self, &[]);
+        next.inherit_index(self);
+        Some(next)
+    }
+
+    /// Finds the targets of a patch in this fleet. Returns `None` if one of them is listed twice,
+    /// before or after the patch, because only the order of all lists says which entry counts.
+    fn find_touched<'a>(
+        &'a self,
+        patch: &'a FleetPatch,
+    ) -> Option<HashMap<(u32, Identity<'a>), Touched>> {
+        let mut touched: HashMap<_, Touched> = HashMap::default();
+        for target in &patch.removed {
+            touched
+                .entry(patch.identity(target))
+                .or_default()
+                .is_removed = true;
+        }
+        for (target, _) in &patch.added {
+            let one = touched.entry(patch.identity(target)).or_default();
+            if std::mem::replace(&mut one.is_added, true) {
+                return None;
+            }
+        }
+        // The index cannot help: it has names as they are written, and one identity has several.
+        for (number, target) in self.iter() {
+            if let Some(one) = touched.get_mut(&patch.identity(target)) {
+                one.number = Some(number.get());
+            }
+        }
+        let repeated = &self.patch_limits.repeated;
+        let are_unique = touched.iter().all(|((_, identity), one)| {
+            one.is_removed == one.number.is_some()
+                && repeated.binary_search(&hash(identity)).is_err()
+        });
+        are_unique.then_some(touched)
+    }
+}
+
+impl FleetPatch {
+    fn identity<'a>(&self, target: &'a Target) -> (u32, Identity<'a>) {
+        (self.classes[target.class.get()].group, Identity::of(target))
+    }
+}
