@@ -1,24 +1,20 @@
 //! The failure domains of a fleet: every label value, parent, network and gateway, with its number of hosts.
 
+mod indexing;
+
 use std::{
     collections::BTreeMap,
-    net::IpAddr,
     sync::{Arc, OnceLock},
 };
 
 use foldhash::{HashMap, HashMapExt as _};
 use heartprobe_fleet::{Fleet, Target};
-use ipnet::IpNet;
-use probe_common::index::{ClassIndex, TargetIndex};
+use probe_common::index::TargetIndex;
 
 use crate::IncidentScope;
 
-/// A label value with fewer hosts than this explains nothing. Leaving such values out keeps the index small if a label is unique to
-/// each host.
-const LEAST_LABELLED: u32 = 3;
-
-/// Prefix lengths of networks: IPv4 and IPv6.
-const PREFIXES: [[u8; 2]; 2] = [[24, 16], [64, 48]];
+/// A name and a value.
+type Label = (Arc<str>, Arc<str>);
 
 /// The number of a domain.
 pub(crate) type Domain = usize;
@@ -42,15 +38,18 @@ pub(crate) struct Cohort {
 }
 
 /// An index of one fleet. It has far fewer cohorts than hosts, so questions about the whole fleet read those.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Domains {
     fleet: Arc<Fleet>,
     pub(crate) all: Vec<DomainInfo>,
     pub(crate) hosts: u32,
     numbers: HashMap<IncidentScope, Domain>,
+    of_label: HashMap<Label, Domain>,
     of_class: Vec<Vec<Domain>>,
     /// The first one is empty, and stands for free indexes.
     pub(crate) cohorts: Vec<Cohort>,
+    /// Patches leave empty and duplicate cohorts behind, up to this number of all.
+    max_cohorts: usize,
     /// By target.
     cohort_of: Vec<u32>,
     of_parent: HashMap<TargetIndex, Domain>,
@@ -66,164 +65,10 @@ pub(crate) enum Extent {
     Empty,
 }
 
-/// Returns the network of an address at a level of [`PREFIXES`].
-fn network(ip: IpAddr, level: usize) -> IpNet {
-    let length = PREFIXES[usize::from(ip.is_ipv6())][level];
-    IpNet::new(ip, length).map_or(ip.into(), |network| network.trunc())
-}
-
 impl Domains {
-    /// Indexes a fleet. `gateway` returns the next hop to an address.
-    pub fn new(fleet: &Arc<Fleet>, gateway: impl Fn(IpAddr) -> Option<IpAddr>) -> Self {
-        let mut domains = Self {
-            fleet: fleet.clone(),
-            all: Vec::new(),
-            hosts: 0,
-            numbers: HashMap::new(),
-            of_class: Vec::new(),
-            cohorts: vec![Cohort::default()],
-            cohort_of: vec![0; fleet.targets.len()],
-            of_parent: HashMap::new(),
-        };
-        let of_label_set = domains.index_labels(fleet);
-        domains.index_classes(fleet);
-        domains.index_hosts(fleet, &of_label_set, &gateway);
-        for cohort in &domains.cohorts {
-            domains.hosts += cohort.hosts;
-            for &domain in &cohort.domains {
-                domains.all[domain].size += cohort.hosts;
-            }
-        }
-        domains
-    }
-
     /// Returns the fleet that it indexes.
     pub const fn fleet(&self) -> &Arc<Fleet> {
         &self.fleet
-    }
-
-    fn number(&mut self, scope: IncidentScope) -> Domain {
-        *self.numbers.entry(scope).or_insert_with_key(|scope| {
-            self.all.push(DomainInfo {
-                scope: scope.clone(),
-                size: 0,
-                parent: None,
-                overlaps: OnceLock::new(),
-            });
-            self.all.len() - 1
-        })
-    }
-
-    /// Returns the domains of each set of labels.
-    fn index_labels(&mut self, fleet: &Fleet) -> Vec<Box<[Domain]>> {
-        let mut hosts = vec![0_u32; fleet.labels.len() + 1];
-        for (_, target) in fleet.iter() {
-            hosts[target.labels as usize] += 1;
-        }
-        let mut labels: HashMap<(&str, &str), (u32, Option<Domain>)> = HashMap::new();
-        for group in &fleet.groups {
-            // Targets of other groups may have the same label as their own.
-            labels.extend(
-                group
-                    .labels
-                    .iter()
-                    .map(|(name, value)| ((&**name, &**value), (LEAST_LABELLED, None))),
-            );
-        }
-        for (set, hosts) in fleet.labels.iter().zip(&hosts[1..]) {
-            for (name, value) in set.iter() {
-                labels.entry((name, value)).or_default().0 += hosts;
-            }
-        }
-        let mut of_label_set = vec![Box::default()];
-        for set in fleet.labels.iter() {
-            let domains = set.iter().filter_map(|(name, value)| {
-                let (hosts, domain) = labels.get_mut(&(&**name, &**value))?;
-                (*hosts >= LEAST_LABELLED).then(|| {
-                    *domain.get_or_insert_with(|| self.number(IncidentScope::label(name, value)))
-                })
-            });
-            of_label_set.push(domains.collect());
-        }
-        of_label_set
-    }
-
-    fn index_classes(&mut self, fleet: &Fleet) {
-        for (number, class) in fleet.classes.iter().enumerate() {
-            let group = &fleet.groups[class.group as usize];
-            let labels = group
-                .labels
-                .iter()
-                .map(|(name, value)| IncidentScope::label(name, value));
-            let scopes = labels.chain([
-                IncidentScope::label("group", &group.name),
-                IncidentScope::Fleet,
-            ]);
-            let mut domains: Vec<_> = scopes.map(|scope| self.number(scope)).collect();
-            let mut below = vec![ClassIndex(number as u16)];
-            while let Some(class) = below.pop() {
-                for &parent in fleet.parents(class).iter().flatten() {
-                    let Some(target) = fleet.target(parent) else {
-                        continue;
-                    };
-                    let domain = self.number(IncidentScope::Parent(fleet.id_of(target)));
-                    if !domains.contains(&domain) {
-                        self.all[domain].parent = Some(parent);
-                        self.of_parent.insert(parent, domain);
-                        domains.push(domain);
-                        below.push(target.class);
-                    }
-                }
-            }
-            self.of_class.push(domains);
-        }
-    }
-
-    fn index_hosts(
-        &mut self,
-        fleet: &Fleet,
-        of_label_set: &[Box<[Domain]>],
-        gateway: &dyn Fn(IpAddr) -> Option<IpAddr>,
-    ) {
-        let (mut of_subnet, mut numbers) = (HashMap::new(), HashMap::new());
-        let (mut previous, mut cohort) = (None, 0);
-        for (host, target) in fleet.iter() {
-            let ip = target.address.map(|at| at.ip());
-            let subnet = ip.map(|ip| (network(ip, 0), gateway(ip)));
-            let parent = self.as_parent(host);
-            // Neighbours usually belong to one cohort.
-            let traits = Some((target.class, target.labels, subnet, parent));
-            if std::mem::replace(&mut previous, traits) != traits {
-                let of_subnet: &Vec<_> = of_subnet.entry(subnet).or_insert_with(|| {
-                    let scopes = subnet.into_iter().flat_map(|(narrow, next_hop)| {
-                        let networks = [narrow, network(narrow.addr(), 1)];
-                        let networks =
-                            networks.map(|network| IncidentScope::Network(network.to_string()));
-                        networks
-                            .into_iter()
-                            .chain(next_hop.map(IncidentScope::Gateway))
-                    });
-                    scopes.map(|scope| self.number(scope)).collect()
-                });
-                let domains = [
-                    &self.of_class[target.class.get()][..],
-                    &of_label_set[target.labels as usize],
-                    of_subnet,
-                    parent.as_slice(),
-                ];
-                cohort = *numbers
-                    .entry(domains.concat())
-                    .or_insert_with_key(|domains| {
-                        self.cohorts.push(Cohort {
-                            domains: domains[..].into(),
-                            hosts: 0,
-                        });
-                        self.cohorts.len() - 1
-                    });
-            }
-            self.cohorts[cohort].hosts += 1;
-            self.cohort_of[host.get()] = cohort as u32;
-        }
     }
 
     /// Returns how many hosts a domain shares with each other one.
@@ -233,7 +78,7 @@ impl Domains {
             for cohort in self
                 .cohorts
                 .iter()
-                .filter(|own| own.domains.contains(&domain))
+                .filter(|own| own.hosts > 0 && own.domains.contains(&domain))
             {
                 for &other in &cohort.domains {
                     *sizes.entry(other).or_default() += cohort.hosts;

@@ -1,5 +1,6 @@
 //! The guarantees, and the choice of scopes, in virtual time.
 
+pub mod churn;
 mod contract;
 mod fleet;
 mod jobs;

@@ -5,6 +5,7 @@ pub mod report;
 
 use std::{
     collections::HashMap,
+    net::IpAddr,
     path::PathBuf,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
@@ -268,28 +269,36 @@ impl IncidentBoard {
 
     /// Returns the failure domains of a fleet, which are indexed once.
     pub fn domains(&self, fleet: &Arc<Fleet>) -> Arc<Domains> {
+        self.keep_domains_of(fleet);
         let network = self.network.load_full();
         let mut cached = self.domains.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((domains, routes)) = &*cached
-            && Arc::ptr_eq(domains.fleet(), fleet)
-            && Arc::ptr_eq(routes, &network)
-        {
-            return domains.clone();
-        }
-        let routes = &network.routes;
-        let domains = Arc::new(Domains::new(fleet, |ip| {
-            routes.path(routes.path_to(ip)?).gateway
-        }));
-        *cached = Some((domains.clone(), network));
-        domains
+        cached.take_if(|(domains, routes)| {
+            !Arc::ptr_eq(domains.fleet(), fleet) || !Arc::ptr_eq(routes, &network)
+        });
+        let (domains, _) = cached.get_or_insert_with(|| {
+            (
+                Domains::new(fleet, |ip| gateway(&network, ip)).into(),
+                network,
+            )
+        });
+        domains.clone()
     }
 
-    /// Frees the index of an earlier fleet.
+    /// Patches the index of an earlier fleet, or else frees it.
     pub fn keep_domains_of(&self, fleet: &Arc<Fleet>) {
-        if let Ok(mut cached) = self.domains.try_lock() {
-            cached.take_if(|(domains, _)| !Arc::ptr_eq(domains.fleet(), fleet));
+        if let Ok(mut cached) = self.domains.try_lock()
+            && let Some((old, network)) =
+                cached.take_if(|(old, _)| !Arc::ptr_eq(old.fleet(), fleet))
+            && let Some(old) = Arc::into_inner(old)
+            && let Some(patched) = old.patched(fleet, &|ip| gateway(&network, ip))
+        {
+            *cached = Some((patched.into(), network));
         }
     }
+}
+
+fn gateway(network: &Network, to: IpAddr) -> Option<IpAddr> {
+    network.routes.path(network.routes.path_to(to)?).gateway
 }
 
 #[cfg(test)]

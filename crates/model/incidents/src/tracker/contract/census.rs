@@ -86,6 +86,7 @@ pub struct Census {
     numbers: HashMap<IncidentScope, DomainIndex>,
     /// Sets of domains. The first is empty, and stands for free indexes.
     cohorts: Vec<Box<[DomainIndex]>>,
+    cohort_numbers: HashMap<Box<[DomainIndex]>, usize>,
     /// By target.
     cohort_of: Vec<u32>,
     standings: Vec<Standing>,
@@ -112,23 +113,64 @@ impl Census {
         for group in fleet.groups.iter().filter(|group| !group.gone) {
             census.number(IncidentScope::label("group", &group.name));
         }
-        let (mut cohorts, mut previous, mut cohort) = (HashMap::default(), None, 0);
-        for (host, target) in fleet.iter() {
-            let traits = Some((target.class, target.labels));
-            if std::mem::replace(&mut previous, traits) != traits {
-                let key = (target.class, fleet.zone_of(target, topology));
-                cohort = *(cohorts.entry(key))
-                    .or_insert_with_key(|(_, zone)| census.add_cohort(fleet, target, zone));
-            }
-            census.cohort_of[host.get()] = cohort as u32;
-            for &domain in &census.cohorts[cohort] {
-                census.domains[domain].counts[Standing::Up as usize] += 1;
-            }
-        }
+        census.add_hosts(fleet, topology, &mut fleet.iter().map(|(host, _)| host));
         census
     }
 
-    fn add_cohort(&mut self, fleet: &Fleet, target: &Target, zone: &[(&str, &str)]) -> usize {
+    /// Returns what [`Self::new`] would, for a later fleet with the same topology and these
+    /// `changed` hosts. Returns `None` if a domain has no host left, because none can be removed.
+    pub fn patched(
+        mut self,
+        fleet: &Fleet,
+        topology: &[String],
+        changed: &[TargetIndex],
+    ) -> Option<Self> {
+        for domain in &mut self.domains {
+            let listed = domain.listed();
+            (domain.removed, domain.counts) = Default::default();
+            domain.counts[Standing::Up as usize] = listed;
+        }
+        self.changed = (0..self.domains.len()).collect();
+        let len = self.cohort_of.len().max(fleet.targets.len());
+        self.cohort_of.resize(len, 0);
+        self.standings.clear();
+        self.standings.resize(len, Standing::Up);
+        for host in changed {
+            let cohort = std::mem::take(&mut self.cohort_of[host.get()]);
+            for &domain in &self.cohorts[cohort as usize] {
+                self.domains[domain].counts[Standing::Up as usize] -= 1;
+            }
+        }
+        self.add_hosts(fleet, topology, &mut changed.iter().copied());
+        // The groups come first, and may be empty.
+        let groups = fleet.groups.iter().filter(|group| !group.gone).count();
+        let mut others = self.domains.iter().skip(groups);
+        others.all(|domain| domain.listed() > 0).then_some(self)
+    }
+
+    fn add_hosts(
+        &mut self,
+        fleet: &Fleet,
+        topology: &[String],
+        hosts: &mut dyn Iterator<Item = TargetIndex>,
+    ) {
+        let (mut by_zone, mut previous, mut cohort) = (HashMap::default(), None, 0);
+        for (host, target) in hosts.filter_map(|host| Some((host, fleet.target(host)?))) {
+            let traits = Some((target.class, target.labels));
+            if std::mem::replace(&mut previous, traits) != traits {
+                let key = (target.class, fleet.zone_of(target, topology));
+                cohort = *(by_zone.entry(key))
+                    .or_insert_with_key(|(_, zone)| self.cohort(fleet, target, zone));
+            }
+            self.cohort_of[host.get()] = cohort as u32;
+            for &domain in &self.cohorts[cohort] {
+                self.domains[domain].counts[Standing::Up as usize] += 1;
+            }
+        }
+    }
+
+    /// Returns the cohort of a target in this zone, which is added if it is new.
+    fn cohort(&mut self, fleet: &Fleet, target: &Target, zone: &[(&str, &str)]) -> usize {
         let scope = |labels: &[(&str, &str)]| {
             let labels = labels
                 .iter()
@@ -154,8 +196,11 @@ impl Census {
                 }
             }
         }
-        self.cohorts.push(domains.into_iter().collect());
-        self.cohorts.len() - 1
+        let number = self.cohort_numbers.entry(domains.into_iter().collect());
+        *number.or_insert_with_key(|domains| {
+            self.cohorts.push(domains.clone());
+            self.cohorts.len() - 1
+        })
     }
 
     fn number(&mut self, scope: IncidentScope) -> DomainIndex {
@@ -217,4 +262,44 @@ impl Census {
     pub fn settle(&mut self) {
         (self.changed).retain(|&domain| self.domains[domain].is_emergency_with(&[]));
     }
+}
+
+#[test]
+fn patched_census_equals_a_new_one() {
+    let topology = ["site".to_owned(), "rack".to_owned()];
+    let describe = |census: &Census, host| {
+        let domains = census.domains_of(host).iter().map(|&domain| {
+            let FailureDomain {
+                scope,
+                wider,
+                counts,
+                ..
+            } = &census[domain];
+            (
+                scope.to_string(),
+                wider.map(|wider| census[wider].scope.to_string()),
+                *counts,
+            )
+        });
+        (
+            census.domains.len(),
+            census.standing(host),
+            domains.collect::<BTreeSet<_>>(),
+        )
+    };
+    let (mut known, mut old, mut patches) =
+        (Census::default(), std::sync::Arc::<Fleet>::default(), 0);
+    for fleet in crate::tests::churn::fleets().take(400) {
+        let (new, changed) = (Census::new(&fleet, &topology), fleet.changes_since(&old));
+        known.set(TargetIndex(patches % 100), Standing::Announced);
+        let patched = changed.and_then(|changed| known.patched(&fleet, &topology, &changed));
+        if let Some(patched) = &patched {
+            for host in (0..100).map(TargetIndex) {
+                assert_eq!(describe(patched, host), describe(&new, host));
+            }
+            patches += 1;
+        }
+        (known, old) = (patched.unwrap_or(new), fleet);
+    }
+    assert!(patches > 200, "{patches}");
 }

@@ -153,14 +153,24 @@ impl Hosts {
         if Arc::ptr_eq(&old, new) && self.settings == *step.settings {
             return Vec::new();
         }
-        let gone = self.departures(missing(&old, new), Some(clock), (clock, step.time));
+        let changed = new
+            .changes_since(&old)
+            .filter(|_| self.settings == *step.settings);
+        let gone = self.departures(
+            missing(&old, new, new.changed_targets(&old)),
+            Some(clock),
+            (clock, step.time),
+        );
         let has_debts = gone
             .iter()
             .any(|(_, own)| own.history.downtime.since().is_some());
         self.inventory.departed.expire(clock);
         self.inventory.departed.0.extend(gone);
         (self.fleet, self.settings) = (new.clone(), step.settings.clone());
-        let follow = |host| follow(&old, new, host);
+        let follow = |host| match &changed {
+            Some(changed) if !super::has(changed, host) => Some(host),
+            _ => follow(&old, new, host),
+        };
         self.troubles.follow(follow);
         for flap in &mut self.flaps {
             flap.hosts = flap.hosts.iter().copied().filter_map(follow).collect();
@@ -171,7 +181,14 @@ impl Hosts {
             .retain_mut(|(host, ..)| follow(*host).map(|next| *host = next).is_some());
         let moved = self.admit(step, &old, has_debts, clock);
 
-        (self.contract).set_census(Census::new(new, &step.settings.topology));
+        let (census, topology) = (
+            std::mem::take(&mut self.contract.census),
+            &step.settings.topology,
+        );
+        let patched = changed
+            .as_ref()
+            .and_then(|changed| census.patched(new, topology, changed));
+        (self.contract).set_census(patched.unwrap_or_else(|| Census::new(new, topology)));
         for &(host, _, boot) in &self.inventory.unjudged {
             if !boot.is_zero() {
                 self.contract.census.set(host, Standing::Pending);
@@ -203,7 +220,8 @@ impl Hosts {
         let since_last_run = is_first.then(|| step.view.new_hosts()).flatten();
         let knows_last_fleet = since_last_run.is_some();
         inventory.has_history |= knows_last_fleet;
-        let added = since_last_run.unwrap_or_else(|| missing(fleet, old).collect());
+        let added = since_last_run
+            .unwrap_or_else(|| missing(fleet, old, fleet.changed_targets(old)).collect());
         // A host that moves between two lists can appear in one before it leaves the other.
         let mut candidates = Vec::new();
         if has_debts {
@@ -316,9 +334,15 @@ impl Hosts {
     }
 }
 
-/// Returns the hosts of one fleet that another lacks.
-fn missing<'a>(of: &'a Fleet, from: &'a Fleet) -> impl Iterator<Item = TargetIndex> + 'a {
-    let hosts = of.iter().map(|(host, _)| host);
+/// Returns the hosts of one fleet that another lacks, among the numbers that have `changed`.
+fn missing(
+    of: &Fleet,
+    from: &Fleet,
+    changed: impl Iterator<Item = u32>,
+) -> impl Iterator<Item = TargetIndex> {
+    let hosts = changed
+        .map(TargetIndex)
+        .filter(|&host| of.target(host).is_some());
     hosts.filter(|&host| from.targets.is_empty() || follow(of, from, host).is_none())
 }
 

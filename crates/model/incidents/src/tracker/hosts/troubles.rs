@@ -226,10 +226,11 @@ impl Troubles {
 
     /// Renumbers the hosts, and drops the removed ones.
     pub fn follow(&mut self, follow: impl Fn(TargetIndex) -> Option<TargetIndex>) {
-        let all = std::mem::take(&mut self.all).into_iter();
-        self.all = all
+        let moved = self.all.extract_if(|&host, _| follow(host) != Some(host));
+        let moved: Vec<_> = moved
             .filter_map(|(host, own)| Some((follow(host)?, own)))
             .collect();
+        self.all.extend(moved);
         self.disputed = self.disputed.iter().copied().filter_map(follow).collect();
     }
 }
