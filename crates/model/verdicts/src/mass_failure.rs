@@ -260,6 +260,34 @@ impl MassFailures {
         }
     }
 
+    /// Moves a host that has joined or left the fleet, or changed within it. `None` is no location.
+    pub fn relocate(&mut self, host: TargetIndex, [from, to]: [Option<Location>; 2], reach: Reach) {
+        let stopped = self.stopped.remove(&host);
+        if let Some(location) = from {
+            self.locations
+                .entry(location)
+                .or_default()
+                .remove(reach, stopped);
+        }
+        if let Some(location) = to {
+            self.locations
+                .entry(location)
+                .or_default()
+                .add(reach, stopped);
+            self.stopped.extend(stopped.map(|step| (host, step)));
+        }
+        // The threshold of an empty location must not count for the others.
+        if let Some(location) = from
+            && let HostCounts {
+                answering: 0,
+                silent: 0,
+                ..
+            } = self.locations[&location]
+        {
+            self.locations.remove(&location);
+        }
+    }
+
     /// Restores from an earlier run when these hosts fell silent. It takes effect at the next [`Self::recount`].
     pub fn remember(&mut self, silent: impl Iterator<Item = (TargetIndex, Moment)>) {
         for (host, since) in silent {

@@ -53,9 +53,23 @@ impl Suspects {
         self.surroundings.network = network;
     }
 
-    /// Notes that the fleet has changed.
-    pub(super) const fn forget_fleet(&mut self) {
-        self.is_counted = false;
+    /// Follows a change of the fleet, before the verdicts of removed targets are reset.
+    pub(super) fn follow_fleet(&mut self, live: &Live, [old, new]: [&Fleet; 2]) {
+        // A target that joins a shard, is renamed or is restored gets a verdict without a note.
+        let keeps_verdict = |&host: &TargetIndex| {
+            let both = old.target(host).zip(new.target(host));
+            new.part.is_none()
+                && both.is_none_or(|(old, new)| old.label() == new.label())
+                && (old.target(host).is_some() || reach(live, host) == Reach::New)
+        };
+        let changed = new
+            .changes_since(old)
+            .filter(|changed| self.is_counted && changed.iter().all(keeps_verdict));
+        self.is_counted = changed.is_some();
+        for host in changed.into_iter().flatten() {
+            let locations = [old, new].map(|fleet| self.surroundings.locate(fleet, host));
+            self.failures.relocate(host, locations, reach(live, host));
+        }
     }
 
     /// Goes on showing the failures of the last run, if there are any, until [`Self::end_restored`].

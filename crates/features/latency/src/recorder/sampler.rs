@@ -2,12 +2,14 @@
 
 use std::{
     collections::HashMap,
+    hash::{DefaultHasher, Hash as _, Hasher as _},
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Fleet, Target};
 use heartprobe_live::{snapshot::Live, verdicts::Verdict};
 use heartprobe_verdicts::{cause::Cause, verdict::State};
+use probe_common::index::TargetIndex;
 
 use crate::{
     HostState, Samples, Summary,
@@ -49,7 +51,20 @@ pub(super) struct Sampler {
     series: Vec<Collected>,
     /// The series of the group and zones that some hosts share.
     scopes: Vec<Box<[u32]>>,
+    /// Indexes into `scopes`, by [`zone_key`].
+    scope_numbers: HashMap<u64, u32>,
     exposed: Vec<(Series, u32)>,
+}
+
+/// Returns a hash of a target's group and zones.
+fn zone_key(fleet: &Fleet, target: &Target, topology: &[String]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (
+        fleet.class_of(target).group,
+        fleet.zone_of(target, topology),
+    )
+        .hash(&mut hasher);
+    hasher.finish()
 }
 
 fn host_state(verdict: Verdict) -> HostState {
@@ -81,8 +96,17 @@ impl Sampler {
     pub fn sample(&mut self, live: &Live) {
         let (snapshot, settings) = (live.snapshot(), live.incidents.settings.load_full());
         if !Arc::ptr_eq(&self.fleet, &snapshot.fleet) || self.topology != settings.topology {
+            let changed = snapshot.fleet.changes_since(&self.fleet);
+            let changed = changed.filter(|_| self.topology == settings.topology);
             (self.fleet, self.topology) = (snapshot.fleet.clone(), settings.topology.clone());
-            self.assign_series();
+            let has_room = self.fleet.len() <= self.most_hosts;
+            let had_room = self.board.has_room.swap(has_room, Relaxed);
+            self.cursors
+                .resize(self.fleet.targets.len(), Cursor::default());
+            if had_room || has_room || changed.and_then(|hosts| self.join_series(&hosts)).is_none()
+            {
+                self.assign_series();
+            }
         }
         let rows = live.observed.table.rows();
         for (host, _) in snapshot.fleet.iter() {
@@ -107,12 +131,28 @@ impl Sampler {
         }
     }
 
+    /// Gives changed hosts the series of their group and zones; `None` if one needs a new series.
+    fn join_series(&mut self, hosts: &[TargetIndex]) -> Option<()> {
+        let fleet = &*self.fleet;
+        for (host, target) in hosts
+            .iter()
+            .filter_map(|&host| Some((host, fleet.target(host)?)))
+        {
+            if self.board.records_hosts(fleet.class_of(target)) {
+                return None;
+            }
+            let cursor = &mut self.cursors[host.get()];
+            cursor.own = NONE;
+            cursor.scopes = *self
+                .scope_numbers
+                .get(&zone_key(fleet, target, &self.topology))?;
+        }
+        Some(())
+    }
+
     /// Finds the series of each host in a new fleet. Those that stay keep their samples.
     fn assign_series(&mut self) {
         let fleet = &*self.fleet;
-        self.board
-            .has_room
-            .store(fleet.len() <= self.most_hosts, Relaxed);
         let mut before: HashMap<_, _> = self
             .series
             .drain(..)
@@ -126,10 +166,9 @@ impl Sampler {
                 self.series.len() as u32 - 1
             })
         };
-        let (mut shared, mut scopes, mut exposed) =
-            (HashMap::new(), HashMap::new(), HashMap::new());
+        let (mut exposed, mut previous, mut scopes) = (HashMap::new(), None, 0);
         self.scopes.clear();
-        self.cursors.resize(fleet.targets.len(), Cursor::default());
+        self.scope_numbers.clear();
         for (host, target) in fleet.iter() {
             let (cursor, class) = (&mut self.cursors[host.get()], fleet.class_of(target));
             cursor.own = if self.board.records_hosts(class) {
@@ -137,9 +176,11 @@ impl Sampler {
             } else {
                 NONE
             };
-            cursor.scopes = *shared
-                .entry((class.group, target.labels))
-                .or_insert_with(|| {
+            // Neighbours usually share their labels.
+            let traits = Some((class.group, target.labels));
+            if std::mem::replace(&mut previous, traits) != traits {
+                let key = zone_key(fleet, target, &self.topology);
+                scopes = *self.scope_numbers.entry(key).or_insert_with(|| {
                     let mut all = Series::zones(fleet, target, &self.topology);
                     let group = Series::group(&fleet.group_of(target).name);
                     if !all.contains(&group) {
@@ -150,13 +191,11 @@ impl Sampler {
                         exposed.entry(number).or_insert((depth, series));
                         number
                     });
-                    *scopes
-                        .entry(series.collect::<Box<_>>())
-                        .or_insert_with_key(|series| {
-                            self.scopes.push(series.clone());
-                            self.scopes.len() as u32 - 1
-                        })
+                    self.scopes.push(series.collect());
+                    self.scopes.len() as u32 - 1
                 });
+            }
+            cursor.scopes = scopes;
         }
         let mut exposed: Vec<_> = exposed.into_iter().collect();
         exposed.sort_unstable_by_key(|&(number, (depth, _))| (depth, number));

@@ -13,12 +13,12 @@ impl Publisher {
     /// previous owner of its index.
     pub(super) fn set_fleet(&mut self, fleet: Arc<Fleet>, now: Moment) {
         let old = std::mem::replace(&mut self.fleet, fleet);
-        self.suspects.forget_fleet();
+        self.suspects.follow_fleet(&self.live, [&old, &self.fleet]);
         let fleet = &self.fleet.clone();
         self.live.observed.recent_pings.set_fleet_size(fleet.len());
         let cluster = self.cluster.as_mut();
         let new = cluster.map_or_else(Vec::new, |cluster| cluster.set_fleet(fleet, now));
-        let changed: Vec<TargetOrService> = TargetOrService::all_of([&old, fleet])
+        let changed: Vec<TargetOrService> = TargetOrService::maybe_changed([&old, fleet])
             .filter(|number| number.name(&old) != number.name(fleet))
             .collect();
         // At the start there may be verdicts of the last run.

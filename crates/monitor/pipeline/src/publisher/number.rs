@@ -27,6 +27,13 @@ impl TargetOrService {
         targets.map(Self::Target).chain(services.map(Self::Service))
     }
 
+    /// Returns the numbers whose name can differ between two fleets.
+    pub fn maybe_changed([old, new]: [&Fleet; 2]) -> impl Iterator<Item = Self> + use<> {
+        let targets = new.changed_targets(old).map(TargetIndex);
+        let services = (0..old.services.len().max(new.services.len()) as u32).map(ServiceIndex);
+        targets.map(Self::Target).chain(services.map(Self::Service))
+    }
+
     /// Returns the number of its row: those of services follow those of targets.
     pub fn row(self, live: &Live) -> u32 {
         match self {

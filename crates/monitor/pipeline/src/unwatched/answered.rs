@@ -65,7 +65,12 @@ impl Answered {
                 let ids = new.iter().chain(board.0.get().into_iter().flatten());
                 ids.filter_map(|id| fleet.find(id)).collect::<HashSet<_>>()
             });
-        let silent = fleet.iter().filter_map(|(index, target)| {
+        let changed: Vec<_> = fleet
+            .changed_targets(&self.fleet)
+            .map(TargetIndex)
+            .collect();
+        let silent = changed.iter().filter_map(|&index| {
+            let target = fleet.target(index)?;
             // Most targets keep their index, which saves the lookup.
             let former = match self.fleet.target(index) {
                 Some(old) if (&old.name, old.address) == (&target.name, target.address) => {
@@ -82,7 +87,10 @@ impl Answered {
             };
             Some((index, had_answered))
         });
-        self.silent = silent.collect();
+        let kept = self.silent.iter().copied();
+        let kept = kept.filter(|(host, _)| changed.binary_search(host).is_err());
+        self.silent = kept.chain(silent).collect();
+        self.silent.sort();
         self.fleet = fleet.clone();
     }
 
