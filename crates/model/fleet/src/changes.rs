@@ -6,7 +6,15 @@ use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::Fleet;
 
+/// Up to this size, a list of all targets takes only milliseconds to write.
+const MAX_SMALL: usize = 50_000;
+
 impl Fleet {
+    /// Returns whether files should record its changes, instead of listing all targets again.
+    pub const fn is_large(&self) -> bool {
+        self.targets.len() > MAX_SMALL
+    }
+
     /// Returns the numbers whose target was added, removed, replaced or changed since an `older`
     /// fleet, in ascending order. All other targets have the same group, settings, labels and
     /// parents as before. Returns `None` if that cannot be promised, and the reader must rebuild.

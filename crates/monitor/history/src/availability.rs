@@ -291,8 +291,13 @@ impl FleetHistory {
             let members = members.update(members.read(folder, &mut self.damage)?, self.now);
             (self.members, latest) = (Arc::new(members.membership), members.ended);
         }
-        let maintenance = maintenance.update(maintenance.read(folder, &mut self.damage)?, self.now);
-        latest.extend(maintenance.ended.into_iter().chain(maintenance.open.spans));
+        let update = maintenance.update(maintenance.read(folder, &mut self.damage)?, self.now);
+        latest.extend(
+            update
+                .ended
+                .into_iter()
+                .chain(maintenance.open_spans(&update.membership)),
+        );
         let journal = Journal::read(folder, since)?;
         self.damage.extend(journal.damage);
         for span in journal.ended.into_iter().chain(latest) {

@@ -283,7 +283,8 @@ impl Ledger {
                 listing
                     .read(&folder, &mut Vec::new())?
                     .into_iter()
-                    .flat_map(|open| open.spans),
+                    .flat_map(|open| open.spans)
+                    .filter(|span| span.kind == SpanKind::Maintenance || span.since > 0),
             );
         }
         spans.extend(Journal::read(&folder, since + skew)?.ended);

@@ -1,0 +1,101 @@
+//! The task that records each change of the fleet and of maintenance.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use heartprobe_live::snapshot::Live;
+use heartprobe_os::threads;
+use tokio::time::sleep;
+
+use super::{Listing, folder};
+use crate::{
+    HistoryBoard, HistoryFolder,
+    journal::{Journal, SpanKind},
+};
+
+/// How often the fleet is polled for changes. After a write, the task rests `PAUSE` times as long
+/// as the write took.
+const INTERVAL: Duration = Duration::from_millis(250);
+const PAUSE: u32 = 19;
+
+/// How long to wait for a disk that failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long appended changes wait until they are merged into the snapshot.
+const MERGE_AFTER: Duration = Duration::from_hours(1);
+
+/// Records every change of the fleet and of maintenance until the future is dropped. The journal
+/// may use half of the events' size limit.
+pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
+    // This logs damage before a report depends on it. If the disk fails, the open spans cannot be
+    // written either, and that is logged.
+    let journal = folder(&events.path);
+    let check = threads::run(move || {
+        threads::lower_priority();
+        drop(Journal::read(&journal, u64::MAX));
+    });
+    let _ = tokio::join!(
+        keep(SpanKind::Members, &live, &events),
+        keep(SpanKind::Maintenance, &live, &events),
+        check
+    );
+}
+
+async fn keep(kind: SpanKind, live: &Live, events: &HistoryFolder) {
+    let board = live.extensions.board::<HistoryBoard>();
+    let (mut recorded, mut first_append) = (None::<Listing>, None::<Instant>);
+    let mut has_failed = false;
+    loop {
+        sleep(INTERVAL).await;
+        // Before the fleet is read, which may be empty until the monitor is ready.
+        if !live.observed.probers.is_ready() {
+            continue;
+        }
+        let (fleet, began) = (live.whole_fleet(), Instant::now());
+        let maintenance = (kind == SpanKind::Maintenance).then(|| live.maintenance.targets(&fleet));
+        let present = Listing { fleet, maintenance };
+        let is_merge_due = first_append.is_some_and(|at| at.elapsed() >= MERGE_AFTER);
+        let before = recorded.replace(present.clone()).filter(|_| !is_merge_due);
+        if before
+            .as_ref()
+            .is_some_and(|before| before.is_same(&present))
+        {
+            continue;
+        }
+        let before = before.filter(|_| kind == SpanKind::Members && present.fleet.is_large());
+        let (folder, most) = (folder(&events.path), events.most / 2);
+        let (known, now) = (board.membership.load_full(), board.clock.read().steady());
+        let written = threads::run(move || {
+            match before
+                .and_then(|before| present.record_changes((&before, &known), &folder, most, now))
+            {
+                Some(appended) => appended.map(|membership| (membership, true)),
+                None => Ok((present.record(&folder, most, now)?, false)),
+            }
+        });
+        match written.await.flatten() {
+            Ok((membership, has_appended)) => {
+                has_failed = false;
+                first_append = has_appended.then(|| first_append.unwrap_or(began));
+                if kind == SpanKind::Members {
+                    // If the events were deleted, the skew went with them, and hosts would not
+                    // count until the clock has caught up.
+                    board.clock.continue_from(membership.latest(), 0);
+                    board.membership.store(Arc::new(membership));
+                }
+                sleep(began.elapsed() * PAUSE).await;
+            }
+            Err(error) => {
+                if !std::mem::replace(&mut has_failed, true) {
+                    tracing::warn!(
+                        "cannot record the roster: {error}; reports may lack removed hosts and maintenance. Check --storage.path"
+                    );
+                }
+                recorded = None;
+                sleep(RETRY_INTERVAL).await;
+            }
+        }
+    }
+}
