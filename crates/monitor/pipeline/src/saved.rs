@@ -4,10 +4,12 @@
 //! | --- | --- | --- |
 //! | [`verdicts`] | targets and services that are not up, so that their alerts go on | within a second of a change |
 //! | [`counters`] | counters, histograms, and the state that detects replayed beats | at shutdown, and every ten seconds if there are services |
+//! | [`added`] | the targets that a large fleet has gained since then | within ten seconds of a change |
 //!
 //! Each file is replaced atomically and has a checksum. The schedule needs no file: it depends only on the clock and on the order
 //! of the targets, so pings keep their rhythm.
 
+mod added;
 mod counters;
 mod saver;
 mod verdicts;

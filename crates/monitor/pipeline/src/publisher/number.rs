@@ -18,15 +18,6 @@ pub(super) enum TargetOrService {
 }
 
 impl TargetOrService {
-    /// Returns the numbers that these fleets have.
-    pub fn all_of(fleets: [&Fleet; 2]) -> impl Iterator<Item = Self> + use<> {
-        let most =
-            |count: fn(&Fleet) -> usize| fleets.map(count).into_iter().max().unwrap_or(0) as u32;
-        let targets = (0..most(|fleet| fleet.targets.len())).map(TargetIndex);
-        let services = (0..most(|fleet| fleet.services.len())).map(ServiceIndex);
-        targets.map(Self::Target).chain(services.map(Self::Service))
-    }
-
     /// Returns the numbers whose name can differ between two fleets.
     pub fn maybe_changed([old, new]: [&Fleet; 2]) -> impl Iterator<Item = Self> + use<> {
         let targets = new.changed_targets(old).map(TargetIndex);

@@ -99,7 +99,7 @@ impl Publisher {
             self.shared.add_all();
             return;
         }
-        for number in TargetOrService::all_of([&old.fleet, &new.fleet]) {
+        for number in TargetOrService::maybe_changed([&old.fleet, &new.fleet]) {
             if number.name(&old.fleet) == number.name(&new.fleet) {
                 continue;
             }

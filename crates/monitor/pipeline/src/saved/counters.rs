@@ -41,7 +41,7 @@ use probe_common::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{SavedState, by_this_clock};
+use super::{SavedState, added::AddedTargets, by_this_clock};
 
 const FILE: SavedFile = SavedFile {
     name: "counters.gz",
@@ -112,7 +112,27 @@ impl RecordWriter<'_> {
 impl SavedCounters {
     /// Reads what an earlier run has saved in `folder`. A file that cannot be used is set aside.
     pub async fn read(folder: &Path) -> Option<Self> {
-        FILE.read(folder, Self::parse).await
+        let (saved, added) =
+            tokio::join!(FILE.read(folder, Self::parse), AddedTargets::read(folder));
+        saved?.with_targets(&added.targets)
+    }
+
+    /// Adds targets without counts.
+    fn with_targets(mut self, targets: &[TargetId]) -> Option<Self> {
+        let head = self.records().flatten();
+        let head = head.take_while(|record| !matches!(record, Record::Target(..)));
+        let groups = head.filter_map(|record| match record {
+            Record::Group(name, ..) => Some(Arc::from(name)),
+            _ => None,
+        });
+        let groups: HashMap<Arc<str>, u32> = groups.zip(0..).collect();
+        for id in targets {
+            if let Some(&group) = groups.get(&id.group) {
+                let record = Record::Target(group, &id.target, TargetCounts::default());
+                self.0 = postcard::to_extend(&record, self.0).ok()?;
+            }
+        }
+        Some(self)
     }
 
     /// Reads the content of an unpacked file.
@@ -147,7 +167,9 @@ impl SavedCounters {
         earlier: Option<&SavedState>,
         folder: &Path,
     ) -> io::Result<()> {
-        FILE.replace(folder, &|file| write(exporter, earlier, false, file))
+        FILE.replace(folder, &|file| write(exporter, earlier, false, file))?;
+        AddedTargets::remove(folder);
+        Ok(())
     }
 
     /// Saves the final counters, after the probers have stopped.
@@ -156,7 +178,9 @@ impl SavedCounters {
         earlier: Option<&SavedState>,
         folder: &Path,
     ) -> io::Result<()> {
-        FILE.replace(folder, &|file| write(exporter, earlier, true, file))
+        FILE.replace(folder, &|file| write(exporter, earlier, true, file))?;
+        AddedTargets::remove(folder);
+        Ok(())
     }
 
     /// Returns whether they were saved so long ago that beats may have been lost meanwhile.

@@ -8,6 +8,7 @@ use std::{
 };
 
 use heartprobe_cluster::faults::{FaultSource, Faults};
+use heartprobe_fleet::Fleet;
 use heartprobe_live::exposition::Exporter;
 use heartprobe_storage::{
     disk::{self, DISK_TIMEOUT},
@@ -15,7 +16,7 @@ use heartprobe_storage::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::{SavedCounters, SavedState, SavedVerdicts};
+use super::{SavedCounters, SavedState, SavedVerdicts, added::AddedTargets};
 
 /// How often verdicts are checked for changes.
 const VERDICTS_INTERVAL: Duration = Duration::from_secs(1);
@@ -89,17 +90,26 @@ impl StateSaver {
         let live = &self.exporter.live;
         // The first save comes early, to mark the counters of the last run as incomplete.
         let mut pause = VERDICTS_INTERVAL;
-        let mut saved = None;
+        let mut saved: Option<(Arc<Fleet>, AddedTargets)> = None;
         loop {
             sleep(pause).await;
             let started = Instant::now();
             let fleet = live.fleet.load_full();
             // After a kill, only target names and service sessions are restored, so only their changes are worth a save.
-            let is_changed = saved != Some(fleet.version) || !fleet.services.is_empty();
+            let is_changed = saved
+                .as_ref()
+                .is_none_or(|(old, _)| !Arc::ptr_eq(old, &fleet))
+                || !fleet.services.is_empty();
             if live.observed.probers.is_ready() && is_changed {
+                let known = saved.filter(|_| fleet.is_large() && fleet.services.is_empty());
+                let added = known.and_then(|(old, added)| added.with([&old, &fleet]));
+                let folder = self.folder.clone();
                 // If this fails, verdicts cannot be saved either, and that is logged.
-                let written = self.save(SavedCounters::save).await;
-                saved = written.is_ok().then_some(fleet.version);
+                let written = match added.clone() {
+                    Some(added) => disk::in_background(Box::new(move || added.save(&folder))).await,
+                    None => self.save(SavedCounters::save).await,
+                };
+                saved = written.is_ok().then(|| (fleet, added.unwrap_or_default()));
             }
             pause = COUNTERS_INTERVAL.max(started.elapsed() * COUNTERS_PAUSE);
         }

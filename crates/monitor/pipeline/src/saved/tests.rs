@@ -502,3 +502,15 @@ fn saved_moments_keep_their_age_after_the_clock_was_set_back() {
     let off_by = convert(before).0.abs_diff(before.0);
     assert!(off_by < 60 * SECOND, "{off_by} ns");
 }
+
+#[tokio::test]
+async fn target_added_after_the_last_save_is_known_after_a_kill() {
+    let folder = tempfile::tempdir().unwrap();
+    let [old, new] = [fleet(&["x"]), fleet(&["x", "yz"])];
+    SavedCounters::save(&Run::new(&old).exporter, None, folder.path()).unwrap();
+    let added = added::AddedTargets::default().with([&old, &new]).unwrap();
+    added.save(folder.path()).unwrap();
+    let run = Run::after(folder.path(), &fleet(&["x", "yz", "w"])).await;
+    let new = run.live().last_run.new_targets.get().unwrap();
+    assert_eq!(Vec::from_iter(new.iter().map(|id| &*id.target)), ["w"]);
+}

@@ -22,7 +22,7 @@ use heartprobe_live::{
     verdicts::Verdict,
 };
 use heartprobe_os::clock;
-use heartprobe_rows::Observed;
+use heartprobe_rows::{Observed, marks::union};
 use heartprobe_storage::{
     disk,
     file::{ReadError, SavedFile},
@@ -138,7 +138,17 @@ impl SavedVerdicts {
     /// Collects the current verdicts.
     fn of(snapshot: &Snapshot<'_>, observed: &Observed) -> Self {
         let fleet = &snapshot.fleet;
-        let targets = fleet.iter().filter_map(|(index, target)| {
+        let not_up = snapshot
+            .live
+            .published
+            .verdicts
+            .other_than_up(fleet.targets.len());
+        let down = fleet
+            .services()
+            .filter(|&(service, _)| is_down(snapshot.service_verdict(service)));
+        let hosts: Vec<_> = down.map(|(_, service)| service.target).collect();
+        let targets = union(&[&not_up, &hosts]).into_iter().filter_map(|index| {
+            let target = fleet.target(index)?;
             let services = fleet.services_of(index).filter_map(|(service, known)| {
                 let verdict = snapshot.service_verdict(service);
                 is_down(verdict).then(|| (known.name.to_string(), verdict))
