@@ -36,7 +36,7 @@ impl Fleet {
     pub fn changed_targets(&self, older: &Self) -> impl Iterator<Item = u32> + use<> {
         let changed = self.changes_since(older);
         let all = 0..self.targets.len().max(older.targets.len()) as u32;
-        let all = changed.is_none().then_some(all).unwrap_or_default();
+        let all = if changed.is_none() { all } else { 0..0 };
         let changed = changed.into_iter().flatten();
         changed.map(|target| target.0).chain(all)
     }

@@ -97,7 +97,7 @@ mod tests {
             new in proptest::collection::vec((0..3_u8, proptest::option::of(0..2_u16)), 0..40),
         ) {
             let (old, new) = (fleet(&old), fleet(&new));
-            let mut targets = old.targets.clone();
+            let mut targets: Vec<_> = old.targets.iter().cloned().collect();
             targets.resize(targets.len().max(new.targets.len()), None);
             for step in difference(&old, &new) {
                 let (FleetChange::Add(target) | FleetChange::Change(target) | FleetChange::Remove(target)) = step else {
@@ -110,7 +110,7 @@ mod tests {
                 prop_assert_ne!(&was, at);
             }
             targets.truncate(new.targets.len());
-            prop_assert_eq!(targets, new.targets);
+            prop_assert_eq!(new.targets, targets.into());
         }
     }
 }

@@ -63,6 +63,6 @@ mod tests {
         let mut sets = LabelSets::default();
         let numbers = [set("ams"), [].into(), set("fra"), set("ams")].map(|set| sets.number(&set));
         assert_eq!(numbers, [1, 0, 2, 1]);
-        assert_eq!(sets.into_sets(), [set("ams"), set("fra")]);
+        assert_eq!(sets.into_sets(), vec![set("ams"), set("fra")].into());
     }
 }

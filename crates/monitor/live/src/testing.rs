@@ -141,7 +141,6 @@ pub fn sample() -> Exporter {
     let mut gone = group("old", &[]);
     gone.gone = true;
     let fleet = Fleet {
-        unread: Arc::default(),
         version: 1,
         detail: Detail::All,
         groups: vec![
@@ -150,7 +149,7 @@ pub fn sample() -> Exporter {
             group("größe \"<x>\"", &[]),
         ],
         classes: vec![class(0), class(2)],
-        labels: vec![[("slot".into(), "7\"".into())].into()],
+        labels: vec![[("slot".into(), "7\"".into())].into()].into(),
         targets: vec![
             Some(target(
                 Some("web-1.example.org"),
@@ -164,7 +163,8 @@ pub fn sample() -> Exporter {
                 ..target(None, Some("[2001:db8::7]:9000"), 0)
             }),
             Some(target(Some("a\"b\\c\nd"), None, 1)),
-        ],
+        ]
+        .into(),
         services: vec![
             Some(service(0, "post\"gres", [11, 1])),
             None,
@@ -172,6 +172,7 @@ pub fn sample() -> Exporter {
         ],
         index: Index::default(),
         part: None,
+        ..Fleet::default()
     };
     let live = Live::new(Arc::new(Table::in_memory(11).unwrap()), 8, 4);
     let ports = Ports {

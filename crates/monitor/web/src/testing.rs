@@ -166,7 +166,7 @@ pub fn groups() -> Exporter {
     live.fleet.store(Arc::new(Fleet {
         groups: vec![group("web"), group("db")],
         classes: vec![class(0), class(1)],
-        targets: targets.map(Some).into(),
+        targets: targets.map(Some).into_iter().collect(),
         ..Fleet::default()
     }));
     let dead = Verdict::new(State::Dead, &Cause::Missed(3), Moment(0));

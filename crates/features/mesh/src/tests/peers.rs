@@ -110,7 +110,8 @@ fn host_that_leaves_moves_few_others() {
 fn monitors_agree_whatever_their_numbers_are() {
     let one = Shape::new(3, 5, 20).fleet();
     let mut other = Fleet::clone(&one);
-    other.targets.reverse();
+    let targets: Vec<_> = other.targets.iter().cloned().collect();
+    other.targets = targets.into_iter().rev().collect();
     let renumbered = links(&other.into(), 9)
         .into_iter()
         .map(|ends| ends.map(|host| 299 - host));

@@ -71,7 +71,7 @@ fn describe(fleet: &Fleet, number: u32) -> Option<impl PartialEq + std::fmt::Deb
 fn patched_fleet_equals_rebuilt_fleet() {
     let mut config = read(CONFIG).unwrap();
     let configured = config.take_fleet(|_| None);
-    let resolve = |name: &str| (name.len() % 2 == 0).then(|| [192, 0, 2, 1].into());
+    let resolve = |name: &str| name.len().is_multiple_of(2).then(|| [192, 0, 2, 1].into());
     let rebuild = |old: &Fleet, lists: &Lists| {
         let mut fleet = configured.clone();
         add_listed(&mut fleet, lists, None, None, resolve).unwrap();

@@ -38,7 +38,7 @@ fn fleet() -> Arc<Fleet> {
     Arc::new(Fleet {
         groups: vec![group("web"), group("db")],
         classes: vec![class(0), class(1)],
-        targets,
+        targets: targets.into(),
         labels: labels.into_sets(),
         ..Fleet::default()
     })

@@ -45,7 +45,7 @@ fn one_way_delays_require_two_correct_clocks_and_recent_times() {
     live.fleet.store(Arc::new(Fleet {
         groups: vec![group],
         classes: vec![Class::default()],
-        targets: vec![Some(Target::default())],
+        targets: vec![Some(Target::default())].into(),
         ..Fleet::default()
     }));
     let read = |is_synchronised| {

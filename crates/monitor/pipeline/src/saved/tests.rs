@@ -512,5 +512,5 @@ async fn target_added_after_the_last_save_is_known_after_a_kill() {
     added.save(folder.path()).unwrap();
     let run = Run::after(folder.path(), &fleet(&["x", "yz", "w"])).await;
     let new = run.live().last_run.new_targets.get().unwrap();
-    assert_eq!(Vec::from_iter(new.iter().map(|id| &*id.target)), ["w"]);
+    assert_eq!(new.iter().map(|id| &*id.target).collect::<Vec<_>>(), ["w"]);
 }
