@@ -58,7 +58,6 @@ pub(crate) enum Wait {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Entry {
-    Counted(Arc<Incident>),
     Waiting(Wait, u64, Severity),
     Maintenance,
     Booting,
@@ -68,6 +67,8 @@ pub(crate) enum Entry {
 #[derive(Debug, Default)]
 pub struct PagingIndex {
     pub(crate) fleet: Arc<Fleet>,
+    /// Each incident of an outage with its hosts, in ascending order. These take precedence.
+    pub(crate) counted: Vec<(Arc<Incident>, Vec<TargetIndex>)>,
     pub(crate) entries: HashMap<TargetIndex, Entry>,
 }
 
@@ -83,18 +84,18 @@ impl PagingIndex {
             severity,
         };
         let excused = |reason| paging(PagingState::Excused, reason, Severity::Info);
+        if let Some(incident) = self.incident_of(host) {
+            let headline = &incident.headline;
+            let state = match headline.severity {
+                Severity::Critical => PagingState::Paged,
+                _ => PagingState::Ticket,
+            };
+            return Some(Paging {
+                incident: Some(incident.clone()),
+                ..paging(state, headline.rule.explanation(), headline.severity)
+            });
+        }
         Some(match self.entries.get(&host)? {
-            Entry::Counted(incident) => {
-                let headline = &incident.headline;
-                let state = match headline.severity {
-                    Severity::Critical => PagingState::Paged,
-                    _ => PagingState::Ticket,
-                };
-                Paging {
-                    incident: Some(incident.clone()),
-                    ..paging(state, headline.rule.explanation(), headline.severity)
-                }
-            }
             &Entry::Waiting(wait, due, severity) => {
                 let group = &self.fleet.group_of(self.fleet.target(host)?).name;
                 let sent = match severity {
@@ -116,10 +117,22 @@ impl PagingIndex {
         })
     }
 
+    /// Returns the newest incident that counts a host.
+    fn incident_of(&self, host: TargetIndex) -> Option<&Arc<Incident>> {
+        let mut counted = self.counted.iter();
+        Some(
+            &counted
+                .rfind(|(_, hosts)| hosts.binary_search(&host).is_ok())?
+                .0,
+        )
+    }
+
     /// Returns the keys of the unannounced hosts.
     pub fn waiting(&self) -> impl Iterator<Item = u64> {
         let waiting = self.entries.iter();
-        let waiting = waiting.filter(|(_, entry)| matches!(entry, Entry::Waiting(..)));
+        let waiting = waiting.filter(|&(&host, entry)| {
+            matches!(entry, Entry::Waiting(..)) && self.incident_of(host).is_none()
+        });
         waiting.filter_map(|(&host, _)| Some(self.fleet.key_of(self.fleet.target(host)?)))
     }
 }

@@ -266,7 +266,9 @@ impl OpenIncident {
         if self.headline().pattern == Pattern::Restarts {
             return;
         }
-        for (subject, mut member) in std::mem::take(&mut self.members) {
+        let stays = |subject| matches!(subject, Subject::Host(host) if follow(host) == Some(host));
+        let moved = self.members.extract_if(.., |&subject, _| !stays(subject));
+        for (subject, mut member) in moved.collect::<Vec<_>>() {
             let kept = match subject {
                 Subject::Host(host) => follow(host),
                 Subject::Key(_) => None,

@@ -22,7 +22,9 @@ use crate::{
 pub(super) fn aliases(target: &Target) -> [u64; 2] {
     let has_endpoint = target.address.is_some() || target.host_name().is_some();
     let name = identity(&target.label().to_string());
-    let endpoint = has_endpoint.then(|| identity(&target.endpoint()));
+    // The endpoint of a target without a name is its label.
+    let endpoint =
+        (has_endpoint && target.name.text().is_some()).then(|| identity(&target.endpoint()));
     let endpoint = endpoint.unwrap_or(name);
     [name.rotate_left(1) ^ endpoint, endpoint]
 }

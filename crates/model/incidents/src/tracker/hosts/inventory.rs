@@ -96,8 +96,12 @@ impl Hosts {
         let new = self.inventory.unjudged.iter();
         let new = new.filter(|new| new.1 != Past::Unknown).take(MAX_DEPARTED);
         let hosts = troubled.map(|(host, _)| host).chain(new.map(|new| new.0));
+        let mut hosts = hosts.collect();
+        super::sort(&mut hosts);
         let mut departed = self.inventory.departed.clone();
-        departed.0.extend(self.departures(hosts, None, now));
+        departed
+            .0
+            .extend(self.departures(hosts.into_iter(), None, now));
         SavedHosts {
             departed,
             groups: self.contract.groups.clone(),
@@ -109,9 +113,9 @@ impl Hosts {
         hosts: impl Iterator<Item = TargetIndex>,
         left: Option<Clock>,
         (clock, time): (Clock, u64),
-    ) -> Vec<(u64, Departure)> {
+    ) -> impl Iterator<Item = (u64, Departure)> {
         let (fleet, census, mut room) = (&*self.fleet, &self.contract.census, MAX_REMOVED);
-        let departure = |host| {
+        let departure = move |host| {
             let target = fleet.target(host)?;
             let history = self.troubles.get(host).map(|own| own.history);
             let history = history
@@ -144,7 +148,7 @@ impl Hosts {
             };
             Some((fleet.key_of(target), departure))
         };
-        hosts.filter_map(departure).collect()
+        hosts.filter_map(departure)
     }
 
     /// Continues with a new fleet or new settings. Returns the hosts that must be read again.
@@ -161,6 +165,7 @@ impl Hosts {
             Some(clock),
             (clock, step.time),
         );
+        let gone: Vec<_> = gone.collect();
         let has_debts = gone
             .iter()
             .any(|(_, own)| own.history.downtime.since().is_some());

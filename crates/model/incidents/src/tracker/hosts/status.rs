@@ -79,7 +79,12 @@ impl Hosts {
                 entries.insert(host, Entry::Maintenance);
             } else if trouble.history.boot > clock {
                 entries.insert(host, Entry::Booting);
-            } else if let Some((due, rule)) = self.waiting.get(host).and(self.deadline(host)) {
+            }
+        }
+        for &host in self.waiting.hosts.keys() {
+            if !entries.contains_key(&host)
+                && let Some((due, rule)) = self.deadline(host)
+            {
                 let wait = match rule {
                     _ if due <= clock => Wait::Gathering,
                     Rule::Backoff => Wait::Backoff,
@@ -93,15 +98,14 @@ impl Hosts {
             }
         }
         let is_outage = |open: &&OpenIncident| open.headline().kind.is_outage();
-        for open in ledger.open.iter().filter(is_outage) {
-            for (host, member) in open.hosts() {
-                if member.is_affected && matches!(member.claim, Claim::Explains | Claim::StillDown)
-                {
-                    entries.insert(host, Entry::Counted(open.incident.clone()));
-                }
-            }
-        }
+        let counted = ledger.open.iter().filter(is_outage).map(|open| {
+            let hosts = open.hosts().filter(|(_, member)| {
+                member.is_affected && matches!(member.claim, Claim::Explains | Claim::StillDown)
+            });
+            (open.incident.clone(), hosts.map(|(host, _)| host).collect())
+        });
         PagingIndex {
+            counted: counted.collect(),
             fleet: self.fleet.clone(),
             entries,
         }
