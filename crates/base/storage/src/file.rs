@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File, Permissions},
-    io::{self, Read as _, Write},
+    io::{self, BufWriter, Read as _, Write},
     os::unix::fs::PermissionsExt as _,
     path::Path,
 };
@@ -128,8 +128,11 @@ impl SavedFile {
 
     /// Atomically replaces the file in `folder` with `content` as JSON.
     pub fn replace_json(&self, folder: &Path, content: &impl Serialize) -> io::Result<()> {
-        let json = serde_json::to_vec(content)?;
-        self.replace(folder, &|file| file.write_all(&json))
+        self.replace(folder, &|file| {
+            let mut buffered = BufWriter::with_capacity(1 << 16, file);
+            serde_json::to_writer(&mut buffered, content)?;
+            buffered.flush()
+        })
     }
 }
 

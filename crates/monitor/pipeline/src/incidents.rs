@@ -35,6 +35,7 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Steps take long in a large fleet. So the time between two is at least so many times that of a step: while verdicts change, up to
 /// [`IDLE_INTERVAL`], and while none does, up to four times that.
+/// In a large fleet some verdict always changes, so it takes one step a second.
 const BUSY_FACTOR: u32 = 10;
 const IDLE_FACTOR: u32 = 19;
 
@@ -118,7 +119,12 @@ impl IncidentDriver {
                 self.step();
                 let took = began.elapsed();
                 seen = sequence;
-                busy_until = began + (took * BUSY_FACTOR).min(IDLE_INTERVAL);
+                busy_until = began
+                    + if self.live.whole_fleet().is_large() {
+                        IDLE_INTERVAL
+                    } else {
+                        (took * BUSY_FACTOR).min(IDLE_INTERVAL)
+                    };
                 idle_until = began + (took * IDLE_FACTOR).clamp(IDLE_INTERVAL, 4 * IDLE_INTERVAL);
             }
         }
@@ -188,7 +194,9 @@ impl IncidentDriver {
         // The file tells the next run that the hosts have been judged.
         self.has_judged |= role != Role::Unable;
         if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {
-            storage.save(&self.tracker, &changes, &|| self.gray.save(&self.live));
+            storage.save(&self.tracker, &changes, view.fleet().is_large(), &|| {
+                self.gray.save(&self.live)
+            });
         }
         log(&changes);
         if self.tracker.revision() != revision {

@@ -2,7 +2,7 @@
 //!
 //! | file | content | is written |
 //! | --- | --- | --- |
-//! | [`verdicts`] | targets and services that are not up, so that their alerts go on | within a second of a change |
+//! | [`verdicts`] | targets and services that are not up, so that their alerts go on | within a second of a change, or ten in a large fleet |
 //! | [`counters`] | counters, histograms, and the state that detects replayed beats | at shutdown, and every ten seconds if there are services |
 //! | [`added`] | the targets that a large fleet has gained since then | within ten seconds of a change |
 //!

@@ -37,7 +37,8 @@ const MESSAGES: Messages = Messages {
 /// How long a new or ended incident waits for the disk. If it were scraped and then lost in a crash, its alert would not resolve.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// How often other changes are saved.
+/// How often other changes are saved. A large fleet always has thousands of hosts to write.
+const LARGE_FLEET_INTERVAL: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The content of the file.
@@ -145,16 +146,27 @@ impl IncidentStorage {
     }
 
     /// Saves what a step has changed, if that is due.
-    pub fn save(&mut self, tracker: &Tracker, changes: &Changes, paths: &dyn Fn() -> SavedPaths) {
+    pub fn save(
+        &mut self,
+        tracker: &Tracker,
+        changes: &Changes,
+        is_large: bool,
+        paths: &dyn Fn() -> SavedPaths,
+    ) {
         self.unsaved.extend(changes.ended.iter().cloned());
         self.unsaved
             .drain(..self.unsaved.len().saturating_sub(RECENT));
+        let interval = if is_large {
+            LARGE_FLEET_INTERVAL
+        } else {
+            INTERVAL
+        };
         if !changes.opened.is_empty() || !changes.ended.is_empty() {
             self.wait(Duration::ZERO);
             if self.begin(tracker, paths) {
                 self.wait(WRITE_TIMEOUT);
             }
-        } else if self.last.elapsed() >= INTERVAL {
+        } else if self.last.elapsed() >= interval {
             self.wait(Duration::ZERO);
             self.begin(tracker, paths);
         }

@@ -24,6 +24,10 @@ const VERDICTS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often verdicts are saved without a change: the time of the file shows until when the monitor ran.
 const REFRESH_INTERVAL: Duration = Duration::from_mins(5);
 
+/// In a large fleet some verdict always changes. After a kill, the history shows which of the saved
+/// verdicts are outdated, and those targets are judged again.
+const LARGE_FLEET_PAUSE: Duration = Duration::from_secs(9);
+
 /// How often the changes by beats are saved.
 const COUNTERS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -83,6 +87,9 @@ impl StateSaver {
                 .board::<Faults>()
                 .set(FaultSource::SavedState, fault);
             sleep(started.elapsed() * VERDICTS_PAUSE).await;
+            if live.fleet.load().is_large() {
+                sleep(LARGE_FLEET_PAUSE).await;
+            }
         }
     }
 
