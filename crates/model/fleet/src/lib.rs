@@ -304,11 +304,14 @@ impl Fleet {
     }
 
     /// Returns the DNS names of its targets. Names of targets that are not pinged are not resolved.
-    pub fn host_names(&self) -> impl Iterator<Item = &str> {
+    pub fn host_names(&self) -> std::vec::IntoIter<&str> {
         let targets = self.targets.iter().flatten();
-        targets
-            .filter(|target| self.class_of(target).pinged)
+        let pinged = targets.filter(|target| self.class_of(target).pinged);
+        // Collected here, because the async callers are compiled without optimization.
+        pinged
             .filter_map(Target::host_name)
+            .collect::<Vec<_>>()
+            .into_iter()
     }
 
     /// Returns the next fleet, in which each named target has the current address of its name.

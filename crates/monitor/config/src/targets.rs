@@ -55,6 +55,8 @@ pub(super) struct Targets<'a> {
     pub(super) budget: &'a mut Budget,
     /// The effective settings for each combination of overrides that some target has.
     pub(super) known: HashMap<Vec<usize>, Effective>,
+    /// An empty collection that the next target of a list reuses.
+    pub(super) no_contradictions: Option<Problems>,
 }
 
 /// The settings of a group under some of its overrides.
@@ -179,9 +181,11 @@ impl Targets<'_> {
             is_listed: true,
         };
         // Overrides that contradict each other are reported at each target that has both.
-        let contradictions = Problems::new(&self.rules.file);
+        let unused = self.no_contradictions.take();
+        let contradictions = unused.unwrap_or_else(|| Problems::new(&self.rules.file));
         self.add(&item, &contradictions)?;
         if contradictions.len() == 0 {
+            self.no_contradictions = Some(contradictions);
             return Ok(());
         }
         self.known.clear();
@@ -219,7 +223,10 @@ impl Targets<'_> {
     /// Adds the targets of one item of the list.
     fn add(&mut self, item: &Item<'_>, problems: &Problems) -> Result<(), ItemError> {
         let &Item { text, place, .. } = item;
-        let url = url::parse(text)
+        let url = text
+            .contains('/')
+            .then(|| url::parse(text))
+            .flatten()
             .transpose()
             .map_err(|what| ItemError::Wrong(what.into()))?;
         let written = match &url {
