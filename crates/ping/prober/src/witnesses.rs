@@ -53,6 +53,8 @@ const KEPT: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct Witnesses {
     missed: HashMap<TargetIndex, WitnessReports>,
+    /// A bit for at least each target in `missed`, which spares all other pongs the lookup.
+    may_be_missed: Vec<u64>,
     /// Targets that others are to be asked about.
     due: Vec<TargetIndex>,
     /// The number of the first of the requests.
@@ -80,11 +82,21 @@ impl Witnesses {
         self.due.push(target);
     }
 
+    fn reports_on(&mut self, target: TargetIndex) -> &mut WitnessReports {
+        let (bits, word) = (&mut self.may_be_missed, target.get() / 64);
+        bits.resize(bits.len().max(word + 1), 0);
+        bits[word] |= 1 << (target.0 % 64);
+        self.missed.entry(target).or_default()
+    }
+
     /// Notes at `now` that a target answered ping `seq`.
     pub(super) fn answer(&mut self, target: TargetIndex, seq: u32, now: Moment) {
-        if let Some(known) = self.missed.get_mut(&target)
-            && known.answer(seq, now)
+        let bit = 1 << (target.0 % 64);
+        if let Some(bits) = self.may_be_missed.get_mut(target.get() / 64)
+            && *bits & bit != 0
+            && (self.missed.get_mut(&target)).is_none_or(|known| known.answer(seq, now))
         {
+            *bits &= !bit;
             self.missed.remove(&target);
             if self.missed.is_empty() {
                 self.missed.shrink_to(KEPT);
@@ -134,7 +146,7 @@ impl Prober {
         } else if sightings.is_none() {
             return;
         }
-        let testimony = self.follow_ups.witnesses.missed.entry(target).or_default();
+        let testimony = self.follow_ups.witnesses.reports_on(target);
         testimony.miss(flight.seq);
         let Some(sightings) = &*sightings else {
             return;
@@ -232,7 +244,7 @@ impl Prober {
         }
         if asked > 0 {
             let end = now + 2 * timeout.as_nanos() as u64;
-            let testimony = self.follow_ups.witnesses.missed.entry(target).or_default();
+            let testimony = self.follow_ups.witnesses.reports_on(target);
             testimony.ask(round, row.sent(), asked, end);
         }
     }
