@@ -6,12 +6,11 @@ use std::{
     process::{Child, Command, ExitStatus, Stdio},
     sync::{Arc, Mutex, mpsc},
     thread::{self, JoinHandle},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use heartprobe_net::namespace::kill_with_thread;
-pub use heartprobe_rig::monitor::poll;
-use heartprobe_rig::monitor::terminate;
+use heartprobe_rig::monitor::{self, terminate};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{net::Namespace, worker::locked};
@@ -166,4 +165,16 @@ impl Lines {
 #[must_use]
 pub fn eventually(within: Duration, mut condition: impl FnMut() -> bool) -> bool {
     poll(within, || condition().then_some(())).is_some()
+}
+
+/// Calls `check` until it returns a value; `None` if it returned none in time.
+///
+/// Scraping a daemon 50 times a second loads a core, so the pauses grow during a long wait.
+pub fn poll<T>(within: Duration, mut check: impl FnMut() -> Option<T>) -> Option<T> {
+    const MAX_PAUSE: Duration = Duration::from_millis(200);
+    let started = Instant::now();
+    monitor::poll(within, || {
+        thread::sleep((started.elapsed() / 40).min(MAX_PAUSE));
+        check()
+    })
 }
