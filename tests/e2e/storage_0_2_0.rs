@@ -96,7 +96,8 @@ fn resume(net: &Net, files: tempfile::TempDir) -> (Process, Daemon<'_>) {
             .ip(&format!("route add blackhole {hosts} table local"));
     }
     let config = fs::read_to_string(released("storage/heartprobe.yml")).unwrap();
-    let config = config.replace(
+    // A new period counts from now, so no job is overdue however old these files get.
+    let config = config.replace("every: 30d", "every: 31d").replace(
         "/tmp/messages",
         files.path().join("messages").to_str().unwrap(),
     );
