@@ -78,9 +78,16 @@ impl Machine {
         let folder = tempfile::tempdir().unwrap();
         let sources = folder.path().join("sources");
         fs::create_dir_all(sources.join("target/release")).unwrap();
-        symlink(root().join("deploy"), sources.join("deploy")).unwrap();
-        let built = sources.join("target/release/heartprobe");
-        symlink(heartprobe().get_program(), built).unwrap();
+        for (name, program) in [
+            ("heartprobe", heartprobe()),
+            ("heartprobe-agent", heartprobe_agent()),
+        ] {
+            symlink(
+                program.get_program(),
+                sources.join("target/release").join(name),
+            )
+            .unwrap();
+        }
 
         let mut command = Command::new("unshare");
         command
@@ -144,7 +151,7 @@ impl Machine {
 
 #[test]
 fn readme_commands_work() {
-    require_root!();
+    require_root!("curl");
     let net = Net::new();
     let machine = Machine::start(&net.monitor);
     for block in blocks("README.md") {
@@ -162,15 +169,6 @@ fn getting_started_leads_to_an_alert() {
     let [monitor, host] = [&net.monitor, &net.fleet].map(Machine::start);
     let blocks = blocks("docs/getting-started.md");
     assert!(blocks.len() > 5);
-    // The page has its reader copy two files there.
-    let copies = host.folder.path().join("sources");
-    let unit = "heartprobe-agent.service";
-    symlink(
-        heartprobe_agent().get_program(),
-        copies.join("heartprobe-agent"),
-    )
-    .unwrap();
-    symlink(root().join("deploy").join(unit), copies.join(unit)).unwrap();
     let mut key = String::new();
     for block in blocks {
         match block.machine.as_str() {

@@ -18,7 +18,7 @@ use std::{
     process::Command,
 };
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
 use self::{
     files::{empty_folder, tar},
@@ -34,6 +34,9 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// What to build.
 #[derive(clap::Args, Default)]
 pub struct PackageOptions {
+    /// Only the two Debian packages for this machine, from the programs of `cargo build --release`
+    #[arg(long, conflicts_with_all = ["tarball", "image_files"])]
+    deb: bool,
     /// Only for this machine's architecture, in half the time
     #[arg(long)]
     native: bool,
@@ -62,6 +65,10 @@ pub fn run(root: &Path, options: &PackageOptions) -> Result<Release> {
         programs: Vec::new(),
         files: Vec::new(),
     };
+    if options.deb {
+        release.files = debian_packages(root)?;
+        return Ok(release);
+    }
     let mut compilers = vec![Compiler::native()?];
     if let Some(product) = options.image_files {
         let programs = compilers[0].build(root, product)?;
@@ -110,6 +117,28 @@ pub fn run(root: &Path, options: &PackageOptions) -> Result<Release> {
     Ok(release)
 }
 
+/// Packs the programs of the usual release build, and prints where the packages are.
+fn debian_packages(root: &Path) -> Result<Vec<PathBuf>> {
+    ensure!(
+        process::which("dpkg-shlibdeps").is_some(),
+        "there is no dpkg-shlibdeps: install dpkg-dev"
+    );
+    let (architecture, maintainer) = (Architecture::native()?, maintainer::find()?);
+    // Selecting one package would change the features of dependencies, and compile them again.
+    let build = ["build", "--release", "--locked", "--target-dir", "target"];
+    process::run(process::cargo().current_dir(root).args(build))?;
+    let built = |product: Product| root.join("target/release").join(product.name());
+    let pack = |product: Product| {
+        let tree = Tree::new(root, product, &built(product), &built(Product::Full))?;
+        let program = tree.folder.join("usr/bin").join(product.name());
+        process::run(Command::new("strip").arg(program))?;
+        let package = debian::package(root, &tree, architecture, &maintainer, 1)?;
+        println!("{}", package.display());
+        Ok(package)
+    };
+    Product::ALL.into_iter().map(pack).collect()
+}
+
 impl Release {
     /// Packs each program for each architecture. Without a maintainer there are no Debian packages.
     fn pack(&mut self, root: &Path, maintainer: Option<&str>) -> Result<()> {
@@ -120,6 +149,7 @@ impl Release {
             let program = self.output.join(&name);
             fs::copy(&programs.standalone, &program)?;
             let tree = Tree::new(root, product, &program, &generator)?;
+            tree.add_bills(root)?;
             let tarball = self.output.join(product.tarball(architecture));
             let rename = format!("flags=r;s,^[.],{name},");
             let mut archive = tar("--create", 0, &tarball, &tree.folder);
@@ -127,6 +157,7 @@ impl Release {
             self.files.extend([program, tarball]);
             if let Some(maintainer) = maintainer {
                 let tree = Tree::new(root, product, &programs.dynamic, &generator)?;
+                tree.add_bills(root)?;
                 let package = debian::package(root, &tree, architecture, maintainer, 1)?;
                 self.files.push(package);
             }

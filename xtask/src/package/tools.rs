@@ -29,13 +29,13 @@ impl Tool {
         let folder = root.join(format!("target/tools/{name}-{version}"));
         let program = folder.join("bin").join(&name);
         if !program.is_file() {
-            println!("{name}: building {version}");
+            println!("{name}: building {version} in target/tools");
             // Each runs for seconds, so optimising them would not pay. Without its features, cargo-deb compresses with `xz`.
             process::run(
                 process::cargo()
                     .args(["install", "--quiet", "--locked", "--debug"])
                     .args(["--no-default-features", &name, "--version", version])
-                    .arg("--root")
+                    .args(["--config=profile.dev.debug=false", "--root"])
                     .arg(folder),
             )?;
         }

@@ -99,15 +99,20 @@ impl Tree {
         }
         tree.generate(generator)?;
         fs::copy(root.join("deploy/copyright"), tree.document("copyright")?)?;
-        for program in [name, "heartprobe-ebpf"] {
-            let bill = tree.document(&format!("{program}.cdx.json"))?;
-            fs::copy(sbom::of(root, program), bill)?;
-        }
         let changes = tree.document("changelog")?;
         fs::copy(root.join("CHANGELOG.md"), &changes)?;
         compress(&changes)?;
         tree.make_readable()?;
         Ok(tree)
+    }
+
+    /// Adds the bills of materials, which [`sbom::write`] has written.
+    pub fn add_bills(&self, root: &Path) -> Result<()> {
+        for program in [self.product.name(), "heartprobe-ebpf"] {
+            let bill = self.document(&format!("{program}.cdx.json"))?;
+            fs::copy(sbom::of(root, program), bill)?;
+        }
+        self.make_readable()
     }
 
     /// Returns where a file of the package's own documents will be.

@@ -90,6 +90,7 @@ pub fn run(root: &Path, release: &Release) -> Result<()> {
         .file(Path::new("/steps.sh"), include_bytes!("steps.sh"));
     let native = release.native(Product::Full)?;
     let tree = Tree::new(root, Product::Full, &native.dynamic, &native.dynamic)?;
+    tree.add_bills(root)?;
     let upgrade = debian::package(root, &tree, native.architecture, &maintainer::find()?, 2)?;
     let package = |product: Product| release.file(&product.debian_package(native.architecture, 1));
     for file in [package(Product::Full)?, package(Product::Agent)?, &upgrade] {
