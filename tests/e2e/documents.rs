@@ -185,8 +185,6 @@ fn source_files_named_in_pages_exist() {
             let is_path = !word.contains([' ', '*', '\n']);
             is_path && Path::new(word).extension().is_some_and(|kind| kind == "rs")
         };
-        // The worked examples have readers create some.
-        let text = text.replace("Create `", "Create ");
         for source in text.split('`').filter(is_source) {
             let exists = |folder: &&str| root().join(folder).join(source).exists();
             let page = page.display();

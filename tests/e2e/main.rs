@@ -23,7 +23,6 @@ mod commands;
 mod compatibility;
 mod confirm;
 mod connections;
-mod contributing;
 mod dashboards;
 mod denied;
 mod discovery;
