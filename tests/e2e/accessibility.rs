@@ -44,7 +44,7 @@ fn every_view_is_accessible() {
     require_root!("chromium", "chromedriver");
     let axe = Path::new(env!("CARGO_MANIFEST_DIR")).join(AXE);
     let Ok(axe) = fs::read_to_string(axe) else {
-        privilege::skip("needs axe-core (see `cargo xtask setup`)");
+        privilege::skip("needs axe-core");
         return;
     };
     let cluster = Cluster::new(2);

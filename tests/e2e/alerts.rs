@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs, process::Command};
 
-use heartprobe_tests::{repository, require_root};
+use heartprobe_tests::{repository, require_programs, require_root};
 
 fn read(name: &str) -> String {
     fs::read_to_string(repository(name)).unwrap()
@@ -37,7 +37,7 @@ fn check(program: &str, folder: &str, arguments: &[&str]) {
 
 #[test]
 fn alerts_fire_only_when_they_should() {
-    require_root!("promtool");
+    require_programs!("promtool");
     check(
         "promtool",
         "prometheus",

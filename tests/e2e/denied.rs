@@ -22,7 +22,7 @@ use heartprobe_tests::{
     net::Net,
     peer::Host,
     process::{Process, poll},
-    require_root,
+    require_programs, require_root,
 };
 use rustix::process::Signal;
 
@@ -62,20 +62,20 @@ const TELLING: [(&str, &str); 12] = [
 
 #[test]
 fn denied_system_call_causes_a_fallback_or_a_clear_error() {
-    require_root!();
+    require_root!("strace");
     try_all(|command, call| TELLING.contains(&(command, call)));
 }
 
 #[test]
 #[ignore = "takes minutes"]
 fn each_system_call_may_be_denied() {
-    require_root!();
+    require_root!("strace");
     try_all(|_, _| true);
 }
 
 #[test]
 fn monitor_without_new_threads_continues_and_recovers() {
-    require_root!();
+    require_root!("strace");
     let net = Net::new();
     let config = format!("engine: socket\nxdp: off\n{}", fleet(&[HOST]));
     let (_host, daemon) = Host::watched(&net, HOST, &config);
@@ -108,7 +108,7 @@ fn monitor_without_new_threads_continues_and_recovers() {
 
 #[test]
 fn sockets_do_everything_without_bpf() {
-    require_root!();
+    require_root!("strace");
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
     for (error, said) in [
@@ -128,7 +128,7 @@ fn sockets_do_everything_without_bpf() {
 
 #[test]
 fn monitor_runs_with_limited_memory() {
-    require_root!();
+    require_root!("strace");
     let net = Net::new();
     let _host = Host::start(&net.fleet, HOST);
     let config = fleet(&[HOST]);
@@ -160,6 +160,7 @@ fn limited(limit: &str, program: &Command) -> Command {
 
 #[test]
 fn full_disk_destroys_no_key() {
+    require_programs!("strace");
     let folder = folder();
     let key = folder.path().join("key");
     let keygen = |force: &[&str]| {

@@ -2,7 +2,9 @@
 
 use std::{fs, path::PathBuf, process::Command, time::Duration};
 
-use heartprobe_tests::{beats::Hearing, config::SLACK, process::Process, repository};
+use heartprobe_tests::{
+    beats::Hearing, config::SLACK, process::Process, repository, require_programs,
+};
 use probe_common::{
     siphash::{Key, identity},
     wire::{HEALTH_UNKNOWN, Message},
@@ -80,6 +82,7 @@ fn sends_the_bytes_of_heartprobe(example_name: &str) {
 
 #[test]
 fn python_client_sends_the_same_bytes() {
+    require_programs!("python3");
     sends_the_bytes_of_heartprobe("beat.py");
 }
 
@@ -90,6 +93,7 @@ fn bash_client_sends_the_same_bytes() {
 
 #[test]
 fn clients_default_to_the_zero_key_and_this_host() {
+    require_programs!("python3");
     let name = rustix::system::uname()
         .nodename()
         .to_string_lossy()
@@ -113,6 +117,7 @@ fn python_with_ack(monitor: &Hearing, timeout: &str) -> Process {
 
 #[test]
 fn python_client_accepts_only_a_valid_ack() {
+    require_programs!("python3");
     let monitor = Hearing::new();
     let mut python = python_with_ack(&monitor, "2");
     let (beat, from) = monitor.beat();
@@ -132,6 +137,7 @@ fn python_client_accepts_only_a_valid_ack() {
 
 #[test]
 fn python_client_gives_up_after_three_beats() {
+    require_programs!("python3");
     let monitor = Hearing::new();
     let mut python = python_with_ack(&monitor, "0.05");
     assert_eq!(
@@ -151,6 +157,7 @@ fn python_client_gives_up_after_three_beats() {
 
 #[test]
 fn both_clients_report_a_failure() {
+    require_programs!("python3");
     for program in ["beat.py", "beat.sh"] {
         let monitor = Hearing::new();
         let mut command = example(program);

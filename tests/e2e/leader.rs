@@ -257,7 +257,7 @@ fn standby_takes_over_from_the_probing_leader() {
 
 #[test]
 fn etcd_elects_only_one_leader() {
-    require_root!();
+    require_root!("etcd");
     let cluster = Cluster::new(3);
     let mut etcd = Etcd::start(&cluster.net.fleet, 1);
     let leader = format!("  leader: {{etcd: {}}}\n", etcd.urls());
@@ -290,7 +290,7 @@ fn etcd_elects_only_one_leader() {
 
 #[test]
 fn leader_steps_down_when_it_loses_its_key() {
-    require_root!();
+    require_root!("etcd");
     let cluster = Cluster::new(3);
     let etcd = Etcd::start(&cluster.net.fleet, 1);
     let leader = format!("  leader: {{etcd: {}}}\n", etcd.urls());
@@ -320,7 +320,7 @@ fn leader_steps_down_when_it_loses_its_key() {
 
 #[test]
 fn leader_stays_while_most_etcd_servers_are_up() {
-    require_root!();
+    require_root!("etcd");
     let cluster = Cluster::new(3);
     let mut etcd = Etcd::start(&cluster.net.fleet, 3);
     let leader = format!("  leader: {{etcd: {}}}\n", etcd.urls());
@@ -344,7 +344,7 @@ fn leader_stays_while_most_etcd_servers_are_up() {
 
 #[test]
 fn etcd_accepts_a_password() {
-    require_root!();
+    require_root!("etcd");
     let cluster = Cluster::new(3);
     let etcd = Etcd::start(&cluster.net.fleet, 1);
     // What the file of the cluster's key holds, which every monitor has beside its configuration.
@@ -396,7 +396,7 @@ fn next_leader_does_not_repeat_actions() {
 
 #[test]
 fn leader_acts_on_hosts_that_only_others_observe() {
-    require_root!();
+    require_root!("etcd");
     let cluster = Cluster::new(3);
     let etcd = Etcd::start(&cluster.net.fleet, 1);
     let names: Vec<_> = (1..=8).map(|host| format!("198.19.0.{host}")).collect();

@@ -366,6 +366,7 @@ mod tests {
     use crate::{net::Net, process::poll, require_root};
 
     #[test]
+    #[ignore = "needs root"]
     fn beats_and_acks_are_received() {
         require_root!();
         let net = Net::new();

@@ -12,6 +12,7 @@ use object::build::elf::{Builder, SectionData};
 
 use crate::{
     digest, process,
+    setup::BPF_LINKER,
     toolchain::{self, Toolchain},
 };
 
@@ -21,8 +22,8 @@ const TARGET: &str = "bpfel-unknown-none";
 const COMPILER: &str = "probe-ebpf/heartprobe.bpf.compiler";
 
 /// Returns whether all is there that the build needs.
-pub fn can_build() -> bool {
-    Toolchain::find().is_some() && toolchain::bpf_linker().is_ok()
+pub fn can_build(root: &Path) -> bool {
+    Toolchain::find().is_some() && BPF_LINKER.find(root).is_some()
 }
 
 /// Builds the object and puts it where it is committed, with the digest of its sources.
@@ -94,7 +95,8 @@ fn command(root: &Path, toolchain: &Toolchain, subcommand: &str) -> Result<Comma
 /// Returns the flags of the BPF target.
 fn flags(root: &Path, toolchain: &Toolchain) -> Result<OsString> {
     let mut flags = OsString::from("-Clinker=");
-    flags.push(toolchain::bpf_linker()?);
+    let linker = BPF_LINKER.find(root);
+    flags.push(linker.context("there is no bpf-linker: run cargo xtask setup")?);
     for flag in [
         // 32-bit jumps and arithmetic: kernel 5.1 or later.
         "-Ctarget-cpu=v3",

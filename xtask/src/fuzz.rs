@@ -4,6 +4,7 @@
 use std::{
     fs,
     path::Path,
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -43,9 +44,8 @@ pub fn run(root: &Path, options: &FuzzOptions) -> Result<()> {
             fuzz_programs(root, Duration::from_secs(options.seconds.into()))?;
             continue;
         }
-        setup::CARGO_FUZZ.ensure()?;
         process::run(
-            process::cargo()
+            Command::new(setup::CARGO_FUZZ.ensure(root)?)
                 .current_dir(root)
                 // Sanitizers need a nightly compiler, and find errors of unsafe code, which the parsers do not have.
                 .args(["fuzz", "run", "--sanitizer", "none", &parser, "--"])
@@ -64,7 +64,7 @@ fn fuzz_programs(root: &Path, longest: Duration) -> Result<()> {
             process::cargo()
                 .current_dir(root)
                 .args(["test", "--quiet", "--workspace", "--locked", "--lib"])
-                .arg("tests::random_frames")
+                .args(["tests::random_frames", "--", "--ignored"])
                 .env("HEARTPROBE_FRAMES", FRAMES.to_string()),
         )?;
     }

@@ -41,7 +41,10 @@ pub const MODULES: [&str; 8] = [
 /// real one, so these are few, and none of them asks for an answer within milliseconds.
 const STEPS: [(&str, &str); 5] = [
     ("check-kernel", "heartprobe check-kernel"),
-    ("programs, frame by frame", "/tests/heartprobe_kernel"),
+    (
+        "programs, frame by frame",
+        "/tests/heartprobe_kernel --include-ignored --skip transmit::bench",
+    ),
     (
         "VLANs, a bond and a bad line",
         "/tests/e2e --include-ignored --test-threads 1 kernels::",
@@ -137,14 +140,6 @@ pub fn run(root: &Path, cargo: Command, options: &KernelOptions) -> Result<()> {
     println!("\n{table}");
     if options.write {
         table.write(root)?;
-    }
-    Ok(())
-}
-
-/// Downloads the kernels that the tests boot, unless they are there.
-pub fn download(root: &Path) -> Result<()> {
-    for series in SERIES {
-        DebianKernel::get(root, series, Flavour::Cloud)?;
     }
     Ok(())
 }

@@ -35,7 +35,7 @@ use clap::Parser;
 #[derive(Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 enum XtaskCommand {
-    /// Installs what is needed to build the eBPF programs and to run the tests; does nothing if all is there
+    /// Installs the tools for the tests, for building the eBPF programs and for booting other kernels
     Setup,
     /// Builds the eBPF programs and refreshes the committed object and its digest
     BuildEbpf {
@@ -75,15 +75,8 @@ enum XtaskCommand {
     Soak(soak::SoakOptions),
     /// Looks for bytes that a parser cannot cope with, by cargo-fuzz
     Fuzz(fuzz::FuzzOptions),
-    /// Runs the linters, the unit tests, the end-to-end tests (most need root) and the eBPF programs on the oldest kernel
-    Test {
-        /// Run one part, without setup
-        #[arg(long, value_enum)]
-        only: Option<test::TestPart>,
-        /// Add the soak, short simulations, all kernels, the packages, cargo install and the check of dependencies
-        #[arg(long)]
-        full: bool,
-    },
+    /// Runs the unit tests and the end-to-end tests, most of which need root
+    Test(test::TestOptions),
 }
 
 fn main() -> ExitCode {
@@ -100,10 +93,13 @@ fn main() -> ExitCode {
 fn run() -> Result<()> {
     let root = root()?;
     match XtaskCommand::parse() {
-        XtaskCommand::Setup => setup::run(&root, true),
+        XtaskCommand::Setup => setup::run(&root, &[setup::TESTS, setup::EBPF, setup::KERNELS]),
         XtaskCommand::BuildEbpf { output: None } => ebpf::refresh(&root),
         XtaskCommand::BuildEbpf { output: Some(path) } => ebpf::build(&root, &path),
-        XtaskCommand::Bench { options } => bench::run(&root, &options),
+        XtaskCommand::Bench { options } => {
+            setup::run(&root, &[setup::BENCH])?;
+            bench::run(&root, &options)
+        }
         XtaskCommand::Kernels(options) => kernels::run(&root, process::cargo(), &options),
         XtaskCommand::Dashboards { check: false } => dashboards::write(&root),
         XtaskCommand::Dashboards { check: true } => {
@@ -113,11 +109,14 @@ fn run() -> Result<()> {
             Ok(())
         }
         XtaskCommand::Package(options) => package::run(&root, &options).map(drop),
-        XtaskCommand::Pictures => pictures::run(&root),
+        XtaskCommand::Pictures => {
+            setup::run(&root, &[setup::TESTS])?;
+            pictures::run(&root)
+        }
         XtaskCommand::Simulate(options) => simulate::run(&root, &options),
         XtaskCommand::Soak(options) => soak::run(&root, &options),
         XtaskCommand::Fuzz(options) => fuzz::run(&root, &options),
-        XtaskCommand::Test { only, full } => test::run(&root, only, full),
+        XtaskCommand::Test(options) => test::run(&root, &options),
     }
 }
 

@@ -14,12 +14,19 @@ use crate::process;
 /// How long fetching them may take.
 const FETCH_LIMIT: Duration = Duration::from_mins(1);
 
+/// The file that lists the packages of a complete folder.
+const MARKER: &str = "installed";
+
+/// Returns whether the folder `name` has these packages.
+pub fn is_installed(root: &Path, name: &str, packages: &[&str]) -> bool {
+    let marker = root.join("target/tools").join(name).join(MARKER);
+    fs::read_to_string(marker).is_ok_and(|installed| installed == packages.join(" "))
+}
+
 /// Returns the folder with these packages, fetched where they are not there. `name` is that of the folder.
 pub fn install(root: &Path, name: &str, packages: &[&str]) -> Result<PathBuf> {
     let folder = root.join("target/tools").join(name);
-    let marker = folder.join("installed");
-    let wanted = packages.join(" ");
-    if fs::read_to_string(&marker).is_ok_and(|installed| installed == wanted) {
+    if is_installed(root, name, packages) {
         return Ok(folder);
     }
     fs::create_dir_all(&folder)?;
@@ -35,6 +42,6 @@ pub fn install(root: &Path, name: &str, packages: &[&str]) -> Result<PathBuf> {
     .arg(&folder)
     .args(packages);
     process::run_within(&mut npm, FETCH_LIMIT)?;
-    fs::write(marker, wanted)?;
+    fs::write(folder.join(MARKER), packages.join(" "))?;
     Ok(folder)
 }

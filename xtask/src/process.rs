@@ -59,7 +59,7 @@ pub fn wait_within(child: &mut Child, name: &str, limit: Duration) -> Result<Exi
             child.wait()?;
             bail!("{name} took longer than {} s", limit.as_secs());
         }
-        thread::sleep(Duration::from_millis(50));
+        thread::sleep(Duration::from_millis(10));
     }
 }
 

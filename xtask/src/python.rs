@@ -1,6 +1,11 @@
 //! Programs from PyPI. Each has its packages in a folder of the build, so none of them is installed on the system.
 
-use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
+use std::{
+    fs,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use anyhow::{Context as _, Result};
 
@@ -15,6 +20,7 @@ pub const SCHEMATHESIS: PythonTool = PythonTool {
 };
 
 /// A program from PyPI.
+#[derive(PartialEq)]
 pub struct PythonTool {
     /// Both the program and its package.
     pub name: &'static str,
@@ -24,17 +30,21 @@ pub struct PythonTool {
 }
 
 impl PythonTool {
-    /// Installs it where this version is not there.
-    pub fn ensure(&self, root: &Path, programs: &Path) -> Result<String> {
+    /// Returns whether the folder `programs` has a link to this version.
+    pub fn is_installed(&self, programs: &Path) -> bool {
+        let program = programs.join(self.name);
+        program.is_file() && fs::read_link(&program).is_ok_and(|link| link == self.link())
+    }
+
+    fn link(&self) -> PathBuf {
+        format!("../{0}-{1}/bin/{0}", self.name, self.version).into()
+    }
+
+    /// Installs the program, and links it into the folder `programs`.
+    pub fn install(&self, root: &Path, programs: &Path) -> Result<()> {
         let Self { name, version, .. } = self;
-        let folder = format!("{name}-{version}");
         let program = programs.join(name);
-        let installed = Path::new("..").join(&folder).join("bin").join(name);
-        if program.is_file() && fs::read_link(&program).is_ok_and(|link| link == installed) {
-            return Ok(format!("{version}, there"));
-        }
-        println!("{name}: installing {version} from PyPI");
-        let folder = root.join("target/tools").join(folder);
+        let folder = root.join(format!("target/tools/{name}-{version}"));
         let python = || Command::new("python3");
         process::run(
             python()
@@ -58,7 +68,6 @@ impl PythonTool {
         if program.is_symlink() {
             fs::remove_file(&program)?;
         }
-        symlink(installed, program).context("link the program")?;
-        Ok(format!("installed {version}"))
+        symlink(self.link(), program).context("link the program")
     }
 }

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-use crate::process::{answer, which};
+use crate::process::answer;
 
 /// The version of LLVM that the pinned bpf-linker speaks.
 pub const LLVM: u32 = 22;
@@ -42,6 +42,8 @@ impl Toolchain {
             let mut command = Command::new("rustc");
             // Set by the rustup proxy that runs this program; it would win over `+nightly`.
             command.env_remove("RUSTUP_TOOLCHAIN").arg("+nightly");
+            // Looking for a toolchain must not download one.
+            command.env("RUSTUP_AUTO_INSTALL", "0");
             command
         };
         let sysroot = PathBuf::from(answer(rustc().args(["--print", "sysroot"]))?);
@@ -136,19 +138,6 @@ impl Toolchain {
     fn program(&self, name: &str) -> PathBuf {
         self.sysroot.join("bin").join(name)
     }
-}
-
-/// Returns where bpf-linker stands.
-pub fn bpf_linker() -> Result<PathBuf> {
-    cargo_program("bpf-linker").context("there is no bpf-linker: run cargo xtask setup")
-}
-
-/// Returns where a program is that cargo installs; its folder need not be on the search path.
-pub fn cargo_program(name: &str) -> Option<PathBuf> {
-    cargo_home()
-        .map(|home| home.join("bin").join(name))
-        .filter(|path| path.is_file())
-        .or_else(|| which(name))
 }
 
 /// Cargo's own folder.

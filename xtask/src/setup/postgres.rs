@@ -3,30 +3,42 @@
 
 use std::{
     fs,
-    os::unix::fs::symlink,
+    os::unix::{fs::symlink, process::CommandExt as _},
     path::{Path, PathBuf},
+    process::Command,
 };
 
 use anyhow::{Context as _, Result};
 
-use super::{apt, dependencies, install, program, programs, unpack};
+use super::{
+    packages::{apt, dependencies, install_libraries, unpack},
+    programs,
+};
+use crate::process;
+
+/// The user that runs the server in the tests. PostgreSQL refuses to run as root.
+const NOBODY: u32 = 65_534;
 
 /// Links `postgres` into the folder of unpacked programs. The tests find `initdb` and `psql` beside the file that it leads to.
-pub fn ensure(root: &Path) -> Result<String> {
-    if program(root, "postgres").is_some() {
-        return Ok("there".to_owned());
-    }
+pub fn link(root: &Path) -> Result<()> {
     let server = match find_server(Path::new("/")) {
         Some(installed) => installed,
         None => download(&root.join("target/tools/postgresql"))?,
     };
+    process::answer(
+        Command::new(&server)
+            .arg("--version")
+            .uid(NOBODY)
+            .gid(NOBODY),
+    )
+    .with_context(|| format!("the user nobody cannot run {}", server.display()))?;
     let link = programs(root).join("postgres");
     fs::create_dir_all(programs(root))?;
     if link.is_symlink() {
         fs::remove_file(&link)?;
     }
     symlink(&server, link)?;
-    Ok(server.display().to_string())
+    Ok(())
 }
 
 /// Returns the newest server below a root folder.
@@ -40,13 +52,11 @@ fn find_server(root: &Path) -> Option<PathBuf> {
 
 fn download(folder: &Path) -> Result<PathBuf> {
     // The package `postgresql` only names the current version.
-    let server = dependencies("postgresql", "")?.into_iter().next();
+    let server = dependencies("postgresql")?.into_iter().next();
     let server = server.context("apt knows no version of PostgreSQL")?;
     let client = server.replace("postgresql-", "postgresql-client-");
-    let mut needed = dependencies(&server, "")?;
-    needed.extend(dependencies(&client, "")?);
-    needed.retain(|package| package.starts_with("lib") || package == "tzdata");
-    install(&needed)?;
+    install_libraries(&server)?;
+    install_libraries(&client)?;
     unpack(apt(), &[&server, &client], folder)?;
     find_server(folder).with_context(|| format!("{server} has no postgres"))
 }

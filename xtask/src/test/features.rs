@@ -19,9 +19,8 @@ const OTHERS: [(&str, &str); 2] = [
         "`cargo xtask` itself is built with other features than the tests: adjust the last lines of xtask/Cargo.toml",
     ),
     (
-        "--workspace --edges normal,build",
-        "a dev-dependency adds features, so the examples of CONTRIBUTING.md compile these packages again: \
-         turn those features off, or on for the product too",
+        "--edges normal,build,dev",
+        "plain `cargo test` builds with other features than `cargo xtask test`: adjust the dev-dependencies of probe-user/Cargo.toml",
     ),
 ];
 

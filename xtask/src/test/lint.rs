@@ -5,7 +5,7 @@ use std::{fs, process::Command, time::Duration};
 use anyhow::{Result, ensure};
 
 use super::steps::{StepResult, TestRun};
-use crate::{dashboards, digest, ebpf, npm, process, toolchain::cargo_program};
+use crate::{dashboards, digest, ebpf, npm, process, setup::CARGO_DENY};
 
 /// The linter of JavaScript, and what `eslint.config.mjs` loads.
 const ESLINT: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.15.1"];
@@ -53,7 +53,7 @@ impl TestRun<'_> {
     }
 
     pub fn fresh_object(&mut self) -> Result<StepResult> {
-        if !ebpf::can_build() {
+        if !ebpf::can_build(self.root) {
             return self.cannot("no toolchain for BPF");
         }
         let fresh = self.root.join("target/ebpf/fresh.bpf.o");
@@ -81,7 +81,7 @@ impl TestRun<'_> {
     }
 
     pub fn clippy_ebpf(&mut self) -> Result<StepResult> {
-        if !ebpf::can_build() {
+        if !ebpf::can_build(self.root) {
             return self.cannot("no toolchain for BPF");
         }
         if !ebpf::clippy(self.root)? {
@@ -93,13 +93,14 @@ impl TestRun<'_> {
     }
 
     pub fn dependencies(&mut self) -> Result<StepResult> {
-        if cargo_program("cargo-deny").is_none() {
+        let Some(deny) = CARGO_DENY.find(self.root) else {
             return self.cannot("no cargo-deny");
-        }
+        };
         for manifest in ["Cargo.toml", "probe-ebpf/Cargo.toml"] {
             process::run(
-                self.cargo()?
-                    .args(["deny", "--log-level", "error", "--manifest-path", manifest])
+                Command::new(&deny)
+                    .current_dir(self.root)
+                    .args(["--log-level", "error", "--manifest-path", manifest])
                     .args(["check", "bans", "licenses", "sources"]),
             )?;
         }
@@ -113,18 +114,20 @@ impl TestRun<'_> {
     }
 
     pub fn vulnerabilities(&mut self) -> Result<StepResult> {
-        if cargo_program("cargo-deny").is_none() {
+        let Some(deny) = CARGO_DENY.find(self.root) else {
             return self.cannot("no cargo-deny");
-        }
-        let mut fetch = self.cargo()?;
-        fetch.args(["deny", "--log-level", "off", "fetch", "db"]);
+        };
+        let mut fetch = Command::new(&deny);
+        fetch.current_dir(self.root);
+        fetch.args(["--log-level", "off", "fetch", "db"]);
         // Not a failure even in CI: a network that does not reach the database says nothing about the code.
         if process::run_within(&mut fetch, FETCH_LIMIT).is_err() {
             let reason = "the advisory database cannot be fetched here";
             return Ok(StepResult::LeftOut(reason.to_owned()));
         }
-        let mut check = self.cargo()?;
-        process::run(check.args(["deny", "--offline", "check", "advisories"]))?;
+        let mut check = Command::new(&deny);
+        check.current_dir(self.root);
+        process::run(check.args(["--offline", "check", "advisories"]))?;
         Ok(StepResult::Done)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{
     env,
+    ffi::OsString,
     path::{Path, PathBuf},
     process::Command,
     time::Instant,
@@ -9,6 +10,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 
+use super::{case::TestCase, tally::Tally};
 use crate::{process, setup};
 
 /// What became of a step that did not fail.
@@ -28,8 +30,11 @@ pub struct TestRun<'a> {
     started: Instant,
     done: usize,
     left_out: Vec<String>,
-    /// Whether tests were skipped for lack of root.
-    pub skipped: bool,
+    /// The tools that the setup could not install, each with the reason.
+    pub not_installed: Vec<String>,
+    /// The tests of the build, as far as the command line names them.
+    pub cases: Vec<TestCase>,
+    pub tally: Tally,
 }
 
 impl<'a> TestRun<'a> {
@@ -42,7 +47,9 @@ impl<'a> TestRun<'a> {
             started: Instant::now(),
             done: 0,
             left_out: Vec::new(),
-            skipped: false,
+            not_installed: Vec::new(),
+            cases: Vec::new(),
+            tally: Tally::default(),
         })
     }
 
@@ -72,23 +79,17 @@ impl<'a> TestRun<'a> {
         Ok(())
     }
 
-    /// Adds the results of steps that ran in another thread.
-    pub fn include(&mut self, other: TestRun<'_>) {
-        self.done += other.done;
-        self.left_out.extend(other.left_out);
-    }
-
     pub fn close(&self) {
         let seconds = self.started.elapsed().as_secs();
         println!("\n=== {} steps passed in {seconds} s", self.done);
         if !self.left_out.is_empty() {
             println!("=== left out: {}", self.left_out.join("; "));
         }
-        if self.skipped {
-            println!(
-                "=== SKIPPED: all tests that need root, which are most end-to-end tests and those of the eBPF programs. \
-                 The summaries above count them. Run as root to include them."
-            );
+        for tool in &self.not_installed {
+            println!("=== not installed: {tool}");
+        }
+        if !self.cases.is_empty() {
+            print!("{}", self.tally);
         }
     }
 
@@ -103,9 +104,22 @@ impl<'a> TestRun<'a> {
     pub fn cargo(&self) -> Result<Command> {
         let mut command = process::cargo();
         command.current_dir(self.root);
-        let path = env::var_os("PATH").unwrap_or_default();
-        let folders = env::split_paths(&path).chain([setup::programs(self.root)]);
-        command.env("PATH", env::join_paths(folders)?);
+        command.env("PATH", self.path()?);
+        // Recording incremental state slows a cold build down.
+        if env::var_os("CARGO_INCREMENTAL").is_none() {
+            command.env("CARGO_INCREMENTAL", "0");
+        }
         Ok(command)
+    }
+
+    /// Returns the search path with the unpacked programs.
+    pub fn path(&self) -> Result<OsString> {
+        let path = env::var_os("PATH").unwrap_or_default();
+        let more = [
+            setup::programs(self.root),
+            "/usr/sbin".into(),
+            "/sbin".into(),
+        ];
+        Ok(env::join_paths(env::split_paths(&path).chain(more))?)
     }
 }

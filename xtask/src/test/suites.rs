@@ -2,17 +2,27 @@
 
 use std::process::Command;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, ensure};
 
-use super::steps::{StepResult, TestRun};
-use crate::{kernels, process, soak, toolchain::cargo_program};
+use super::{
+    case::{self, TestCase},
+    schedule,
+    steps::{StepResult, TestRun},
+};
+use crate::{kernels, process, soak};
 
-/// The package of the end-to-end tests.
-const E2E: &str = "heartprobe-tests";
-
-/// How many end-to-end tests nextest runs at once, whatever the number of cores: they mostly wait. More would delay the daemons
-/// under test on two cores.
-const SIDE_BY_SIDE: &str = "6";
+/// The slowest simulations, each with its full number of seeds.
+const SEEDS: [(&str, &str); 6] = [
+    (
+        "tests::contract::contract_holds_in_arbitrary_histories",
+        "48",
+    ),
+    ("tests::rules::rules_hold_in_random_histories", "60"),
+    ("tests::dead_switch_is_one_death", "12"),
+    ("tests::every_opinion_is_correct", "12"),
+    ("tests::every_opinion_on_icmp_targets_is_correct", "12"),
+    ("tests::every_opinion_with_retries_is_correct", "12"),
+];
 
 /// The files of tests that hold for every engine. Their small fleets get sockets, and they run again with each engine for raw frames.
 const OF_ALL_ENGINES: [&str; 8] = [
@@ -30,35 +40,35 @@ const OF_ALL_ENGINES: [&str; 8] = [
 pub const RAW_ENGINES: [(&str, &str); 2] = [("af-xdp", "AF_XDP: "), ("kernel", "live frames: ")];
 
 impl TestRun<'_> {
-    pub fn unit(&mut self) -> Result<StepResult> {
-        let Some(mut nextest) = self.nextest()? else {
-            let mut test = self.cargo()?;
-            process::run(test.args(["test", "--workspace", "--locked", "--lib", "--bins"]))?;
-            return Ok(StepResult::Done);
-        };
-        self.skipped = !self.ci && !process::is_root();
-        process::run(nextest.args(["--filterset", &format!("not package({E2E})")]))?;
+    /// Builds the programs and the tests, and selects the tests with one of `names`, or all.
+    pub fn build(&mut self, names: &[String]) -> Result<StepResult> {
+        self.cases = case::build(self.cargo()?)?;
+        let is_named = |case: &TestCase| names.iter().any(|name| case.to_string().contains(name));
+        self.cases.retain(|case| names.is_empty() || is_named(case));
         Ok(StepResult::Done)
+    }
+
+    /// Runs the unit tests, the end-to-end tests, or both side by side.
+    pub fn tests(&mut self, unit: bool, e2e: bool) -> Result<StepResult> {
+        let mut cases = self.cases.clone();
+        cases.retain(|case| if case.is_e2e() { e2e } else { unit });
+        self.run_cases(cases)
+    }
+
+    pub fn seeds(&mut self) -> Result<StepResult> {
+        let cases = SEEDS.iter().map(|(name, seeds)| {
+            let case = self.cases.iter().find(|case| case.name == *name);
+            let case = case.with_context(|| format!("there is no test {name}"))?;
+            Ok(case.clone().env("HEARTPROBE_SEEDS", seeds))
+        });
+        self.run_cases(cases.collect::<Result<_>>()?)
     }
 
     pub fn doctests(&mut self) -> Result<StepResult> {
         process::run(
             self.cargo()?
-                .args(["test", "--workspace", "--locked", "--doc"]),
+                .args(["test", "--workspace", "--locked", "--doc", "--quiet"]),
         )?;
-        Ok(StepResult::Done)
-    }
-
-    pub fn e2e(&mut self) -> Result<StepResult> {
-        if !process::is_root() {
-            // Only nextest can skip the tests that need root: see .config/nextest.toml.
-            if self.ci || cargo_program("cargo-nextest").is_none() {
-                return self.cannot("network namespaces and eBPF need root");
-            }
-            self.skipped = true;
-        }
-        self.build()?;
-        process::run(&mut self.e2e_tests(&[])?).context("see what the tests say above")?;
         Ok(StepResult::Done)
     }
 
@@ -74,38 +84,20 @@ impl TestRun<'_> {
         if !line[check.len()..].starts_with("yes") {
             return Ok(StepResult::LeftOut(line.to_owned()));
         }
-        let mut tests = self.e2e_tests(&OF_ALL_ENGINES)?;
-        process::run(tests.env("HEARTPROBE_TEST_ENGINE", engine))
-            .context("see what the tests say above")?;
-        Ok(StepResult::Done)
+        let cases = self.cases.iter().filter(|case| {
+            let file = case.name.split("::").next().unwrap_or_default();
+            case.is_e2e() && OF_ALL_ENGINES.contains(&file)
+        });
+        let cases = cases.map(|case| case.clone().env("HEARTPROBE_TEST_ENGINE", engine));
+        self.run_cases(cases.collect())
     }
 
     pub fn soak(&mut self) -> Result<StepResult> {
         if !process::is_root() {
             return self.cannot("network namespaces and eBPF need root");
         }
-        self.build()?;
+        case::build(self.cargo()?)?;
         soak::run_built(&self.daemon, &soak::SoakOptions::SHORT)?;
-        Ok(StepResult::Done)
-    }
-
-    /// Builds the daemon and the tests.
-    pub fn build(&self) -> Result<()> {
-        // `--tests` for the features that they ask of shared dependencies, see `cargo`.
-        let mut build = self.cargo()?;
-        build.args(["build", "--workspace", "--locked", "--bins", "--tests"]);
-        process::run(&mut build)?;
-        if !self.daemon.is_file() {
-            bail!("the build left no {}", self.daemon.display());
-        }
-        Ok(())
-    }
-
-    pub fn download_kernels(&mut self) -> Result<StepResult> {
-        if let Some(reason) = kernels::missing(self.root) {
-            return self.cannot(&reason);
-        }
-        kernels::download(self.root)?;
         Ok(StepResult::Done)
     }
 
@@ -121,47 +113,19 @@ impl TestRun<'_> {
         Ok(StepResult::Done)
     }
 
-    /// Returns the end-to-end tests of these files, or all.
-    fn e2e_tests(&self, files: &[&str]) -> Result<Command> {
-        let mut tests = if let Some(mut nextest) = self.nextest()? {
-            let files: Vec<String> = files
-                .iter()
-                .map(|file| format!("test(/^{file}::/)"))
-                .collect();
-            let of_files = match files.as_slice() {
-                [] => "all()".to_owned(),
-                files => files.join(" | "),
-            };
-            nextest
-                .arg("--filterset")
-                .arg(format!("package({E2E}) & ({of_files})"))
-                .args(["--test-threads", SIDE_BY_SIDE]);
-            nextest
-        } else {
-            let mut test = self.cargo()?;
-            test.args(["test", "--workspace", "--locked", "--test", "e2e"])
-                .args(["--", "--test-threads", "2"])
-                .args(files.iter().map(|file| format!("{file}::")));
-            test
-        };
-        tests.env("HEARTPROBE_BIN", &self.daemon);
-        Ok(tests)
-    }
-
-    /// `cargo nextest run` over the workspace; `None` where it is not there.
-    fn nextest(&self) -> Result<Option<Command>> {
-        if cargo_program("cargo-nextest").is_none() {
-            return Ok(None);
-        }
-        let mut command = self.cargo()?;
-        command
-            .args(["nextest", "run", "--workspace", "--locked"])
-            .args(["--no-tests", "warn"])
-            .args(["--profile", if self.ci { "ci" } else { "default" }]);
-        if kernels::missing(self.root).is_none() {
-            // Tests that this kernel cannot run may be skipped, even in CI: the emulated ones run them.
-            command.env("HEARTPROBE_TEST_EMULATED", "1");
-        }
-        Ok(Some(command))
+    fn run_cases(&mut self, cases: Vec<TestCase>) -> Result<StepResult> {
+        ensure!(!cases.is_empty(), "no test has such a name");
+        let path = self.path()?;
+        let prepare = |case: TestCase| case.env("PATH", &path).env("HEARTPROBE_BIN", &self.daemon);
+        let cases: Vec<_> = cases.into_iter().map(prepare).collect();
+        let mut finished = 0;
+        schedule::run(&cases, |case, outcome, time| {
+            finished += 1;
+            let (all, seconds) = (cases.len(), time.as_secs_f32());
+            println!("{finished:>4}/{all} {seconds:>5.1} s  {case} ... {outcome}");
+            self.tally.add(case.to_string(), outcome);
+        });
+        ensure!(!self.tally.has_failures(), "see their output above");
+        Ok(StepResult::Done)
     }
 }

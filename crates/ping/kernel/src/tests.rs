@@ -1,5 +1,5 @@
-//! The programs under the real verifier, each run over frames made by hand. They need the privilege to load them: without,
-//! they say so and end, but fail where `CI=true` promises it.
+//! Runs the eBPF programs under the real verifier, over handmade frames. Loading them needs root, so
+//! `cargo test` ignores these tests, and `cargo xtask test` runs them.
 
 mod beats;
 mod drafts;
@@ -67,18 +67,6 @@ impl Kernel {
     fn stamp(&mut self) -> BorrowedFd<'_> {
         let stamp = self.programs.as_mut().unwrap().stamp();
         stamp.unwrap().fd().unwrap().as_fd()
-    }
-}
-
-/// Returns what was loaded; `None` without the privilege.
-pub(super) fn privileged<T>(loaded: Result<T, LoadError>) -> Option<T> {
-    match loaded {
-        Ok(loaded) => Some(loaded),
-        Err(error @ LoadError::Privilege) if env::var("CI").as_deref() != Ok("true") => {
-            eprintln!("skipped: {error}");
-            None
-        }
-        Err(error) => panic!("{error}"),
     }
 }
 
@@ -229,8 +217,9 @@ fn malformed(frame: &TestFrame) -> WrongFrames {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn every_program_is_accepted() {
-    for check in privileged(check::programs()).unwrap_or_default() {
+    for check in check::programs().unwrap() {
         println!("{check:?}");
         assert!(check.result.is_ok(), "{check:?}");
     }

@@ -29,30 +29,35 @@ fn hold(scenario: Scenario) -> Figures {
     })
 }
 
+/// Returns the seeds to try. `cargo xtask test --only seeds` asks for more.
+fn seeds() -> Range<u64> {
+    0..env::var("HEARTPROBE_SEEDS").map_or(3, |seeds| seeds.parse().unwrap())
+}
+
 #[test]
 fn every_opinion_is_correct() {
-    for seed in 0..12 {
+    for seed in seeds() {
         hold(Scenario::busy(seed));
     }
 }
 
 #[test]
 fn every_opinion_on_icmp_targets_is_correct() {
-    for seed in 0..12 {
+    for seed in seeds() {
         hold(Scenario::busy(seed).by_icmp());
     }
 }
 
 #[test]
 fn every_opinion_with_retries_is_correct() {
-    for seed in 0..12 {
+    for seed in seeds() {
         hold(Scenario::busy(seed).with_retries());
     }
 }
 
 #[test]
 fn dead_switch_is_one_death() {
-    for seed in 0..12 {
+    for seed in seeds() {
         hold(Scenario::behind_a_switch(seed).with_retries());
         hold(Scenario::behind_a_switch(seed));
     }

@@ -182,7 +182,7 @@ impl History {
 fn contract_holds_in_arbitrary_histories() {
     let number = |name, default: u64| env::var(name).map_or(default, |text| text.parse().unwrap());
     let first = number("HEARTPROBE_FIRST_SEED", 0);
-    let faults = (first..first + number("HEARTPROBE_SEEDS", 48))
+    let faults = (first..first + number("HEARTPROBE_SEEDS", 12))
         .filter_map(|seed| Some(format!("seed {seed}: {}", History::new(seed).play().err()?)));
     let faults: Vec<_> = faults.collect();
     assert!(faults.is_empty(), "{}", faults.join("\n"));

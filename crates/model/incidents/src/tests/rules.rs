@@ -1,6 +1,6 @@
 //! Random histories. [`World`] checks rules 1 to 3, 5 and 6 at each step; rule 4 is checked here.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, env, time::Duration};
 
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 
@@ -55,7 +55,7 @@ fn recover(world: &mut World) {
 #[test]
 fn rules_hold_in_random_histories() {
     let fleets = [false, true].map(|has_switches| fleet(HOSTS, has_switches));
-    for seed in 0..60 {
+    for seed in 0..env::var("HEARTPROBE_SEEDS").map_or(15, |seeds| seeds.parse().unwrap()) {
         println!("seed {seed}");
         let mut random = SmallRng::seed_from_u64(seed);
         let mut world = World::new(

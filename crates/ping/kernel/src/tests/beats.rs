@@ -19,13 +19,13 @@ struct BeatReceiver {
 }
 
 impl BeatReceiver {
-    fn new() -> Option<Self> {
-        let mut kernel = privileged(Kernel::load(sizes(1, 1, 1)))?;
+    fn new() -> Self {
+        let mut kernel = Kernel::load(sizes(1, 1, 1)).unwrap();
         kernel.set_settings(&settings(1)).unwrap();
         kernel.pages().insert_service(WHO, RowIndex(1)).unwrap();
         let table = kernel.table();
         table.rows()[1].assign_service(WHO);
-        Some(Self { kernel, table })
+        Self { kernel, table }
     }
 
     fn row(&self) -> &Row {
@@ -53,10 +53,9 @@ fn beat(seq: u32) -> Message {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn beats_of_an_open_session_are_counted_once_and_consumed() {
-    let Some(monitor) = BeatReceiver::new() else {
-        return;
-    };
+    let monitor = BeatReceiver::new();
     let [current, previous] = keys();
     assert_eq!(
         monitor.run(&beat(1).encode(&current)),
@@ -84,10 +83,9 @@ fn beats_of_an_open_session_are_counted_once_and_consumed() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn flood_is_dropped_and_counted_except_for_a_few() {
-    let Some(monitor) = BeatReceiver::new() else {
-        return;
-    };
+    let monitor = BeatReceiver::new();
     monitor.row().open_session(&beat(100), 7);
     let forged = beat(101).encode(&Key::from_bytes([9; 16]));
     let pong = beat(101).pong(0, 0, 0, 0).encode(&keys()[0]);
@@ -112,10 +110,9 @@ fn flood_is_dropped_and_counted_except_for_a_few() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn stale_beats_are_dropped_and_change_nothing() {
-    let Some(monitor) = BeatReceiver::new() else {
-        return;
-    };
+    let monitor = BeatReceiver::new();
     monitor.row().open_session(&beat(100), 7);
     assert_eq!(monitor.run(&beat(36).encode(&keys()[0])), [XDP_DROP; 2]);
     let mut expected = BeatFates::default();
@@ -128,10 +125,9 @@ fn stale_beats_are_dropped_and_change_nothing() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn beats_for_the_daemon_pass() {
-    let Some(monitor) = BeatReceiver::new() else {
-        return;
-    };
+    let monitor = BeatReceiver::new();
     let key = keys()[0];
     monitor.row().open_session(&beat(1), 7);
     let restarted = Message {
@@ -165,14 +161,14 @@ fn beats_for_the_daemon_pass() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn services_are_found_in_pages_that_are_added_later() {
     let services = probe_common::pages::DIRECTORY_BOUNDS[1] + 1;
-    let Some((mut kernel, loader)) = privileged(Kernel::create(MapSizes {
+    let (mut kernel, loader) = Kernel::create(MapSizes {
         services,
         ..sizes(1, 1, 1)
-    })) else {
-        return;
-    };
+    })
+    .unwrap();
     kernel.set_programs(loader.load().unwrap());
     kernel.set_addresses(everything()).unwrap();
     kernel.set_settings(&settings(1)).unwrap();
@@ -200,10 +196,9 @@ fn services_are_found_in_pages_that_are_added_later() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn beats_and_junk_for_another_monitor_pass() {
-    let Some(mut monitor) = BeatReceiver::new() else {
-        return;
-    };
+    let mut monitor = BeatReceiver::new();
     let elsewhere = ["198.18.9.1/32", "fd00::9/128"].map(|own| own.parse().unwrap());
     monitor.kernel.set_addresses(elsewhere.into_iter()).unwrap();
     monitor.row().open_session(&beat(1), now());

@@ -13,13 +13,14 @@ use crate::{
     reflect::ReflectKernel,
 };
 
-fn kernel() -> Option<Kernel> {
-    privileged(Kernel::load(sizes(1, 1, 1)))
+fn kernel() -> Kernel {
+    Kernel::load(sizes(1, 1, 1)).unwrap()
 }
 
 #[test]
+#[ignore = "needs root"]
 fn xdp_is_native_if_the_driver_supports_it() {
-    let Some(mut kernel) = kernel() else { return };
+    let mut kernel = kernel();
     in_namespace(move || {
         ip("link add probe0 type veth peer name probe1");
         for (interface, want, receive) in [
@@ -49,10 +50,9 @@ fn xdp_is_native_if_the_driver_supports_it() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn another_program_is_not_replaced() {
-    let (Some(mut first), Some(mut second)) = (kernel(), kernel()) else {
-        return;
-    };
+    let (mut first, mut second) = (kernel(), kernel());
     in_namespace(move || {
         for want in [XdpMode::Auto, XdpMode::Generic] {
             first.attach("lo", want).unwrap();
@@ -65,8 +65,9 @@ fn another_program_is_not_replaced() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn interface_may_disappear_and_return() {
-    let Some(mut kernel) = kernel() else { return };
+    let mut kernel = kernel();
     in_namespace(move || {
         let missing = kernel.attach("probe0", XdpMode::Auto);
         assert!(matches!(missing, Err(AttachError::NoInterface(_))));
@@ -81,8 +82,9 @@ fn interface_may_disappear_and_return() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn detached_program_is_noticed_and_attached_again() {
-    let Some(mut kernel) = kernel() else { return };
+    let mut kernel = kernel();
     in_namespace(move || {
         ip("link add probe0 type veth peer name probe1");
         let take_off = |attachment: &Attachment, side| match attachment {
@@ -116,8 +118,9 @@ fn detached_program_is_noticed_and_attached_again() {
 
 /// Kernels before 6.6 have nothing else.
 #[test]
+#[ignore = "needs root"]
 fn filter_replaces_the_one_of_a_dead_daemon() {
-    let Some(mut kernel) = kernel() else { return };
+    let mut kernel = kernel();
     in_namespace(move || {
         ip("link add probe0 type veth peer name probe1");
         let program = kernel.programs.as_mut().unwrap().stamp().unwrap();
@@ -171,12 +174,10 @@ fn veth_pair() {
 
 /// Pings over IPv4 and IPv6, from a socket at one end to the program at the other, and back. Without a mode, TC receives.
 fn round_trips(want: Option<XdpMode>) {
-    let (Some(mut monitor), Some(mut host)) = (
-        privileged(Kernel::load(sizes(2, 1, 1))),
-        privileged(ReflectKernel::load()),
-    ) else {
-        return;
-    };
+    let (mut monitor, mut host) = (
+        Kernel::load(sizes(2, 1, 1)).unwrap(),
+        ReflectKernel::load().unwrap(),
+    );
     monitor.set_settings(&settings(2)).unwrap();
     let class = ProbePolicy {
         timeout_ns: u32::MAX,
@@ -211,16 +212,19 @@ fn round_trips(want: Option<XdpMode>) {
 
 // Between the ends of a veth pair, native XDP sends only to an end that has a native program too.
 #[test]
+#[ignore = "needs root"]
 fn ping_is_stamped_reflected_and_received_natively() {
     round_trips(Some(XdpMode::Native));
 }
 
 #[test]
+#[ignore = "needs root"]
 fn ping_is_stamped_reflected_and_received_generically() {
     round_trips(Some(XdpMode::Generic));
 }
 
 #[test]
+#[ignore = "needs root"]
 fn ping_is_stamped_reflected_and_received_at_tc() {
     round_trips(None);
 }

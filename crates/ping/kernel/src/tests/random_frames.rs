@@ -105,10 +105,9 @@ fn reset(rows: &[Row]) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn monitor_receives_random_frames_as_its_sockets_do() {
-    let Some(mut kernel) = privileged(Kernel::load(sizes(TARGETS, 3, 1))) else {
-        return;
-    };
+    let mut kernel = Kernel::load(sizes(TARGETS, 3, 1)).unwrap();
     let settings = settings(TARGETS);
     let classes = ProbeKind::WORDS.map(|(_, probe)| class(0, probe));
     kernel.set_settings(&settings).unwrap();
@@ -209,10 +208,9 @@ fn is_limited(
 }
 
 #[test]
+#[ignore = "needs root"]
 fn host_answers_random_frames_as_its_sockets_do() {
-    let Some(mut kernel) = privileged(ReflectKernel::load()) else {
-        return;
-    };
+    let mut kernel = ReflectKernel::load().unwrap();
     let reflector = Reflector {
         keys: keys(),
         health: 0x1111_2222,
@@ -267,10 +265,9 @@ fn host_answers_random_frames_as_its_sockets_do() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn random_frames_leave_unchanged_unless_they_are_pings() {
-    let Some(mut kernel) = privileged(Kernel::load(sizes(1, 1, 1))) else {
-        return;
-    };
+    let mut kernel = Kernel::load(sizes(1, 1, 1)).unwrap();
     let settings = settings(1);
     kernel.set_settings(&settings).unwrap();
     let program = kernel.stamp().try_clone_to_owned().unwrap();

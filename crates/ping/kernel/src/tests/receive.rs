@@ -16,8 +16,8 @@ struct PongReceiver {
 }
 
 impl PongReceiver {
-    fn new() -> Option<Self> {
-        let mut kernel = privileged(Kernel::load(sizes(3, 2, 1)))?;
+    fn new() -> Self {
+        let mut kernel = Kernel::load(sizes(3, 2, 1)).unwrap();
         kernel.set_settings(&settings(2)).unwrap();
         let class = class(1, ProbeKind::default());
         kernel
@@ -27,7 +27,7 @@ impl PongReceiver {
         for (row, (_, host)) in table.rows().iter().zip(ends()) {
             row.assign(Some((host.ip().into(), host.port())), ClassIndex(1));
         }
-        Some(Self { kernel, table })
+        Self { kernel, table }
     }
 
     fn row(&self, target: usize) -> &Row {
@@ -50,10 +50,9 @@ const TC_NEXT: u32 = u32::MAX;
 const TC_DROP: u32 = 2;
 
 #[test]
+#[ignore = "needs root"]
 fn tc_receives_pongs_only_while_its_lease_lasts() {
-    let Some(mut monitor) = PongReceiver::new() else {
-        return;
-    };
+    let mut monitor = PongReceiver::new();
     for (until, expected) in [(0, TC_DROP), (now(), TC_NEXT), (u64::MAX, TC_DROP)] {
         monitor.kernel.lease.set(0, until, 0).unwrap();
         for (target, (own, host)) in ends().into_iter().enumerate() {
@@ -86,10 +85,9 @@ fn frame(message: &Message) -> TestFrame {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn pongs_in_any_frame_are_consumed() {
-    let Some(monitor) = PongReceiver::new() else {
-        return;
-    };
+    let monitor = PongReceiver::new();
     let mut expected = Fates::default();
     for target in 0..2 {
         let row = monitor.row(target);
@@ -114,10 +112,9 @@ fn pongs_in_any_frame_are_consumed() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn only_echo_replies_to_this_monitor_are_consumed() {
-    let Some(mut monitor) = PongReceiver::new() else {
-        return;
-    };
+    let mut monitor = PongReceiver::new();
     let reply = |target, seq| {
         let ping = Message::ping(target as u32, seq, EPOCH, now());
         frame(&ping).echo(true)
@@ -174,10 +171,9 @@ fn only_echo_replies_to_this_monitor_are_consumed() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn stamp_answers_are_received_with_their_times() {
-    let Some(mut monitor) = PongReceiver::new() else {
-        return;
-    };
+    let mut monitor = PongReceiver::new();
     let class = class(1, ProbeKind::Stamp);
     monitor.kernel.set_classes(&[class, class]).unwrap();
     let wall = 1_790_000_000_000_000_000;
@@ -233,10 +229,9 @@ fn stamp_answers_are_received_with_their_times() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn clock_is_known_only_from_pongs_with_times() {
-    let Some(monitor) = PongReceiver::new() else {
-        return;
-    };
+    let monitor = PongReceiver::new();
     for target in 0..2 {
         let row = monitor.row(target);
         let clock = &monitor.table.clocks()[target];
@@ -266,10 +261,9 @@ fn clock_is_known_only_from_pongs_with_times() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn signed_pongs_are_consumed_and_counted_by_fate() {
-    let Some(monitor) = PongReceiver::new() else {
-        return;
-    };
+    let monitor = PongReceiver::new();
     for target in 0..2 {
         let row = monitor.row(target);
         let seq = row.open();
@@ -304,10 +298,9 @@ fn signed_pongs_are_consumed_and_counted_by_fate() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn pong_of_another_host_does_not_count() {
-    let Some(monitor) = PongReceiver::new() else {
-        return;
-    };
+    let monitor = PongReceiver::new();
     let (row, check) = (monitor.row(1), &monitor.table.hosts()[1]);
     check.set_expected(7);
     for (session, counts) in [(8, true), (7, true), (8, false), (0, true), (7, true)] {
@@ -322,10 +315,9 @@ fn pong_of_another_host_does_not_count() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn previous_key_is_accepted() {
-    let Some(monitor) = PongReceiver::new() else {
-        return;
-    };
+    let monitor = PongReceiver::new();
     let message = pong(0, monitor.row(0).open(), 0);
     let (to, from) = ends()[0];
     let frame = TestFrame::new(from, to, &message.encode(&keys()[1]));
@@ -373,10 +365,9 @@ fn wrong(target: usize, seq: u32) -> Vec<(Fate, Vec<u8>)> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn flood_is_dropped_and_counted_except_for_a_few() {
-    let Some(monitor) = PongReceiver::new() else {
-        return;
-    };
+    let monitor = PongReceiver::new();
     for target in 0..2 {
         let row = monitor.row(target);
         let seq = row.open();
@@ -394,10 +385,9 @@ fn flood_is_dropped_and_counted_except_for_a_few() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn forwarded_packets_to_the_same_port_number_pass() {
-    let Some(mut monitor) = PongReceiver::new() else {
-        return;
-    };
+    let mut monitor = PongReceiver::new();
     let elsewhere = ["198.18.9.1/32", "fd00::9/128"].map(|own| own.parse().unwrap());
     monitor.kernel.set_addresses(elsewhere.into_iter()).unwrap();
     for target in 0..2 {
@@ -415,10 +405,9 @@ fn forwarded_packets_to_the_same_port_number_pass() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn foreign_packets_pass_uncounted() {
-    let Some(monitor) = PongReceiver::new() else {
-        return;
-    };
+    let monitor = PongReceiver::new();
     for target in 0..2 {
         let right = frame(&pong(target, monitor.row(target).open(), 0));
         let mut strangers = unknown(&right);
@@ -442,10 +431,9 @@ fn foreign_packets_pass_uncounted() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn pongs_of_groups_without_a_histogram_pass() {
-    let Some(mut monitor) = PongReceiver::new() else {
-        return;
-    };
+    let mut monitor = PongReceiver::new();
     let mut set_group = |group| {
         let class = class(group, ProbeKind::default());
         monitor.kernel.set_classes(&[class, class]).unwrap();
@@ -470,10 +458,9 @@ fn pongs_of_groups_without_a_histogram_pass() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn everything_passes_without_settings() {
-    let Some(kernel) = privileged(Kernel::load(sizes(1, 1, 1))) else {
-        return;
-    };
+    let kernel = Kernel::load(sizes(1, 1, 1)).unwrap();
     let frame = frame(&pong(0, 1, 0)).bytes();
     let (action, _) = run(kernel.receive(), &frame).unwrap();
     assert_eq!(action, XDP_PASS);

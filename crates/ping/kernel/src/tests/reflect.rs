@@ -10,8 +10,8 @@ use crate::reflect::ReflectKernel;
 struct ReflectingHost(ReflectKernel);
 
 impl ReflectingHost {
-    fn new(clock_offset_ns: u64) -> Option<Self> {
-        let mut kernel = privileged(ReflectKernel::load())?;
+    fn new(clock_offset_ns: u64) -> Self {
+        let mut kernel = ReflectKernel::load().unwrap();
         kernel
             .set(&Reflector {
                 keys: keys(),
@@ -24,7 +24,7 @@ impl ReflectingHost {
             })
             .unwrap();
         kernel.set_addresses(everything()).unwrap();
-        Some(Self(kernel))
+        Self(kernel)
     }
 
     fn run(&self, frame: &[u8]) -> (u32, Vec<u8>) {
@@ -42,10 +42,9 @@ fn frames(message: &Message, key: &Key) -> [TestFrame; 2] {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn pings_in_any_frame_are_answered() {
-    let Some(host) = ReflectingHost::new(0) else {
-        return;
-    };
+    let host = ReflectingHost::new(0);
     let mut answered = 0;
     for key in keys() {
         for right in frames(&ping(), &key) {
@@ -70,10 +69,9 @@ fn pings_in_any_frame_are_answered() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn pings_to_other_hosts_pass() {
-    let Some(mut host) = ReflectingHost::new(0) else {
-        return;
-    };
+    let mut host = ReflectingHost::new(0);
     let pings = frames(&ping(), &keys()[0]);
     let mut actions = |prefixes: [&str; 2]| {
         let prefixes = prefixes.map(|prefix| prefix.parse().unwrap());
@@ -97,10 +95,9 @@ fn pings_to_other_hosts_pass() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn flood_is_dropped_and_counted_except_for_a_few() {
-    let Some(host) = ReflectingHost::new(0) else {
-        return;
-    };
+    let host = ReflectingHost::new(0);
     let mut wrong = Vec::new();
     for frame in frames(&ping(), &Key::from_bytes([3; 16])) {
         wrong.push((Reflection::Forged, frame.bytes()));
@@ -123,10 +120,9 @@ fn flood_is_dropped_and_counted_except_for_a_few() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn foreign_packets_pass_unchanged() {
-    let Some(host) = ReflectingHost::new(0) else {
-        return;
-    };
+    let host = ReflectingHost::new(0);
     let mut strangers = Vec::new();
     for right in frames(&ping(), &keys()[0]) {
         strangers.extend(unknown(&right));
@@ -162,10 +158,9 @@ fn stamp_frames(request: &StampPacket) -> [TestFrame; 2] {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn stamp_request_is_answered_in_every_frame_format() {
-    let Some(host) = ReflectingHost::new(0) else {
-        return;
-    };
+    let host = ReflectingHost::new(0);
     let mut bytes = [0; STAMP];
     bytes[..16].copy_from_slice(b"sequence & times");
     let request = StampPacket::from_bytes(&bytes);
@@ -192,10 +187,9 @@ fn stamp_request_is_answered_in_every_frame_format() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn stamp_is_limited_by_source() {
-    let Some(host) = ReflectingHost::new(0) else {
-        return;
-    };
+    let host = ReflectingHost::new(0);
     let request = StampPacket::from_bytes(&[0; STAMP]);
     for right in stamp_frames(&request) {
         let [answered, .., limited] = host.0.counts();
@@ -221,10 +215,9 @@ fn stamp_is_limited_by_source() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn stamp_of_another_length_passes() {
-    let Some(host) = ReflectingHost::new(0) else {
-        return;
-    };
+    let host = ReflectingHost::new(0);
     for right in stamp_frames(&StampPacket::from_bytes(&[0; STAMP])) {
         let mut others = unknown(&right);
         for length in [0, 41, 43, 45, 64, 100] {
@@ -245,11 +238,10 @@ fn stamp_of_another_length_passes() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn pong_has_the_time_of_a_known_clock() {
     let offset = 1_700_000_000_000_000_000;
-    let Some(host) = ReflectingHost::new(offset) else {
-        return;
-    };
+    let host = ReflectingHost::new(offset);
     let [frame, _] = frames(&ping(), &keys()[0]);
     let before = now();
     let (action, out) = host.run(&frame.bytes());
@@ -262,10 +254,9 @@ fn pong_has_the_time_of_a_known_clock() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn everything_passes_without_settings() {
-    let Some(kernel) = privileged(ReflectKernel::load()) else {
-        return;
-    };
+    let kernel = ReflectKernel::load().unwrap();
     for frame in frames(&ping(), &Key::default()) {
         let (action, _) = run(kernel.program.as_fd(), &frame.bytes()).unwrap();
         assert_eq!(action, XDP_PASS);

@@ -65,10 +65,9 @@ fn ping_and_answer(
 }
 
 #[test]
+#[ignore = "needs root"]
 fn each_host_answers_according_to_its_part() {
-    let Some(mut kernel) = privileged(SimulateKernel::load()) else {
-        return;
-    };
+    let mut kernel = SimulateKernel::load().unwrap();
     let reflector = Reflector {
         stamp_port: NonZeroU16::new(STAMP_PORT),
         ..reflector()
@@ -116,10 +115,9 @@ fn each_host_answers_according_to_its_part() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn packets_to_other_hosts_pass() {
-    let Some(mut kernel) = privileged(SimulateKernel::load()) else {
-        return;
-    };
+    let mut kernel = SimulateKernel::load().unwrap();
     let ping = Message::ping(7, 42, EPOCH, 1_234).encode(&keys()[0]);
     let [(monitor, first), _] = ends();
     let passes = |kernel: &SimulateKernel, frame: &[u8]| {

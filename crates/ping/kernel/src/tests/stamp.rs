@@ -5,10 +5,10 @@ use super::*;
 /// `TCX_NEXT`: the next program has its turn.
 const NEXT: u32 = u32::MAX;
 
-fn kernel() -> Option<Kernel> {
-    let mut kernel = privileged(Kernel::load(sizes(1, 1, 1)))?;
+fn kernel() -> Kernel {
+    let mut kernel = Kernel::load(sizes(1, 1, 1)).unwrap();
     kernel.set_settings(&settings(1)).unwrap();
-    Some(kernel)
+    kernel
 }
 
 fn ping() -> Message {
@@ -26,8 +26,9 @@ fn stamped(kernel: &mut Kernel, frame: &TestFrame) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn pings_in_any_frame_get_time_tag_and_checksum() {
-    let Some(mut kernel) = kernel() else { return };
+    let mut kernel = kernel();
     for right in frames(&ping()) {
         let request = right.clone().echo(false);
         let pings = [right, request].into_iter();
@@ -50,8 +51,9 @@ fn pings_in_any_frame_get_time_tag_and_checksum() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn datagram_without_checksum_stays_without() {
-    let Some(mut kernel) = kernel() else { return };
+    let mut kernel = kernel();
     let [mut frame, _] = frames(&ping());
     frame.udp_checksum = 0;
     let out = stamped(&mut kernel, &frame);
@@ -61,8 +63,9 @@ fn datagram_without_checksum_stays_without() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn foreign_packets_leave_unchanged() {
-    let Some(mut kernel) = kernel() else { return };
+    let mut kernel = kernel();
     for (right, other) in frames(&ping())
         .into_iter()
         .zip([FIRST_PORTS[1], FIRST_PORTS[0]])

@@ -11,9 +11,6 @@ use super::{
 
 /// Runs a test with a socket on one end of a veth pair.
 fn with_socket(test: fn(XdpSocket)) {
-    if privileged(Kernel::create(sizes(1, 1, 1))).is_none() {
-        return;
-    }
     in_namespace(move || {
         ip("link add probe0 type veth peer name probe1");
         for end in ["probe0", "probe1"] {
@@ -43,6 +40,7 @@ fn arrived() -> u32 {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn all_frames_arrive_as_the_rings_wrap() {
     with_socket(|mut socket| {
         for _ in 0..100 {
@@ -55,6 +53,7 @@ fn all_frames_arrive_as_the_rings_wrap() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn dropped_frames_are_reported() {
     with_socket(|mut socket| {
         ip("link set probe1 down");
@@ -68,6 +67,7 @@ fn dropped_frames_are_reported() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn withdrawn_frames_never_leave() {
     with_socket(|mut socket| {
         ip("link set probe0 down");

@@ -28,7 +28,7 @@ use crate::{
         frames::{TestFrame, run_as_live},
         keys,
         network::inside,
-        now, privileged, reflector, settings, sizes,
+        now, reflector, settings, sizes,
     },
 };
 pub(super) use crate::{
@@ -54,8 +54,8 @@ pub(super) struct PingSender {
 }
 
 impl PingSender {
-    fn new(rows: u32) -> Option<Self> {
-        let mut kernel = privileged(Kernel::load(sizes(rows, 1, 8)))?;
+    fn new(rows: u32) -> Self {
+        let mut kernel = Kernel::load(sizes(rows, 1, 8)).unwrap();
         kernel.set_settings(&settings(rows)).unwrap();
         let table = kernel.table();
         let hops = kernel.take_hops().unwrap();
@@ -65,7 +65,7 @@ impl PingSender {
             table,
         };
         sender.ping_by(ProbeKind::Heartprobe);
-        Some(sender)
+        sender
     }
 
     /// Sends pings of this kind from now on.
@@ -100,11 +100,10 @@ fn hop(source: IpAddr, interface: InterfaceIndex, vlan: u16) -> Hop {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn ping_combines_row_hop_and_settings() {
     for (_, probe) in ProbeKind::WORDS {
-        if let Some(monitor) = PingSender::new(2) {
-            pings_are_right(monitor, probe);
-        }
+        pings_are_right(PingSender::new(2), probe);
     }
 }
 
@@ -170,10 +169,9 @@ fn pings_are_right(mut monitor: PingSender, probe: ProbeKind) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn pings_use_each_port_in_turn_and_other_ports_in_the_next_round() {
-    let Some(mut monitor) = PingSender::new(1) else {
-        return;
-    };
+    let mut monitor = PingSender::new(1);
     let transmitter = monitor.kernel.transmitter(Some(CPU)).unwrap();
     transmitter.bind().unwrap();
     let [(source, host), _] = ends();
@@ -202,10 +200,9 @@ fn pings_use_each_port_in_turn_and_other_ports_in_the_next_round() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn unsupported_target_is_skipped() {
-    let Some(mut monitor) = PingSender::new(2) else {
-        return;
-    };
+    let mut monitor = PingSender::new(2);
     let transmitter = monitor.kernel.transmitter(Some(CPU)).unwrap();
     transmitter.bind().unwrap();
     let [(v4, host), (v6, _)] = ends();
@@ -304,21 +301,17 @@ impl Pair {
 
     /// Runs `test` over such a pair with so many rows, in a namespace of its own. The pump is a CPU's, or free.
     pub(super) fn with(rows: u32, cpu: Option<u32>, test: impl FnOnce(Self) + Send + 'static) {
-        let (Some(monitor), Some(host)) =
-            (PingSender::new(rows), privileged(ReflectKernel::load()))
-        else {
-            return;
-        };
+        let (monitor, host) = (PingSender::new(rows), ReflectKernel::load().unwrap());
         in_namespace(move || {
             let pair = Self::new(monitor, host, cpu);
             match pair.transmitter.check_live_frames() {
                 Ok(()) => test(pair),
-                // In CI it must run on another kernel then: `cargo xtask kernels`.
+                // CI goes on to run the test in an emulator, where a skip is a failure.
                 Err(error) => {
+                    let is_counted = env::var_os("HEARTPROBE_TEST_COUNTS_SKIPS").is_some();
                     let is_ci = env::var("CI").as_deref() == Ok("true");
-                    let is_emulated = env::var_os("HEARTPROBE_TEST_EMULATED").is_some();
-                    assert!(is_emulated || !is_ci, "{error}");
-                    eprintln!("skipped: {error}");
+                    assert!(is_counted || !is_ci, "{error}");
+                    eprintln!("skipped: needs a kernel with live frames");
                 }
             }
         });
@@ -361,6 +354,7 @@ impl Pair {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn each_target_is_pinged_once() {
     const TARGETS: u32 = 5_000;
     Pair::with(TARGETS + 1, None, |mut pair| {
@@ -412,6 +406,7 @@ fn each_target_is_pinged_once() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn migrated_thread_returns_to_its_cpu() {
     Pair::with(10, Some(CPU), |mut pair| {
         if threads::bind(CPU + 1).is_err() {
@@ -428,6 +423,7 @@ fn migrated_thread_returns_to_its_cpu() {
 
 /// Before several runs of a program that is attached nowhere, the caller sleeps. If its CPU is then busy, it wakes on another.
 #[test]
+#[ignore = "needs root"]
 fn unbound_thread_sends_however_often_it_is_moved() {
     Pair::with(10, None, |mut pair| {
         pair.assign_fleet(10);
@@ -454,10 +450,9 @@ fn unbound_thread_sends_however_often_it_is_moved() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn only_one_transmitter_uses_a_cpu() {
-    let Some(mut monitor) = PingSender::new(1) else {
-        return;
-    };
+    let mut monitor = PingSender::new(1);
     let _first = monitor.kernel.transmitter(Some(CPU)).unwrap();
     for other in [Some(CPU), None] {
         let error = monitor.kernel.transmitter(other).unwrap_err();
@@ -470,6 +465,7 @@ fn only_one_transmitter_uses_a_cpu() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn interface_that_refuses_frames_gives_a_reason() {
     Pair::with(10, None, |mut pair| {
         pair.assign_fleet(10);

@@ -1,0 +1,124 @@
+//! The tools that each kind of work needs.
+
+use super::{Need, Needs, cargo::CargoTool, service::Service};
+use crate::python::SCHEMATHESIS;
+
+/// The emulator's program.
+pub const EMULATOR: &str = "qemu-system-x86_64";
+
+/// For the unit tests of the eBPF programs, and for every test network.
+pub const NETWORK: Needs = &[LINKS];
+
+const LINKS: &[Need] = &[
+    Need::Package("ethtool", "ethtool"),
+    Need::Package("ip", "iproute2"),
+];
+
+/// For the end-to-end tests.
+pub const TESTS: Needs = &[
+    LINKS,
+    PEERS,
+    &[
+        Need::Package("curl", "curl"),
+        Need::Package("dnsmasq", "dnsmasq-base"),
+        Need::Package("openssl", "openssl"),
+        Need::Package("pip3", "python3-pip"),
+        Need::Package("python3", "python3"),
+        Need::Package("strace", "strace"),
+        Need::Service(Service::new("etcd-server", &["etcd"])),
+        Need::Service(Service::new("haproxy", &["haproxy"])),
+        Need::Service(Service::new("nginx", &["nginx"])),
+        Need::Python(SCHEMATHESIS),
+        Need::Npm("axe", "axe-core@4.14.1"),
+    ],
+];
+
+/// For the bench, with the tools that it compares.
+pub const BENCH: Needs = &[
+    LINKS,
+    PEERS,
+    &[
+        Need::Package("masscan", "masscan"),
+        Need::Package("zmap", "zmap"),
+        Need::Service(Service::new(
+            "prometheus-smokeping-prober",
+            &["prometheus-smokeping-prober"],
+        )),
+    ],
+];
+
+/// The programs that both the tests and the bench run beside the monitor.
+const PEERS: &[Need] = &[
+    Need::Package("chromedriver", "chromium-driver"),
+    Need::Package("chromium", "chromium"),
+    Need::Package("fping", "fping"),
+    Need::Package("nft", "nftables"),
+    Need::Service(Service {
+        // The alert rules need it. Ubuntu 22.04 has an older one.
+        min_version: "2.42",
+        ..Service::new("prometheus", &["prometheus", "promtool"])
+    }),
+    Need::Service(Service {
+        reads_usr_share: true,
+        ..Service::new(
+            "prometheus-alertmanager",
+            &["amtool", "prometheus-alertmanager"],
+        )
+    }),
+    Need::Service(Service::new(
+        "prometheus-blackbox-exporter",
+        &["prometheus-blackbox-exporter"],
+    )),
+    Need::Postgres,
+];
+
+/// For building and linting the eBPF programs.
+pub const EBPF: Needs = &[&[Need::EbpfCompiler, Need::Cargo(BPF_LINKER)]];
+
+/// For booting other kernels.
+pub const KERNELS: Needs = &[
+    LINKS,
+    &[
+        Need::Package("busybox", "busybox-static"),
+        Need::Service(Service::new("qemu-system-x86", &[EMULATOR])),
+        Need::EmulatorFiles,
+    ],
+];
+
+/// For the trials of the packages, in addition to [`TESTS`] and [`KERNELS`].
+pub const PACKAGES: Needs = &[&[
+    Need::Package("lintian", "lintian"),
+    Need::Package("mmdebstrap", "mmdebstrap"),
+]];
+
+/// For the check of licences and vulnerabilities.
+pub const DEPENDENCIES: Needs = &[&[Need::Cargo(CARGO_DENY)]];
+
+pub const BPF_LINKER: CargoTool = CargoTool {
+    name: "bpf-linker",
+    version: "0.10.3",
+    // Another version may need another LLVM.
+    accepts: "0.10.3",
+    options: &[
+        // LLVM is loaded at run time, so the build needs none.
+        "--no-default-features",
+        "--features=rust-llvm-22",
+        // LLVM does all of the work, so optimizing the linker itself only costs minutes.
+        "--config=profile.release.opt-level=0",
+        "--config=profile.release.debug=false",
+    ],
+};
+
+pub const CARGO_DENY: CargoTool = CargoTool {
+    name: "cargo-deny",
+    version: "0.20.2",
+    accepts: "0.20.",
+    options: &[],
+};
+
+pub const CARGO_FUZZ: CargoTool = CargoTool {
+    name: "cargo-fuzz",
+    version: "0.13.2",
+    accepts: "0.13.",
+    options: &[],
+};

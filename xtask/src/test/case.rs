@@ -1,0 +1,206 @@
+//! Finds the tests of the workspace, and runs one in a process of its own.
+//!
+//! Neither libtest nor nextest can skip a test that has started. Here a test that lacks something
+//! prints `skipped: REASON` to standard error and returns.
+
+use std::{
+    ffi::{OsStr, OsString},
+    fmt,
+    fs::File,
+    io::{Read as _, Seek as _},
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use anyhow::{Context as _, Result, ensure};
+use rustix::{
+    fs::{MemfdFlags, memfd_create},
+    thread::{CapabilitySet, capabilities},
+};
+use serde_json::Value;
+
+use crate::{process, setup};
+
+/// A test that takes longer is killed, and fails.
+const TIME_LIMIT: Duration = Duration::from_mins(6);
+
+/// The reason in the `#[ignore]` of the unit tests that load eBPF programs.
+const NEEDS_ROOT: &str = "needs root";
+
+/// One `#[test]`.
+#[derive(Clone)]
+pub struct TestCase {
+    /// The name of the library, program or integration test.
+    target: String,
+    pub name: String,
+    program: PathBuf,
+    package_folder: PathBuf,
+    variables: Vec<(&'static str, OsString)>,
+}
+
+/// How a test ended.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Passed,
+    /// With the reason.
+    Skipped(String),
+    /// With the test's output.
+    Failed(String),
+}
+
+/// Builds the workspace's programs and tests with this `cargo`, and lists the tests.
+pub fn build(mut cargo: Command) -> Result<Vec<TestCase>> {
+    let output = cargo
+        .args(["build", "--workspace", "--locked", "--bins", "--tests"])
+        .args(["--message-format", "json-render-diagnostics"])
+        .stderr(Stdio::inherit())
+        .output()
+        .context("run cargo")?;
+    ensure!(output.status.success(), "see the compiler's errors above");
+    let mut cases = Vec::new();
+    for line in output.stdout.split(|byte| *byte == b'\n') {
+        let artifact: Value = serde_json::from_slice(line).unwrap_or_default();
+        if artifact["profile"]["test"] != true {
+            continue;
+        }
+        let text = |field| {
+            let text = artifact.pointer(field).and_then(Value::as_str);
+            text.with_context(|| format!("cargo reports a test without {field}"))
+        };
+        let program = text("/executable")?;
+        let listed = process::answer(Command::new(program).args(["--list", "--format", "terse"]));
+        let listed = listed.with_context(|| format!("{program} does not list its tests"))?;
+        for name in listed
+            .lines()
+            .filter_map(|line| line.strip_suffix(": test"))
+        {
+            cases.push(TestCase {
+                target: text("/target/name")?.into(),
+                name: name.into(),
+                program: program.into(),
+                package_folder: Path::new(text("/manifest_path")?).with_file_name(""),
+                variables: Vec::new(),
+            });
+        }
+    }
+    cases.sort_by_cached_key(TestCase::to_string);
+    Ok(cases)
+}
+
+impl TestCase {
+    pub fn is_e2e(&self) -> bool {
+        self.target == "e2e"
+    }
+
+    /// Sets an environment variable for the test.
+    pub fn env(mut self, name: &'static str, value: impl AsRef<OsStr>) -> Self {
+        self.variables.push((name, value.as_ref().into()));
+        self
+    }
+
+    /// Runs the test. One that is ignored because it needs root runs if this process is privileged.
+    pub fn run(&self) -> Result<Outcome> {
+        let outcome = self.run_with(&[])?;
+        // Root in a container usually lacks this capability.
+        let is_privileged = capabilities(None)?
+            .effective
+            .contains(CapabilitySet::SYS_ADMIN);
+        if !is_privileged || outcome != Outcome::Skipped(NEEDS_ROOT.into()) {
+            return Ok(outcome);
+        }
+        if setup::installed("ip").is_none() {
+            return Ok(Outcome::Skipped("needs ip".into()));
+        }
+        self.run_with(&["--include-ignored"])
+    }
+
+    fn run_with(&self, options: &[&str]) -> Result<Outcome> {
+        // Reading a pipe would hang if the test left a child process behind.
+        let file = || memfd_create("output", MemfdFlags::CLOEXEC).map(File::from);
+        let (stdout, stderr) = (file()?, file()?);
+        let mut test = Command::new(&self.program);
+        test.args(["--exact", &self.name, "--nocapture"])
+            .args(options)
+            .current_dir(&self.package_folder)
+            .env("CARGO_MANIFEST_DIR", &self.package_folder)
+            .env("HEARTPROBE_TEST_COUNTS_SKIPS", "1")
+            .envs(self.variables.iter().cloned())
+            .stdin(Stdio::null())
+            .stdout(stdout.try_clone()?)
+            .stderr(stderr.try_clone()?);
+        let result = process::run_within(&mut test, TIME_LIMIT);
+        Ok(Outcome::new(result, &read(stdout)?, &read(stderr)?))
+    }
+}
+
+fn read(mut file: File) -> Result<String> {
+    let mut bytes = Vec::new();
+    file.rewind()?;
+    file.read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+impl Outcome {
+    fn new(exit: Result<()>, stdout: &str, stderr: &str) -> Self {
+        if let Err(error) = exit {
+            return Self::Failed(format!("{stdout}{stderr}{error:#}"));
+        }
+        let ignored = stdout
+            .lines()
+            .find_map(|line| Some(line.split_once(" ... ignored, ")?.1));
+        let skipped = stderr
+            .lines()
+            .find_map(|line| line.strip_prefix("skipped: "));
+        match ignored.or(skipped) {
+            Some(reason) => Self::Skipped(reason.into()),
+            None if stdout.contains("test result: ok. 1 passed") => Self::Passed,
+            None => Self::Failed(format!(
+                "{stdout}{stderr}the test did not finish, and gave no reason"
+            )),
+        }
+    }
+}
+
+impl fmt::Display for TestCase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.target, self.name)
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Passed => write!(f, "ok"),
+            Self::Skipped(reason) => write!(f, "skipped: {reason}"),
+            Self::Failed(output) => write!(f, "FAILED\n{output}\n"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anyhow::anyhow;
+
+    use super::*;
+
+    const PASSED: &str = "test a ... ok\n\ntest result: ok. 1 passed; 0 failed";
+
+    #[test]
+    fn only_a_test_that_ran_to_its_end_passes() {
+        let outcome = |stdout, stderr| Outcome::new(Ok(()), stdout, stderr);
+        let skipped = Outcome::Skipped("needs nft".into());
+        assert_eq!(outcome(PASSED, "entries skipped: 2"), Outcome::Passed);
+        assert_eq!(outcome(PASSED, "skipped: needs nft\n"), skipped);
+        assert_eq!(outcome("test a ... ignored, needs nft\n", ""), skipped);
+        for stdout in ["running 1 test", "test result: ok. 0 passed"] {
+            assert!(matches!(outcome(stdout, ""), Outcome::Failed(_)));
+        }
+    }
+
+    #[test]
+    fn skip_hides_no_failure() {
+        let outcome = Outcome::new(Err(anyhow!("killed")), PASSED, "skipped: needs nft\n");
+        assert!(matches!(outcome, Outcome::Failed(output) if output.ends_with("killed")));
+    }
+}

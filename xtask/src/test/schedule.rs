@@ -1,0 +1,190 @@
+//! Runs tests side by side. End-to-end tests mostly wait, but their daemons must get a CPU at once.
+//! So more of them start only while the CPUs have time to spare, and unit tests use what is left.
+
+use std::{
+    collections::VecDeque,
+    fs,
+    ops::RangeInclusive,
+    sync::mpsc,
+    thread,
+    time::{Duration, Instant},
+};
+
+use super::case::{Outcome, TestCase};
+
+/// End-to-end tests that load a core by themselves, with a large fleet or a browser.
+const HEAVY: &[&str] = &[
+    "e2e accessibility::",
+    "e2e kernel_tables::",
+    "e2e mesh::",
+    "e2e page::",
+    "e2e probers::",
+    "e2e reload::reload_of_a_large_fleet",
+    "e2e simulate::",
+    "e2e simulation::",
+    "_by_http_shows",
+    // Unit tests that limit their own time, so they must not yield the CPU.
+    "heartprobe_config tests::many_problems_are_found_fast",
+    "heartprobe_config tests::million_targets_are_read_fast",
+];
+
+/// End-to-end tests that only compute.
+const COMPUTING: &[&str] = &["e2e alerts::", "e2e documents::"];
+
+/// The longest tests. They start in this order, so that none of them ends last.
+const FIRST: &[&str] = &[
+    "e2e silence::",
+    "e2e notifications::",
+    "e2e archive::",
+    "e2e latency::",
+    "e2e loss::",
+    "e2e one_history::",
+    "e2e storage_",
+    "e2e unread_lists::",
+    "e2e shares::",
+    "e2e services::",
+];
+
+/// How often the load is measured. Each measurement allows at most one additional test.
+const TICK: Duration = Duration::from_millis(500);
+
+/// Additional tests start while less than this fraction of all CPU time is in use.
+const MAX_LOAD: f64 = 0.6;
+
+/// The nice value of tests that only compute.
+const NICE: i32 = 7;
+
+/// Tests that load the machine in the same way.
+struct Lane<'a> {
+    queue: VecDeque<&'a TestCase>,
+    running: usize,
+    /// How many run at once: on a busy machine, and on an idle one.
+    width: RangeInclusive<usize>,
+    nice: i32,
+}
+
+impl<'a> Lane<'a> {
+    fn new(width: RangeInclusive<usize>, nice: i32) -> Self {
+        Self {
+            queue: VecDeque::new(),
+            running: 0,
+            width,
+            nice,
+        }
+    }
+
+    /// Returns a test that may start now. One beyond the minimum width uses up `has_spare_cpu`.
+    fn next(&mut self, has_spare_cpu: &mut bool) -> Option<&'a TestCase> {
+        let is_additional = self.running >= *self.width.start();
+        if self.running >= *self.width.end() || is_additional && !*has_spare_cpu {
+            return None;
+        }
+        let case = self.queue.pop_front()?;
+        *has_spare_cpu &= !is_additional;
+        self.running += 1;
+        Some(case)
+    }
+}
+
+fn lanes(cases: &[TestCase]) -> [Lane<'_>; 3] {
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let mut waiting = Lane::new(3..=(5 * cores).min(16), 0);
+    let mut heavy = Lane::new(1..=2, 0);
+    let mut computing = Lane::new(cores..=cores, NICE);
+    let find = |case: &TestCase, patterns: &[&str]| {
+        let name = case.to_string();
+        patterns.iter().position(|pattern| name.contains(pattern))
+    };
+    let mut cases: Vec<_> = cases.iter().collect();
+    cases.sort_by_cached_key(|case| find(case, FIRST).unwrap_or(FIRST.len()));
+    for case in cases {
+        let lane = if find(case, HEAVY).is_some() {
+            &mut heavy
+        } else if case.is_e2e() && find(case, COMPUTING).is_none() {
+            &mut waiting
+        } else {
+            &mut computing
+        };
+        lane.queue.push_back(case);
+    }
+    [waiting, heavy, computing]
+}
+
+/// Runs all tests, and reports each one when it ends.
+pub fn run(cases: &[TestCase], mut report: impl FnMut(&TestCase, Outcome, Duration)) {
+    let mut lanes = lanes(cases);
+    let (sender, ended) = mpsc::channel();
+    let (mut measured_at, mut times) = (Instant::now(), CpuTimes::now());
+    thread::scope(|scope| {
+        while lanes.iter().any(|lane| lane.running + lane.queue.len() > 0) {
+            let mut has_spare_cpu = false;
+            if measured_at.elapsed() >= TICK {
+                let now = CpuTimes::now();
+                has_spare_cpu = now.load_since(&times) < MAX_LOAD;
+                (measured_at, times) = (Instant::now(), now);
+            }
+            for (index, lane) in lanes.iter_mut().enumerate() {
+                while let Some(case) = lane.next(&mut has_spare_cpu) {
+                    let (sender, nice) = (&sender, lane.nice);
+                    scope.spawn(move || {
+                        // On Linux this affects only the calling thread and its children.
+                        let _ = rustix::process::nice(nice);
+                        let started = Instant::now();
+                        let outcome = case
+                            .run()
+                            .unwrap_or_else(|error| Outcome::Failed(format!("{error:#}")));
+                        let _ = sender.send((index, case, outcome, started.elapsed()));
+                    });
+                }
+            }
+            if let Ok((index, case, outcome, time)) = ended.recv_timeout(TICK) {
+                lanes[index].running -= 1;
+                report(case, outcome, time);
+            }
+        }
+    });
+}
+
+/// The time of all CPUs since boot, in ticks.
+#[derive(Default)]
+struct CpuTimes {
+    total: f64,
+    /// Idle, or used by processes of low priority.
+    spare: f64,
+}
+
+impl CpuTimes {
+    fn now() -> Self {
+        Self::parse(&fs::read_to_string("/proc/stat").unwrap_or_default())
+    }
+
+    fn parse(stat: &str) -> Self {
+        let fields = stat.split_whitespace().skip(1).take(8);
+        let ticks: Vec<f64> = fields.map_while(|field| field.parse().ok()).collect();
+        let [_user, nice, _system, idle, iowait, ..] = ticks[..] else {
+            return Self::default();
+        };
+        Self {
+            total: ticks.iter().sum(),
+            spare: nice + idle + iowait,
+        }
+    }
+
+    fn load_since(&self, earlier: &Self) -> f64 {
+        1.0 - (self.spare - earlier.spare) / (self.total - earlier.total).max(1.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn load_excludes_processes_of_low_priority() {
+        let before = CpuTimes::parse("cpu  100 100 100 100 0 0 0 0 0 0\ncpu0 1");
+        let after = CpuTimes::parse("cpu  115 150 105 125 0 0 5 0 0 0\ncpu0 2");
+        assert!((after.load_since(&before) - 0.25).abs() < 1e-9);
+        let unknown = CpuTimes::parse("");
+        assert!(unknown.load_since(&unknown) > MAX_LOAD);
+    }
+}

@@ -1,0 +1,66 @@
+//! Counts the outcomes of tests, for the last lines of a run.
+
+use std::{collections::BTreeMap, fmt};
+
+use super::case::Outcome;
+
+/// The outcomes so far.
+#[derive(Default)]
+pub struct Tally {
+    passed: usize,
+    /// The number of tests for each reason.
+    skipped: BTreeMap<String, usize>,
+    failed: Vec<String>,
+}
+
+impl Tally {
+    pub fn add(&mut self, test: String, outcome: Outcome) {
+        match outcome {
+            Outcome::Passed => self.passed += 1,
+            Outcome::Skipped(reason) => *self.skipped.entry(reason).or_default() += 1,
+            Outcome::Failed(_) => self.failed.push(test),
+        }
+    }
+
+    pub fn has_failures(&self) -> bool {
+        !self.failed.is_empty()
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (reason, count) in &self.skipped {
+            writeln!(f, "=== {count} skipped: {reason}")?;
+        }
+        for test in &self.failed {
+            writeln!(f, "=== FAILED: {test}")?;
+        }
+        let result = if self.has_failures() { "FAILED" } else { "ok" };
+        let (passed, failed) = (self.passed, self.failed.len());
+        let skipped: usize = self.skipped.values().sum();
+        writeln!(
+            f,
+            "test result: {result}. {passed} passed; {failed} failed; {skipped} skipped"
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn skips_are_counted_by_reason_and_failures_are_named() {
+        let mut tally = Tally::default();
+        tally.add("a".into(), Outcome::Passed);
+        tally.add("b".into(), Outcome::Failed(String::new()));
+        for reason in ["needs root", "needs nft", "needs root"] {
+            tally.add("c".into(), Outcome::Skipped(reason.into()));
+        }
+        assert_eq!(
+            tally.to_string(),
+            "=== 1 skipped: needs nft\n=== 2 skipped: needs root\n=== FAILED: b\n\
+             test result: FAILED. 1 passed; 1 failed; 3 skipped\n"
+        );
+    }
+}
