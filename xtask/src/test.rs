@@ -43,9 +43,9 @@ pub struct TestOptions {
 /// A part that a developer can run by itself.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum TestPart {
-    /// Formatting, linters, and a rebuild of the eBPF object
+    /// Formatting, linters, doctests, and a rebuild of the eBPF object
     Lint,
-    /// Unit and property tests, doctests
+    /// Unit and property tests
     Unit,
     /// The daemon in network namespaces; most of these tests need root
     E2e,
@@ -118,9 +118,6 @@ fn run_parts(run: &mut TestRun<'_>, parts: &[TestPart], full: bool) -> Result<()
         run.step("dependencies", TestRun::dependencies)?;
         run.step("known vulnerabilities", TestRun::vulnerabilities)?;
     }
-    if wants(TestPart::Unit) {
-        run.step("doctests", TestRun::doctests)?;
-    }
     let (unit, e2e) = (wants(TestPart::Unit), wants(TestPart::E2e));
     if unit || e2e {
         run.step("tests", |run| run.tests(unit, e2e))?;
@@ -191,7 +188,8 @@ fn lint_workspace(run: &mut TestRun<'_>) -> Result<()> {
     run.step("features of dependencies", |run| {
         features::check(run.root).map(|()| StepResult::Done)
     })?;
-    run.step("clippy", TestRun::clippy)
+    run.step("clippy", TestRun::clippy)?;
+    run.step("doctests", TestRun::doctests)
 }
 
 /// Runs the linters that need downloads, or what the setup installs.
