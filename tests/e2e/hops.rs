@@ -200,6 +200,56 @@ fn better_route_is_used_while_it_exists() {
     daemon.until_state(HOSTS[0], State::Up);
 }
 
+#[test]
+fn new_targets_follow_earlier_and_later_routes() {
+    require_root!();
+    let net = Net::new();
+    let targets = ["198.19.0.1", "198.19.0.2", "198.19.0.3", "198.19.0.5"];
+    let _hosts = targets.map(|host| Host::start(&net.fleet, host));
+    let wire = Responder::watch(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &raw_fleet(&targets[..2]));
+    let until = |target: usize, is_rerouted: bool| {
+        let is_so =
+            |ping: &Captured| is_raw(ping) && (ping.datagram.destination_mac == MAC) == is_rerouted;
+        until(
+            &wire,
+            &daemon,
+            &[targets[target]],
+            after(8),
+            "by its route",
+            is_so,
+        );
+    };
+    net.monitor.ip(&format!(
+        "neigh add 198.18.0.9 lladdr 02:00:00:00:00:99 dev {WIRE}"
+    ));
+    net.monitor
+        .ip(&format!("nexthop add id 9 via 198.18.0.9 dev {WIRE}"));
+    // The end of IPv6's duplicate address detection would have all routes read anyway.
+    let is_settled = || {
+        net.monitor
+            .ip("addr show tentative")
+            .is_empty()
+            .then_some(())
+    };
+    poll(after(20), is_settled).expect("the addresses are unique");
+    daemon.until_state(targets[0], State::Up);
+    daemon.holds(targets[0], State::Up, 2);
+
+    daemon.reload(&raw_fleet(&targets[..3]));
+    until(2, false);
+    net.monitor.ip(&format!("route add {} nhid 9", targets[2]));
+    until(2, true);
+
+    net.monitor.ip(&format!("route add {} nhid 9", targets[3]));
+    daemon.reload(&raw_fleet(&targets));
+    until(3, true);
+
+    // The kernel removes the routes without a message about them.
+    net.monitor.ip("nexthop del id 9");
+    until(3, false);
+}
+
 /// Waits until a target gets no raw frames any more: a silent one would get them for two pings of three.
 fn until_only_sockets(wire: &Responder, daemon: &Daemon<'_>, target: &str) -> Vec<Captured> {
     let last = || {

@@ -1,8 +1,8 @@
 //! The network configuration of this machine, from rtnetlink: links, routes to targets, and the neighbours that are the next hops of
 //! pings.
 //!
-//! Links and routes are read again completely when one of them changes. Neighbours are reported one by one, because there can be
-//! thousands that change separately.
+//! Links and routes are read again completely when one of them changes, unless [`RouteFilter`]
+//! skips the change. Neighbours are reported one by one, because thousands can change separately.
 
 mod carrier;
 mod diversions;
@@ -16,6 +16,7 @@ mod local;
 mod losses;
 mod neighbour;
 mod netlink;
+mod route_filter;
 mod routes;
 
 use std::net::IpAddr;
@@ -33,6 +34,7 @@ pub use self::{
     losses::{FrameLoss, FrameLosses, received_frames},
     neighbour::{Neighbour, NeighbourUpdate},
     netlink::{Netlink, Sources},
+    route_filter::RouteFilter,
     routes::{RoutePath, Routes},
 };
 
@@ -41,7 +43,8 @@ pub use self::{
 pub struct Network {
     /// All interfaces.
     pub links: Vec<Link>,
-    /// The routes of the main and the local table.
+    /// The routes of the main and the local table. They are current only for the addresses that
+    /// [`RouteFilter`] watches.
     pub routes: Routes,
     /// The destinations for which these routes may not apply.
     pub diversions: Diversions,

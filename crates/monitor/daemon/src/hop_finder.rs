@@ -1,5 +1,6 @@
-//! Finds the next hops of all targets on a separate thread, because a million targets would block the daemon's event loop for too
-//! long. The same thread follows changes of the neighbour table between requests.
+//! Finds the next hops of targets on a separate thread, because a million targets would block the
+//! daemon's event loop. If only a few targets have changed, only these are looked up. The same
+//! thread follows changes of the neighbour table between requests.
 
 use std::{
     collections::BTreeSet,
@@ -10,7 +11,7 @@ use std::{
 
 use anyhow::Context;
 use heartprobe_config::EngineChoice;
-use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_fleet::{Fleet, Target, TargetId};
 use heartprobe_kernel::HopMap;
 use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_live::{events::Event, snapshot::Live};
@@ -18,7 +19,7 @@ use heartprobe_net::network::{Link, NeighbourUpdate, Netlink, Network, Sources};
 use heartprobe_os::supervisor::{self, Duty};
 use heartprobe_verdicts::verdict::State;
 use probe_common::{
-    index::{HopIndex, InterfaceIndex},
+    index::{HopIndex, InterfaceIndex, TargetIndex},
     maps::Hop,
 };
 use tokio::{
@@ -32,7 +33,7 @@ use tokio::{
 
 use super::{
     choice,
-    hops::{CHECKS, HopAssignment, Hops, Routing},
+    hops::{CHECKS, FleetChange, HopAssignment, HopInputs, Hops, Routing},
     load::FleetLoad,
 };
 
@@ -43,8 +44,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 pub struct RouteRequest {
     /// The fleet.
     pub fleet: Arc<Fleet>,
-    /// Links and routes.
-    pub network: Arc<Network>,
     /// What is to send the pings.
     pub engine: EngineChoice,
     /// How many source ports the pings to a target use in turn.
@@ -94,6 +93,7 @@ impl HopFinder {
             events: live.events.subscribe(),
             live,
             network: Arc::default(),
+            last: None,
             uses_raw_frames: false,
             has_logged_diversion: false,
         };
@@ -130,6 +130,26 @@ impl HopFinder {
     }
 }
 
+/// The routes of a fleet, which the next request may patch.
+struct RoutedFleet {
+    fleet: Arc<Fleet>,
+    routing: Routing,
+    sources: Sources,
+    /// How many more targets may be patched. The addresses of removed targets stay watched until
+    /// the next rebuild.
+    budget: usize,
+}
+
+impl RoutedFleet {
+    fn inputs<'a>(&'a self, network: &'a Network) -> HopInputs<'a> {
+        HopInputs {
+            network,
+            routing: &self.routing,
+            sources: &self.sources,
+        }
+    }
+}
+
 /// What the thread owns.
 struct HopThread {
     hops: Hops,
@@ -140,6 +160,7 @@ struct HopThread {
     events: Receiver<Arc<Event>>,
     /// Links and routes of the last request.
     network: Arc<Network>,
+    last: Option<RoutedFleet>,
     /// Whether the fleet of the last request wants raw frames.
     uses_raw_frames: bool,
     /// Whether the log has said that raw frames cannot reach some targets.
@@ -213,30 +234,88 @@ impl HopThread {
     }
 
     async fn find(&mut self, request: &RouteRequest) -> FleetRoutes {
-        self.network = request.network.clone();
-        let network = &request.network;
-        let routing = Routing::find(&request.fleet, network);
-        let load = FleetLoad::of(&request.fleet, network, &routing, request.paths);
-        self.uses_raw_frames =
-            self.map.is_some() && choice::wants_raw_frames(request.engine, load.rate);
-        let sources = self.sources(network, &routing).await;
         self.hops.set_traffic_class(request.traffic_class);
-        let write_hop = |number, hop: &Hop| set(&mut self.map, number, hop);
-        let hops = self
-            .hops
-            .assign(&request.fleet, network, &routing, &sources, write_hop);
+        let (routed, hops) = match self.patch(request).await {
+            Some(patched) => patched,
+            None => self.rebuild(request).await,
+        };
+        let (network, routing) = (&self.network, &routed.routing);
         let interfaces = routing.interfaces(network);
-        let all: Vec<_> = interfaces
-            .iter()
-            .chain(&routing.bound_in_use)
-            .copied()
-            .collect();
+        let all: Vec<_> = routing.bound_in_use().chain(interfaces.clone()).collect();
+        let load = FleetLoad::of(&request.fleet, network, routing, request.paths);
+        self.last = Some(routed);
         FleetRoutes {
             links: links(network, &all),
             interfaces,
             hops,
             load,
         }
+    }
+
+    /// Looks up only the changed targets. Returns `None` if other targets may be affected.
+    async fn patch(&mut self, request: &RouteRequest) -> Option<(RoutedFleet, HopAssignment)> {
+        let (last, fleet) = (self.last.take()?, &request.fleet);
+        if last.sources.is_incomplete || last.fleet.classes != fleet.classes {
+            return None;
+        }
+        let changed = fleet.changed_targets(&last.fleet).take(last.budget + 1);
+        let changed: Vec<_> = changed.map(TargetIndex).collect();
+        let budget = last.budget.checked_sub(changed.len())?;
+        let change = FleetChange {
+            old: &last.fleet,
+            new: fleet,
+            targets: &changed,
+        };
+        self.netlink
+            .filter
+            .watch(change.added().filter_map(address));
+        let network = self.netlink.filter.network().await;
+        if !Arc::ptr_eq(&network, &self.network) {
+            return None;
+        }
+        let routing = last.routing.patch(change, &network)?;
+        if self.wants_raw_frames(request, &routing) != self.uses_raw_frames {
+            return None;
+        }
+        let routed = RoutedFleet {
+            fleet: fleet.clone(),
+            routing,
+            sources: last.sources,
+            budget,
+        };
+        let write_hop = |number, hop: &Hop| set(&mut self.map, number, hop);
+        let hops = self
+            .hops
+            .patch(change, routed.inputs(&network), write_hop)?;
+        Some((routed, hops))
+    }
+
+    async fn rebuild(&mut self, request: &RouteRequest) -> (RoutedFleet, HopAssignment) {
+        let fleet = &request.fleet;
+        self.netlink
+            .filter
+            .watch_only(fleet.iter().filter_map(address));
+        let network = self.netlink.filter.network().await;
+        self.network = network.clone();
+        let routing = Routing::find(fleet, &network);
+        self.uses_raw_frames = self.wants_raw_frames(request, &routing);
+        let sources = self.sources(&network, &routing).await;
+        // A patch looks up the old and the new target, so beyond half a rebuild is cheaper.
+        let budget = fleet.len() / 2;
+        let routed = RoutedFleet {
+            fleet: fleet.clone(),
+            routing,
+            sources,
+            budget,
+        };
+        let write_hop = |number, hop: &Hop| set(&mut self.map, number, hop);
+        let hops = self.hops.assign(fleet, routed.inputs(&network), write_hop);
+        (routed, hops)
+    }
+
+    fn wants_raw_frames(&self, request: &RouteRequest, routing: &Routing) -> bool {
+        let load = FleetLoad::of(&request.fleet, &self.network, routing, request.paths);
+        self.map.is_some() && choice::wants_raw_frames(request.engine, load.rate)
     }
 
     /// Returns this machine's source addresses for the paths by which raw frames may be sent.
@@ -249,7 +328,7 @@ impl HopThread {
         if !self.uses_raw_frames {
             return Sources::default();
         }
-        let paths = routing.used.iter().copied();
+        let paths = routing.used.iter().map(|(&path, &target)| (path, target));
         let paths = paths.filter(|&(path, _)| has_exit(path));
         let sources = self.netlink.sources(network, paths).await;
         if let Some(target) = routing.diverted.as_ref().or(sources.elsewhere.first())
@@ -261,6 +340,10 @@ impl HopThread {
         }
         sources
     }
+}
+
+fn address((_, target): (TargetIndex, &Target)) -> Option<IpAddr> {
+    Some(target.address?.ip())
 }
 
 fn set(map: &mut Option<HopMap>, number: HopIndex, hop: &Hop) {

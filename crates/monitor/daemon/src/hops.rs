@@ -6,21 +6,24 @@
 //! targets to the sockets. Each interface has one of them, for targets that need sockets; it tells the prober which interface
 //! they use.
 
+mod routing;
+
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque},
     net::{IpAddr, Ipv4Addr},
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use heartprobe_fleet::Fleet;
-use heartprobe_net::network::{
-    Exit, Neighbour, NeighbourUpdate, Network, NextHop, RoutePath, Sources,
-};
+use heartprobe_fleet::{Fleet, Target};
+use heartprobe_net::network::{Exit, Neighbour, NeighbourUpdate, Network, NextHop, Sources};
 use probe_common::{
-    index::{HopIndex, InterfaceIndex},
+    index::{HopIndex, InterfaceIndex, TargetIndex},
     maps::Hop,
 };
+
+use self::routing::TargetRoute;
+pub use self::routing::{FleetChange, Routing};
 
 /// The time to live of pings, the same as that of most packets.
 const TTL: u8 = 64;
@@ -42,7 +45,7 @@ pub struct Hops {
     /// The first number that is not in the kernel's map; 1 if the kernel sends nothing.
     capacity: u32,
     traffic_class: u8,
-    exits: HashMap<InterfaceIndex, Exit>,
+    exits: BTreeMap<InterfaceIndex, Exit>,
     neighbours: HashMap<(InterfaceIndex, IpAddr), Neighbour>,
     ways: BTreeMap<NextHop, HopIndex>,
     /// By number, less one.
@@ -62,102 +65,36 @@ struct HopSlot {
     way: NextHop,
     /// Its meaning in the kernel's map.
     hop: Hop,
-    is_used: bool,
+    /// How many targets use it.
+    users: u32,
     has_check: bool,
 }
 
-/// The path of each target.
-#[derive(Debug)]
-pub struct Routing {
-    /// In the order of the fleet's targets.
-    paths: Vec<Option<u32>>,
-    /// The paths in use, each with one of its targets, if possible one that is not diverted.
-    pub used: Vec<(u32, IpAddr)>,
-    /// One of the targets that policy routing or IPsec may affect.
-    pub diverted: Option<IpAddr>,
-    /// The `source_interface` of each class, if this machine has it. The main table says nothing about its targets.
-    bound: Vec<Option<InterfaceIndex>>,
-    /// Those of them that targets use.
-    pub bound_in_use: BTreeSet<InterfaceIndex>,
+/// Everything that decides on the next hop of a target.
+#[derive(Clone, Copy)]
+pub struct HopInputs<'a> {
+    pub network: &'a Network,
+    pub routing: &'a Routing,
+    pub sources: &'a Sources,
 }
 
-/// The next hops of all targets.
+/// New next hops for the rows.
 #[derive(Debug)]
 pub struct HopAssignment {
-    /// In the order of the fleet's targets.
-    pub numbers: Vec<HopIndex>,
+    /// Targets that are not listed keep their number.
+    pub numbers: Vec<(TargetIndex, HopIndex)>,
     /// The interface of each next hop.
     pub interfaces: Arc<[InterfaceIndex]>,
     /// Whether some targets got no number, and another call will have more: numbers become free when the rows are updated.
     pub is_short: bool,
 }
 
-/// The next hop of targets on one path.
+/// How the pings of a target leave.
 #[derive(Clone, Copy, Debug)]
 enum Next {
-    /// The same for all of them.
-    Number(HopIndex),
-    /// Each target itself.
-    OnLink {
-        interface: InterfaceIndex,
-        source: IpAddr,
-    },
-}
-
-impl Routing {
-    /// Finds the path of every target.
-    pub fn find(fleet: &Fleet, network: &Network) -> Self {
-        let mut places = vec![None; network.routes.paths()];
-        let (mut used, mut diverted) = (Vec::new(), None);
-        let index = |name: &str| Some(network.links.iter().find(|link| link.name == name)?.index);
-        let classes = fleet.classes.iter();
-        let bound: Vec<_> = classes
-            .map(|class| index(class.egress.interface.as_deref()?))
-            .collect();
-        let mut bound_in_use = BTreeSet::new();
-        let paths = fleet.iter().map(|(_, target)| {
-            if let Some(&Some(interface)) = bound.get(target.class.get()) {
-                bound_in_use.insert(interface);
-                return None;
-            }
-            let address = target.address?.ip();
-            let path = network.routes.path_to(address)?;
-            let place = *places[path as usize].get_or_insert_with(|| {
-                used.push((path, address));
-                used.len() as u32 - 1
-            });
-            if network.diversions.contain(address) {
-                diverted.get_or_insert(address);
-            } else {
-                used[place as usize].1 = address;
-            }
-            Some(path)
-        });
-        Self {
-            paths: paths.collect(),
-            used,
-            diverted,
-            bound,
-            bound_in_use,
-        }
-    }
-
-    /// Returns the path of each target, in the order of the fleet.
-    pub fn paths(&self) -> impl Iterator<Item = Option<u32>> {
-        self.paths.iter().copied()
-    }
-
-    /// Returns the interfaces in use, each once, in order.
-    pub fn interfaces(&self, network: &Network) -> Vec<InterfaceIndex> {
-        let paths = self
-            .used
-            .iter()
-            .map(|&(path, _)| network.routes.path(path).interface);
-        let mut interfaces: Vec<InterfaceIndex> = paths.collect();
-        interfaces.sort_unstable();
-        interfaces.dedup();
-        interfaces
-    }
+    Nowhere,
+    Sockets(InterfaceIndex),
+    RawFrames(NextHop),
 }
 
 impl Hops {
@@ -166,7 +103,7 @@ impl Hops {
         Self {
             capacity,
             traffic_class: 0,
-            exits: HashMap::new(),
+            exits: BTreeMap::new(),
             neighbours: HashMap::new(),
             ways: BTreeMap::new(),
             slots: Vec::new(),
@@ -188,11 +125,10 @@ impl Hops {
     pub fn assign(
         &mut self,
         fleet: &Fleet,
-        network: &Network,
-        routing: &Routing,
-        sources: &Sources,
-        mut tell: impl FnMut(HopIndex, &Hop),
+        inputs: HopInputs<'_>,
+        tell: impl FnMut(HopIndex, &Hop),
     ) -> HopAssignment {
+        let network = inputs.network;
         let exit = |index| Some((index, network.raw_exit(index)?));
         self.exits = network
             .links
@@ -200,41 +136,52 @@ impl Hops {
             .filter_map(|link| exit(link.index))
             .collect();
         for slot in &mut self.slots {
-            slot.is_used = false;
+            slot.users = 0;
         }
         self.is_full = false;
-        let mut known: Vec<Option<Next>> = vec![None; network.routes.paths()];
-        let targets = fleet.iter().zip(&routing.paths);
-        let numbers = targets.map(|((_, target), path)| {
-            if let Some(&Some(interface)) = routing.bound.get(target.class.get()) {
-                return self.for_sockets(interface);
+        self.add(fleet.iter(), inputs, tell)
+    }
+
+    /// Works like [`Self::assign`] for the changed targets, with the same network and sources as
+    /// before. Returns `None` if targets lack a number, because they may get one now.
+    pub fn patch(
+        &mut self,
+        change: FleetChange<'_>,
+        inputs: HopInputs<'_>,
+        tell: impl FnMut(HopIndex, &Hop),
+    ) -> Option<HopAssignment> {
+        if self.is_full {
+            return None;
+        }
+        for target in change.removed() {
+            if let Next::RawFrames(way) = self.next(target, inputs) {
+                self.slots[self.ways.get(&way)?.get() - 1].users -= 1;
             }
-            let (Some(number), Some(address)) = (*path, target.address) else {
-                return HopIndex::default();
-            };
-            if routing.diverted.is_some() && network.diversions.contain(address.ip()) {
-                return self.for_sockets(network.routes.path(number).interface);
-            }
-            let next = known[number as usize].get_or_insert_with(|| {
-                let source = sources.by_path.get(&number).copied();
-                self.next(network.routes.path(number), source)
-            });
-            match *next {
-                Next::Number(number) => number,
-                Next::OnLink { interface, source } => self.number(NextHop {
-                    interface,
-                    neighbour: address.ip(),
-                    source,
-                }),
-            }
+        }
+        Some(self.add(change.added(), inputs, tell))
+    }
+
+    /// Gives these targets their numbers, and then frees the numbers without users.
+    fn add<'a>(
+        &mut self,
+        targets: impl Iterator<Item = (TargetIndex, &'a Target)>,
+        inputs: HopInputs<'_>,
+        mut tell: impl FnMut(HopIndex, &Hop),
+    ) -> HopAssignment {
+        let numbers = targets.map(|(index, target)| match self.next(target, inputs) {
+            Next::Nowhere => (index, HopIndex::default()),
+            Next::Sockets(interface) => (index, self.for_sockets(interface)),
+            Next::RawFrames(way) => (index, self.number(way)),
         });
         let numbers = numbers.collect();
         let free = self.free.len();
         for number in (1..).map(HopIndex).take(self.slots.len()) {
             let slot = &self.slots[number.get() - 1];
-            if slot.is_used {
+            if slot.users > 0 {
                 self.write(number, &mut tell);
-            } else if self.ways.remove(&slot.way).is_some() {
+            } else if self.ways.get(&slot.way) == Some(&number) {
+                // A slot that is already free may name a next hop that has returned with another number.
+                self.ways.remove(&slot.way);
                 self.free.push(number);
             }
         }
@@ -265,7 +212,7 @@ impl Hops {
                     self.store(neighbour);
                 }
                 for number in (1..).map(HopIndex).take(self.slots.len()) {
-                    if self.slots[number.get() - 1].is_used {
+                    if self.slots[number.get() - 1].users > 0 {
                         self.write(number, &mut tell);
                     }
                 }
@@ -302,8 +249,8 @@ impl Hops {
             && let Some((_, number)) = self.checks.pop_front_if(|(due, _)| *due <= now)
         {
             let slot = &mut self.slots[number.get() - 1];
-            slot.has_check = slot.is_used;
-            if !slot.is_used {
+            slot.has_check = slot.users > 0;
+            if slot.users == 0 {
                 continue;
             }
             let NextHop {
@@ -334,25 +281,31 @@ impl Hops {
         }
     }
 
-    fn next(&mut self, path: &RoutePath, source: Option<IpAddr>) -> Next {
-        let interface = path.interface;
-        let Some(source) = source.filter(|_| self.exits.contains_key(&interface)) else {
-            return Next::Number(self.for_sockets(interface));
+    fn next(&self, target: &Target, inputs: HopInputs<'_>) -> Next {
+        let routes = &inputs.network.routes;
+        let number = match inputs.routing.route(target, inputs.network) {
+            TargetRoute::None => return Next::Nowhere,
+            TargetRoute::Bound(interface) => return Next::Sockets(interface),
+            TargetRoute::Diverted(path) => return Next::Sockets(routes.path(path).interface),
+            TargetRoute::Path(path) => path,
         };
-        match path.gateway {
-            None => Next::OnLink { interface, source },
-            Some(neighbour) => Next::Number(self.number(NextHop {
-                interface,
-                neighbour,
-                source,
-            })),
+        let path = routes.path(number);
+        match (inputs.sources.by_path.get(&number), target.address) {
+            (Some(&source), Some(address)) if self.exits.contains_key(&path.interface) => {
+                Next::RawFrames(NextHop {
+                    interface: path.interface,
+                    neighbour: path.gateway.unwrap_or(address.ip()),
+                    source,
+                })
+            }
+            _ => Next::Sockets(path.interface),
         }
     }
 
     /// Returns the number of a next hop, or that of its interface if all numbers are used.
     fn number(&mut self, way: NextHop) -> HopIndex {
         if let Some(&number) = self.ways.get(&way) {
-            self.slots[number.get() - 1].is_used = true;
+            self.slots[number.get() - 1].users += 1;
             return number;
         }
         let next = HopIndex(self.slots.len() as u32 + 1);
@@ -366,12 +319,12 @@ impl Hops {
             self.slots.push(HopSlot {
                 way,
                 hop: Hop::default(),
-                is_used: true,
+                users: 1,
                 has_check: false,
             });
         }
         let slot = &mut self.slots[number.get() - 1];
-        (slot.way, slot.is_used) = (way, true);
+        (slot.way, slot.users) = (way, 1);
         if !std::mem::replace(&mut slot.has_check, true) {
             self.checks.push_back((Instant::now() + CHECK, number));
         }

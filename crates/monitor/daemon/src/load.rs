@@ -1,6 +1,6 @@
 //! What a fleet asks of this machine: pings a second, and entries in the kernel's tables.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use heartprobe_engine::descriptor_limit;
 use heartprobe_fleet::Fleet;
@@ -40,21 +40,22 @@ impl FleetLoad {
             descriptor_limit: descriptor_limit(),
             ..Self::default()
         };
-        let mut by_path = BTreeMap::new();
-        let mut neighbours = HashSet::new();
-        for ((_, target), path) in fleet.iter().zip(routing.paths()) {
-            let class = fleet.class_of(target);
-            let Some(address) = target.address.filter(|_| class.pinged) else {
+        for address in routing.neighbours.keys() {
+            load.neighbours[usize::from(address.is_ipv6())] += 1;
+        }
+        for (kind, &count) in &routing.counts {
+            let (class, count) = (&fleet.classes[kind.class.get()], f64::from(count));
+            if !kind.has_address || !class.pinged {
                 continue;
-            };
-            let rate = class.ping_rate();
+            }
+            let rate = count * class.ping_rate();
             if class.probe.is_connection() {
                 load.connections += rate * class.timeout.as_secs_f64();
             }
             load.flows += if class.probe.is_connection() {
                 rate * CONNTRACK_CLOSED
             } else {
-                (rate * CONNTRACK_TIMEOUT).min(paths.into())
+                count * (class.ping_rate() * CONNTRACK_TIMEOUT).min(paths.into())
             };
             // The rates decide on raw frames, which carry neither of these.
             let rate = if class.probe.is_connection() || !class.egress.is_usual() {
@@ -63,15 +64,9 @@ impl FleetLoad {
                 rate
             };
             load.rate += rate;
-            let Some(number) = path else { continue };
-            *by_path.entry(number).or_insert(0.0) += rate;
-            let path = network.routes.path(number);
-            if path.gateway.is_none() && network.exit(path.interface).is_some() {
-                let is_new = neighbours.insert(address.ip());
-                load.neighbours[usize::from(address.ip().is_ipv6())] += usize::from(is_new);
-            }
-        }
-        for (path, rate) in by_path {
+            let Some(path) = kind.route.path() else {
+                continue;
+            };
             let interface = network.routes.path(path).interface;
             let exit = network.exit(interface);
             let exit = exit.map_or(interface, |exit| exit.interface);

@@ -67,7 +67,6 @@ impl Router {
         self.hops_due = false;
         self.hops.begin(RouteRequest {
             fleet,
-            network: self.network.borrow().clone(),
             engine: self.interfaces.engine(),
             paths: monitor.settings.ports.paths.max(1),
             traffic_class: self.traffic_class,
@@ -100,7 +99,7 @@ impl Router {
         self.update_interfaces(monitor, &network);
     }
 
-    /// Sets the next hop in every row of the current fleet.
+    /// Writes the new next hops to the rows of the current fleet.
     pub(super) async fn set_routes(
         &mut self,
         monitor: &mut Monitor,
@@ -111,7 +110,8 @@ impl Router {
         // The prober must know a number before it is in a row.
         monitor.set_links(routes.links, hops.interfaces);
         let rows = monitor.live.observed.table.rows();
-        for ((target, _), &hop) in fleet.iter().zip(&hops.numbers) {
+        for (target, hop) in hops.numbers {
+            debug_assert!(fleet.target(target).is_some(), "hops of another fleet");
             rows[target].set_hop(hop);
         }
         self.hops_due |= hops.is_short;

@@ -1,4 +1,4 @@
-//! Netlink dumps that `rtnetlink` has no requests for. They block.
+//! Netlink dumps and notifications that `rtnetlink` does not support. The dumps block.
 
 use std::{
     io,
@@ -6,14 +6,20 @@ use std::{
     time::Duration,
 };
 
+use futures_util::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
 use rtnetlink::packet_core::{
     NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, NetlinkBuffer, NlasIterator,
 };
 use rustix::net::{
-    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, recv, send,
-    socket_with,
+    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, bind,
+    netlink::SocketAddrNetlink,
+    recv, send, socket_with,
     sockopt::{Timeout, set_socket_timeout},
 };
+use tokio::io::unix::AsyncFd;
 
 /// Bytes of `struct nlmsghdr`.
 const HEADER: usize = 16;
@@ -68,6 +74,25 @@ pub(super) fn dump(
             rest = rest.get(next..).unwrap_or_default();
         }
     }
+}
+
+/// Returns an item for each message to these multicast groups, or none if the kernel refuses.
+pub(super) fn notifications(protocol: Option<Protocol>, groups: u32) -> BoxStream<'static, ()> {
+    let subscribe = || {
+        let socket = socket(protocol, SocketFlags::NONBLOCK)?;
+        bind(&socket, &SocketAddrNetlink::new(0, groups))?;
+        // SAFETY: the socket is owned, so its descriptor stays open and the same.
+        Ok(unsafe { AsyncFd::register(socket) }?)
+    };
+    let next = async |socket: io::Result<AsyncFd<_>>| {
+        let socket = socket.ok()?;
+        // The content does not matter, and an overflow is a change, too.
+        let read = |socket: &_| Ok(recv(socket, &mut [0; 1], RecvFlags::empty())?);
+        let read = socket.async_io(tokio::io::Interest::READABLE, read).await;
+        let goes_on = read.is_ok() || read.is_err_and(|e| e.raw_os_error() == Some(libc::ENOBUFS));
+        goes_on.then_some(((), Ok(socket)))
+    };
+    stream::unfold(subscribe(), next).boxed()
 }
 
 /// Makes the kernel dump only what the request selects. Before Linux 4.20 it dumps everything.

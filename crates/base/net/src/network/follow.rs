@@ -1,6 +1,6 @@
-//! Follows the network configuration: reads it, and reads it again after each change.
+//! Follows the network configuration: reads it, and reads it again after each change that matters.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::ready, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use futures_util::{
@@ -23,7 +23,10 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::{Diversions, Link, Neighbour, NeighbourUpdate, Netlink, Network, Routes, ipsec};
+use super::{
+    Diversions, Link, Neighbour, NeighbourUpdate, Netlink, Network, RouteFilter, Routes,
+    dump::notifications, ipsec,
+};
 
 /// Changes come in bursts, because an interface that goes down removes its routes. They are read together.
 const SETTLE: Duration = Duration::from_millis(100);
@@ -36,6 +39,9 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Buffer for messages of the kernel, bytes: thousands of neighbours can change at once.
 const RECEIVE_BUFFER: usize = 8 << 20;
+
+/// The bit of `RTNLGRP_NEXTHOP`. Deleting a nexthop object removes its IPv4 routes without a message.
+const NEXTHOP_GROUP: u32 = 1 << 31;
 
 /// The current network configuration.
 #[derive(Debug)]
@@ -54,10 +60,12 @@ pub struct NetworkFollower {
 pub async fn follow() -> NetworkFollower {
     let netlink = Netlink::default();
     let (network, reader) = watch::channel(Arc::new(Network::unknown()));
+    netlink.filter.set_network(reader.borrow().clone());
     let (neighbours, hearer) = mpsc::unbounded_channel();
     let to = NetworkReaders {
         network,
         neighbours,
+        filter: netlink.filter.clone(),
     };
     let (tell_read, read) = oneshot::channel();
     if let Err(error) = start(netlink.clone(), to, tell_read) {
@@ -127,13 +135,21 @@ async fn keep_following(netlink: Netlink, mut line: Option<NetlinkConnection>, t
 struct NetworkReaders {
     network: watch::Sender<Arc<Network>>,
     neighbours: mpsc::UnboundedSender<NeighbourUpdate>,
+    filter: RouteFilter,
 }
 
 impl NetworkReaders {
     fn send(&self, (network, neighbours): (Network, Vec<Neighbour>)) {
-        self.network.send_replace(Arc::new(network));
+        self.send_network(network);
         // `is_gone` notices that there is no reader.
         let _ = self.neighbours.send(NeighbourUpdate::All(neighbours));
+    }
+
+    fn send_network(&self, network: Network) {
+        let network = Arc::new(network);
+        // First, because a reader that sees the change asks the filter for the network.
+        self.filter.set_network(network.clone());
+        self.network.send_replace(network);
     }
 
     fn is_gone(&self) -> bool {
@@ -146,7 +162,8 @@ struct NetlinkConnection {
     handle: Handle,
     /// Ends with the connection.
     changes: BoxStream<'static, NetlinkPayload<RouteNetlinkMessage>>,
-    ipsec_changes: BoxStream<'static, ()>,
+    /// Changes of IPsec policies and nexthop objects.
+    other_changes: BoxStream<'static, ()>,
 }
 
 impl NetlinkConnection {
@@ -169,13 +186,15 @@ impl NetlinkConnection {
         let _ = rustix::net::sockopt::set_socket_recv_buffer_size_force(&*socket, RECEIVE_BUFFER);
         tokio::spawn(connection);
         let changes = changes.map(|(message, _)| message.payload).boxed();
-        let ipsec_changes = ipsec::changes().fuse().boxed();
+        let other_changes = stream::select(ipsec::changes(), notifications(None, NEXTHOP_GROUP))
+            .fuse()
+            .boxed();
         let change = read_all(&handle).await?;
         netlink.connect(handle.clone());
         let connection = Self {
             handle,
             changes,
-            ipsec_changes,
+            other_changes,
         };
         Ok((connection, change))
     }
@@ -186,17 +205,25 @@ impl NetlinkConnection {
     /// If the connection fails.
     async fn follow(mut self, to: &NetworkReaders) -> anyhow::Result<()> {
         let mut due = None;
+        // Whether the queued messages may have arrived during the last dump.
+        let mut is_backlog = true;
         while !to.is_gone() {
             let change = tokio::select! {
+                // The backlog ends only with an empty queue, and a full queue delays no reading.
+                biased;
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
+                    (due, is_backlog) = (None, true);
+                    let read = timeout(READ_TIMEOUT, read(&self.handle)).await;
+                    to.send_network(read.context("the kernel does not answer by netlink")??);
+                    continue;
+                }
+                () = to.filter.until_stale(), if due.is_none() => NetlinkChange::Network,
+                Some(()) = self.other_changes.next() => NetlinkChange::Network,
                 change = self.changes.next() => {
                     classify(change.context("the netlink socket failed")?)
                 }
-                Some(()) = self.ipsec_changes.next() => NetlinkChange::Network,
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
-                    due = None;
-                    let read = timeout(READ_TIMEOUT, read(&self.handle)).await;
-                    let read = read.context("the kernel does not answer by netlink")??;
-                    to.network.send_replace(Arc::new(read));
+                () = ready(()), if is_backlog => {
+                    is_backlog = false;
                     continue;
                 }
             };
@@ -205,11 +232,12 @@ impl NetlinkConnection {
                 NetlinkChange::Neighbour(neighbour) => {
                     let _ = to.neighbours.send(NeighbourUpdate::One(neighbour));
                 }
-                NetlinkChange::Network => {
+                NetlinkChange::Route(route) if to.filter.skip(&route, is_backlog) => {}
+                NetlinkChange::Route(_) | NetlinkChange::Network => {
                     due.get_or_insert_with(|| Instant::now() + SETTLE);
                 }
                 NetlinkChange::Lost => {
-                    due = None;
+                    (due, is_backlog) = (None, true);
                     to.send(read_all(&self.handle).await?);
                 }
             }
@@ -221,19 +249,23 @@ impl NetlinkConnection {
 /// A notification from the kernel.
 enum NetlinkChange {
     None,
-    /// Links, addresses, routes, rules or IPsec policies have changed.
+    /// Links, addresses, nexthop objects, rules or IPsec policies have changed.
     Network,
+    Route(RouteMessage),
     Neighbour(Neighbour),
     /// A message was lost, because the buffer was full.
     Lost,
 }
 
 fn classify(payload: NetlinkPayload<RouteNetlinkMessage>) -> NetlinkChange {
-    use RouteNetlinkMessage::{DelNeighbour, NewNeighbour};
+    use RouteNetlinkMessage::{DelNeighbour, DelRoute, NewNeighbour, NewRoute};
     let neighbour = match payload {
         NetlinkPayload::InnerMessage(NewNeighbour(message)) => Neighbour::read(&message),
         NetlinkPayload::InnerMessage(DelNeighbour(message)) => {
             Neighbour::read(&message).map(Neighbour::gone)
+        }
+        NetlinkPayload::InnerMessage(NewRoute(route) | DelRoute(route)) => {
+            return NetlinkChange::Route(route);
         }
         NetlinkPayload::InnerMessage(_) => return NetlinkChange::Network,
         NetlinkPayload::Overrun(_) => return NetlinkChange::Lost,

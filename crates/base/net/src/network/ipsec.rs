@@ -2,19 +2,11 @@
 
 use std::{io, net::IpAddr};
 
-use futures_util::{
-    StreamExt as _,
-    stream::{self, BoxStream},
-};
+use futures_util::stream::BoxStream;
 use ipnet::IpNet;
-use rustix::net::{
-    RecvFlags, SocketFlags, bind,
-    netlink::{SocketAddrNetlink, XFRM},
-    recv,
-};
-use tokio::io::unix::AsyncFd;
+use rustix::net::netlink::XFRM;
 
-use super::dump::{attribute, dump, socket};
+use super::dump::{attribute, dump, notifications};
 
 /// Of linux/xfrm.h: `XFRM_MSG_GETPOLICY`, the bit of `XFRMNLGRP_POLICY`, `XFRMA_TMPL`, `XFRMA_IF_ID`, `XFRM_POLICY_OUT` and
 /// `XFRM_POLICY_ALLOW`.
@@ -70,19 +62,5 @@ pub(super) fn destination(message: &[u8]) -> Option<IpNet> {
 
 /// Returns an item for each change of the policies. There are none if the policies cannot be read.
 pub(super) fn changes() -> BoxStream<'static, ()> {
-    let subscribe = || {
-        let socket = socket(Some(XFRM), SocketFlags::NONBLOCK)?;
-        bind(&socket, &SocketAddrNetlink::new(0, POLICY_GROUP))?;
-        // SAFETY: the socket is owned, so its descriptor stays open and the same.
-        Ok(unsafe { AsyncFd::register(socket) }?)
-    };
-    let next = async |socket: io::Result<AsyncFd<_>>| {
-        let socket = socket.ok()?;
-        // The content does not matter, and an overflow is a change, too.
-        let read = |socket: &_| Ok(recv(socket, &mut [0; 1], RecvFlags::empty())?);
-        let read = socket.async_io(tokio::io::Interest::READABLE, read).await;
-        let goes_on = read.is_ok() || read.is_err_and(|e| e.raw_os_error() == Some(libc::ENOBUFS));
-        goes_on.then_some(((), Ok(socket)))
-    };
-    stream::unfold(subscribe(), next).boxed()
+    notifications(Some(XFRM), POLICY_GROUP)
 }

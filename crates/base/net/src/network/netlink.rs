@@ -1,6 +1,6 @@
 //! Queries to the kernel: how it routes to a target, and whether a neighbour is still reachable.
 
-use std::{collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwapOption;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -15,7 +15,7 @@ use rtnetlink::{
 };
 use tokio::time::timeout;
 
-use super::{Neighbour, Network, RoutePath, routes};
+use super::{Neighbour, Network, RouteFilter, RoutePath, routes};
 
 /// Maximum number of concurrent queries.
 const AT_ONCE: usize = 32;
@@ -25,15 +25,21 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The current connection to the kernel, if there is one.
 #[derive(Clone, Debug, Default)]
-pub struct Netlink(Arc<ArcSwapOption<Handle>>);
+pub struct Netlink {
+    handle: Arc<ArcSwapOption<Handle>>,
+    /// Which changes of routes are followed.
+    pub filter: RouteFilter,
+}
 
 /// This machine's source addresses for the paths in use, as the kernel selects them.
 #[derive(Debug, Default)]
 pub struct Sources {
     /// By path number. Targets on a path without one need sockets.
-    pub by_path: HashMap<u32, IpAddr>,
+    pub by_path: BTreeMap<u32, IpAddr>,
     /// One example target for each path that the kernel bypasses, because a rule selects another table or a tunnel is used.
     pub elsewhere: Vec<IpAddr>,
+    /// Whether a query failed, so that it is worth asking again.
+    pub is_incomplete: bool,
 }
 
 /// How the kernel sends to a target.
@@ -53,7 +59,7 @@ impl NetlinkAnswer {
 impl Netlink {
     /// Uses this connection from now on.
     pub(super) fn connect(&self, handle: Handle) {
-        self.0.store(Some(Arc::new(handle)));
+        self.handle.store(Some(Arc::new(handle)));
     }
 
     /// Asks for this machine's source address on each path, with one target as an example. The kernel's choice depends on scopes,
@@ -73,7 +79,8 @@ impl Netlink {
         while let Some((number, target, answer)) = answers.next().await {
             match answer {
                 // The route was removed, or there is no address yet: the next change brings the answer.
-                None | Some(Ok(None)) => {}
+                None => sources.is_incomplete = true,
+                Some(Ok(None)) => {}
                 Some(Ok(Some(source))) => {
                     sources.by_path.insert(number, source);
                 }
@@ -122,7 +129,7 @@ impl Netlink {
         question
             .attributes
             .extend(interface.map(|interface| RouteAttribute::Oif(interface.0)));
-        let answers = self.0.load_full()?.route().get(question).execute();
+        let answers = self.handle.load_full()?.route().get(question).execute();
         let mut answers = std::pin::pin!(answers);
         let answer = timeout(ANSWER_TIMEOUT, answers.try_next())
             .await
@@ -151,7 +158,7 @@ impl Netlink {
     /// Makes the kernel check a neighbour; [`super::NeighbourUpdate`] reports the result. Nothing happens if the kernel does not
     /// know it, or this process may not ask.
     pub fn check(&self, interface: InterfaceIndex, address: IpAddr) {
-        let Some(handle) = self.0.load_full() else {
+        let Some(handle) = self.handle.load_full() else {
             return;
         };
         let message = Neighbour::check(interface, address);

@@ -107,11 +107,6 @@ impl Routes {
         self.local.iter().copied()
     }
 
-    /// Returns the number of paths.
-    pub fn paths(&self) -> usize {
-        self.paths.len()
-    }
-
     /// Returns all paths of the route to `address`.
     pub(super) fn siblings(&self, address: IpAddr) -> &[RoutePath] {
         self.route_to(address).map_or(&[], |route| {

@@ -1,5 +1,6 @@
-use heartprobe_fleet::Target;
 use heartprobe_net::network::testing::{MAC, network};
+use probe_common::index::ClassIndex;
+use proptest::{collection::vec, option, prelude::*};
 
 use super::*;
 
@@ -14,10 +15,7 @@ fn fleet(targets: impl IntoIterator<Item = IpAddr>) -> Fleet {
             ..Target::default()
         })
     });
-    Fleet {
-        targets: targets.collect(),
-        ..Fleet::default()
-    }
+    Fleet::of_group("g", targets.collect())
 }
 
 fn at(targets: &[&str]) -> Fleet {
@@ -31,6 +29,21 @@ fn neighbour(interface: u32, address: &str, mac: Option<[u8; 6]>) -> NeighbourUp
         mac,
         at_rest: true,
     })
+}
+
+fn sources(network: &Network, routing: &Routing, elsewhere: &[u32]) -> Sources {
+    let mut sources = Sources::default();
+    for (&path, target) in &routing.used {
+        let interface = network.routes.path(path).interface;
+        if !elsewhere.contains(&interface.0) {
+            let source = match target {
+                IpAddr::V4(_) => IpAddr::from([198, 18, 0, 1]),
+                IpAddr::V6(_) => "2001:db8::1".parse().unwrap(),
+            };
+            sources.by_path.insert(path, source);
+        }
+    }
+    sources
 }
 
 /// The next hops, and the kernel's map and the rows that follow from them.
@@ -56,30 +69,53 @@ impl Box {
     /// Assigns the next hops of a fleet. Paths through the interfaces in `elsewhere` have no source address.
     fn route(&mut self, network: &Network, fleet: &Fleet, elsewhere: &[u32]) -> usize {
         let routing = Routing::find(fleet, network);
-        let mut sources = Sources::default();
-        for &(path, target) in &routing.used {
-            let interface = network.routes.path(path).interface;
-            if !elsewhere.contains(&interface.0) {
-                let source = match target {
-                    IpAddr::V4(_) => IpAddr::from([198, 18, 0, 1]),
-                    IpAddr::V6(_) => "2001:db8::1".parse().unwrap(),
-                };
-                sources.by_path.insert(path, source);
-            }
-        }
+        let sources = sources(network, &routing, elsewhere);
+        let inputs = HopInputs {
+            network,
+            routing: &routing,
+            sources: &sources,
+        };
         for times in 1.. {
-            let assigned = self
-                .hops
-                .assign(fleet, network, &routing, &sources, |number, hop| {
-                    self.map.insert(number, *hop);
-                });
-            self.rows = assigned.numbers;
-            self.interfaces = assigned.interfaces;
-            if !assigned.is_short {
+            let assigned = self.hops.assign(fleet, inputs, |number, hop| {
+                self.map.insert(number, *hop);
+            });
+            if self.apply(assigned) {
                 return times;
             }
         }
         unreachable!()
+    }
+
+    /// Returns `None` if the change needs a rebuild.
+    fn patch(
+        &mut self,
+        network: &Network,
+        routing: Routing,
+        change: FleetChange<'_>,
+    ) -> Option<Routing> {
+        let sources = sources(network, &routing, &[]);
+        let routing = routing.patch(change, network)?;
+        let inputs = HopInputs {
+            network,
+            routing: &routing,
+            sources: &sources,
+        };
+        let assigned = self.hops.patch(change, inputs, |number, hop| {
+            self.map.insert(number, *hop);
+        })?;
+        assert_eq!(assigned.numbers.len(), change.added().count());
+        self.apply(assigned).then_some(routing)
+    }
+
+    /// Writes the rows, and returns whether the assignment is final.
+    fn apply(&mut self, assigned: HopAssignment) -> bool {
+        for (target, number) in assigned.numbers {
+            self.rows
+                .resize(self.rows.len().max(target.get() + 1), HopIndex::default());
+            self.rows[target.get()] = number;
+        }
+        self.interfaces = assigned.interfaces;
+        !assigned.is_short
     }
 
     fn update_neighbours(&mut self, update: NeighbourUpdate) -> usize {
@@ -325,4 +361,114 @@ fn million_targets_behind_a_gateway_share_one_next_hop() {
     this.update_neighbours(neighbour(2, GATEWAY, Some(MACS[0])));
     assert_eq!((this.map.len(), this.rows.len()), (1, 1_000_000));
     assert!(this.rows.iter().all(|hop| this.map.contains_key(hop)));
+}
+
+#[test]
+fn next_hop_that_returns_with_another_number_follows_its_neighbour() {
+    let network = network(&[("198.18.0.0/24", 2, None)]);
+    let mut this = Box::new(ROOM);
+    for targets in [&["198.18.0.7", "198.18.0.8"][..], &[], &["198.18.0.7"]] {
+        this.route(&network, &at(targets), &[]);
+    }
+    this.update_neighbours(neighbour(2, "198.18.0.7", Some(MACS[0])));
+    assert_eq!(this.hop(0).macs[0], MACS[0]);
+}
+
+#[test]
+fn replaced_target_is_patched_unless_its_route_is_new() {
+    let network = network(&[("198.18.0.0/24", 2, None), ("198.18.1.0/24", 3, None)]);
+    for (address, is_patched) in [("198.18.0.9", true), ("198.18.1.9", false)] {
+        let (old, new) = (
+            &at(&["198.18.0.7", "198.18.0.8"]),
+            &at(&["198.18.0.7", address]),
+        );
+        let mut this = Box::new(ROOM);
+        this.route(&network, old, &[]);
+        let change = FleetChange {
+            old,
+            new,
+            targets: &[TargetIndex(1)],
+        };
+        let patched = this.patch(&network, Routing::find(old, &network), change);
+        assert_eq!(patched.is_some(), is_patched);
+    }
+}
+
+/// The hosts of each network in the property test.
+const HOSTS: u8 = 8;
+
+fn any_target() -> impl Strategy<Value = Option<Target>> {
+    let address = (0..5_u8, 0..HOSTS)
+        .prop_map(|(net, host)| (IpAddr::from([198, 18, net, host]), 4862).into());
+    let target = (option::weighted(0.9, address), prop::bool::weighted(0.1));
+    option::weighted(
+        0.8,
+        target.prop_map(|(address, is_bound)| Target {
+            address,
+            class: ClassIndex(is_bound.into()),
+            ..Target::default()
+        }),
+    )
+}
+
+fn with_bound_class(targets: &[Option<Target>]) -> Fleet {
+    let mut fleet = Fleet::of_group("g", targets.to_vec());
+    fleet.classes.push(fleet.classes[0].clone());
+    fleet.classes[1].egress.interface = Some("if3".into());
+    fleet
+}
+
+proptest! {
+    #[test]
+    fn patched_hops_equal_rebuilt_ones(
+        mut targets in vec(any_target(), 40),
+        steps in vec(vec((0..40_usize, any_target()), 0..4), 1..20),
+        capacity in 6..20_u32,
+    ) {
+        // Two links, a gateway that is also a target, a tunnel, and no route to 198.18.4.0/24.
+        let network = network(&[
+            ("198.18.0.0/24", 2, None),
+            ("198.18.1.0/24", 5, None),
+            ("198.18.2.0/24", 2, Some(GATEWAY)),
+            ("198.18.3.0/24", 4, None),
+        ]);
+        let build = |fleet: &Fleet| {
+            let mut built = Box::new(capacity);
+            for (net, interface) in [(0, 2), (1, 5)] {
+                for host in 0..HOSTS {
+                    let (address, mac) = (format!("198.18.{net}.{host}"), [2, 0, 0, 0, net, host]);
+                    built.update_neighbours(neighbour(interface, &address, Some(mac)));
+                }
+            }
+            built.route(&network, fleet, &[]);
+            (built, Routing::find(fleet, &network))
+        };
+        let mut old = with_bound_class(&targets);
+        let (mut patched, mut routing) = build(&old);
+        for step in steps {
+            for (index, target) in step {
+                targets[index] = target;
+            }
+            let new = with_bound_class(&targets);
+            let changed: Vec<_> = new.changed_targets(&old).map(TargetIndex).collect();
+            let change = FleetChange { old: &old, new: &new, targets: &changed };
+            routing = patched.patch(&network, routing, change).unwrap_or_else(|| {
+                patched.route(&network, &new, &[]);
+                Routing::find(&new, &network)
+            });
+            let (rebuilt, expected) = build(&new);
+            prop_assert_eq!(&routing.counts, &expected.counts);
+            prop_assert_eq!(&routing.neighbours, &expected.neighbours);
+            prop_assert!(routing.used.keys().eq(expected.used.keys()));
+            prop_assert_eq!(patched.hops.ways.len(), rebuilt.hops.ways.len());
+            for target in new.iter().map(|(index, _)| index.get()) {
+                prop_assert_eq!(patched.interface(target), rebuilt.interface(target));
+                // In a full map, the order of arrival decides which targets use sockets.
+                let hops = [patched.hop(target), rebuilt.hop(target)];
+                let is_left_out = rebuilt.hops.is_full && hops.contains(&Hop::default());
+                prop_assert!(hops[0] == hops[1] || is_left_out, "{:?}", hops);
+            }
+            old = new;
+        }
+    }
 }
