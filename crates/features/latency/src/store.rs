@@ -102,9 +102,8 @@ impl Store {
             .collect())
     }
 
-    /// Writes one step of a tier. Only for [`Store::append`], and for filling a folder in a benchmark.
-    #[doc(hidden)]
-    pub fn write(&self, tier: Tier, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
+    /// Writes one step of a tier.
+    fn write(&self, tier: Tier, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
         if series.is_empty() {
             return Ok(());
         }
