@@ -132,9 +132,7 @@ fn debian_packages(root: &Path) -> Result<Vec<PathBuf>> {
         let tree = Tree::new(root, product, &built(product), &built(Product::Full))?;
         let program = tree.folder.join("usr/bin").join(product.name());
         process::run(Command::new("strip").arg(program))?;
-        let package = debian::package(root, &tree, architecture, &maintainer, 1)?;
-        println!("{}", package.display());
-        Ok(package)
+        debian::package(root, &tree, architecture, &maintainer, 1)
     };
     Product::ALL.into_iter().map(pack).collect()
 }
