@@ -20,6 +20,7 @@ const HEAVY: &[&str] = &[
     "e2e page::",
     "e2e probers::",
     "e2e reload::reload_of_a_large_fleet",
+    "e2e shares::rolling_restart",
     "e2e simulate::",
     "e2e simulation::",
     "_by_http_shows",
