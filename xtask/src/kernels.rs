@@ -43,7 +43,7 @@ const STEPS: [(&str, &str); 5] = [
     ("check-kernel", "heartprobe check-kernel"),
     (
         "programs, frame by frame",
-        "/tests/heartprobe_kernel --include-ignored --skip transmit::bench",
+        "/tests/heartprobe_kernel --include-ignored",
     ),
     (
         "VLANs, a bond and a bad line",

@@ -31,7 +31,7 @@ use crate::{
         now, reflector, settings, sizes,
     },
 };
-pub(super) use crate::{
+use crate::{
     XdpMode,
     tests::network::{in_namespace, ip, is_up, wait_for},
 };
@@ -39,7 +39,7 @@ pub(super) use crate::{
 const XDP_REDIRECT: u32 = 4;
 
 /// The CPU that all pumps of these tests run on.
-pub(super) const CPU: u32 = 0;
+const CPU: u32 = 0;
 
 /// An interface that frames are made for but not sent by.
 const INTERFACE: InterfaceIndex = InterfaceIndex(77);
@@ -47,10 +47,10 @@ const INTERFACE: InterfaceIndex = InterfaceIndex(77);
 const MACS: [[u8; 6]; 2] = [[2, 0, 0, 0, 0, 2], [2, 0, 0, 0, 0, 1]];
 
 /// A monitor's programs, for so many rows.
-pub(super) struct PingSender {
-    pub(super) kernel: Kernel,
+struct PingSender {
+    kernel: Kernel,
     hops: HopMap,
-    pub(super) table: Arc<Table>,
+    table: Arc<Table>,
 }
 
 impl PingSender {
@@ -259,11 +259,11 @@ fn unsupported_target_is_skipped() {
 }
 
 /// The monitor in this namespace, and a reflector in another; a veth pair between them, each end with its program.
-pub(super) struct Pair {
-    pub(super) monitor: PingSender,
-    pub(super) transmitter: Transmitter,
-    pub(super) interface: InterfaceIndex,
-    pub(super) host: ReflectKernel,
+struct Pair {
+    monitor: PingSender,
+    transmitter: Transmitter,
+    interface: InterfaceIndex,
+    host: ReflectKernel,
     namespace: Namespace,
 }
 
@@ -300,7 +300,7 @@ impl Pair {
     }
 
     /// Runs `test` over such a pair with so many rows, in a namespace of its own. The pump is a CPU's, or free.
-    pub(super) fn with(rows: u32, cpu: Option<u32>, test: impl FnOnce(Self) + Send + 'static) {
+    fn with(rows: u32, cpu: Option<u32>, test: impl FnOnce(Self) + Send + 'static) {
         let (monitor, host) = (PingSender::new(rows), ReflectKernel::load().unwrap());
         in_namespace(move || {
             let pair = Self::new(monitor, host, cpu);
@@ -318,7 +318,7 @@ impl Pair {
     }
 
     /// One of many targets: IPv4 and IPv6, each now without VLAN, now in one.
-    pub(super) fn assign_fleet(&mut self, targets: u32) {
+    fn assign_fleet(&mut self, targets: u32) {
         let [(v4, _), (v6, _)] = ends();
         for (number, (source, vlan)) in (1..).zip([(v4, 0), (v6, 0), (v4, 7), (v6, 0x2fff)]) {
             let way = hop(source.ip(), self.interface, vlan);
@@ -348,7 +348,7 @@ impl Pair {
         (departures, rest, result)
     }
 
-    pub(super) fn pongs(&self) -> u64 {
+    fn pongs(&self) -> u64 {
         self.monitor.kernel.counters().fates().fates[Fate::Ok as usize]
     }
 }
