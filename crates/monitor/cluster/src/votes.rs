@@ -157,8 +157,8 @@ impl Votes {
         for (_, vote) in self.on(subject, now) {
             opinions.add(vote);
         }
-        for (last, at) in self.voters.iter().filter_map(|voter| voter.last.as_ref()) {
-            if now.since(*at) <= STAND_IN
+        for (last, at) in self.voters.iter().filter_map(|voter| voter.last_votes(now)) {
+            if now.since(at) <= STAND_IN
                 && opinions.judged() < needed
                 && let Some(held) = last.on(subject)
                 && (!held.state.is_up() || opinions.decided() < needed)
@@ -222,6 +222,17 @@ impl Voter {
         let is_fresh = |at: Moment| now.since(at) <= SILENCE.as_nanos() as u64;
         self.heard.is_some_and(is_fresh)
     }
+
+    /// Returns the votes that may stand in, and since when. Votes expire a moment before their
+    /// stream ends, and a verdict must not flicker in between.
+    fn last_votes(&self, now: Moment) -> Option<(&HeldVotes, Moment)> {
+        match self.heard {
+            Some(at) if !self.is_heard(now) && self.held.share.is_some() => {
+                Some((&self.held, at + SILENCE))
+            }
+            _ => self.last.as_ref().map(|(held, at)| (held, *at)),
+        }
+    }
 }
 
 impl HeldVotes {
@@ -275,4 +286,25 @@ fn last_vote_of_a_lost_monitor_does_not_keep_a_host_behind_a_dead_parent_up() {
         [State::Pending, State::Dead].map(verdict),
         [State::Up, State::Unknown]
     );
+}
+
+#[test]
+fn expired_votes_stand_in_before_their_stream_ends() {
+    let (monitors, host) = ([1 << 8, 2 << 8], 7);
+    let mut ballot = Ballot {
+        is_complete: true,
+        ..Ballot::default()
+    };
+    ballot.share.by.push(Assignment {
+        observers: 2,
+        members: monitors.into(),
+    });
+    let mut votes = Votes::new(&monitors);
+    votes.receive(1, ballot, Moment(1));
+    let expired = Moment(2) + SILENCE;
+    let count = |votes: &Votes| votes.opinions(host, Some(State::Unknown.into()), 2, expired);
+    let before = count(&votes);
+    assert_eq!((before.heard(), before.reached()), (1, 1));
+    votes.forget(1, expired);
+    assert_eq!(count(&votes), before);
 }
