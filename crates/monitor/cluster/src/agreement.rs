@@ -2,7 +2,7 @@
 //!
 //! Each has a number here, as in the fleet, and a key, which all monitors know it by.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use heartprobe_fleet::shares::TargetShare;
 use heartprobe_time::Moment;
@@ -13,6 +13,7 @@ use super::{
     broadcast::Announcement,
     by_number::ByNumber,
     handover::Handover,
+    isolation::Isolation,
     members::MemberSet,
     quorum::{HeldState, VoteCount, VotingRules},
     votes::{Changed, Votes},
@@ -48,6 +49,7 @@ pub struct Agreement {
     opinions: ByNumber<HeldState>,
     /// Those that were dead when this monitor began to observe them, or down when it was stopped, and have not answered since.
     inherited: HashSet<u32>,
+    isolation: Isolation,
     /// What is to be told.
     news: Vec<Vote>,
     /// What may have changed on targets that only other monitors observe, where monitors share the fleet.
@@ -73,6 +75,7 @@ impl Agreement {
             numbers: Vec::new(),
             opinions: ByNumber::default(),
             inherited: HashSet::new(),
+            isolation: Isolation::default(),
             news: Vec::new(),
             elsewhere: Changed::Some(Vec::new()),
         }
@@ -124,6 +127,7 @@ impl Agreement {
                 continue;
             }
             self.inherited.remove(&number);
+            self.isolation.forget(number);
             if old == NOBODY {
                 self.opinions[number] = HeldState::default();
             } else {
@@ -143,6 +147,24 @@ impl Agreement {
     /// Returns what all monitors know the one with this number by; `None` if nobody has it.
     pub fn key(&self, number: u32) -> Option<u64> {
         Some(self.keys.get(number)).filter(|&key| key != NOBODY)
+    }
+
+    /// Notes a new opinion that rests on pings. A host that answers again is up within
+    /// `recovery_time`.
+    pub fn hold_pinged(
+        &mut self,
+        number: u32,
+        held: HeldState,
+        recovery_time: Duration,
+        now: Moment,
+    ) {
+        let is_silent = matches!(held.state, State::Critical | State::Dead | State::Unknown);
+        if is_silent && !held.is_alive && !self.is_inherited(number) {
+            self.isolation.note_silence(number, recovery_time, now);
+        } else {
+            self.isolation.forget(number);
+        }
+        self.hold(number, held);
     }
 
     /// Notes this monitor's new opinion.
@@ -177,13 +199,13 @@ impl Agreement {
     /// Takes in what another monitor says at `now`. Returns the numbers that verdicts may have changed on.
     pub fn receive(&mut self, from: usize, ballot: Ballot, now: Moment) -> Vec<u32> {
         let changed = self.votes.receive(from, ballot, now);
-        self.review(changed)
+        self.review_contact(changed, now)
     }
 
     /// Notes at `now` that a monitor is no longer heard, or has restarted, likewise.
     pub fn forget(&mut self, monitor: usize, now: Moment) -> Vec<u32> {
         let changed = self.votes.forget(monitor, now);
-        self.review(changed)
+        self.review_contact(changed, now)
     }
 
     /// Sets which monitors can judge, likewise.
@@ -192,6 +214,28 @@ impl Agreement {
             self.review(Changed::All(Vec::new()))
         } else {
             Vec::new()
+        }
+    }
+
+    /// Reviews changed votes, and whether this monitor is isolated.
+    fn review_contact(&mut self, changed: Changed, now: Moment) -> Vec<u32> {
+        let mut numbers = self.review(changed);
+        let hears_peer = self.votes.heard(now) != MemberSet::default();
+        for number in self.isolation.update(hears_peer, now) {
+            if let Some(key) = self.key(number) {
+                self.vote(key);
+                numbers.push(number);
+            }
+        }
+        numbers
+    }
+
+    /// Returns this monitor's opinion as it counts for the verdict.
+    fn own_vote(&self, number: u32) -> HeldState {
+        if self.isolation.doubts(number) {
+            State::Unknown.into()
+        } else {
+            self.opinions[number]
         }
     }
 
@@ -246,6 +290,7 @@ impl Agreement {
         let is_pending = |&(_, number): &(u64, u32)| self.opinions[number].state == State::Pending;
         // To look for one takes a moment, so it is done only while targets move.
         self.is_judged = is_probed
+            && !self.isolation.has_doubts()
             && (self.is_judged || now >= self.patience || !self.numbers.iter().any(is_pending));
         let heard = self.votes.heard(now);
         let members = monitors.iter().filter(|&member| heard.contains(member));
@@ -275,7 +320,7 @@ impl Agreement {
                 self.vote(key);
             }
         }
-        let own = self.opinions[number];
+        let own = self.own_vote(number);
         Some(self.votes.opinions(key, Some(own), needed, now))
     }
 
@@ -337,7 +382,7 @@ impl Agreement {
     /// Has the others told what this monitor holds of a target.
     fn vote(&mut self, subject: u64) {
         let state = match self.find(subject) {
-            Some(number) => Some(self.opinions[number]),
+            Some(number) => Some(self.own_vote(number)),
             // It is not among this monitor's targets; silence would mean that it is up.
             None if self.observes(subject) && self.votes.asks_about(subject) => None,
             None => Some(State::Up.into()),

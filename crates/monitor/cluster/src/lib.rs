@@ -24,6 +24,7 @@ pub mod gossip;
 mod handover;
 mod identity;
 mod incidents;
+mod isolation;
 pub mod json_message;
 pub mod leader;
 mod maintenance;

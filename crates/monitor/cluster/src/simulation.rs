@@ -9,7 +9,7 @@
 mod checks;
 mod streams;
 
-use std::{fmt::Write as _, sync::Arc};
+use std::{fmt::Write as _, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{shares, shares::TargetShare};
 use heartprobe_time::Moment;
@@ -326,7 +326,9 @@ impl ClusterWorld {
             (own.pings[host], own.alive[host]) = (pings, is_alive);
             if (state, is_alive) != before {
                 let held = HeldState { state, is_alive };
-                own.agreement.hold(host as u32, held);
+                let recovery_time = Duration::from_millis(INTERVAL + TIMEOUT);
+                own.agreement
+                    .hold_pinged(host as u32, held, recovery_time, Moment(self.now * MS));
             }
             self.judge(monitor, host);
         }

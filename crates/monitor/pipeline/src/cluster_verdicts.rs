@@ -18,6 +18,7 @@ use heartprobe_cluster::{
 use heartprobe_fleet::{Fleet, Service, Target, shares::TargetShare};
 use heartprobe_live::{leadership::Leadership, snapshot::Live};
 use heartprobe_metrics::MonitorMetrics;
+use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, heard_beat::HeardBeat, verdict::State};
 use probe_common::index::ServiceIndex;
@@ -157,10 +158,21 @@ impl ClusterVerdicts {
         new
     }
 
-    /// Notes this monitor's new opinion.
-    pub fn set_opinion(&mut self, number: u32, state: State, cause: Cause) {
+    /// Notes this monitor's new opinion. A target, unlike a service, has a `recovery_time`.
+    pub fn set_opinion(
+        &mut self,
+        number: u32,
+        state: State,
+        cause: Cause,
+        recovery_time: Option<Duration>,
+    ) {
         let held = self.held(number, state, &cause);
-        self.agreement.hold(number, held);
+        match recovery_time {
+            Some(time) => self
+                .agreement
+                .hold_pinged(number, held, time, clock::monotonic()),
+            None => self.agreement.hold(number, held),
+        }
         match state {
             State::Pending | State::Up => self.causes.remove(&number),
             _ => self.causes.insert(number, cause),

@@ -296,8 +296,12 @@ impl Publisher {
             Some(service) => (State::Zombie, Cause::ServiceSilent(service)),
             None => (state, cause),
         };
+        let recovery_time = self
+            .class_of(number)
+            .filter(|_| matches!(number, TargetOrService::Target(_)))
+            .map(|class| class.interval * u32::from(class.policy.up_after) + class.timeout);
         if let Some(cluster) = &mut self.cluster {
-            cluster.set_opinion(number.row(&self.live), state, cause);
+            cluster.set_opinion(number.row(&self.live), state, cause, recovery_time);
         }
     }
 

@@ -49,3 +49,26 @@ fn dead_host_stays_dead_while_its_observers_restart() {
         }
     }
 }
+
+#[test]
+fn monitor_that_returns_from_isolation_calls_no_live_host_dead() {
+    for (isolated, cut) in (0..3).flat_map(|monitor| (40..80).map(move |steps| (monitor, steps))) {
+        let mut world = ClusterWorld::new(cut, 3, 1);
+        (0..100).for_each(|_| world.step());
+        for other in (0..3).filter(|&other| other != isolated) {
+            (world.wires[isolated][other], world.wires[other][isolated]) = (false, false);
+        }
+        world.paths[isolated] = [false; HOSTS];
+        (0..cut).for_each(|_| world.step());
+        world.mend();
+        for _ in 0..100 {
+            world.step();
+            let verdicts = [0, 1, 2].map(|monitor| world.verdicts(monitor));
+            assert!(
+                !verdicts.as_flattened().contains(&Some(State::Dead)),
+                "monitor {isolated} was isolated for {cut} steps: {verdicts:?}"
+            );
+        }
+        assert_eq!(world.verdicts(isolated), [Some(State::Up); HOSTS]);
+    }
+}

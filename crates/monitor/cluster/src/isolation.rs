@@ -1,0 +1,125 @@
+//! A monitor that hears no peer has probably lost its path to the hosts too. So it doubts the
+//! silence that it finds meanwhile, until it is back and the host has had time to answer. Pure.
+
+use std::{collections::HashMap, time::Duration};
+
+use heartprobe_time::Moment;
+
+use crate::SILENCE;
+
+/// How long a monitor may have been isolated before it notices.
+const UNNOTICED: Duration = SILENCE.saturating_add(Duration::from_secs(1));
+
+/// The longest doubt after a return, because it also delays real deaths.
+const MAX_DOUBT: Duration = Duration::from_secs(30);
+
+/// How often the silent hosts are scanned. Ballots can arrive far more often.
+const SCAN_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Contact {
+    #[default]
+    Starting,
+    Connected,
+    Isolated,
+    Returned(Moment),
+}
+
+#[derive(Debug)]
+struct Silence {
+    found: Moment,
+    recovery_time: Duration,
+    is_doubted: bool,
+}
+
+impl Contact {
+    fn doubts(self, recovery_time: Duration, now: Moment) -> bool {
+        match self {
+            Self::Starting | Self::Connected => false,
+            Self::Isolated => true,
+            Self::Returned(at) => now < at + recovery_time.min(MAX_DOUBT),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Isolation {
+    contact: Contact,
+    /// The hosts whose silence is recent or doubted, by number.
+    silent: HashMap<u32, Silence>,
+    next_scan: Moment,
+    has_doubts: bool,
+}
+
+impl Isolation {
+    /// Notes a new opinion that a host is silent.
+    pub fn note_silence(&mut self, number: u32, recovery_time: Duration, now: Moment) {
+        let silence = Silence {
+            found: now,
+            recovery_time,
+            is_doubted: self.contact.doubts(recovery_time, now),
+        };
+        self.silent.insert(number, silence);
+    }
+
+    pub fn forget(&mut self, number: u32) {
+        self.silent.remove(&number);
+    }
+
+    pub fn doubts(&self, number: u32) -> bool {
+        self.silent.get(&number).is_some_and(|own| own.is_doubted)
+    }
+
+    /// Returns whether the last scan left any host in doubt.
+    pub const fn has_doubts(&self) -> bool {
+        self.has_doubts
+    }
+
+    /// Returns the hosts for which the doubt has begun or ended.
+    pub fn update(&mut self, hears_peer: bool, now: Moment) -> Vec<u32> {
+        let contact = match (self.contact, hears_peer) {
+            (Contact::Starting, true) => Contact::Connected,
+            (Contact::Connected | Contact::Returned(_), false) => Contact::Isolated,
+            (Contact::Isolated, true) => Contact::Returned(now),
+            (same, _) => same,
+        };
+        let is_new = std::mem::replace(&mut self.contact, contact) != contact;
+        if !is_new && now < self.next_scan {
+            return Vec::new();
+        }
+        (self.next_scan, self.has_doubts) = (now + SCAN_INTERVAL, false);
+        // A further isolation prolongs no doubt, so a flapping link cannot hide a death.
+        let keeps_doubts = !(is_new && contact == Contact::Isolated);
+        let mut changed = Vec::new();
+        self.silent.retain(|&number, own| {
+            let is_recent = now < own.found + UNNOTICED;
+            let is_doubted = (is_recent || own.is_doubted && keeps_doubts)
+                && contact.doubts(own.recovery_time, now);
+            if std::mem::replace(&mut own.is_doubted, is_doubted) != is_doubted {
+                changed.push(number);
+            }
+            self.has_doubts |= is_doubted;
+            is_recent || is_doubted
+        });
+        if self.silent.is_empty() {
+            self.silent.shrink_to_fit();
+        }
+        changed.sort_unstable();
+        changed
+    }
+}
+
+#[test]
+fn doubt_spares_old_deaths_and_ends_although_the_link_flaps() {
+    let at = |seconds| Moment(0) + Duration::from_secs(seconds);
+    let mut isolation = Isolation::default();
+    isolation.update(true, at(0));
+    for (host, recovery_time, found) in [(0, 2, 1), (1, 2, 9), (2, 60, 9)] {
+        isolation.note_silence(host, Duration::from_secs(recovery_time), at(found));
+    }
+    assert_eq!(isolation.update(false, at(10)), [1, 2]);
+    assert!(isolation.update(true, at(100)).is_empty());
+    assert_eq!(isolation.update(true, at(102)), [1]);
+    assert_eq!(isolation.update(false, at(110)), [2]);
+    assert!(!isolation.has_doubts());
+}
