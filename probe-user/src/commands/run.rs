@@ -190,7 +190,7 @@ impl RunArgs {
         notify(&[NotifyState::Ready]);
         let follow = daemon.follow(&mut reloads, &mut hangup);
         let followed = tokio::select! {
-            followed = supervisor::task("main", Duty::Vital, follow) => followed,
+            followed = supervisor::periodic("main", Duty::Vital, follow) => followed,
             _ = stop.recv() => Ok(()),
         };
         tracing::info!("stopping");

@@ -32,6 +32,10 @@ thread_local! {
     static OWN: OnceCell<Arc<Pulse>> = const { OnceCell::new() };
 }
 
+tokio::task_local! {
+    static OWN_TASK: Arc<Pulse>;
+}
+
 /// What the failure of a thread means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Duty {
@@ -127,9 +131,11 @@ pub fn spawn(
     })
 }
 
-/// Notes that the calling thread makes progress.
+/// Notes that the calling thread or [`periodic`] task makes progress.
 pub fn progress() {
-    idle_until(clock::monotonic());
+    let now = clock::monotonic();
+    let _ = OWN_TASK.try_with(|pulse| pulse.beat(now));
+    idle_until(now);
 }
 
 /// Announces that the calling thread will sleep, at most until `moment`.
@@ -167,7 +173,14 @@ pub async fn with_progress<T>(work: impl Future<Output = T>) -> T {
     with_ticks(work, progress).await
 }
 
-/// Supervises a task on a shared event loop. The task makes progress while it is polled.
+/// Supervises a task that must call [`progress`] like a thread, so that an `await` which never
+/// returns is a stall.
+pub async fn periodic<T>(name: &'static str, duty: Duty, work: impl Future<Output = T>) -> T {
+    let registration = Registration::new(name, duty);
+    OWN_TASK.scope(registration.0.clone(), Box::pin(work)).await
+}
+
+/// Supervises a task that may wait for input without limit. It makes progress while it is polled.
 pub async fn task<T>(name: &'static str, duty: Duty, work: impl Future<Output = T>) -> T {
     let registration = Registration::new(name, duty);
     with_ticks(Box::pin(work), || registration.0.beat(clock::monotonic())).await
@@ -238,6 +251,18 @@ mod tests {
         drop(wake);
         thread.join().unwrap();
         assert_eq!(failure_of("slow", later + 100 * STALL), None);
+    }
+
+    #[tokio::test]
+    async fn periodic_task_is_stalled_although_it_is_polled() {
+        let work = async {
+            let later = clock::monotonic() + STALL;
+            tokio::spawn(async { progress() }).await.unwrap();
+            assert!(failure_of("stuck", later).is_some());
+            progress();
+            assert_eq!(failure_of("stuck", later), None);
+        };
+        periodic("stuck", Duty::Auxiliary, work).await;
     }
 
     #[tokio::test]

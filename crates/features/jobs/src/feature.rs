@@ -127,7 +127,7 @@ impl Feature for Jobs {
         let board = &self.roster.board;
         let follow = self.roster.clone().follow(monitor.live.clone());
         self.tasks
-            .spawn(supervisor::task("jobs", Duty::Vital, follow));
+            .spawn(supervisor::periodic("jobs", Duty::Vital, follow));
         if let Some(folder) = self.folder.clone() {
             let keep = storage::keep(board.clone(), folder);
             self.tasks

@@ -13,7 +13,7 @@ use heartprobe_live::{
     maintenance::{Maintenance, MaintenanceWindows},
     snapshot::Live,
 };
-use heartprobe_os::{clock, threads};
+use heartprobe_os::{clock, supervisor, threads};
 use tokio::{sync::Notify, time::sleep};
 
 use crate::{
@@ -121,6 +121,7 @@ impl Roster {
     pub async fn follow(self: Arc<Self>, live: Arc<Live>) {
         let mut windows = self.maintenance.follow();
         loop {
+            supervisor::progress();
             let (roster, fleet) = (self.clone(), live.whole_fleet());
             if self.lags_behind(&fleet) {
                 let followed = threads::run(move || {

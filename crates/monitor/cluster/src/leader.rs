@@ -63,13 +63,13 @@ impl Candidacy {
         let task = match choice {
             LeaderChoice::Gossip => {
                 let elect = elect_by_gossip(names, own, members, sender, resigned);
-                tokio::spawn(supervisor::task("election", Duty::Vital, elect))
+                tokio::spawn(supervisor::periodic("election", Duty::Vital, elect))
             }
             LeaderChoice::Etcd(options) => {
                 let gateway = Gateway::new(*options, &names[own]);
                 let election = Election::new(names[own].clone());
                 let elect = elect_by_etcd(gateway, election, own, members, sender, resigned);
-                tokio::spawn(supervisor::task("election", Duty::Vital, elect))
+                tokio::spawn(supervisor::periodic("election", Duty::Vital, elect))
             }
         };
         Ok(Self {
@@ -123,6 +123,7 @@ async fn elect_by_gossip(
     mut resigned: oneshot::Receiver<()>,
 ) {
     loop {
+        supervisor::progress();
         let leader = elect(&members.borrow_and_update(), &names);
         let name = leader.map(|leader| names[leader].clone());
         let leadership = match name {
@@ -153,6 +154,7 @@ async fn elect_by_etcd(
 ) {
     let mut reported = String::new();
     loop {
+        supervisor::progress();
         // If the cluster's thread hangs, the members are out of date.
         let is_able =
             able(&members.borrow()).contains(own) && supervisor::vital_failure().is_none();

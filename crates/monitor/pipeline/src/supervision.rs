@@ -24,10 +24,12 @@ pub struct Supervision {
 
 impl Supervision {
     /// Logs new failures. While one stops pages, the monitor is unfit, so that another one leads.
+    /// Each call counts as progress of the calling loop.
     ///
     /// # Errors
     /// If a vital thread has panicked. Only a restart helps then.
     pub fn check(&mut self, live: &Live, metrics: &MonitorMetrics) -> anyhow::Result<()> {
+        supervisor::progress();
         let now = Instant::now();
         if self
             .checked
