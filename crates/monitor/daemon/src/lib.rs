@@ -5,6 +5,7 @@
 
 mod changes;
 mod choice;
+mod crash_loop;
 mod discovery;
 mod follow;
 mod hop_finder;
@@ -251,7 +252,9 @@ impl Daemon {
     /// When no thread can be started.
     pub async fn track_incidents(&mut self, folder: &Path, locale: Locale) -> anyhow::Result<()> {
         // First, or hosts in maintenance would get incidents.
-        maintenance::keep(self.monitor.live.maintenance.clone(), folder).await;
+        let windows = maintenance::keep(self.monitor.live.maintenance.clone(), folder);
+        let starts = crash_loop::check(self.monitor.metrics.clone(), folder);
+        tokio::join!(windows, starts);
         self.monitor.track_incidents(Some(folder), locale).await
     }
 

@@ -45,6 +45,7 @@ pub struct FitnessMetrics {
     unfit: Vec<(IntGauge, AtomicU8)>,
     /// Whether the incident tracker could judge at its last step.
     is_tracking: AtomicBool,
+    is_in_crash_loop: AtomicBool,
     /// Whether an operator holds the rules that page.
     are_pages_held: AtomicBool,
     /// Whether a rule that pages fails on any monitor of the cluster.
@@ -66,6 +67,7 @@ impl FitnessMetrics {
         Self {
             fit: register(registry, fit),
             is_tracking: false.into(),
+            is_in_crash_loop: false.into(),
             are_pages_held: false.into(),
             are_pages_failing: false.into(),
             unfit: Unfit::ALL
@@ -120,6 +122,11 @@ impl FitnessMetrics {
         self.is_tracking.store(is_tracking, Relaxed);
     }
 
+    /// Notes whether the monitor restarts too often to find every outage.
+    pub fn set_crash_loop(&self, is_in_crash_loop: bool) {
+        self.is_in_crash_loop.store(is_in_crash_loop, Relaxed);
+    }
+
     /// Notes whether an operator holds the rules that page.
     pub fn set_pages_held(&self, are_held: bool) {
         self.are_pages_held.store(are_held, Relaxed);
@@ -133,6 +140,7 @@ impl FitnessMetrics {
     /// Returns whether the chain from pings to incidents works.
     pub fn is_working(&self) -> bool {
         self.is_tracking.load(Relaxed)
+            && !self.is_in_crash_loop.load(Relaxed)
             && !self.has(Unfit::LinkDown)
             && supervisor::vital_failure().is_none()
     }
