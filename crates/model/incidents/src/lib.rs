@@ -33,7 +33,7 @@ pub use self::{
     rule::Rule,
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},
-    tracker::{Changes, Role, SavedIncidents, Step, Tracker},
+    tracker::{Changes, Role, SavedIncidents, Step, Tracker, UnansweredEmergencies},
     view::{Finding, FleetView, HostCondition, Symptom},
 };
 

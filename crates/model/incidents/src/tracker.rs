@@ -13,14 +13,15 @@ mod open;
 mod paths;
 mod saved;
 mod thresholds;
+mod unanswered;
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use heartprobe_fleet::TargetId;
 use heartprobe_time::Moment;
 
-pub use self::saved::SavedIncidents;
 use self::{findings::Findings, hosts::Hosts, ledger::Ledger, paths::Paths};
+pub use self::{saved::SavedIncidents, unanswered::UnansweredEmergencies};
 use crate::{FleetView, Headline, Incident, IncidentSettings, PagingIndex, text::Locale};
 
 /// How much longer than the leader a follower waits before it opens an incident.

@@ -375,3 +375,24 @@ fn start_without_history_names_a_few_hosts() {
         ["fleet: 2 of 3,000 hosts down, no answer yet from 1 and 2500"]
     );
 }
+
+#[test]
+fn unwatched_hosts_without_an_answer_page_from_half_of_a_rack_on() {
+    use heartprobe_time::Moment;
+    use probe_common::index::TargetIndex;
+
+    let (fleet, topology) = (fleet(60, false), ["rack".to_owned()]);
+    let mut emergencies = crate::UnansweredEmergencies::default();
+    let mut paging = |hosts: std::ops::Range<u32>, minute: u64| {
+        let hosts = hosts.map(|host| (TargetIndex(host), Moment(u64::from(host % 2))));
+        let dead = || vec![TargetIndex(0), TargetIndex(1)];
+        let now = Moment(0) + Duration::from_mins(minute);
+        emergencies.update(&fleet, &topology, hosts, dead, now);
+        let pages = |&host: &u32| emergencies.contains(&fleet, TargetIndex(host));
+        (0..60).filter(pages).collect::<Vec<_>>()
+    };
+    // Nine hosts of each of two racks. The first rack has only nine others left.
+    assert!(paging(11..29, 4).is_empty());
+    assert_eq!(paging(11..29, 5), (11..20).collect::<Vec<_>>());
+    assert_eq!(paging(19..29, 7), [19], "the page lasts to its last host");
+}

@@ -9,7 +9,8 @@ use std::{
 use heartprobe_cluster::faults::UNWATCHED_AFTER;
 use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_incidents::{
-    Finding, FleetView, Headline, HostCondition, IncidentKind, Severity, text,
+    Finding, FleetView, Headline, HostCondition, IncidentKind, Severity, UnansweredEmergencies,
+    text,
 };
 use heartprobe_live::{overview::Overview, snapshot::Live};
 use heartprobe_net::resolve::VanishedNames;
@@ -36,6 +37,7 @@ pub struct VanishedBoard(pub watch::Sender<Arc<VanishedNames>>);
 #[derive(Debug, Default)]
 pub struct UnwatchedHosts {
     answered: Answered,
+    emergencies: UnansweredEmergencies,
     /// The hosts without a verdict at the last step, by their keys, and since when.
     unknown: HashMap<u64, Moment>,
     /// The targets of vanished names, and the inputs from which they were found.
@@ -72,7 +74,21 @@ impl UnwatchedHosts {
         self.answered.update(live, &overview);
         self.follow_names(live, &overview.fleet, now);
         let (incidents, mut findings) = (open_incidents(live, now), Vec::new());
-        for (cause, hosts) in self.find(&overview, view, is_unfit) {
+        let found = self.find(&overview, view, is_unfit);
+        // Hosts with a stale address are still pinged, so the tracker applies rule 3 to them.
+        let unanswered = found
+            .iter()
+            .filter(|(cause, _)| *cause != STALE_ADDRESS)
+            .flat_map(|(_, hosts)| hosts.iter().copied())
+            .filter(|&(host, _)| !self.answered.ever(&overview, host));
+        self.emergencies.update(
+            &overview.fleet,
+            &live.incidents.settings.load().topology,
+            unanswered,
+            || dead_or_excused(view),
+            now,
+        );
+        for (cause, hosts) in found {
             let mut hosts = self.unannounced(live, &overview, &hosts);
             let (mut waves, mut opened) = (Vec::new(), HashMap::new());
             let mut before = self.opened.remove(cause).unwrap_or_default();
@@ -196,18 +212,27 @@ impl UnwatchedHosts {
     ) -> Vec<UnwatchedHost> {
         let (fleet, settings) = (&overview.fleet, live.incidents.settings.load());
         let hosts = hosts.iter().map(|&(index, since)| {
-            let usual = if self.answered.ever(overview, index) {
-                Severity::Critical
-            } else {
-                Severity::Warning
-            };
+            let usual =
+                if self.answered.ever(overview, index) || self.emergencies.contains(fleet, index) {
+                    Severity::Critical
+                } else {
+                    Severity::Warning
+                };
             // Not watching a host is never more urgent than its death.
             let severity = settings
                 .severity(fleet, index, IncidentKind::Down, usual)
                 .min(usual);
+            // A page that went out during the time to boot has not counted the host.
+            let waits_since =
+                if severity == Severity::Critical && self.emergencies.contains(fleet, index) {
+                    since + UnansweredEmergencies::AFTER.saturating_sub(UNWATCHED_AFTER)
+                } else {
+                    since
+                };
             UnwatchedHost {
                 index,
                 since,
+                waits_since,
                 severity,
             }
         });
@@ -250,13 +275,20 @@ impl UnwatchedHosts {
         };
         let is_member = |host: &mut UnwatchedHost| {
             !self.answered.in_this_run(host.index)
-                && (named.contains(&host.index)
-                    || !names_all
-                        && host.severity <= incident.headline.severity
-                        && has_labels(host.index))
+                && host.severity <= incident.headline.severity
+                && (named.contains(&host.index) || !names_all && has_labels(host.index))
         };
         hosts.extract_if(.., is_member).collect()
     }
+}
+
+fn dead_or_excused(view: &dyn FleetView) -> Vec<TargetIndex> {
+    let mut hosts = view.unwell();
+    hosts.retain(|&host| match view.condition(host) {
+        HostCondition::Symptom(symptom) => symptom.kind == IncidentKind::Down,
+        condition => condition == HostCondition::Maintenance,
+    });
+    hosts
 }
 
 struct KnownIncident {

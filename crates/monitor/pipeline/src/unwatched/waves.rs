@@ -12,6 +12,8 @@ use probe_common::index::TargetIndex;
 pub struct UnwatchedHost {
     pub index: TargetIndex,
     pub since: Moment,
+    /// When its wait for an incident of this severity began.
+    pub waits_since: Moment,
     pub severity: Severity,
 }
 
@@ -30,7 +32,8 @@ pub fn assign(waves: &mut [Wave], mut hosts: Vec<UnwatchedHost>) -> Vec<Unwatche
     waves.sort_by_key(|wave| wave.opened);
     hosts.retain(|host| {
         let mut waves = waves.iter_mut();
-        let wave = waves.find(|wave| wave.opened >= host.since && wave.severity == host.severity);
+        let wave =
+            waves.find(|wave| wave.opened >= host.waits_since && wave.severity == host.severity);
         wave.map(|wave| wave.hosts.push(*host)).is_none()
     });
     hosts
@@ -43,7 +46,7 @@ pub fn open_due(cause: &str, waves: &mut Vec<Wave>, waiting: &[UnwatchedHost], n
         let hosts = waiting.iter().filter(|host| host.severity == severity);
         if hosts
             .clone()
-            .any(|host| now >= host.since + UNWATCHED_AFTER)
+            .any(|host| now >= host.waits_since + UNWATCHED_AFTER)
         {
             let (mut id, mut number) = (cause.to_owned(), 1);
             while waves.iter().any(|wave| wave.id == id) {
@@ -76,6 +79,7 @@ mod tests {
             .map(|(index, &(severity, since))| UnwatchedHost {
                 index: TargetIndex(index),
                 since: at(since),
+                waits_since: at(since),
                 severity,
             });
         let waiting = assign(waves, hosts.collect());
