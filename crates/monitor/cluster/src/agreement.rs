@@ -208,6 +208,15 @@ impl Agreement {
         self.review_contact(changed, now)
     }
 
+    /// Returns the numbers to judge again because the last votes of a lost monitor have expired.
+    pub fn expire(&mut self, now: Moment) -> Vec<u32> {
+        if self.votes.expire(now) {
+            self.numbers.iter().map(|&(_, number)| number).collect()
+        } else {
+            Vec::new()
+        }
+    }
+
     /// Sets which monitors can judge, likewise.
     pub fn set_fit(&mut self, fit: MemberSet) -> Vec<u32> {
         if self.votes.set_fit(fit) {

@@ -134,6 +134,12 @@ impl Votes {
         Changed::All(subjects)
     }
 
+    /// Drops the last votes that no longer stand in at `now`, and returns whether there were any.
+    pub fn expire(&mut self, now: Moment) -> bool {
+        let expire = |voter: &mut Voter| voter.last.take_if(|(_, at)| now.since(*at) > STAND_IN);
+        self.voters.iter_mut().filter_map(expire).count() > 0
+    }
+
     /// Sets which monitors can judge, and returns whether that is new.
     pub fn set_fit(&mut self, fit: MemberSet) -> bool {
         std::mem::replace(&mut self.fit, fit) != fit

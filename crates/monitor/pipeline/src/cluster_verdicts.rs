@@ -235,6 +235,11 @@ impl ClusterVerdicts {
         changed
     }
 
+    /// See [`Agreement::expire`].
+    pub fn expire(&mut self, now: Moment) -> Vec<u32> {
+        self.agreement.expire(now)
+    }
+
     /// Sends another monitor the newest beat of each changed service on which the two disagree.
     fn compare_beats(&self, with: usize, changed: &[u32]) {
         let first = self.first_service as u32;

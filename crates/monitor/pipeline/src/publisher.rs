@@ -160,6 +160,7 @@ impl Publisher {
             if u128::from(now.since(self.settled)) >= SETTLE_INTERVAL.as_nanos() {
                 self.settled = now;
                 self.settle(now);
+                self.expire_votes(now);
                 self.settle_shared(now);
                 self.end_restored(now);
                 self.judge_deferred(now);

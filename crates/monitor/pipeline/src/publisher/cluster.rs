@@ -58,6 +58,19 @@ impl Publisher {
         }
     }
 
+    /// Judges this monitor's shard again when the last votes of a lost monitor have expired.
+    pub(super) fn expire_votes(&mut self, now: Moment) {
+        let rows = self.cluster.as_mut().map(|cluster| cluster.expire(now));
+        let Some(rows) = rows.filter(|rows| !rows.is_empty()) else {
+            return;
+        };
+        self.offset = clock::offset();
+        for row in rows {
+            self.update_from_cluster(TargetOrService::of_row(row, &self.live), now);
+        }
+        self.finish();
+    }
+
     /// Takes in what another monitor says.
     pub(super) fn receive(&mut self, message: PeerMessage) {
         self.offset = clock::offset();

@@ -7,7 +7,9 @@ use heartprobe_cluster::{
     ballot::{Ballot, Vote},
     leader::LeaderChoice,
     quorum::{HeldState, Quorum, VotingRules},
+    votes::STAND_IN,
 };
+use heartprobe_fleet::shares::Assignment;
 use tokio::sync::{Semaphore, watch};
 
 use super::*;
@@ -251,4 +253,34 @@ fn monitor_learns_why_a_host_is_a_zombie() {
         assert_eq!(new.verdicts()[0], State::Zombie);
         assert!(Clustered::causes(&mut events).contains(&expected));
     }
+}
+
+#[test]
+fn verdict_does_not_outlast_the_last_vote_of_a_lost_monitor() {
+    let mut left = Clustered::after(State::Pending, State::Pending);
+    let mut ballot = Ballot {
+        is_complete: true,
+        votes: vec![Vote {
+            subject: left.fleet.key_of(left.fleet.target(HOST).unwrap()),
+            state: Some(State::Overloaded.into()),
+        }],
+        ..Ballot::default()
+    };
+    ballot.share.by.push(Assignment {
+        observers: 1,
+        members: [1 << 8].into(),
+    });
+    left.publisher.receive(PeerMessage::Ballot {
+        from: 1,
+        ballot,
+        at: clock::monotonic(),
+        permit: Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap(),
+    });
+    left.publisher.receive(PeerMessage::Silence(1));
+    let now = clock::monotonic();
+    left.publisher.publish(vec![opinion(0, State::Dead, now.0)]);
+    left.publisher.expire_votes(now);
+    assert_eq!(left.verdicts()[0], State::Overloaded);
+    left.publisher.expire_votes(now + 2 * STAND_IN);
+    assert_eq!(left.verdicts()[0], State::Unknown);
 }
