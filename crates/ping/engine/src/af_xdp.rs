@@ -23,7 +23,8 @@ use super::patience::Patience;
 /// one includes about 2 µs for each other. With few pings the CPU has been idle, and its caches are cold.
 const fn batch_size(due: usize) -> usize {
     match due {
-        0..=128 => 4,
+        0..=64 => 4,
+        65..=128 => 16,
         _ => TX_RING as usize,
     }
 }
