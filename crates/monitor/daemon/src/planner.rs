@@ -5,7 +5,7 @@ mod inputs;
 use std::{
     io,
     sync::{Arc, mpsc},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use heartprobe_feature::worker::Worker;
@@ -16,8 +16,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 pub use self::inputs::{DesiredFleet, Plan, PlanInputs, PlanResult};
 use super::loading;
 
-/// Memory is returned to the system this long after a plan. By then the probers have released the old fleet.
-const TRIM_DELAY: Duration = Duration::from_secs(10);
+/// How often free memory is returned to the system. Plans, saves and outages each leave some behind.
+const TRIM_INTERVAL: Duration = Duration::from_secs(10);
 
 enum PlanTask {
     Plan(Box<(PlanInputs, DesiredFleet)>),
@@ -65,26 +65,18 @@ impl Planner {
 
 fn run(tasks: &mpsc::Receiver<PlanTask>, ready: &UnboundedSender<PlanResult>) {
     threads::lower_priority();
-    let mut has_worked = false;
+    let mut trimmed = Instant::now();
     loop {
-        let task = match supervisor::receive(
-            tasks,
-            if has_worked {
-                TRIM_DELAY
-            } else {
-                Duration::MAX
-            },
-        ) {
+        if trimmed.elapsed() >= TRIM_INTERVAL {
+            memory::trim();
+            trimmed = Instant::now();
+        }
+        let task = match supervisor::receive(tasks, TRIM_INTERVAL.saturating_sub(trimmed.elapsed()))
+        {
             Ok(task) => task,
             Err(mpsc::RecvTimeoutError::Disconnected) => return,
-            Err(mpsc::RecvTimeoutError::Timeout) => {
-                // To read and plan a fleet takes more memory than the fleet itself.
-                memory::trim();
-                has_worked = false;
-                continue;
-            }
+            Err(mpsc::RecvTimeoutError::Timeout) => continue,
         };
-        has_worked = true;
         match task {
             PlanTask::Plan(plan) => {
                 let (inputs, desired) = *plan;

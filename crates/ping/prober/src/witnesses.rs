@@ -143,14 +143,14 @@ impl Prober {
         let sightings = self.observed.sightings.load();
         if class.witnesses > 0 {
             self.follow_ups.witnesses.ask_about(target);
-        } else if sightings.is_none() {
-            return;
         }
-        let testimony = self.follow_ups.witnesses.reports_on(target);
-        testimony.miss(flight.seq);
+        if let Some(testimony) = self.follow_ups.witnesses.missed.get_mut(&target) {
+            testimony.miss(flight.seq);
+        }
         let Some(sightings) = &*sightings else {
             return;
         };
+        let testimony = self.follow_ups.witnesses.reports_on(target);
         let own = self.fleet.target(target).filter(|_| !sightings.is_empty());
         let was_reached = !testimony.names().is_empty();
         testimony.hear_mesh(

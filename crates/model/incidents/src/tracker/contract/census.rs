@@ -1,8 +1,9 @@
 //! Counts the hosts of each failure domain by their standing, for rule 3.
 
-use std::{collections::BTreeSet, ops::Index};
+use std::{collections::BTreeSet, hash::BuildHasher as _, ops::Index};
 
-use foldhash::HashMap;
+use foldhash::{HashMap, fast::FixedState};
+use hashbrown::HashTable;
 use heartprobe_fleet::{Fleet, Target};
 use probe_common::index::TargetIndex;
 
@@ -83,7 +84,8 @@ impl FailureDomain {
 #[derive(Debug, Default)]
 pub struct Census {
     domains: Vec<FailureDomain>,
-    numbers: HashMap<IncidentScope, DomainIndex>,
+    /// By the hash of the scope. A map would keep a second copy of the labels of each rack.
+    numbers: HashTable<DomainIndex>,
     /// Sets of domains. The first is empty, and stands for free indexes.
     cohorts: Vec<Box<[DomainIndex]>>,
     cohort_numbers: HashMap<Box<[DomainIndex]>, usize>,
@@ -99,6 +101,10 @@ impl Index<DomainIndex> for Census {
     fn index(&self, domain: DomainIndex) -> &FailureDomain {
         &self.domains[domain]
     }
+}
+
+fn hash(scope: &IncidentScope) -> u64 {
+    FixedState::default().hash_one(scope)
 }
 
 impl Census {
@@ -204,20 +210,24 @@ impl Census {
     }
 
     fn number(&mut self, scope: IncidentScope) -> DomainIndex {
-        *self.numbers.entry(scope).or_insert_with_key(|scope| {
-            self.changed.insert(self.domains.len());
+        self.find(&scope).unwrap_or_else(|| {
+            let number = self.domains.len();
+            let rehash = |&known: &DomainIndex| hash(&self.domains[known].scope);
+            self.numbers.insert_unique(hash(&scope), number, rehash);
+            self.changed.insert(number);
             self.domains.push(FailureDomain {
-                scope: scope.clone(),
+                scope,
                 wider: None,
                 removed: 0,
                 counts: Default::default(),
             });
-            self.domains.len() - 1
+            number
         })
     }
 
     pub fn find(&self, scope: &IncidentScope) -> Option<DomainIndex> {
-        self.numbers.get(scope).copied()
+        let has_scope = |&known: &DomainIndex| self.domains[known].scope == *scope;
+        self.numbers.find(hash(scope), has_scope).copied()
     }
 
     pub fn domains_of(&self, host: TargetIndex) -> &[DomainIndex] {

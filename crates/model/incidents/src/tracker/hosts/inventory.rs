@@ -262,7 +262,8 @@ impl Hosts {
             self.troubles.all.remove(&host);
             self.waiting.hosts.remove(&host);
             if history != History::default() {
-                (self.troubles.all).insert(host, Trouble::new(HostCondition::Unknown, history));
+                (self.troubles.all)
+                    .insert(host, Trouble::new(HostCondition::Unknown, history).into());
             }
             inventory.unjudged.push((host, history.past, history.boot));
         }
@@ -308,7 +309,7 @@ impl Hosts {
                 }
                 _ => {
                     let new = Trouble::new(HostCondition::Unknown, new_history(past, boot));
-                    self.troubles.all.entry(host).or_insert(new);
+                    self.troubles.all.entry(host).or_insert(new.into());
                     touched.push(host);
                 }
             }

@@ -133,7 +133,8 @@ impl Trouble {
 
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
-    pub all: HashMap<TargetIndex, Trouble>,
+    /// Boxed, because up to half of a hash table is empty.
+    pub all: HashMap<TargetIndex, Box<Trouble>>,
     /// The hosts with the symptom `disputed`.
     pub disputed: BTreeSet<TargetIndex>,
     next_sweep: Clock,
@@ -141,11 +142,11 @@ pub(super) struct Troubles {
 
 impl Troubles {
     pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &Trouble)> {
-        self.all.iter().map(|(&host, trouble)| (host, trouble))
+        self.all.iter().map(|(&host, trouble)| (host, &**trouble))
     }
 
     pub fn get(&self, host: TargetIndex) -> Option<&Trouble> {
-        self.all.get(&host)
+        self.all.get(&host).map(AsRef::as_ref)
     }
 
     pub fn condition(&self, host: TargetIndex) -> &HostCondition {
@@ -201,7 +202,7 @@ impl Troubles {
             return false;
         }
         let trouble = (self.all.entry(host))
-            .or_insert_with(|| Trouble::new(HostCondition::Well, History::default()));
+            .or_insert_with(|| Trouble::new(HostCondition::Well, History::default()).into());
         trouble.condition = condition;
         trouble.update(step, class, clock);
         if trouble.is_over(clock, step.settings.resolve_after) {
