@@ -58,7 +58,8 @@ impl Fleet {
     pub fn parent_problems(&self) -> BTreeMap<TargetId, String> {
         let mut problems = BTreeMap::new();
         let targets = self.targets.iter().flatten();
-        for target in targets.filter(|_| self.part.is_none()) {
+        let has_any = self.classes.iter().any(|class| !class.parents.is_empty());
+        for target in targets.take_while(|_| has_any && self.part.is_none()) {
             let found = self.parents(target.class);
             for (at, parent) in self.class_of(target).parents.iter().enumerate() {
                 let what = match found.get(at) {

@@ -143,6 +143,9 @@ impl Overrides {
         chosen: &mut Vec<usize>,
     ) {
         chosen.clear();
+        if self.is_empty() {
+            return;
+        }
         let labels = || labels.into_iter().flat_map(|set| set.iter());
         let by_label = labels()
             .filter_map(|label| self.labels.get(label))

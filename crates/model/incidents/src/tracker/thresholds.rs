@@ -65,3 +65,6 @@ pub const MAX_SKEW: Duration = Duration::from_mins(1);
 /// How many removed hosts are remembered, and how many of them count for rule 3.
 pub const MAX_DEPARTED: usize = 100_000;
 pub const MAX_REMOVED: usize = 10_000;
+
+/// The loss or delay of an incident with more hosts than this is measured less than once a second.
+pub const MEASURED_PER_SECOND: u64 = 2_000;

@@ -1,7 +1,7 @@
 //! Arranges the targets of a fleet in parts, such as groups or racks. The page asks for their states several times a second, and
 //! the arrangement changes only with the fleet.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use heartprobe_fleet::{Fleet, Target};
 use probe_common::index::TargetIndex;
@@ -11,7 +11,7 @@ use probe_common::index::TargetIndex;
 pub(super) struct Part(Vec<Range<usize>>);
 
 /// The zones of a fleet, each with the values of its labels.
-pub(super) type Zones = Vec<(Vec<String>, Part)>;
+pub(super) type Zones = Vec<(Arc<[String]>, Part)>;
 
 impl Part {
     fn push(&mut self, index: usize) {

@@ -53,7 +53,8 @@ struct ZoneStates {
 #[derive(Debug, Serialize)]
 struct Zone {
     /// The value of each level; empty for targets without that label.
-    values: Vec<String>,
+    #[serde(serialize_with = "<[String]>::serialize")]
+    values: Arc<[String]>,
     /// A character for each target, as in `/api/v1/states`.
     states: String,
 }

@@ -13,7 +13,7 @@ use crate::{
         open::{Claim, Member, OpenIncident, Status, Subject},
         thresholds::{
             BACKOFF_QUIET, FLAP_DECAY, LOSS_FACTOR, MAX_GATHER, MAX_NAMES, MAX_SUCCESSORS,
-            MAX_TRACED, TRACE_TIME,
+            MAX_TRACED, MEASURED_PER_SECOND, TRACE_TIME,
         },
     },
 };
@@ -115,7 +115,8 @@ impl Hosts {
             IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow
         ) {
             measure(step, open);
-            open.review_at(clock + Duration::from_secs(1));
+            let pause = (open.members.len() as u64 / MEASURED_PER_SECOND).clamp(1, 5);
+            open.review_at(clock + Duration::from_secs(pause));
         }
         touched
     }
