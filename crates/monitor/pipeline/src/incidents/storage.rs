@@ -112,7 +112,8 @@ pub struct IncidentStorage {
     /// The tracker's revision at the last write.
     revision: u64,
     unsaved: Vec<Arc<Incident>>,
-    last: Instant,
+    /// When the next write is due, if anything has changed by then.
+    due: Instant,
 }
 
 impl IncidentStorage {
@@ -141,7 +142,7 @@ impl IncidentStorage {
             saved,
             revision: 0,
             unsaved: Vec::new(),
-            last: Instant::now(),
+            due: Instant::now() + INTERVAL,
         })
     }
 
@@ -156,19 +157,22 @@ impl IncidentStorage {
         self.unsaved.extend(changes.ended.iter().cloned());
         self.unsaved
             .drain(..self.unsaved.len().saturating_sub(RECENT));
-        let interval = if is_large {
-            LARGE_FLEET_INTERVAL
-        } else {
-            INTERVAL
-        };
-        if !changes.opened.is_empty() || !changes.ended.is_empty() {
-            self.wait(Duration::ZERO);
-            if self.begin(tracker, paths) {
+        let is_urgent = !changes.opened.is_empty() || !changes.ended.is_empty();
+        if is_urgent {
+            // It stays due while an earlier write is in progress.
+            self.due = Instant::now();
+        }
+        self.wait(Duration::ZERO);
+        if Instant::now() >= self.due && self.begin(tracker, paths) {
+            self.due = Instant::now()
+                + if is_large {
+                    LARGE_FLEET_INTERVAL
+                } else {
+                    INTERVAL
+                };
+            if is_urgent {
                 self.wait(WRITE_TIMEOUT);
             }
-        } else if self.last.elapsed() >= interval {
-            self.wait(Duration::ZERO);
-            self.begin(tracker, paths);
         }
     }
 
@@ -197,7 +201,7 @@ impl IncidentStorage {
             return false;
         }
         // Paths change with each ping, and the file must not keep the last of them.
-        (self.saved, self.last) = (paths.is_empty().then_some(open), Instant::now());
+        self.saved = paths.is_empty().then_some(open);
         self.is_writing = self.writer.send(Batch {
             open: OpenIncidents {
                 format: FILE.format,
@@ -217,6 +221,7 @@ impl IncidentStorage {
             self.is_writing = false;
             if let Err(ended) = result {
                 self.saved = None;
+                self.due = self.due.min(Instant::now() + INTERVAL);
                 self.unsaved.splice(..0, ended);
             }
         }
