@@ -1,7 +1,11 @@
 //! The targets that a large fleet has gained since its counters were saved. After a kill, the next
 //! run must not take them for hosts that have never answered.
 
-use std::{fs, io, path::Path};
+use std::{
+    fs, io,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_storage::file::SavedFile;
@@ -18,12 +22,17 @@ const FILE: SavedFile = SavedFile {
 /// After this many changed targets, all counters are saved again.
 const MAX_CHANGES: usize = 50_000;
 
+/// And this long after the first, since releases up to 0.3.0 read only the counters.
+const MAX_AGE: Duration = Duration::from_hours(1);
+
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct AddedTargets {
     format: u32,
     pub targets: Vec<TargetId>,
     #[serde(skip)]
     changes: usize,
+    #[serde(skip)]
+    first_change: Option<Instant>,
 }
 
 impl AddedTargets {
@@ -38,11 +47,16 @@ impl AddedTargets {
     pub fn with(mut self, [old, new]: [&Fleet; 2]) -> Option<Self> {
         let changed = new.changes_since(old)?;
         (self.format, self.changes) = (FILE.format, self.changes + changed.len());
+        self.first_change.get_or_insert_with(Instant::now);
         (self.changes <= MAX_CHANGES).then(|| {
             let targets = changed.into_iter().filter_map(|number| new.target(number));
             self.targets.extend(targets.map(|target| new.id_of(target)));
             self
         })
+    }
+
+    pub fn is_overdue(&self) -> bool {
+        self.first_change.is_some_and(|at| at.elapsed() >= MAX_AGE)
     }
 
     pub fn save(&self, folder: &Path) -> io::Result<()> {

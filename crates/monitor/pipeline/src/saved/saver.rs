@@ -102,6 +102,7 @@ impl StateSaver {
             sleep(pause).await;
             let started = Instant::now();
             let fleet = live.fleet.load_full();
+            saved.take_if(|(_, added)| added.is_overdue());
             // After a kill, only target names and service sessions are restored, so only their changes are worth a save.
             let is_changed = saved
                 .as_ref()
