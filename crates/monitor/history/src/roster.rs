@@ -180,7 +180,7 @@ impl Listing {
         until: u64,
     ) -> impl ExactSizeIterator<Item = Span> {
         let key = |&index: &TargetIndex| (times.since(index), self.class(index));
-        targets.sort_by_key(key);
+        targets.sort_by_cached_key(key);
         let lengths = targets.chunk_by(|one, next| key(one) == key(next));
         let lengths: Vec<_> = lengths.map(<[_]>::len).collect();
         let mut targets = targets.into_iter();

@@ -1,7 +1,6 @@
 //! Since when the targets of a fleet have had their open spans.
 
 use std::{
-    collections::BTreeMap,
     ops::Range,
     sync::{Arc, Weak},
 };
@@ -56,10 +55,12 @@ impl Membership {
         begun: u64,
         times: impl Iterator<Item = (u32, u64)>,
     ) -> Self {
-        let mut runs = vec![(0, 0)];
+        let mut runs: Vec<(u32, u64)> = Vec::new();
         for (number, time) in times {
-            if time != runs[runs.len() - 1].1 {
-                runs.push((number, time));
+            match runs.last() {
+                None => runs.push((0, time)),
+                Some(&(_, last)) if last != time => runs.push((number, time)),
+                Some(_) => {}
             }
         }
         Self {
@@ -72,15 +73,18 @@ impl Membership {
 
     /// Returns the membership of the next fleet, in which the `changed` numbers have other times.
     pub(super) fn patched(&self, fleet: &Arc<Fleet>, changed: &[(TargetIndex, u64)]) -> Self {
-        let mut runs: BTreeMap<_, _> = self.runs.iter().copied().collect();
-        // In ascending order, so the next changed number overwrites the end of this one.
-        for &(TargetIndex(number), since) in changed {
-            runs.extend([
-                (number, since),
-                (number + 1, self.since(TargetIndex(number + 1))),
-            ]);
-        }
-        runs.split_off(&(fleet.targets.len() as u32));
+        let starts = changed.iter().map(|&(target, since)| (target.0, since));
+        let ends = changed
+            .iter()
+            .map(|(target, _)| (target.0 + 1, self.since(TargetIndex(target.0 + 1))));
+        let mut runs: Vec<_> = starts
+            .chain(ends)
+            .chain(self.runs.iter().copied())
+            .collect();
+        // The stable sort merges sorted runs in linear time, and keeps the changed time first.
+        runs.sort_by_key(|&(first, _)| first);
+        runs.dedup_by_key(|&mut (first, _)| first);
+        runs.retain(|&(first, _)| (first as usize) < fleet.targets.len());
         Self {
             snapshot: self.snapshot,
             ..Self::new(fleet, self.begun, runs.into_iter())
