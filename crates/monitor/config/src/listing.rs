@@ -1,11 +1,11 @@
 //! The targets that a file lists, before it is known how they are probed.
 
 use std::{
-    borrow::Cow, hash::BuildHasher as _, iter, ops::RangeInclusive, path::PathBuf, sync::Arc,
-    time::Duration,
+    borrow::Cow, cell::LazyCell, hash::BuildHasher as _, iter, ops::RangeInclusive, path::PathBuf,
+    sync::Arc, time::Duration,
 };
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashMapExt as _, fast::FixedState};
 use heartprobe_fleet::LabelSet;
 use heartprobe_yaml::problem::Place;
 
@@ -15,6 +15,9 @@ pub(super) const MOST_BYTES: u64 = 512 << 20;
 /// The range of `refresh_interval`.
 pub(super) const REFRESHES: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_hours(24);
+
+/// A comparison of two lists skips this many entries without asking whether they have only moved.
+const NEAR: usize = 4;
 
 /// What one file lists.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -90,24 +93,34 @@ impl Listing {
         targets.zip(runs.flat_map(|(labels, length)| iter::repeat_n(labels, *length)))
     }
 
-    /// Returns the entries that were removed since an `older` version, and those that were added.
-    /// All other entries have kept their order, which decides between duplicates.
-    pub(super) fn difference<'a>(&'a self, older: &'a Self) -> [Vec<Entry<'a>>; 2] {
-        // A wrong position only makes the difference larger, so a hash of the texts will do.
-        let hasher = foldhash::fast::RandomState::default();
-        let mut positions = HashMap::with_capacity_and_hasher(older.count(), hasher.clone());
-        let key = |target: &PackedTarget<'_>| hasher.hash_one(target.0);
+    /// Returns the position of each entry by its [`key`].
+    fn positions(&self) -> HashMap<u64, usize> {
+        let mut positions = HashMap::with_capacity(self.count());
         positions.extend(
-            older
-                .packed_entries()
+            self.packed_entries()
                 .map(|(target, _)| key(&target))
                 .zip(0..),
         );
+        positions
+    }
+
+    /// Returns the entries that were removed since an `older` version, and those that were added.
+    /// All other entries have kept their order, which decides between duplicates.
+    pub(super) fn difference<'a>(&'a self, older: &'a Self) -> [Vec<Entry<'a>>; 2] {
+        let [old_positions, new_positions] =
+            [older, self].map(|list| LazyCell::new(|| list.positions()));
         let mut old = older.packed_entries().enumerate().peekable();
         let (mut removed, mut added) = (Vec::new(), Vec::new());
-        for (target, labels) in self.packed_entries() {
-            if old.peek().is_some_and(|(_, (next, _))| next.0 != target.0)
-                && let Some(&position) = positions.get(&key(&target))
+        for (new_at, (target, labels)) in self.packed_entries().enumerate() {
+            // If both of the next entries occur later in the other list, the farther one has moved.
+            if let Some(&(old_at, (next, _))) = old.peek()
+                && next.0 != target.0
+                && let Some(&position) = old_positions.get(&key(&target))
+                && let distance = position.saturating_sub(old_at)
+                && (distance <= NEAR
+                    || new_positions
+                        .get(&key(&next))
+                        .is_none_or(|at| !(new_at..new_at + distance).contains(at)))
             {
                 while let Some((_, skipped)) = old.next_if(|&(at, _)| at < position) {
                     removed.push(unpack(skipped));
@@ -122,6 +135,11 @@ impl Listing {
         removed.extend(old.map(|(_, entry)| unpack(entry)));
         [removed, added]
     }
+}
+
+/// A collision only makes a difference larger.
+fn key(target: &PackedTarget<'_>) -> u64 {
+    FixedState::default().hash_one(target.0)
 }
 
 fn is_same_set(one: &LabelSet, other: &LabelSet) -> bool {

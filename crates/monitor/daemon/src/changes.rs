@@ -138,9 +138,9 @@ impl Daemon {
         self.planner.begin(inputs, desired);
     }
 
-    /// Only a rebuild finds the hosts of adopted services, and the problems that lists still have.
+    /// Only a rebuild finds the hosts of adopted services, and ends the report of refused lists.
     fn can_patch(&self) -> bool {
-        self.adoption.services().is_empty() && !self.discovery.has_problems()
+        self.adoption.services().is_empty() && !self.discovery.has_refused_lists
     }
 
     /// Takes a finished plan. A refused one changes nothing.
@@ -152,9 +152,9 @@ impl Daemon {
             // The names still have the same addresses.
             (Ok(plan), ChangeReason::Names) if !plan.stages[0].differs_from(&self.fleet) => {}
             (Ok(mut plan), cause) => {
-                if plan.listed.is_some() {
-                    self.discovery
-                        .report_lists(mem::take(&mut plan.list_problems));
+                if let Some(problems) = plan.list_problems.take() {
+                    self.discovery.report_lists(problems);
+                    self.discovery.has_refused_lists = plan.has_refused_lists;
                 }
                 self.discovery
                     .log_parent_problems(mem::take(&mut plan.parent_problems));

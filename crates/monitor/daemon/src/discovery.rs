@@ -20,6 +20,8 @@ const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Discovery {
     pub(super) files: Files,
     pub(super) listed: Arc<Listed>,
+    /// Whether `listed` is outdated, because newer lists were refused.
+    pub(super) has_refused_lists: bool,
     sources: Vec<Arc<TargetSource>>,
     metrics: Arc<MonitorMetrics>,
     /// What the log has said about lists whose targets are not in the fleet.
@@ -41,6 +43,7 @@ impl Discovery {
         Self {
             files,
             listed: Arc::new(listed),
+            has_refused_lists: false,
             sources,
             metrics,
             list_problems: BTreeSet::new(),
@@ -62,11 +65,6 @@ impl Discovery {
     ) -> Arc<Listed> {
         let sources = sources.unwrap_or(&self.sources);
         Arc::new(self.files.listed(sources, fleet, &self.listed))
-    }
-
-    /// Returns whether the last plan left out targets of a list.
-    pub(super) fn has_problems(&self) -> bool {
-        !self.list_problems.is_empty()
     }
 
     /// Reports the lists with targets that are not probed. Each problem is logged once.

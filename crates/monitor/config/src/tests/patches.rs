@@ -141,3 +141,15 @@ fn one_replaced_host_changes_two_numbers() {
     assert_eq!(new.changes_since(&old), Some(expected));
     assert_eq!(new.labels.len(), old.labels.len());
 }
+
+#[test]
+fn difference_has_only_the_entries_that_moved() {
+    let config = read(CONFIG).unwrap();
+    let mut lines: Vec<_> = (1..200).map(|host| (0, host, false, 3)).collect();
+    let before = lists(&config.sources, &lines).remove(0).1;
+    lines.rotate_right(10);
+    let now = lists(&config.sources, &lines).remove(0).1;
+    for difference in [now.difference(&before), before.difference(&now)] {
+        assert_eq!(difference.map(|entries| entries.len()), [10, 10]);
+    }
+}

@@ -58,8 +58,10 @@ pub struct Plan {
     pub stages: Vec<Stage>,
     /// The lists whose targets are in it; `None`: the same as before.
     pub listed: Option<Arc<Listed>>,
-    /// Why some lists have targets that are not in it.
-    pub list_problems: ListProblems,
+    /// Why some lists have targets that are not in it; `None`: as before.
+    pub list_problems: Option<ListProblems>,
+    /// Whether the newest lists were refused, and the earlier ones stay.
+    pub has_refused_lists: bool,
     /// What is wrong with parents, by parent.
     pub parent_problems: BTreeMap<TargetId, String>,
 }
@@ -71,7 +73,8 @@ impl Plan {
         Self {
             stages,
             listed: None,
-            list_problems: ListProblems::new(),
+            list_problems: None,
+            has_refused_lists: false,
             parent_problems: last.unwrap_or_default(),
         }
     }
@@ -143,7 +146,8 @@ impl PlanInputs {
             (Err(refusal), Some(configured)) => {
                 let mut plan = self.add(configured, before, adopted)?;
                 let refused = refused(&refusal, &self.listed, before);
-                plan.list_problems.extend(refused);
+                plan.list_problems.get_or_insert_default().extend(refused);
+                plan.has_refused_lists = true;
                 Ok(plan)
             }
             (planned, _) => planned,
@@ -166,9 +170,11 @@ impl PlanInputs {
         let problems = problems.into_iter();
         Ok(Plan {
             listed: Some(listed.clone()),
-            list_problems: problems
-                .map(|(list, what)| (id(&listed.lists[list]), what))
-                .collect(),
+            list_problems: Some(
+                problems
+                    .map(|(list, what)| (id(&listed.lists[list]), what))
+                    .collect(),
+            ),
             ..Plan::new(stages)
         })
     }
