@@ -22,6 +22,7 @@ use probe_common::{
 };
 
 use super::inventory::{FIRST_ADDRESS, Inventory, SITE_ADDRESSES};
+use crate::fleet::MOST;
 
 /// The delay of a slow host, between the default `late_after` and timeout.
 const DELAY: Duration = Duration::from_millis(400);
@@ -56,6 +57,10 @@ impl Hosts {
         kernel.set_reflector(&reflector()).expect("it has the map");
         let attached = net.fleet.enter(|| kernel.attach(WIRE));
         attached.expect("a veth takes XDP programs");
+        if inventory.hosts < MOST {
+            // A small fleet gets no native XDP, and a veth then needs GRO to receive XDP's frames.
+            net.monitor.run("ethtool", &["-K", WIRE, "gro", "on"]);
+        }
         // As a NIC does by interrupt moderation.
         let _ = net.fleet.enter(|| heartprobe_rig::fleet::moderate(WIRE));
         let hosts = inventory.sites() * SITE_ADDRESSES;
