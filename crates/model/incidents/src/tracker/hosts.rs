@@ -268,7 +268,8 @@ fn interval_of(fleet: &Fleet, host: TargetIndex) -> Duration {
 }
 
 fn sort(hosts: &mut Vec<TargetIndex>) {
-    hosts.sort_unstable();
+    // The stable sort merges sorted runs in linear time.
+    hosts.sort();
     hosts.dedup();
 }
 

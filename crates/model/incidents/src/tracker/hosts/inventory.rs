@@ -96,12 +96,8 @@ impl Hosts {
         let new = self.inventory.unjudged.iter();
         let new = new.filter(|new| new.1 != Past::Unknown).take(MAX_DEPARTED);
         let hosts = troubled.map(|(host, _)| host).chain(new.map(|new| new.0));
-        let mut hosts = hosts.collect();
-        super::sort(&mut hosts);
         let mut departed = self.inventory.departed.clone();
-        departed
-            .0
-            .extend(self.departures(hosts.into_iter(), None, now));
+        departed.0.extend(self.departures(hosts, None, now));
         SavedHosts {
             departed,
             groups: self.contract.groups.clone(),
@@ -262,8 +258,7 @@ impl Hosts {
             self.troubles.all.remove(&host);
             self.waiting.hosts.remove(&host);
             if history != History::default() {
-                (self.troubles.all)
-                    .insert(host, Trouble::new(HostCondition::Unknown, history).into());
+                (self.troubles.all).insert(host, Trouble::new(HostCondition::Unknown, history));
             }
             inventory.unjudged.push((host, history.past, history.boot));
         }
@@ -309,7 +304,7 @@ impl Hosts {
                 }
                 _ => {
                     let new = Trouble::new(HostCondition::Unknown, new_history(past, boot));
-                    self.troubles.all.entry(host).or_insert(new.into());
+                    self.troubles.all.entry(host).or_insert(new);
                     touched.push(host);
                 }
             }

@@ -79,8 +79,6 @@ impl Assignment<'_> {
             let as_bad = as_bad.filter(|open| open.headline().kind <= topic.kind);
             explained.extend(as_bad.flat_map(OpenIncident::affected));
         }
-        // In this order, the search reads the index without a cache miss for each host.
-        sort(&mut explained);
         let (mut findings, mut lone) = ask(&explained);
         let machines = findings.extract_if(.., |own| self.is_one_machine(topic, &own.hosts));
         lone.extend(machines.flat_map(|finding| finding.hosts));

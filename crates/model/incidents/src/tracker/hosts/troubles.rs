@@ -1,8 +1,10 @@
 //! The hosts that are not well or have just been down, and since when.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use foldhash::HashMap;
 use heartprobe_fleet::Class;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
@@ -133,8 +135,8 @@ impl Trouble {
 
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
-    /// Boxed, because up to half of a hash table is empty.
-    pub all: HashMap<TargetIndex, Box<Trouble>>,
+    /// Hosts are read in ascending order, for which a hash table would miss the cache each time.
+    pub all: BTreeMap<TargetIndex, Trouble>,
     /// The hosts with the symptom `disputed`.
     pub disputed: BTreeSet<TargetIndex>,
     next_sweep: Clock,
@@ -142,11 +144,11 @@ pub(super) struct Troubles {
 
 impl Troubles {
     pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &Trouble)> {
-        self.all.iter().map(|(&host, trouble)| (host, &**trouble))
+        self.all.iter().map(|(&host, trouble)| (host, trouble))
     }
 
     pub fn get(&self, host: TargetIndex) -> Option<&Trouble> {
-        self.all.get(&host).map(AsRef::as_ref)
+        self.all.get(&host)
     }
 
     pub fn condition(&self, host: TargetIndex) -> &HostCondition {
@@ -202,7 +204,7 @@ impl Troubles {
             return false;
         }
         let trouble = (self.all.entry(host))
-            .or_insert_with(|| Trouble::new(HostCondition::Well, History::default()).into());
+            .or_insert_with(|| Trouble::new(HostCondition::Well, History::default()));
         trouble.condition = condition;
         trouble.update(step, class, clock);
         if trouble.is_over(clock, step.settings.resolve_after) {
@@ -221,13 +223,14 @@ impl Troubles {
         if self.next_sweep <= clock {
             self.next_sweep = clock + MEMORY;
             self.all.retain(|_, own| !own.is_over(clock, resolve_after));
-            self.all.shrink_to_fit();
         }
     }
 
     /// Renumbers the hosts, and drops the removed ones.
     pub fn follow(&mut self, follow: impl Fn(TargetIndex) -> Option<TargetIndex>) {
-        let moved = self.all.extract_if(|&host, _| follow(host) != Some(host));
+        let moved = self
+            .all
+            .extract_if(.., |&host, _| follow(host) != Some(host));
         let moved: Vec<_> = moved
             .filter_map(|(host, own)| Some((follow(host)?, own)))
             .collect();
