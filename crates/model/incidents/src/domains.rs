@@ -20,7 +20,7 @@ type Label = (Arc<str>, Arc<str>);
 pub(crate) type Domain = usize;
 
 /// What is known of a domain.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct DomainInfo {
     pub scope: IncidentScope,
     pub size: u32,
@@ -31,14 +31,14 @@ pub(crate) struct DomainInfo {
 }
 
 /// Hosts that are in the same domains.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Cohort {
     pub domains: Box<[Domain]>,
     pub hosts: u32,
 }
 
 /// An index of one fleet. It has far fewer cohorts than hosts, so questions about the whole fleet read those.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Domains {
     fleet: Arc<Fleet>,
     pub(crate) all: Vec<DomainInfo>,

@@ -289,8 +289,8 @@ impl IncidentBoard {
         if let Ok(mut cached) = self.domains.try_lock()
             && let Some((old, network)) =
                 cached.take_if(|(old, _)| !Arc::ptr_eq(old.fleet(), fleet))
-            && let Some(old) = Arc::into_inner(old)
-            && let Some(patched) = old.patched(fleet, &|ip| gateway(&network, ip))
+            && let Some(patched) =
+                Arc::unwrap_or_clone(old).patched(fleet, &|ip| gateway(&network, ip))
         {
             *cached = Some((patched.into(), network));
         }
