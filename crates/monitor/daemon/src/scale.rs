@@ -13,6 +13,11 @@ use super::Daemon;
 /// A prober that works more than this share of its time (of 1) will soon fall behind.
 const BUSY: f64 = 0.7;
 
+/// Busy checks in a row that add a prober. The first verdicts of a large fleet keep one busy for a
+/// few seconds, and two probers take more CPU time for each ping. A saturated check counts thrice.
+const BUSY_CHECKS: u32 = 6;
+const SATURATED: f64 = 0.9;
+
 /// The pings a second for each prober at the start: what keeps one about that busy with raw frames.
 const RATE_OF_ONE: f64 = 300_000.0;
 
@@ -20,8 +25,8 @@ const RATE_OF_ONE: f64 = 300_000.0;
 pub struct Scale {
     /// The maximum number of probers; 0 if the number is configured.
     most: usize,
-    /// Whether one was busy at the last check.
-    was_busy: bool,
+    /// Counts towards [`BUSY_CHECKS`].
+    busy_checks: u32,
     /// Whether the log has said that there is no CPU for another one.
     told_no_cpu: bool,
 }
@@ -31,7 +36,7 @@ impl Scale {
     pub fn new(transmit: &TransmitConfig) -> Self {
         Self {
             most: transmit.probers.map_or(MOST_PROBERS.into(), |_| 0),
-            was_busy: false,
+            busy_checks: 0,
             told_no_cpu: false,
         }
     }
@@ -94,8 +99,12 @@ impl Daemon {
             .probers
             .busy()
             .fold(0.0, f64::max);
-        let was_busy = std::mem::replace(&mut self.scale.was_busy, busiest > BUSY);
-        if busiest <= BUSY || !was_busy || !self.scale.allows_more_than(probers) {
+        self.scale.busy_checks = match busiest {
+            SATURATED.. => self.scale.busy_checks + 3,
+            BUSY.. => self.scale.busy_checks + 1,
+            _ => 0,
+        };
+        if self.scale.busy_checks < BUSY_CHECKS || !self.scale.allows_more_than(probers) {
             return Ok(());
         }
         if let Err(error) = self.monitor.add_prober() {
