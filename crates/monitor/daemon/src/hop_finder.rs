@@ -255,7 +255,8 @@ impl HopThread {
     /// Looks up only the changed targets. Returns `None` if other targets may be affected.
     async fn patch(&mut self, request: &RouteRequest) -> Option<(RoutedFleet, HopAssignment)> {
         let (last, fleet) = (self.last.take()?, &request.fleet);
-        if last.sources.is_incomplete || last.fleet.classes != fleet.classes {
+        if fleet.part.is_some() || last.sources.is_incomplete || last.fleet.classes != fleet.classes
+        {
             return None;
         }
         let changed = fleet.changed_targets(&last.fleet).take(last.budget + 1);
@@ -292,9 +293,10 @@ impl HopThread {
 
     async fn rebuild(&mut self, request: &RouteRequest) -> (RoutedFleet, HopAssignment) {
         let fleet = &request.fleet;
+        // Incidents name the gateways of other shards' hosts too.
         self.netlink
             .filter
-            .watch_only(fleet.iter().filter_map(address));
+            .watch_only(fleet.whole().iter().filter_map(address));
         let network = self.netlink.filter.network().await;
         self.network = network.clone();
         let routing = Routing::find(fleet, &network);
