@@ -21,7 +21,7 @@ use crate::{
 const UNTIL_PAGE: Duration = Duration::from_secs(35);
 
 /// Compares two windows in which one host is replaced with two idle ones. Each window has one
-/// scrape. The lower of two counts, because the monitor also has work that is due once a minute.
+/// scrape. The monitor also has work that is due once a minute, so the result is rough.
 pub fn replace_one_host(setup: &mut Setup<'_>, hosts: &Hosts) {
     let mut slowest = Duration::ZERO;
     let windows = [None, Some(0), Some(1), None].map(|turn| {
@@ -32,7 +32,7 @@ pub fn replace_one_host(setup: &mut Setup<'_>, hosts: &Hosts) {
         setup.wait_until(start + SCRAPE_INTERVAL);
         cpu_outside_probers(&setup.daemon) - before
     });
-    let cost = (windows[1].min(windows[2]) - windows[0].min(windows[3])).max(0.0);
+    let cost = (windows[1] + windows[2] - windows[0] - windows[3]).max(0.0) / 2.0;
     let [slowest, interval] = [slowest, INTERVAL].map(|time| time.as_secs_f64());
     let aims = Aims(vec![
         at_most("CPU time to replace one host", cost, 0.5, time),
@@ -44,12 +44,8 @@ pub fn replace_one_host(setup: &mut Setup<'_>, hosts: &Hosts) {
 
 /// Reloads a configuration with one more group.
 pub fn reload(setup: &mut Setup<'_>, hosts: &Hosts) {
-    let added = format!("- {{name: added, targets: [{}]}}\n", hosts.spare(2));
-    setup
-        .daemon
-        .configure(&(setup::config(setup.lists) + &added));
     let (unsent, start) = (setup.daemon.counts().unsent, Instant::now());
-    setup.daemon.reload_and_wait();
+    setup::add_group(&setup.daemon, setup.lists);
     println!("A reload takes {}.\n", time(start.elapsed().as_secs_f64()));
     // A later page counts against the restart.
     println!(
@@ -90,7 +86,18 @@ fn aftermath(
         }
         setup.wait_until(end.min(now + INTERVAL));
     };
+    let incidents = setup.daemon.json("incidents");
+    let mut incidents = incidents["incidents"].as_array().into_iter().flatten();
+    let is_open = incidents.any(|own| {
+        own["summary"]
+            .as_str()
+            .is_some_and(|text| text.starts_with("site=s0:"))
+    });
     Aims(vec![
+        none(
+            &format!("lost incident after the {change}"),
+            (!is_open).into(),
+        ),
         none(
             &format!("unsent ping after the {change}"),
             (last.counts.unsent - unsent) as usize,

@@ -38,6 +38,9 @@ pub fn run(plan: &Plan) {
         setup::replace_host(&daemon, hosts, lists.path(), 0);
         // The readers of the fleet follow after the probers.
         thread::sleep(2 * INTERVAL);
-        println!("{}", Aims(vec![started, peak("after a list has changed")]));
+        let changed = peak("after a list has changed");
+        setup::add_group(&daemon, lists.path());
+        thread::sleep(4 * INTERVAL);
+        println!("{}", Aims(vec![started, changed, peak("after a reload")]));
     });
 }

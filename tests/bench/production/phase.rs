@@ -41,6 +41,7 @@ pub struct Phase {
     served: f64,
     threads: BTreeMap<String, f64>,
     memory: u64,
+    peak_memory: u64,
 }
 
 impl Reading {
@@ -91,6 +92,7 @@ impl Phase {
             served: after.served,
             threads: after.threads.iter().map(used).collect(),
             memory: usage::memory(setup.daemon.id(), "VmRSS:"),
+            peak_memory: usage::memory(setup.daemon.id(), "VmHWM:"),
         }
     }
 
@@ -121,6 +123,7 @@ impl Phase {
             time(self.scrape[0]),
         );
         row("samples in a scrape", digits(self.scrape[1]));
+        row("peak memory so far", megabytes(self.peak_memory as f64));
         row("unsent pings", self.counts.unsent.to_string());
         let outside = self.cores / self.threads["prober"] - 1.0;
         let aims = Aims(vec![

@@ -65,11 +65,18 @@ pub fn with_priority<T>(priority: i32, start: impl FnOnce() -> T) -> T {
 }
 
 /// Returns the monitor's configuration. More groups can be appended.
-pub fn config(lists: &Path) -> String {
+fn config(lists: &Path) -> String {
     format!(
         "topology: [site, row, rack]\ngroups:\n- {{name: fleet, file_sd_configs: [{{files: ['{}/*.json']}}]}}\n",
         lists.display()
     )
+}
+
+/// Reloads with one more group. It is empty, because the fleet may be at the limit of targets.
+pub fn add_group(daemon: &Daemon<'_>, lists: &Path) {
+    let group = "- {name: added, file_sd_configs: [{files: ['added-*.json']}]}\n";
+    daemon.configure(&(config(lists) + group));
+    daemon.reload_and_wait();
 }
 
 /// Writes the lists, starts a monitor, and waits until every host has a verdict.
