@@ -47,23 +47,20 @@ macro_rules! require_root {
 macro_rules! require_live_frames {
     () => {
         if !$crate::privilege::has_live_frames() {
+            // Also in CI, which goes on to run the test in an emulator.
+            $crate::privilege::report("needs a kernel with live frames");
             return;
         }
     };
 }
 
-/// Returns whether this kernel runs live frames, and reports the test as skipped if not.
+/// Returns whether this kernel runs live frames.
 pub fn has_live_frames() -> bool {
     let output = heartprobe().arg("check-kernel").output();
     let output = output.expect("heartprobe runs");
     let printed = String::from_utf8_lossy(&output.stdout);
     assert!(printed.contains("live frames: "), "{output:?}");
-    let has = printed.contains("live frames: yes");
-    if !has {
-        // Also in CI, which goes on to run the test in an emulator.
-        report("needs a kernel with live frames");
-    }
-    has
+    printed.contains("live frames: yes")
 }
 
 /// Fails with the reason unless this process can make namespaces and has these programs.
@@ -91,7 +88,8 @@ pub fn skip(reason: &str) {
     report(reason);
 }
 
-fn report(reason: &str) {
+/// Reports the calling test as skipped, even in CI.
+pub fn report(reason: &str) {
     assert!(
         env::var_os("HEARTPROBE_TEST_COUNTS_SKIPS").is_some(),
         "this test {reason}; `cargo xtask test` installs what it can, and skips the rest"

@@ -10,6 +10,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
+use rustix::thread::{CapabilitySet, capabilities};
 
 /// Returns a command of the cargo that runs this program.
 pub fn cargo() -> Command {
@@ -82,6 +83,11 @@ pub fn which(program: &str) -> Option<PathBuf> {
 pub fn is_root() -> bool {
     use std::os::unix::fs::MetadataExt as _;
     std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
+}
+
+/// Returns whether this process can make namespaces. Root in a container usually cannot.
+pub fn is_privileged() -> bool {
+    capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::SYS_ADMIN))
 }
 
 /// Returns the command line, short enough for a message.

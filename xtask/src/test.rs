@@ -4,6 +4,7 @@
 mod case;
 mod features;
 mod lint;
+mod public_copy;
 mod release;
 mod schedule;
 mod steps;
@@ -79,7 +80,7 @@ impl TestPart {
             Self::Kernels => &[setup::KERNELS],
             Self::Seeds | Self::Simulate => &[],
             // The tests that would use the tools are skipped.
-            _ if !process::is_root() => &[],
+            _ if !process::is_privileged() => &[],
             Self::Unit | Self::Install => &[setup::NETWORK],
             Self::E2e | Self::Engines | Self::Upgrade | Self::Soak | Self::Kubernetes => {
                 &[setup::TESTS]

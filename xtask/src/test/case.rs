@@ -8,6 +8,7 @@ use std::{
     fmt,
     fs::File,
     io::{Read as _, Seek as _},
+    os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     time::Duration,
@@ -16,7 +17,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use rustix::{
     fs::{MemfdFlags, memfd_create},
-    thread::{CapabilitySet, capabilities},
+    process::{Pid, Signal, kill_process_group},
 };
 use serde_json::Value;
 
@@ -102,11 +103,7 @@ impl TestCase {
     /// Runs the test. One that is ignored because it needs root runs if this process is privileged.
     pub fn run(&self) -> Result<Outcome> {
         let outcome = self.run_with(&[])?;
-        // Root in a container usually lacks this capability.
-        let is_privileged = capabilities(None)?
-            .effective
-            .contains(CapabilitySet::SYS_ADMIN);
-        if !is_privileged || outcome != Outcome::Skipped(NEEDS_ROOT.into()) {
+        if !process::is_privileged() || outcome != Outcome::Skipped(NEEDS_ROOT.into()) {
             return Ok(outcome);
         }
         if setup::installed("ip").is_none() {
@@ -129,7 +126,14 @@ impl TestCase {
             .stdin(Stdio::null())
             .stdout(stdout.try_clone()?)
             .stderr(stderr.try_clone()?);
-        let result = process::run_within(&mut test, TIME_LIMIT);
+        let mut child = test.process_group(0).spawn()?;
+        let status = process::wait_within(&mut child, "the test", TIME_LIMIT);
+        // A test that hangs or fails can leave a browser behind. Usually its group is empty.
+        let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+        let result = status.and_then(|status| {
+            ensure!(status.success(), "the test ended with {status}");
+            Ok(())
+        });
         Ok(Outcome::new(result, &read(stdout)?, &read(stderr)?))
     }
 }

@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::{
     case::{self, TestCase},
+    public_copy::PublicCopy,
     schedule,
     steps::{StepResult, TestRun},
 };
@@ -50,6 +51,10 @@ impl TestRun<'_> {
 
     /// Runs the unit tests, the end-to-end tests, or both side by side.
     pub fn tests(&mut self, unit: bool, e2e: bool) -> Result<StepResult> {
+        ensure!(
+            !self.ci || process::is_privileged(),
+            "in CI, the tests of eBPF need root with CAP_SYS_ADMIN"
+        );
         let mut cases = self.cases.clone();
         cases.retain(|case| if case.is_e2e() { e2e } else { unit });
         self.run_cases(cases)
@@ -116,7 +121,11 @@ impl TestRun<'_> {
     fn run_cases(&mut self, cases: Vec<TestCase>) -> Result<StepResult> {
         ensure!(!cases.is_empty(), "no test has such a name");
         let path = self.path()?;
-        let prepare = |case: TestCase| case.env("PATH", &path).env("HEARTPROBE_BIN", &self.daemon);
+        let copy = PublicCopy::of(&self.daemon)?;
+        let daemon = copy
+            .as_ref()
+            .map_or_else(|| self.daemon.clone(), PublicCopy::daemon);
+        let prepare = |case: TestCase| case.env("PATH", &path).env("HEARTPROBE_BIN", &daemon);
         let cases: Vec<_> = cases.into_iter().map(prepare).collect();
         let mut finished = 0;
         schedule::run(&cases, |case, outcome, time| {
