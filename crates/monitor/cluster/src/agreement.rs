@@ -329,6 +329,13 @@ impl Agreement {
                 self.vote(key);
             }
         }
+        // The others confirm the silence, and may need this vote if one of them fails.
+        if self.isolation.doubts(number)
+            && self.opinions_elsewhere(key, now).verdict(self.rules) == State::Dead
+        {
+            self.isolation.forget(number);
+            self.vote(key);
+        }
         let own = self.own_vote(number);
         Some(self.votes.opinions(key, Some(own), needed, now))
     }
