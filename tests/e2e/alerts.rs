@@ -24,6 +24,8 @@ fn names_after<'a>(text: &'a str, mark: &'a str) -> impl Iterator<Item = &'a str
 fn check(program: &str, folder: &str, arguments: &[&str]) {
     let output = Command::new(program)
         .args(arguments)
+        // Otherwise much of its time goes to garbage collection.
+        .env("GOGC", "800")
         .current_dir(repository("deploy").join(folder))
         .output()
         .unwrap();

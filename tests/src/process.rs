@@ -174,7 +174,7 @@ pub fn poll<T>(within: Duration, mut check: impl FnMut() -> Option<T>) -> Option
     const MAX_PAUSE: Duration = Duration::from_millis(200);
     let started = Instant::now();
     monitor::poll(within, || {
-        thread::sleep((started.elapsed() / 40).min(MAX_PAUSE));
+        thread::sleep((started.elapsed() / 20).min(MAX_PAUSE));
         check()
     })
 }

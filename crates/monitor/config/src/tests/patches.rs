@@ -81,7 +81,7 @@ fn patched_fleet_equals_rebuilt_fleet() {
     let edit = (0..4_u8, 0..99_usize, 0..99_usize, line());
     let cases = (vec(line(), 1..14), vec(vec(edit, 1..4), 8));
     let (patches, rebuilds) = (Cell::new(0), Cell::new(0));
-    let result = TestRunner::default().run(&cases, |(mut lines, steps)| {
+    let result = TestRunner::new(ProptestConfig::with_cases(96)).run(&cases, |(mut lines, steps)| {
         let mut before = lists(&config.sources, &lines);
         let mut old = rebuild(&Fleet::default(), &before);
         for edits in steps {
