@@ -81,42 +81,43 @@ fn patched_fleet_equals_rebuilt_fleet() {
     let edit = (0..4_u8, 0..99_usize, 0..99_usize, line());
     let cases = (vec(line(), 1..14), vec(vec(edit, 1..4), 8));
     let (patches, rebuilds) = (Cell::new(0), Cell::new(0));
-    let result = TestRunner::new(ProptestConfig::with_cases(96)).run(&cases, |(mut lines, steps)| {
-        let mut before = lists(&config.sources, &lines);
-        let mut old = rebuild(&Fleet::default(), &before);
-        for edits in steps {
-            for (kind, at, other, line) in edits {
-                let (at, other) = (at % lines.len(), other % lines.len());
-                match kind {
-                    0 if lines.len() > 1 => drop(lines.remove(at)),
-                    1 => lines.swap(at, other),
-                    2 => lines[at] = (line.0, lines[at].1, line.2, line.3),
-                    _ => lines.insert(at, line),
+    let result =
+        TestRunner::new(ProptestConfig::with_cases(96)).run(&cases, |(mut lines, steps)| {
+            let mut before = lists(&config.sources, &lines);
+            let mut old = rebuild(&Fleet::default(), &before);
+            for edits in steps {
+                for (kind, at, other, line) in edits {
+                    let (at, other) = (at % lines.len(), other % lines.len());
+                    match kind {
+                        0 if lines.len() > 1 => drop(lines.remove(at)),
+                        1 => lines.swap(at, other),
+                        2 => lines[at] = (line.0, lines[at].1, line.2, line.3),
+                        _ => lines.insert(at, line),
+                    }
                 }
+                let now = lists(&config.sources, &lines);
+                let rebuilt = rebuild(&old, &now);
+                let patched = patch_listed(&old, [&before, &now], None, None, resolve);
+                if patched.is_some() {
+                    &patches
+                } else {
+                    &rebuilds
+                }
+                .update(|count| count + 1);
+                let new = patched.unwrap_or_else(|| rebuilt.clone());
+                prop_assert_eq!(&new.services, &rebuilt.services);
+                prop_assert_eq!(new.targets.len(), rebuilt.targets.len());
+                prop_assert_eq!(difference(&old, &new), difference(&old, &rebuilt));
+                let changed: Vec<_> = new.changed_targets(&old).collect();
+                for number in 0..new.targets.len() as u32 {
+                    let now = describe(&new, number);
+                    prop_assert_eq!(&now, &describe(&rebuilt, number));
+                    prop_assert!(changed.contains(&number) || now == describe(&old, number));
+                }
+                (old, before) = (new, now);
             }
-            let now = lists(&config.sources, &lines);
-            let rebuilt = rebuild(&old, &now);
-            let patched = patch_listed(&old, [&before, &now], None, None, resolve);
-            if patched.is_some() {
-                &patches
-            } else {
-                &rebuilds
-            }
-            .update(|count| count + 1);
-            let new = patched.unwrap_or_else(|| rebuilt.clone());
-            prop_assert_eq!(&new.services, &rebuilt.services);
-            prop_assert_eq!(new.targets.len(), rebuilt.targets.len());
-            prop_assert_eq!(difference(&old, &new), difference(&old, &rebuilt));
-            let changed: Vec<_> = new.changed_targets(&old).collect();
-            for number in 0..new.targets.len() as u32 {
-                let now = describe(&new, number);
-                prop_assert_eq!(&now, &describe(&rebuilt, number));
-                prop_assert!(changed.contains(&number) || now == describe(&old, number));
-            }
-            (old, before) = (new, now);
-        }
-        Ok(())
-    });
+            Ok(())
+        });
     result.unwrap();
     assert!(
         patches > rebuilds && rebuilds.get() > 0,
