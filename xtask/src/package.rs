@@ -13,7 +13,7 @@ mod tree;
 pub mod trial;
 
 use std::{
-    env, fs,
+    fs,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -90,7 +90,7 @@ pub fn run(root: &Path, options: &PackageOptions) -> Result<Release> {
         let other = Architecture::native()?.other();
         match Compiler::cross(other) {
             Ok(compiler) => compilers.push(compiler),
-            Err(error) if env::var_os("CI").is_some_and(|ci| ci == "true") => return Err(error),
+            Err(error) if process::is_ci() => return Err(error),
             Err(error) => left_out.push(format!("{}: {error:#}", other.name())),
         }
     }

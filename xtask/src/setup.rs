@@ -11,7 +11,6 @@ mod service;
 
 use std::{
     collections::BTreeMap,
-    env,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -165,9 +164,8 @@ impl Plan {
                 failures.push(format!("{} ({error:#})", need.packages().join(" ")));
             }
         }
-        let is_ci = env::var_os("CI").is_some_and(|ci| ci == "true");
         ensure!(
-            failures.is_empty() || !is_ci,
+            failures.is_empty() || !process::is_ci(),
             "could not install: {}",
             failures.join("; ")
         );

@@ -10,10 +10,10 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::process;
 
-/// Dependencies that are no libraries, but hold only data.
+/// Dependencies that contain only data files.
 const DATA_PACKAGES: [&str; 4] = ["ipxe-qemu", "qemu-system-data", "seabios", "tzdata"];
 
-/// `apt-get`, which asks nothing.
+/// Returns a non-interactive `apt-get` command.
 pub fn apt() -> Command {
     let mut command = Command::new("apt-get");
     command.env("DEBIAN_FRONTEND", "noninteractive");

@@ -41,7 +41,7 @@ impl<'a> TestRun<'a> {
     pub fn new(root: &'a Path) -> Result<Self> {
         Ok(Self {
             root,
-            ci: env::var_os("CI").is_some_and(|ci| ci == "true"),
+            ci: process::is_ci(),
             // Beside this program. Asked now: once the workspace is built again, this program's path is that of a deleted file.
             daemon: env::current_exe()?.with_file_name("heartprobe"),
             started: Instant::now(),
