@@ -25,7 +25,6 @@ use crate::{
 /// The time between two samples. A large fleet is sampled less often, since its groups have enough hosts.
 const PERIOD: Duration = Duration::from_secs(5);
 const LARGE_PERIOD: Duration = Duration::from_secs(20);
-const LARGE_FLEET: usize = 50_000;
 
 /// A minute with fewer seconds of samples is a gap: right after a start, only hosts that lost nothing have a verdict.
 const LEAST_SAMPLED: Duration = Duration::from_secs(15);
@@ -69,7 +68,7 @@ impl Recording {
         // The minute that is being collected, and for how many of its seconds there are samples.
         let mut minute = (0, 0);
         loop {
-            let is_large = self.live.fleet.load().targets.len() > LARGE_FLEET;
+            let is_large = self.live.fleet.load().is_large();
             let period = if is_large { LARGE_PERIOD } else { PERIOD }.as_secs();
             let nanos = period * 1_000_000_000;
             let wait = Duration::from_nanos(nanos - clock::realtime() % nanos);

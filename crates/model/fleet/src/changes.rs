@@ -10,7 +10,7 @@ use super::Fleet;
 const MAX_SMALL: usize = 50_000;
 
 impl Fleet {
-    /// Returns whether files should record only its changes, or else be written less often.
+    /// Returns whether periodic work on all targets is costly, and should be done less often.
     pub const fn is_large(&self) -> bool {
         self.targets.len() > MAX_SMALL
     }
