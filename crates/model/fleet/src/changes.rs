@@ -33,12 +33,12 @@ impl Fleet {
     }
 
     /// Returns the numbers of [`Self::changes_since`], or else all numbers of both fleets.
-    pub fn changed_targets(&self, older: &Self) -> impl Iterator<Item = u32> + use<> {
+    pub fn changed_targets(&self, older: &Self) -> impl Iterator<Item = TargetIndex> + use<> {
         let changed = self.changes_since(older);
         let all = 0..self.targets.len().max(older.targets.len()) as u32;
         let all = if changed.is_none() { all } else { 0..0 };
         let changed = changed.into_iter().flatten();
-        changed.map(|target| target.0).chain(all)
+        changed.chain(all.map(TargetIndex))
     }
 
     /// Returns whether each group and class of `older` has the same number in this fleet.

@@ -260,7 +260,7 @@ impl HopThread {
             return None;
         }
         let changed = fleet.changed_targets(&last.fleet).take(last.budget + 1);
-        let changed: Vec<_> = changed.map(TargetIndex).collect();
+        let changed: Vec<_> = changed.collect();
         let budget = last.budget.checked_sub(changed.len())?;
         let change = FleetChange {
             old: &last.fleet,

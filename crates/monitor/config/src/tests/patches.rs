@@ -108,7 +108,7 @@ fn patched_fleet_equals_rebuilt_fleet() {
                 prop_assert_eq!(&new.services, &rebuilt.services);
                 prop_assert_eq!(new.targets.len(), rebuilt.targets.len());
                 prop_assert_eq!(difference(&old, &new), difference(&old, &rebuilt));
-                let changed: Vec<_> = new.changed_targets(&old).collect();
+                let changed: Vec<_> = new.changed_targets(&old).map(|index| index.0).collect();
                 for number in 0..new.targets.len() as u32 {
                     let now = describe(&new, number);
                     prop_assert_eq!(&now, &describe(&rebuilt, number));

@@ -450,7 +450,7 @@ proptest! {
                 targets[index] = target;
             }
             let new = with_bound_class(&targets);
-            let changed: Vec<_> = new.changed_targets(&old).map(TargetIndex).collect();
+            let changed: Vec<_> = new.changed_targets(&old).collect();
             let change = FleetChange { old: &old, new: &new, targets: &changed };
             routing = patched.patch(&network, routing, change).unwrap_or_else(|| {
                 patched.route(&network, &new, &[]);

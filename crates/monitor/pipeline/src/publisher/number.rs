@@ -20,7 +20,7 @@ pub(super) enum TargetOrService {
 impl TargetOrService {
     /// Returns the numbers whose name can differ between two fleets.
     pub fn maybe_changed([old, new]: [&Fleet; 2]) -> impl Iterator<Item = Self> + use<> {
-        let targets = new.changed_targets(old).map(TargetIndex);
+        let targets = new.changed_targets(old);
         let services = (0..old.services.len().max(new.services.len()) as u32).map(ServiceIndex);
         targets.map(Self::Target).chain(services.map(Self::Service))
     }

@@ -65,10 +65,7 @@ impl Answered {
                 let ids = new.iter().chain(board.0.get().into_iter().flatten());
                 ids.filter_map(|id| fleet.find(id)).collect::<HashSet<_>>()
             });
-        let changed: Vec<_> = fleet
-            .changed_targets(&self.fleet)
-            .map(TargetIndex)
-            .collect();
+        let changed: Vec<_> = fleet.changed_targets(&self.fleet).collect();
         let silent = changed.iter().filter_map(|&index| {
             let target = fleet.target(index)?;
             // Most targets keep their index, which saves the lookup.

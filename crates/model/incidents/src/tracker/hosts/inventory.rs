@@ -339,11 +339,9 @@ impl Hosts {
 fn missing(
     of: &Fleet,
     from: &Fleet,
-    changed: impl Iterator<Item = u32>,
+    changed: impl Iterator<Item = TargetIndex>,
 ) -> impl Iterator<Item = TargetIndex> {
-    let hosts = changed
-        .map(TargetIndex)
-        .filter(|&host| of.target(host).is_some());
+    let hosts = changed.filter(|&host| of.target(host).is_some());
     hosts.filter(|&host| from.targets.is_empty() || follow(of, from, host).is_none())
 }
 
