@@ -33,7 +33,7 @@ use tokio::{
 
 use super::{
     choice,
-    hops::{CHECKS, FleetChange, HopAssignment, HopInputs, Hops, Routing},
+    hops::{CHECKS, ChangedTargets, HopAssignment, HopInputs, Hops, Routing},
     load::FleetLoad,
 };
 
@@ -262,7 +262,7 @@ impl HopThread {
         let changed = fleet.changed_targets(&last.fleet).take(last.budget + 1);
         let changed: Vec<_> = changed.collect();
         let budget = last.budget.checked_sub(changed.len())?;
-        let change = FleetChange {
+        let change = ChangedTargets {
             old: &last.fleet,
             new: fleet,
             targets: &changed,

@@ -23,7 +23,7 @@ use probe_common::{
 };
 
 use self::routing::TargetRoute;
-pub use self::routing::{FleetChange, Routing};
+pub use self::routing::{ChangedTargets, Routing};
 
 /// The time to live of pings, the same as that of most packets.
 const TTL: u8 = 64;
@@ -146,7 +146,7 @@ impl Hops {
     /// before. Returns `None` if targets lack a number, because they may get one now.
     pub fn patch(
         &mut self,
-        change: FleetChange<'_>,
+        change: ChangedTargets<'_>,
         inputs: HopInputs<'_>,
         tell: impl FnMut(HopIndex, &Hop),
     ) -> Option<HopAssignment> {

@@ -42,13 +42,13 @@ pub struct TargetKind {
 
 /// Two fleets with the same classes, and the numbers of the targets that differ.
 #[derive(Clone, Copy)]
-pub struct FleetChange<'a> {
+pub struct ChangedTargets<'a> {
     pub old: &'a Fleet,
     pub new: &'a Fleet,
     pub targets: &'a [TargetIndex],
 }
 
-impl<'a> FleetChange<'a> {
+impl<'a> ChangedTargets<'a> {
     /// Returns the changed targets as they were.
     pub fn removed(self) -> impl Iterator<Item = &'a Target> {
         self.targets
@@ -99,7 +99,7 @@ impl Routing {
 
     /// Follows a change of the fleet in the same network. Returns `None` if a kind of target
     /// appears or disappears, because the source addresses must then be asked for again.
-    pub(crate) fn patch(mut self, change: FleetChange<'_>, network: &Network) -> Option<Self> {
+    pub(crate) fn patch(mut self, change: ChangedTargets<'_>, network: &Network) -> Option<Self> {
         let kinds = self.counts.len();
         for (_, target) in change.added() {
             self.add(change.new, target, network);

@@ -91,7 +91,7 @@ impl Box {
         &mut self,
         network: &Network,
         routing: Routing,
-        change: FleetChange<'_>,
+        change: ChangedTargets<'_>,
     ) -> Option<Routing> {
         let sources = sources(network, &routing, &[]);
         let routing = routing.patch(change, network)?;
@@ -384,7 +384,7 @@ fn replaced_target_is_patched_unless_its_route_is_new() {
         );
         let mut this = Box::new(ROOM);
         this.route(&network, old, &[]);
-        let change = FleetChange {
+        let change = ChangedTargets {
             old,
             new,
             targets: &[TargetIndex(1)],
@@ -451,7 +451,7 @@ proptest! {
             }
             let new = with_bound_class(&targets);
             let changed: Vec<_> = new.changed_targets(&old).collect();
-            let change = FleetChange { old: &old, new: &new, targets: &changed };
+            let change = ChangedTargets { old: &old, new: &new, targets: &changed };
             routing = patched.patch(&network, routing, change).unwrap_or_else(|| {
                 patched.route(&network, &new, &[]);
                 Routing::find(&new, &network)
