@@ -54,8 +54,8 @@ pub(super) struct FileState {
     stamp: Option<FileStamp>,
     /// The last valid content.
     listing: Option<Arc<Listing>>,
-    /// The hash of the text of `listing`, and the source whose rules have read it.
-    parsed: Option<(Digest, Arc<TargetSource>)>,
+    /// The hash of the last valid text, the source whose rules parsed it, and the result.
+    parsed: Option<(Digest, Arc<TargetSource>, Arc<Listing>)>,
     /// The last error that was logged.
     logged_error: Option<String>,
     /// What was logged of its invalid entries.
@@ -228,8 +228,6 @@ impl Reader {
             if listing.is_err() && known.listing.is_none() {
                 known.listing = self.saved.read(wanted, file).map(Arc::new);
             }
-            let valid = text.as_ref().ok().filter(|_| listing.is_ok());
-            known.parsed = valid.map(|text| (digest(&SHA256, text), wanted.clone()));
             let is_new = known.take(listing);
             if let Some(Listing { skipped, .. }) = known.listing.as_deref() {
                 metrics.set_skipped(group, file, skipped.count, &skipped.reasons);
@@ -246,19 +244,25 @@ impl Reader {
 impl FileState {
     /// Parses a text, unless the same rules have parsed the same text the last time.
     fn parse(
-        &self,
+        &mut self,
         source: &Arc<TargetSource>,
         file: &Path,
         text: &anyhow::Result<Bytes>,
     ) -> Result<Arc<Listing>, String> {
-        if let (Some((hash, by)), Some(listing), Ok(text)) = (&self.parsed, &self.listing, text)
+        let hash = text.as_ref().ok().map(|text| digest(&SHA256, text));
+        if let (Some((known, by, listing)), Some(hash)) = (&self.parsed, hash)
             && Arc::ptr_eq(by, source)
-            && hash.as_ref() == digest(&SHA256, text).as_ref()
+            && known.as_ref() == hash.as_ref()
         {
             return Ok(listing.clone());
         }
         let listing = source.read_again(file, text, self.listing.as_deref());
-        listing.map(Arc::new).map_err(|errors| errors.to_string())
+        let listing = listing.map_err(|errors| errors.to_string())?;
+        // An equal listing must not stay in memory twice.
+        let same = self.listing.clone().filter(|last| **last == listing);
+        let listing = same.unwrap_or_else(|| Arc::new(listing));
+        self.parsed = hash.map(|hash| (hash, source.clone(), listing.clone()));
+        Ok(listing)
     }
 
     /// Stores the result of a read, and returns whether the targets have changed. An error keeps the previous targets.
