@@ -63,7 +63,12 @@ impl Listing {
             Some((last, length)) if is_same_set(last, &labels) => *length += 1,
             _ => self.runs.push((labels, 1)),
         }
-        let packed: PackedTarget<'_> = (target.texts(), target.place.line, target.place.column);
+        let texts = (
+            &*target.text,
+            target.name.as_deref(),
+            target.virtual_host.as_deref(),
+        );
+        let packed = (texts, target.place.line, target.place.column);
         self.packed = postcard::to_extend(&packed, std::mem::take(&mut self.packed))
             .expect("a vector takes any text and number");
     }
@@ -149,8 +154,9 @@ fn is_same_set(one: &LabelSet, other: &LabelSet) -> bool {
 /// A target with its own labels.
 pub(super) type Entry<'a> = (ListedTarget<'a>, &'a LabelSet);
 
-/// The address, the name and the virtual host of a target.
-type Texts<'a> = (&'a str, Option<&'a str>, Option<&'a str>);
+/// The address, the name and the virtual host of a target. postcard encodes strings like bytes,
+/// and reading them as bytes spares a comparison the UTF-8 validation.
+type Texts<'a> = (&'a [u8], Option<&'a [u8]>, Option<&'a [u8]>);
 
 /// A target with its line and column, as postcard stores it.
 type PackedTarget<'a> = (Texts<'a>, u32, u32);
@@ -158,10 +164,10 @@ type PackedTarget<'a> = (Texts<'a>, u32, u32);
 fn unpack<'a>((target, labels): (PackedTarget<'a>, &'a LabelSet)) -> Entry<'a> {
     let ((text, name, virtual_host), line, column) = target;
     let target = ListedTarget {
-        text: text.into(),
+        text: String::from_utf8_lossy(text),
         place: Place { line, column },
-        name: name.map(Into::into),
-        virtual_host: virtual_host.map(Into::into),
+        name: name.map(String::from_utf8_lossy),
+        virtual_host: virtual_host.map(String::from_utf8_lossy),
     };
     (target, labels)
 }
@@ -176,14 +182,4 @@ pub(super) struct ListedTarget<'a> {
     pub(super) name: Option<Cow<'a, str>>,
     /// A `Host` of its own.
     pub(super) virtual_host: Option<Cow<'a, str>>,
-}
-
-impl ListedTarget<'_> {
-    fn texts(&self) -> Texts<'_> {
-        (
-            &self.text,
-            self.name.as_deref(),
-            self.virtual_host.as_deref(),
-        )
-    }
 }
