@@ -95,6 +95,10 @@ impl Hosts {
             return touched;
         }
         self.count_repeats(open, now);
+        // Members leave an outage only after most have recovered, and listing them is costly.
+        if headline.kind == IncidentKind::Down && open.recovered.is_none() {
+            return touched;
+        }
         let topic = Some(Topic::of(headline));
         let mut failing: Vec<_> = open.affected().collect();
         failing.retain(|&host| {
