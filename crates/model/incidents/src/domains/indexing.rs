@@ -47,7 +47,7 @@ impl Domains {
         domains
     }
 
-    /// Returns the index of a later fleet with the same routes; `None` if it must be built anew.
+    /// Returns the index of a later fleet with the same routes; `None` if it must be rebuilt.
     pub fn patched(mut self, fleet: &Arc<Fleet>, gateway: Gateway<'_>) -> Option<Self> {
         let mut changed = fleet.changes_since(&self.fleet)?;
         self.fleet = fleet.clone();
