@@ -6,7 +6,7 @@ const STREAM = new URL('api/v1/events/stream', document.baseURI);
 const WAIT = { changed: 300, usual: 2_000, followed: 5_000, hidden: 15_000 };
 
 /** On a large fleet something changes all the time. The page then rests so many times as long as its last look took. */
-const REST = 6;
+const REST = 20;
 
 /**
  * Calls `load` again and again, and `show` with what it returns, or with `null` when it fails. `isSteady` tells whether only events
