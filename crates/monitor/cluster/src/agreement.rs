@@ -333,7 +333,7 @@ impl Agreement {
         if self.isolation.doubts(number)
             && self.opinions_elsewhere(key, now).verdict(self.rules) == State::Dead
         {
-            self.isolation.forget(number);
+            self.isolation.confirm(number);
             self.vote(key);
         }
         let own = self.own_vote(number);

@@ -1,7 +1,10 @@
 //! A monitor that hears no peer has probably lost its path to the hosts too. So it doubts the
 //! silence that it finds meanwhile, until it is back and the host has had time to answer. Pure.
 
-use std::{collections::HashMap, time::Duration};
+use std::{
+    collections::{HashMap, HashSet},
+    time::Duration,
+};
 
 use heartprobe_time::Moment;
 
@@ -47,6 +50,8 @@ pub struct Isolation {
     contact: Contact,
     /// The hosts whose silence is recent or doubted, by number.
     silent: HashMap<u32, Silence>,
+    /// The silent hosts that the other monitors have called dead since the return.
+    confirmed: HashSet<u32>,
     next_scan: Moment,
     has_doubts: bool,
 }
@@ -54,6 +59,9 @@ pub struct Isolation {
 impl Isolation {
     /// Notes a new opinion that a host is silent.
     pub fn note_silence(&mut self, number: u32, recovery_time: Duration, now: Moment) {
+        if self.confirmed.contains(&number) {
+            return;
+        }
         let silence = Silence {
             found: now,
             recovery_time,
@@ -64,6 +72,13 @@ impl Isolation {
 
     pub fn forget(&mut self, number: u32) {
         self.silent.remove(&number);
+        self.confirmed.remove(&number);
+    }
+
+    /// Ends the doubt about a host, also for this monitor's later step from `critical` to `dead`.
+    pub fn confirm(&mut self, number: u32) {
+        self.silent.remove(&number);
+        self.confirmed.insert(number);
     }
 
     pub fn doubts(&self, number: u32) -> bool {
@@ -90,6 +105,9 @@ impl Isolation {
         (self.next_scan, self.has_doubts) = (now + SCAN_INTERVAL, false);
         // A further isolation prolongs no doubt, so a flapping link cannot hide a death.
         let keeps_doubts = !(is_new && contact == Contact::Isolated);
+        if !keeps_doubts {
+            self.confirmed = HashSet::new();
+        }
         let mut changed = Vec::new();
         self.silent.retain(|&number, own| {
             let is_recent = now < own.found + UNNOTICED;
@@ -122,4 +140,26 @@ fn doubt_spares_old_deaths_and_ends_although_the_link_flaps() {
     assert_eq!(isolation.update(true, at(102)), [1]);
     assert_eq!(isolation.update(false, at(110)), [2]);
     assert!(!isolation.has_doubts());
+}
+
+#[test]
+fn confirmed_death_is_doubted_again_only_after_an_answer_or_an_isolation() {
+    let at = |seconds| Moment(0) + Duration::from_secs(seconds);
+    let is_doubted = |isolation: &mut Isolation, host, seconds| {
+        isolation.note_silence(host, Duration::from_secs(20), at(seconds));
+        isolation.doubts(host)
+    };
+    let mut isolation = Isolation::default();
+    for (hears_peer, seconds) in [(true, 0), (false, 10), (true, 20)] {
+        isolation.update(hears_peer, at(seconds));
+    }
+    for host in 0..2 {
+        assert!(is_doubted(&mut isolation, host, 21));
+        isolation.confirm(host);
+        assert!(!is_doubted(&mut isolation, host, 22));
+    }
+    isolation.forget(0);
+    assert!(is_doubted(&mut isolation, 0, 23));
+    isolation.update(false, at(24));
+    assert!(is_doubted(&mut isolation, 1, 25));
 }
