@@ -81,7 +81,8 @@ impl TestPart {
             Self::Seeds | Self::Simulate => &[],
             // The tests that would use the tools are skipped.
             _ if !process::is_privileged() => &[],
-            Self::Unit | Self::Install => &[setup::NETWORK],
+            Self::Unit => &[setup::NETWORK],
+            Self::Install => &[setup::INSTALL],
             Self::E2e | Self::Engines | Self::Upgrade | Self::Soak | Self::Kubernetes => {
                 &[setup::TESTS]
             }

@@ -14,6 +14,9 @@ const LINKS: &[Need] = &[
     Need::Package("ip", "iproute2"),
 ];
 
+/// For the trial of `cargo install`.
+pub const INSTALL: Needs = &[LINKS, &[Need::Package("busybox", "busybox-static")]];
+
 /// For the end-to-end tests.
 pub const TESTS: Needs = &[
     LINKS,
