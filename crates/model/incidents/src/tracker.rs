@@ -184,7 +184,7 @@ impl Tracker {
         self.last_times = Some((ledger.clock, step.time));
         if step.role == Role::Unable {
             (ledger.interrupted, ledger.watching) = (ledger.clock, ledger.clock);
-            return findings::open_unwatched(step, ledger);
+            return findings::open_unwatched(step, ledger, &self.hosts);
         }
         ledger.delay = match step.role {
             Role::Alone => Some(Duration::ZERO),
@@ -198,7 +198,7 @@ impl Tracker {
         self.hosts.review(step, ledger, moved, &orphans);
         let covered = self.paths.explain(step, ledger, &self.hosts);
         self.hosts.assign(step, ledger, &covered);
-        self.findings.step(step, ledger);
+        self.findings.step(step, ledger, &self.hosts);
         self.paths.step(step, ledger, &self.hosts);
         ledger.publish(step.time)
     }

@@ -63,8 +63,9 @@ pub trait FleetView {
     /// Returns how much these hosts suffer from a symptom, if it has a measure and they show it.
     fn measure(&self, kind: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement>;
 
-    /// Returns the faults that features report.
-    fn findings(&self) -> Vec<Finding> {
+    /// Returns the faults that features report. The tracker passes on whether a host has ever
+    /// answered, because only it follows hosts through new names and restarts.
+    fn findings(&self, _has_answered: &dyn Fn(TargetIndex) -> bool) -> Vec<Finding> {
         Vec::new()
     }
 

@@ -27,7 +27,7 @@ use heartprobe_os::{
 };
 
 use self::{changes::ChangeFinder, gray::GrayFailures, storage::IncidentStorage, view::LiveView};
-use crate::cluster::ClusterView;
+use crate::{cluster::ClusterView, unwatched::Unwatched};
 
 /// The time between two steps while verdicts change, and while none does.
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
@@ -79,6 +79,7 @@ pub async fn start(
         .transpose()?;
     let gray = GrayFailures::new(paths.unwrap_or_default(), &live, clock::unix_millis());
     let driver = IncidentDriver {
+        unwatched: Unwatched::new(metrics.clone(), cluster.clone()),
         live,
         metrics,
         cluster,
@@ -102,6 +103,7 @@ struct IncidentDriver {
     tracker: Tracker,
     storage: Option<IncidentStorage>,
     gray: GrayFailures,
+    unwatched: Unwatched,
     finder: ChangeFinder,
     last_full_read: Instant,
     started: Instant,
@@ -168,6 +170,7 @@ impl IncidentDriver {
             overview,
             &self.live,
             &self.gray,
+            &self.unwatched,
             time,
             self.started.elapsed(),
         );

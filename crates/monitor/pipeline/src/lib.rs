@@ -60,7 +60,7 @@ use self::{
     driver::{Driver, Handle},
     prober_command::ProberCommand,
     publisher::{Publisher, PublisherMessage},
-    unwatched::{Unwatched, VanishedBoard},
+    unwatched::VanishedBoard,
 };
 pub use self::{
     cluster_verdicts::OwnShare,
@@ -243,8 +243,6 @@ impl Monitor {
             .board::<heartprobe_cluster::page_urls::PageUrls>();
         pages.set_own(&locale.url);
         let cluster = self.cluster.as_ref().map(|(view, _)| view.clone());
-        let unwatched = Unwatched::new(&self.live, self.metrics.clone(), cluster.as_ref());
-        self.live.extensions.add(Arc::new(unwatched));
         let started = incidents::start(
             self.live.clone(),
             self.metrics.clone(),

@@ -58,7 +58,6 @@ impl SavedState {
     pub fn restore(&mut self, monitor: &Monitor, fleet: &Fleet) {
         let live = &monitor.live;
         self.history.restore(live);
-        crate::unwatched::SilentBefore::restore(live, &self.history.unwell);
         // Fails only if the publisher has stopped, which `Monitor::has_ended` reports.
         let _ = monitor
             .reports

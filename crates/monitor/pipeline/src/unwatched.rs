@@ -5,34 +5,28 @@ mod hosts;
 mod monitor;
 mod waves;
 
-use std::{
-    collections::HashSet,
-    sync::{Arc, Mutex, PoisonError, Weak},
-    time::Duration,
-};
+use std::{cell::RefCell, collections::HashSet, sync::Arc, time::Duration};
 
 use heartprobe_cluster::faults::UNWATCHED_AFTER;
 use heartprobe_fleet::TargetId;
 use heartprobe_incidents::{Finding, FleetView, IncidentKind, Role, Severity};
-use heartprobe_live::{extension::Extension, snapshot::Live};
+use heartprobe_live::snapshot::Live;
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::cluster::ClusterReader as _;
+use probe_common::index::TargetIndex;
 
 use self::hosts::UnwatchedHosts;
-pub(crate) use self::{answered::SilentBefore, hosts::VanishedBoard};
+pub(crate) use self::hosts::VanishedBoard;
 use crate::cluster::ClusterView;
 
-/// The source of the findings. Only the thread of incidents calls it.
-#[derive(Debug)]
+/// The source of the findings.
 pub struct Unwatched {
-    /// Weak, because the live state owns its extensions.
-    live: Weak<Live>,
-    cluster: Weak<ClusterView>,
+    cluster: Option<Arc<ClusterView>>,
     metrics: Arc<MonitorMetrics>,
-    memory: Mutex<Memory>,
+    memory: RefCell<Memory>,
 }
 
 #[derive(Debug, Default)]
@@ -44,46 +38,42 @@ struct Memory {
 }
 
 impl Unwatched {
-    pub fn new(
-        live: &Arc<Live>,
-        metrics: Arc<MonitorMetrics>,
-        cluster: Option<&Arc<ClusterView>>,
-    ) -> Self {
+    pub fn new(metrics: Arc<MonitorMetrics>, cluster: Option<Arc<ClusterView>>) -> Self {
         Self {
-            live: Arc::downgrade(live),
-            cluster: cluster.map(Arc::downgrade).unwrap_or_default(),
+            cluster,
             metrics,
-            memory: Mutex::default(),
+            memory: RefCell::default(),
         }
     }
-}
 
-impl Extension for Unwatched {
-    fn findings(&self, view: &dyn FleetView, time: u64) -> Vec<Finding> {
-        let Some(live) = self.live.upgrade() else {
-            return Vec::new();
-        };
+    /// Returns the findings at `time`, ms since the Unix epoch.
+    pub fn findings(
+        &self,
+        live: &Live,
+        view: &dyn FleetView,
+        has_answered: &dyn Fn(TargetIndex) -> bool,
+        time: u64,
+    ) -> Vec<Finding> {
         let now = clock::monotonic();
-        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        let cluster = self.cluster.upgrade();
+        let mut memory = self.memory.borrow_mut();
+        let cluster = self.cluster.as_ref();
         if let Some(cluster) = cluster.filter(|cluster| cluster.role() == Role::Unable) {
             let lasted = Duration::from_nanos(now.since(*memory.quorum_lost.get_or_insert(now)));
-            return Vec::from_iter(
-                (lasted >= UNWATCHED_AFTER).then(|| lost_quorum(&cluster, time)),
-            );
+            return Vec::from_iter((lasted >= UNWATCHED_AFTER).then(|| lost_quorum(cluster, time)));
         }
         memory.quorum_lost = None;
-        let mut findings = monitor::findings(&live, &self.metrics, now, time);
+        let mut findings = monitor::findings(live, &self.metrics, now, time);
         findings.extend(memory.hosts.findings(
-            &live,
+            live,
             view,
+            has_answered,
             !self.metrics.fitness.is_fit(),
             now,
             time,
         ));
         let ids = findings.iter().map(|finding| finding.id.clone());
         memory.found_again.extend(ids);
-        keep_restored(&live, &memory.found_again, &mut findings);
+        keep_restored(live, &memory.found_again, &mut findings);
         findings
     }
 }

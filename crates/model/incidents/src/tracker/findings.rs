@@ -10,6 +10,7 @@ use probe_common::siphash::identity;
 
 use super::{
     Changes, Clock, Step,
+    hosts::Hosts,
     ledger::Ledger,
     open::{OpenIncident, Status, Subject},
 };
@@ -50,8 +51,8 @@ impl Findings {
         !self.waiting.is_empty()
     }
 
-    pub fn step(&mut self, step: &Step<'_>, ledger: &mut Ledger) {
-        let failing = step.view.findings();
+    pub fn step(&mut self, step: &Step<'_>, ledger: &mut Ledger, hosts: &Hosts) {
+        let failing = step.view.findings(&|host| hosts.has_answered(host));
         if self.is_idle && failing.is_empty() {
             return;
         }
@@ -93,9 +94,9 @@ impl Findings {
 }
 
 /// Opens the only incident of a monitor that cannot judge: the loss of its quorum.
-pub(super) fn open_unwatched(step: &Step<'_>, ledger: &mut Ledger) -> Changes {
+pub(super) fn open_unwatched(step: &Step<'_>, ledger: &mut Ledger, hosts: &Hosts) -> Changes {
     let scope = IncidentScope::Unwatched(Finding::QUORUM.to_owned());
-    let mut lost = step.view.findings();
+    let mut lost = step.view.findings(&|host| hosts.has_answered(host));
     lost.retain(|finding| finding.kind == IncidentKind::Unwatched && finding.id == Finding::QUORUM);
     let is_open = ledger
         .open

@@ -160,10 +160,7 @@ impl Hosts {
             if let Some((own, _)) = self.waiting.hosts.get_mut(&host).zip(claim) {
                 own.need = Need::StillDown;
             }
-            let history = trouble.map(|own| own.history);
-            let history = history
-                .or(self.inventory.unjudged(host))
-                .unwrap_or_default();
+            let history = self.history(host);
             let is_unsure =
                 history.is_new() || trouble.is_some_and(|own| own.failed.is_some() || own.is_out());
             let standing = match (claim, self.waiting.get(host)) {

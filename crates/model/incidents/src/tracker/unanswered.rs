@@ -1,5 +1,5 @@
-//! Applies rule 3 to unwatched hosts that are not known to have answered. A new name, a kill or a
-//! lost disk can erase that knowledge, and must not turn the loss of a site into a ticket.
+//! Applies rule 3 to unwatched hosts that are not known to have answered. A lost disk, or a new
+//! name during a restart, erases that knowledge and must not turn a lost site into a ticket.
 
 use std::{collections::HashSet, time::Duration};
 

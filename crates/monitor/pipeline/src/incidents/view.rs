@@ -18,6 +18,7 @@ use super::{
     changes::ChangeFinder,
     gray::{self, GrayFailures},
 };
+use crate::unwatched::Unwatched;
 
 /// Added to the detection time before a host that stays `critical` counts as kept alive by other evidence.
 const SLACK: Duration = Duration::from_secs(3);
@@ -33,6 +34,7 @@ pub struct LiveView<'a> {
     overview: Overview<'a>,
     live: &'a Live,
     gray: &'a GrayFailures,
+    unwatched: &'a Unwatched,
     flapping: HashSet<TargetIndex>,
     disputed: HashSet<TargetIndex>,
     /// See [`FleetView::changed`].
@@ -57,6 +59,7 @@ impl<'a> LiveView<'a> {
         overview: Overview<'a>,
         live: &'a Live,
         gray: &'a GrayFailures,
+        unwatched: &'a Unwatched,
         time: u64,
         uptime: Duration,
     ) -> Self {
@@ -67,6 +70,7 @@ impl<'a> LiveView<'a> {
             overview,
             live,
             gray,
+            unwatched,
             time,
             uptime,
         }
@@ -200,11 +204,17 @@ impl FleetView for LiveView<'_> {
         self.live.incidents.domains(&self.overview.fleet)
     }
 
-    fn findings(&self) -> Vec<Finding> {
+    fn findings(&self, has_answered: &dyn Fn(TargetIndex) -> bool) -> Vec<Finding> {
+        // A host can answer and become unknown between two steps.
+        let has_answered = |host| has_answered(host) || self.has_ever_answered(host);
+        let unwatched = self
+            .unwatched
+            .findings(self.live, self, &has_answered, self.time);
         let extensions = self.live.extensions.all();
         extensions
             .iter()
             .flat_map(|extension| extension.findings(self, self.time))
+            .chain(unwatched)
             .collect()
     }
 

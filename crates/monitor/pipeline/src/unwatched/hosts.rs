@@ -57,6 +57,7 @@ impl UnwatchedHosts {
         &mut self,
         live: &Live,
         view: &dyn FleetView,
+        has_answered: &dyn Fn(TargetIndex) -> bool,
         is_unfit: bool,
         now: Moment,
         time: u64,
@@ -71,7 +72,7 @@ impl UnwatchedHosts {
             };
             return self.last.iter().map(unchanged).collect();
         }
-        self.answered.update(live, &overview);
+        self.answered.update(&overview);
         self.follow_names(live, &overview.fleet, now);
         let (incidents, mut findings) = (open_incidents(live, now), Vec::new());
         let found = self.find(&overview, view, is_unfit);
@@ -80,7 +81,7 @@ impl UnwatchedHosts {
             .iter()
             .filter(|(cause, _)| *cause != STALE_ADDRESS)
             .flat_map(|(_, hosts)| hosts.iter().copied())
-            .filter(|&(host, _)| !self.answered.ever(&overview, host));
+            .filter(|&(host, _)| !has_answered(host));
         self.emergencies.update(
             &overview.fleet,
             &live.incidents.settings.load().topology,
@@ -89,7 +90,7 @@ impl UnwatchedHosts {
             now,
         );
         for (cause, hosts) in found {
-            let mut hosts = self.unannounced(live, &overview, &hosts);
+            let mut hosts = self.unannounced(live, &overview, &hosts, has_answered);
             let (mut waves, mut opened) = (Vec::new(), HashMap::new());
             let mut before = self.opened.remove(cause).unwrap_or_default();
             for (id, incident) in incidents
@@ -209,15 +210,15 @@ impl UnwatchedHosts {
         live: &Live,
         overview: &Overview<'_>,
         hosts: &[(TargetIndex, Moment)],
+        has_answered: &dyn Fn(TargetIndex) -> bool,
     ) -> Vec<UnwatchedHost> {
         let (fleet, settings) = (&overview.fleet, live.incidents.settings.load());
         let hosts = hosts.iter().map(|&(index, since)| {
-            let usual =
-                if self.answered.ever(overview, index) || self.emergencies.contains(fleet, index) {
-                    Severity::Critical
-                } else {
-                    Severity::Warning
-                };
+            let usual = if has_answered(index) || self.emergencies.contains(fleet, index) {
+                Severity::Critical
+            } else {
+                Severity::Warning
+            };
             // Not watching a host is never more urgent than its death.
             let severity = settings
                 .severity(fleet, index, IncidentKind::Down, usual)

@@ -86,6 +86,18 @@ impl Hosts {
         hosts
     }
 
+    pub(super) fn history(&self, host: TargetIndex) -> History {
+        let history = self.troubles.get(host).map(|own| own.history);
+        history
+            .or_else(|| self.inventory.unjudged(host))
+            .unwrap_or_default()
+    }
+
+    /// Returns whether a host has answered, also under another name or in an earlier run.
+    pub fn has_answered(&self, host: TargetIndex) -> bool {
+        self.history(host).past == Past::Answered
+    }
+
     pub fn save(&self, now: (Clock, u64)) -> SavedHosts {
         let troubled = self.troubles.iter().filter(|(_, own)| {
             matches!(
@@ -93,8 +105,7 @@ impl Hosts {
                 HostCondition::Symptom(_) | HostCondition::Silent
             ) || own.history != History::default()
         });
-        let new = self.inventory.unjudged.iter();
-        let new = new.filter(|new| new.1 != Past::Unknown).take(MAX_DEPARTED);
+        let new = self.inventory.unjudged.iter().take(MAX_DEPARTED);
         let hosts = troubled.map(|(host, _)| host).chain(new.map(|new| new.0));
         let mut departed = self.inventory.departed.clone();
         departed.0.extend(self.departures(hosts, None, now));
@@ -113,10 +124,7 @@ impl Hosts {
         let (fleet, census, mut room) = (&*self.fleet, &self.contract.census, MAX_REMOVED);
         let departure = move |host| {
             let target = fleet.target(host)?;
-            let history = self.troubles.get(host).map(|own| own.history);
-            let history = history
-                .or(self.inventory.unjudged(host))
-                .unwrap_or_default();
+            let history = self.history(host);
             // Discovery may drop a host before its verdict, so a silent one counts too.
             let is_unannounced = match census.standing(host) {
                 Standing::Gathering | Standing::Unannounced => true,
@@ -156,15 +164,14 @@ impl Hosts {
         let changed = new
             .changes_since(&old)
             .filter(|_| self.settings == *step.settings);
-        let gone = self.departures(
-            missing(&old, new, new.changed_targets(&old)),
-            Some(clock),
-            (clock, step.time),
-        );
+        let gone: Vec<_> = missing(&old, new, new.changed_targets(&old)).collect();
+        let has_debts = gone.iter().any(|&host| {
+            self.history(host).downtime.since().is_some()
+                || *self.troubles.condition(host) == HostCondition::Unknown
+                || self.inventory.unjudged(host).is_some()
+        });
+        let gone = self.departures(gone.into_iter(), Some(clock), (clock, step.time));
         let gone: Vec<_> = gone.collect();
-        let has_debts = gone
-            .iter()
-            .any(|(_, own)| own.history.downtime.since().is_some());
         self.inventory.departed.expire(clock);
         self.inventory.departed.0.extend(gone);
         (self.fleet, self.settings) = (new.clone(), step.settings.clone());
