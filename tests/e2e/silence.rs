@@ -224,6 +224,43 @@ fn blind_spots_are_incidents_and_stop_no_other_page() {
 }
 
 #[test]
+fn unreachable_host_pages_despite_a_kill_and_changes_of_the_inventory() {
+    const DEAD: &str = "198.19.0.9";
+    require_root!();
+    let net = Net::new();
+    let _hosts = [HOST, ALIVE].map(|host| Host::start(&net.fleet, host));
+    let pager = Pager::start(&[&net.monitor]);
+    let config = |group: &str, target: &str| {
+        format!(
+            "{PAGER}defaults: {{interval: 1s, timeout: 900ms, late_after: 900ms}}\ngroups:\n\
+             - {{name: {group}, targets: [{ALIVE}, {DEAD}, {target}]}}\n"
+        )
+    };
+    let daemon = Daemon::run(&net.monitor, &config("web", HOST));
+    pager.until(&["start critical", DEAD]);
+    net.monitor.ip(&format!("route add unreachable {HOST}"));
+    daemon.until_state(HOST, State::Unknown);
+    let daemon = daemon.restart_by(heartprobe(), Signal::KILL);
+    daemon.until_state(HOST, State::Unknown);
+    daemon.reload(&config("www", HOST));
+    pager.until(&["start critical unwatched=unreachable", HOST]);
+
+    let incident = unreachable(&daemon);
+    for (group, target) in [("shop", HOST), ("shop", ""), ("web", HOST)] {
+        daemon.reload(&config(group, target));
+        let has_changed = || unreachable(&daemon) != incident;
+        assert!(
+            !eventually(Duration::from_secs(3), has_changed),
+            "{}",
+            daemon.log()
+        );
+    }
+    net.monitor.ip(&format!("route del unreachable {HOST}"));
+    pager.until(&["end critical unwatched=unreachable"]);
+    assert_eq!(pager.with("unwatched=").len(), 2, "{:#?}", pager.with(""));
+}
+
+#[test]
 fn monitor_is_fit_and_pages_after_a_failover() {
     require_root!();
     let net = Net::new();

@@ -3,6 +3,7 @@
 mod answered;
 mod hosts;
 mod monitor;
+mod unknown;
 mod waves;
 
 use std::{cell::RefCell, collections::HashSet, sync::Arc, time::Duration};

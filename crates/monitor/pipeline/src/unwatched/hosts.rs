@@ -21,6 +21,7 @@ use tokio::sync::watch;
 
 use super::{
     answered::Answered,
+    unknown::UnknownHosts,
     waves::{self, UnwatchedHost, Wave},
 };
 
@@ -38,8 +39,7 @@ pub struct VanishedBoard(pub watch::Sender<Arc<VanishedNames>>);
 pub struct UnwatchedHosts {
     answered: Answered,
     emergencies: UnansweredEmergencies,
-    /// The hosts without a verdict at the last step, by their keys, and since when.
-    unknown: HashMap<u64, Moment>,
+    unknown: UnknownHosts,
     /// The targets of vanished names, and the inputs from which they were found.
     stale: Vec<(TargetIndex, Moment)>,
     stale_inputs: (Arc<Fleet>, Arc<VanishedNames>),
@@ -65,14 +65,10 @@ impl UnwatchedHosts {
         let overview = live.overview();
         if !Arc::ptr_eq(&overview.fleet, view.fleet()) {
             // The fleet has changed during this step, so indexes mean different hosts.
-            let unchanged = |last: &Finding| Finding {
-                targets: Vec::new(),
-                is_explained: true,
-                ..last.clone()
-            };
-            return self.last.iter().map(unchanged).collect();
+            return self.last.iter().map(kept_open).collect();
         }
         self.answered.update(&overview);
+        self.unknown.begin(&overview.fleet, now);
         self.follow_names(live, &overview.fleet, now);
         let (incidents, mut findings) = (open_incidents(live, now), Vec::new());
         let found = self.find(&overview, view, is_unfit);
@@ -121,15 +117,20 @@ impl UnwatchedHosts {
             if !before.is_empty() {
                 *quiet_until = now + UNWATCHED_AFTER;
             }
-            let waiting = waves::assign(&mut waves, hosts);
+            let mut waiting = waves::assign(&mut waves, hosts);
+            // A `down` incident may have the host, and shows its new key only after this step.
+            waiting.retain(|host| !self.unknown.has_just_returned(host.index));
             if now >= *quiet_until {
                 waves::open_due(cause, &mut waves, &waiting, now);
             }
-            findings.extend(
-                waves
-                    .iter()
-                    .filter_map(|wave| finding(&overview, cause, wave, now, time)),
-            );
+            for wave in &waves {
+                if wave.hosts.is_empty() && self.unknown.may_return(cause, wave.opened) {
+                    let last = self.last.iter().find(|last| last.id == wave.id);
+                    findings.extend(last.map(kept_open));
+                } else {
+                    findings.extend(finding(&overview, cause, wave, now, time));
+                }
+            }
         }
         self.last.clone_from(&findings);
         findings
@@ -161,26 +162,25 @@ impl UnwatchedHosts {
     ) -> [(&'static str, Vec<(TargetIndex, Moment)>); 3] {
         let fleet = &overview.fleet;
         let (mut unreachable, mut unresolved) = (Vec::new(), Vec::new());
-        let before = std::mem::take(&mut self.unknown);
         for host in overview.other_than_up() {
             let verdict = overview.verdict(host);
             let is_unknown = verdict.state() == State::Unknown;
             // While a monitor of the cluster restarts, unknown hosts are pending. They have not recovered.
-            if (is_unknown || verdict.state() == State::Pending && !before.is_empty())
+            if (is_unknown || verdict.state() == State::Pending && !self.unknown.is_empty())
                 // The condition excludes maintenance, dead parents and mass failures.
                 && view.condition(host) == HostCondition::Unknown
                 && let Some(target) = fleet.target(host)
-                && let key = fleet.key_of(target)
-                && let Some(since) = before.get(&key).copied().or(is_unknown.then_some(verdict.since()))
             {
-                self.unknown.insert(key, since);
                 let lacks_address = target.address.is_none() && fleet.class_of(target).pinged;
-                let hosts = if lacks_address {
-                    &mut unresolved
+                let (cause, hosts) = if lacks_address {
+                    (UNRESOLVED, &mut unresolved)
                 } else {
-                    &mut unreachable
+                    (UNREACHABLE, &mut unreachable)
                 };
-                hosts.push((host, since));
+                let since = self
+                    .unknown
+                    .note(host, cause, is_unknown.then_some(verdict.since()));
+                hosts.extend(since.map(|since| (host, since)));
             }
         }
         let looks_well = |host| {
@@ -280,6 +280,15 @@ impl UnwatchedHosts {
                 && (named.contains(&host.index) || !names_all && has_labels(host.index))
         };
         hosts.extract_if(.., is_member).collect()
+    }
+}
+
+/// Returns a finding that keeps the incident of the `last` one open, and opens none.
+fn kept_open(last: &Finding) -> Finding {
+    Finding {
+        targets: Vec::new(),
+        is_explained: true,
+        ..last.clone()
     }
 }
 
