@@ -8,7 +8,8 @@ use std::{
 };
 
 use heartprobe_feature::worker::Worker;
-use heartprobe_live::snapshot::Live;
+use heartprobe_fleet::Fleet;
+use heartprobe_live::{maintenance::TargetsInMaintenance, overview::Overview, snapshot::Live};
 use heartprobe_os::{clock, supervisor, threads};
 use heartprobe_time::Moment;
 
@@ -33,6 +34,11 @@ pub fn start(live: Arc<Live>) -> io::Result<Worker> {
 struct KnownDead {
     /// When this monitor first saw each window, by its id.
     seen: HashMap<String, Moment>,
+    /// The name and the window of each removed host, by its key. In another group the host has
+    /// another key, and its old one would hide an outage after it moves back.
+    removed: HashMap<u64, (String, String)>,
+    /// What the last check saw.
+    last: (Arc<Fleet>, Arc<TargetsInMaintenance>),
 }
 
 impl KnownDead {
@@ -48,11 +54,16 @@ impl KnownDead {
         });
         self.seen = ids.collect();
         if self.seen.is_empty() {
+*self = Self::default();
             return;
         }
         let overview = live.overview();
         let fleet = &overview.fleet;
+        let moved = self.take_moved_and_up(&overview);
         let mut up = HashMap::<&str, HashSet<u64>>::new();
+        for (key, window) in &moved {
+            up.entry(window).or_default().insert(*key);
+        }
         for (index, window) in overview.known_dead() {
             let Some(target) = fleet.target(index).filter(|_| overview.is_wholly_up(index)) else {
                 continue;
@@ -75,6 +86,24 @@ impl KnownDead {
             // So that the publisher does not have to search for the remaining hosts.
             live.maintenance.targets(fleet);
         }
+    }
+
+    /// Returns the key and the window of each host that has left its group, and is up in another.
+    fn take_moved_and_up(&mut self, overview: &Overview<'_>) -> Vec<(u64, String)> {
+        let fleet = &overview.fleet;
+        let present = (fleet.clone(), overview.maintenance.clone());
+        let (old, maintenance) = std::mem::replace(&mut self.last, present);
+        if !Arc::ptr_eq(&old, fleet) {
+            self.removed.extend(maintenance.iter().filter_map(|(&host, window)| {
+                let target = old.target(host)?;
+                Some((old.key_of(target), (target.label().to_string(), window.id.clone())))
+            }));
+            self.removed.retain(|&key, (_, window)| self.seen.contains_key(window) && fleet.find_key(key).is_none());
+        }
+        let moved = self.removed.extract_if(|_, (name, _)| {
+            fleet.named(name).iter().any(|&host| overview.is_wholly_up(host))
+        });
+        moved.map(|(key, (_, window))| (key, window)).collect()
     }
 }
 
@@ -140,6 +169,21 @@ mod tests {
         let beats = Verdict::new(State::Up, &Cause::Beats, now);
         live.published.service_verdicts.set(ServiceIndex(2), beats);
         assert_eq!(after(4, State::Up), [0, 1]);
+    }
+
+    #[test]
+    fn host_that_is_up_in_another_group_leaves_its_list() {
+        let ((live, now), mut known_dead) = (all_known_dead(), KnownDead::default());
+        known_dead.release(&live, now);
+        let fleet = live.whole_fleet();
+        let mut moved = (*fleet).clone();
+        for group in &mut moved.groups {
+            group.name = format!("repair-{}", group.name).into();
+        }
+        live.fleet.store(moved.into());
+        known_dead.release(&live, now);
+        live.fleet.store(fleet);
+        assert_eq!(listed(&live), [3, 4]);
     }
 
     #[test]
