@@ -54,7 +54,7 @@ impl KnownDead {
         });
         self.seen = ids.collect();
         if self.seen.is_empty() {
-*self = Self::default();
+            *self = Self::default();
             return;
         }
         let overview = live.overview();
@@ -94,14 +94,23 @@ impl KnownDead {
         let present = (fleet.clone(), overview.maintenance.clone());
         let (old, maintenance) = std::mem::replace(&mut self.last, present);
         if !Arc::ptr_eq(&old, fleet) {
-            self.removed.extend(maintenance.iter().filter_map(|(&host, window)| {
-                let target = old.target(host)?;
-                Some((old.key_of(target), (target.label().to_string(), window.id.clone())))
-            }));
-            self.removed.retain(|&key, (_, window)| self.seen.contains_key(window) && fleet.find_key(key).is_none());
+            self.removed
+                .extend(maintenance.iter().filter_map(|(&host, window)| {
+                    let target = old.target(host)?;
+                    Some((
+                        old.key_of(target),
+                        (target.label().to_string(), window.id.clone()),
+                    ))
+                }));
+            self.removed.retain(|&key, (_, window)| {
+                self.seen.contains_key(window) && fleet.find_key(key).is_none()
+            });
         }
         let moved = self.removed.extract_if(|_, (name, _)| {
-            fleet.named(name).iter().any(|&host| overview.is_wholly_up(host))
+            fleet
+                .named(name)
+                .iter()
+                .any(|&host| overview.is_wholly_up(host))
         });
         moved.map(|(key, (_, window))| (key, window)).collect()
     }
