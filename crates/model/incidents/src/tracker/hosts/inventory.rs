@@ -105,8 +105,13 @@ impl Hosts {
                 HostCondition::Symptom(_) | HostCondition::Silent
             ) || own.history != History::default()
         });
-        let new = self.inventory.unjudged.iter().take(MAX_DEPARTED);
-        let hosts = troubled.map(|(host, _)| host).chain(new.map(|new| new.0));
+        let unknown = self.troubles.iter();
+        let unknown = unknown
+            .filter_map(|(host, own)| (own.condition == HostCondition::Unknown).then_some(host));
+        let new = self.inventory.unjudged.iter().map(|new| new.0);
+        let hosts = troubled
+            .map(|(host, _)| host)
+            .chain(new.chain(unknown).take(MAX_DEPARTED));
         let mut departed = self.inventory.departed.clone();
         departed.0.extend(self.departures(hosts, None, now));
         SavedHosts {
@@ -244,6 +249,7 @@ impl Hosts {
             );
             super::sort(&mut candidates);
         }
+        let listed_before = candidates.len();
         candidates.extend(&added);
         let returned = inventory.departed.recognise(fleet, &candidates, clock);
         let known: HashSet<_> = returned.iter().map(|&(_, host, _)| host).collect();
@@ -253,7 +259,12 @@ impl Hosts {
             Some(Origin::Configured) => clock,
             _ => clock + Duration::from_millis(BOOT_TIME),
         };
-        for &(_, host, ref own) in &returned {
+        for &(key, host, ref own) in &returned {
+            // This may be a second target for the same machine, and the first one may return.
+            if super::has(&candidates[..listed_before], host) {
+                let former = inventory.departed.0.entry(key).or_default();
+                (former.left, former.history.past) = (Some(clock), own.history.past);
+            }
             let kept = fleet
                 .target(host)
                 .filter(|target| own.continues(target, clock));
