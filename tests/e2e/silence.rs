@@ -246,15 +246,19 @@ fn unreachable_host_pages_despite_a_kill_and_changes_of_the_inventory() {
     pager.until(&["start critical unwatched=unreachable", HOST]);
 
     let incident = unreachable(&daemon);
-    for (group, target) in [("shop", HOST), ("shop", ""), ("web", HOST)] {
-        daemon.reload(&config(group, target));
-        let has_changed = || unreachable(&daemon) != incident;
-        assert!(
-            !eventually(Duration::from_secs(3), has_changed),
-            "{}",
-            daemon.log()
-        );
-    }
+    assert_eq!(incident.len(), 1);
+    let change_inventory = |daemon: &Daemon<'_>| {
+        for (group, target) in [("shop", HOST), ("shop", ""), ("web", HOST)] {
+            daemon.reload(&config(group, target));
+            let has_changed =
+                eventually(Duration::from_secs(3), || unreachable(daemon) != incident);
+            assert!(!has_changed, "{}", daemon.log());
+        }
+    };
+    change_inventory(&daemon);
+    let daemon = daemon.restart_by(heartprobe(), Signal::TERM);
+    daemon.until_state(HOST, State::Unknown);
+    change_inventory(&daemon);
     net.monitor.ip(&format!("route del unreachable {HOST}"));
     pager.until(&["end critical unwatched=unreachable"]);
     assert_eq!(pager.with("unwatched=").len(), 2, "{:#?}", pager.with(""));

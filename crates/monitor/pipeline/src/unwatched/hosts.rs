@@ -109,6 +109,9 @@ impl UnwatchedHosts {
                 };
                 if now.since(at) > nanos(live.observed.probers.age()) {
                     wave.hosts = self.take_inherited(&overview.fleet, incident, &mut hosts);
+                    for host in &wave.hosts {
+                        self.unknown.backdate(host.index, at);
+                    }
                 }
                 waves.push(wave);
             }
@@ -264,11 +267,13 @@ impl UnwatchedHosts {
         incident: &KnownIncident,
         hosts: &mut Vec<UnwatchedHost>,
     ) -> Vec<UnwatchedHost> {
-        let named: HashSet<_> = incident
-            .members
-            .iter()
-            .filter_map(|id| fleet.find(id))
-            .collect();
+        // A host may have another group by now.
+        let find = |id: &TargetId| {
+            fleet
+                .find(id)
+                .map_or_else(|| fleet.named(&id.target), |host| vec![host])
+        };
+        let named: HashSet<_> = incident.members.iter().flat_map(find).collect();
         let names_all = incident.members.len() >= incident.headline.total as usize;
         let has_labels = |host| {
             let mut labels = incident.headline.labels.iter();

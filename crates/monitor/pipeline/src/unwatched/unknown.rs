@@ -21,7 +21,7 @@ pub struct UnknownHosts {
     previous: HashMap<u64, Gap>,
     current: HashMap<u64, Gap>,
     /// The hosts that left the fleet in the last minute, by their endpoints, and when they left.
-    removed: HashMap<String, (Gap, Moment)>,
+    removed: HashMap<String, Vec<(Gap, Moment)>>,
     /// The hosts that continue a removed one since this step, in ascending order.
     returned: Vec<TargetIndex>,
 }
@@ -31,8 +31,10 @@ impl UnknownHosts {
     pub fn begin(&mut self, fleet: &Arc<Fleet>, now: Moment) {
         self.previous = std::mem::take(&mut self.current);
         self.returned.clear();
-        self.removed
-            .retain(|_, (_, left)| now < *left + UNWATCHED_AFTER);
+        self.removed.retain(|_, hosts| {
+            hosts.retain(|&(_, left)| now < left + UNWATCHED_AFTER);
+            !hosts.is_empty()
+        });
         let old = std::mem::replace(&mut self.fleet, fleet.clone());
         if Arc::ptr_eq(&old, fleet) {
             return;
@@ -41,7 +43,10 @@ impl UnknownHosts {
             if fleet.find_key(key).is_none()
                 && let Some(target) = old.find_key(key).and_then(|host| old.target(host))
             {
-                self.removed.insert(target.endpoint(), (gap, now));
+                self.removed
+                    .entry(target.endpoint())
+                    .or_default()
+                    .push((gap, now));
             }
         }
     }
@@ -61,12 +66,16 @@ impl UnknownHosts {
     ) -> Option<Moment> {
         let target = self.fleet.target(host)?;
         let key = self.fleet.key_of(target);
-        let mut since = self.previous.get(&key).map(|gap| gap.since).or(unknown);
+        let previous = self.previous.get(&key).map(|gap| gap.since);
+        let mut since = previous.or(unknown);
         if !self.removed.is_empty()
-            && let Some((gap, _)) = self.removed.remove(&target.endpoint())
+            && let Some(removed) = self.removed.get_mut(&target.endpoint())
+            && !removed.is_empty()
         {
-            since = since.into_iter().chain([gap.since]).min();
-            self.returned.push(host);
+            since = removed.iter().map(|(gap, _)| gap.since).chain(since).min();
+            self.returned.extend((since != previous).then_some(host));
+            // A known host may be a second target for the machine, and the first one may return.
+            removed.pop_if(|_| previous.is_none());
         }
         self.current.insert(
             key,
@@ -78,13 +87,22 @@ impl UnknownHosts {
         since
     }
 
+    /// Notes that a host was already unwatched when an incident of an earlier run `opened`.
+    pub fn backdate(&mut self, host: TargetIndex, opened: Moment) {
+        if let Some(target) = self.fleet.target(host)
+            && let Some(gap) = self.current.get_mut(&self.fleet.key_of(target))
+        {
+            gap.since = gap.since.min(opened);
+        }
+    }
+
     pub fn has_just_returned(&self, host: TargetIndex) -> bool {
         self.returned.binary_search(&host).is_ok()
     }
 
     /// Returns whether a removed host may return to an incident with this cause and beginning.
     pub fn may_return(&self, cause: &str, opened: Moment) -> bool {
-        let mut removed = self.removed.values();
+        let mut removed = self.removed.values().flatten();
         removed.any(|(gap, _)| gap.cause == cause && gap.since <= opened)
     }
 }
