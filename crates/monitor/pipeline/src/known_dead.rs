@@ -9,7 +9,11 @@ use std::{
 
 use heartprobe_feature::worker::Worker;
 use heartprobe_fleet::Fleet;
-use heartprobe_live::{maintenance::TargetsInMaintenance, overview::Overview, snapshot::Live};
+use heartprobe_live::{
+    maintenance::{MaintenanceWindow, TargetsInMaintenance},
+    overview::Overview,
+    snapshot::Live,
+};
 use heartprobe_os::{clock, supervisor, threads};
 use heartprobe_time::Moment;
 
@@ -36,7 +40,7 @@ struct KnownDead {
     seen: HashMap<String, Moment>,
     /// The name and the window of each removed host, by its key. In another group the host has
     /// another key, and its old one would hide an outage after it moves back.
-    removed: HashMap<u64, (String, String)>,
+    removed: HashMap<u64, (String, Arc<MaintenanceWindow>)>,
     /// What the last check saw.
     last: (Arc<Fleet>, Arc<TargetsInMaintenance>),
 }
@@ -99,20 +103,23 @@ impl KnownDead {
                     let target = old.target(host)?;
                     Some((
                         old.key_of(target),
-                        (target.label().to_string(), window.id.clone()),
+                        (target.label().to_string(), window.clone()),
                     ))
                 }));
             self.removed.retain(|&key, (_, window)| {
-                self.seen.contains_key(window) && fleet.find_key(key).is_none()
+                self.seen.contains_key(&window.id) && fleet.find_key(key).is_none()
             });
         }
-        let moved = self.removed.extract_if(|_, (name, _)| {
-            fleet
-                .named(name)
-                .iter()
-                .any(|&host| overview.is_wholly_up(host))
+        // Another probe of the same host may have been up all along.
+        let moved = self.removed.extract_if(|_, (name, window)| {
+            fleet.named(name).into_iter().any(|host| {
+                overview.is_wholly_up(host)
+                    && overview.time(overview.verdict(host).since()) > window.since
+            })
         });
-        moved.map(|(key, (_, window))| (key, window)).collect()
+        moved
+            .map(|(key, (_, window))| (key, window.id.clone()))
+            .collect()
     }
 }
 
@@ -181,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn host_that_is_up_in_another_group_leaves_its_list() {
+    fn host_that_recovers_in_another_group_leaves_its_list() {
         let ((live, now), mut known_dead) = (all_known_dead(), KnownDead::default());
         known_dead.release(&live, now);
         let fleet = live.whole_fleet();
@@ -190,9 +197,11 @@ mod tests {
             group.name = format!("repair-{}", group.name).into();
         }
         live.fleet.store(moved.into());
+        let up = Verdict::new(State::Up, &Cause::Answers, now);
+        live.published.verdicts.set(TargetIndex(3), up);
         known_dead.release(&live, now);
         live.fleet.store(fleet);
-        assert_eq!(listed(&live), [3, 4]);
+        assert_eq!(listed(&live), [0, 1, 4]);
     }
 
     #[test]
