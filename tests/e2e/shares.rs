@@ -181,8 +181,14 @@ fn every_monitor_knows_the_whole_fleet() {
         let (_, list) = ask(&["targets", "--group", "dead", "--csv"]);
         let dead = list.lines().filter(|line| line.contains(",dead,"));
         assert_eq!(dead.count() as u64, DEAD.1, "{list}");
-        let (_, all) = ask(&["targets", "--limit", "1000", "--output", "json"]);
-        assert!(all.contains(r#""elsewhere":true"#), "{all}");
+        // While another monitor is behind schedule, this one observes all targets.
+        let all = || ask(&["targets", "--limit", "1000", "--output", "json"]).1;
+        let lists_others = || all().contains(r#""elsewhere":true"#).then_some(());
+        assert!(
+            poll(Duration::from_mins(1), lists_others).is_some(),
+            "{}",
+            all()
+        );
         let (_, events) = ask(&["events", "--state", "dead", "--csv"]);
         let is_listed = |host| events.contains(&format!(",198.18.64.{host},"));
         assert!((1..=DEAD.1).all(is_listed), "{events}");
