@@ -160,16 +160,14 @@ impl Events {
         });
         counts
             .filter(|&(from, to, _)| is_counted(from, to))
-            .map(|(.., count)| count.load(Ordering::Relaxed))
+            .map(|(.., count)| count.load(Ordering::Acquire))
             .sum()
     }
 
     /// Publishes an event, and numbers it. The new verdict must already be stored. Only for the publisher.
     pub fn publish(&self, event: Event) {
         let index = |state: Option<State>| state.map_or(State::ALL.len(), |state| state as usize);
-        if !event.is_flapping {
-            self.counts[index(event.from)][index(event.to)].fetch_add(1, Ordering::Relaxed);
-        }
+        let count = (!event.is_flapping).then(|| &self.counts[index(event.from)][index(event.to)]);
         let sequence = self.last.load(Ordering::Relaxed) + 1;
         self.last.store(sequence, Ordering::Release);
         let event = Arc::new(Event { sequence, ..event });
@@ -179,6 +177,10 @@ impl Events {
         }
         // There may be no reader.
         let _ = self.stream.send(event);
+        // Counted last, because a reader takes a counted event that it cannot receive for missed.
+        if let Some(count) = count {
+            count.fetch_add(1, Ordering::Release);
+        }
     }
 
     fn keep(&self, event: Arc<Event>) {

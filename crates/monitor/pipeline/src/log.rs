@@ -102,11 +102,22 @@ fn log_change(event: &Event) {
 #[cfg(test)]
 mod tests {
     use heartprobe_fleet::TargetId;
+    use heartprobe_live::events::EventSink;
     use heartprobe_rows::table::Table;
     use heartprobe_time::Moment;
     use heartprobe_verdicts::cause::Cause;
 
     use super::*;
+
+    /// Reads the count in the middle of a publication, as the log's task may.
+    #[derive(Debug)]
+    struct EarlyReader(Arc<Live>, u64);
+
+    impl EventSink for EarlyReader {
+        fn push(&self, _: &Arc<Event>) {
+            assert_eq!(self.0.events.count(is_logged), self.1);
+        }
+    }
 
     #[test]
     fn every_change_is_logged_once_alone_or_in_a_summary() {
@@ -143,5 +154,9 @@ mod tests {
         publish(9_000, Some(State::Pending), State::Up);
         assert_eq!(log.log_new(), (0, 10), "behind the events that are kept");
         assert_eq!(log.log_new(), (0, 0));
+        let reader = EarlyReader(live.clone(), log.counted);
+        live.events.set_sink(Arc::new(reader));
+        publish(1, Some(State::Up), State::Dead);
+        assert_eq!(log.log_new(), (1, 0));
     }
 }
