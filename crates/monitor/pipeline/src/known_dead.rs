@@ -98,17 +98,20 @@ impl KnownDead {
         let present = (fleet.clone(), overview.maintenance.clone());
         let (old, maintenance) = std::mem::replace(&mut self.last, present);
         if !Arc::ptr_eq(&old, fleet) {
-            self.removed
-                .extend(maintenance.iter().filter_map(|(&host, window)| {
-                    let target = old.target(host)?;
-                    Some((
-                        old.key_of(target),
-                        (target.label().to_string(), window.clone()),
-                    ))
-                }));
-            self.removed.retain(|&key, (_, window)| {
+            let is_removed = |key, window: &MaintenanceWindow| {
                 self.seen.contains_key(&window.id) && fleet.find_key(key).is_none()
-            });
+            };
+            self.removed
+                .retain(|&key, (_, window)| is_removed(key, window));
+            for (&host, window) in maintenance.iter() {
+                if let Some(target) = old.target(host)
+                    && let key = old.key_of(target)
+                    && is_removed(key, window)
+                {
+                    self.removed
+                        .insert(key, (target.label().to_string(), window.clone()));
+                }
+            }
         }
         // Another probe of the same host may have been up all along.
         let moved = self.removed.extract_if(|_, (name, window)| {
