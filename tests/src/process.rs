@@ -1,6 +1,7 @@
 //! A process under test: started inside a namespace, its output kept, killed by its id when it is dropped.
 
 use std::{
+    fs,
     io::{BufRead, BufReader, Read},
     mem,
     process::{Child, Command, ExitStatus, Stdio},
@@ -11,7 +12,7 @@ use std::{
 
 use heartprobe_net::namespace::kill_with_thread;
 use heartprobe_rig::monitor::{self, terminate};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, getpriority_process, kill_process, setpriority_process};
 
 use crate::{net::Namespace, worker::locked};
 
@@ -97,6 +98,17 @@ impl Process {
     /// Its process id.
     pub fn id(&self) -> u32 {
         self.child.id()
+    }
+
+    /// Gives all its threads the priority of the test. Threads that they start inherit it.
+    pub fn reset_priority(&self) {
+        let nice = getpriority_process(None).expect("this thread exists");
+        let threads = fs::read_dir(format!("/proc/{}/task", self.id())).expect("the process runs");
+        let ids = threads.filter_map(|thread| thread.ok()?.file_name().to_str()?.parse().ok());
+        for id in ids {
+            // The thread may have ended.
+            let _ = setpriority_process(Pid::from_raw(id), nice);
+        }
     }
 
     /// Sends a signal.

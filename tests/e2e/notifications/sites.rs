@@ -5,12 +5,13 @@ use std::fs;
 use heartprobe_tests::{
     daemon::{Daemon, folder, heartprobe, reflect},
     grafana::{self, list},
+    http,
     net::Net,
-    process::Process,
+    process::{Process, eventually},
     require_root,
 };
 
-use super::{Receivers, start_alerting_with_jobs};
+use super::{Receivers, WITHIN, start_alerting_with_jobs};
 
 const HOSTS: [&str; 2] = ["198.19.0.0/27", "198.19.1.0/28"];
 const SECOND: &str = "127.0.0.1:9872";
@@ -28,7 +29,7 @@ fn site_that_goes_dark_pages_and_its_new_disk_ends_its_alerts() {
     let net = Net::new();
     let _reflector = reflect(&net.fleet);
     let mut receivers = Receivers::start(&net.monitor);
-    let _first = Daemon::run(&net.monitor, &config(HOSTS[0]));
+    let first = Daemon::run(&net.monitor, &config(HOSTS[0]));
     let start_second = || {
         let disk = folder();
         fs::write(disk.path().join("site.yml"), config(HOSTS[1])).unwrap();
@@ -37,11 +38,15 @@ fn site_that_goes_dark_pages_and_its_new_disk_ends_its_alerts() {
             .args(["run", "--config.file=site.yml", "--storage.path=."])
             .args(["--web.listen-address", SECOND])
             .current_dir(disk.path());
-        (Process::start(&net.monitor, &mut command), disk)
+        let monitor = Process::start(&net.monitor, &mut command);
+        let is_serving = || http::get(&net.monitor, SECOND.parse().unwrap(), "/-/healthy").is_ok();
+        assert!(eventually(WITHIN, is_serving), "{}", monitor.stderr());
+        monitor.reset_priority();
+        (monitor, disk)
     };
     let second = start_second();
     let job = format!("- {{job_name: second, static_configs: [{{targets: ['{SECOND}']}}]}}\n");
-    let (prometheus, _alertmanager, _files) = start_alerting_with_jobs(&net, 44, &job);
+    let (prometheus, _alertmanager, _files) = start_alerting_with_jobs(&net, &first, 44, &job);
 
     let fleet = grafana::file("dashboards/heartprobe/fleet.json");
     let hosts = list(&fleet["panels"]).find(|panel| panel["title"] == "Hosts");
