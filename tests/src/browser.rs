@@ -38,7 +38,13 @@ impl<'net> Browser<'net> {
     /// Starts it inside the namespace.
     pub fn start(namespace: &'net Namespace) -> Self {
         let folder = tempfile::tempdir().expect("a folder for the browser");
-        let mut driver = Command::new("chromedriver");
+        // With this capability, Chromium raises its threads to nice -8 and starves other programs.
+        let mut driver = Command::new("setpriv");
+        driver.args([
+            "--bounding-set=-sys_nice",
+            "--inh-caps=-sys_nice",
+            "chromedriver",
+        ]);
         let (_, port) = DRIVER;
         driver
             .arg(format!("--port={port}"))
