@@ -1,6 +1,6 @@
 //! What the tracker needs to know about hosts.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_verdicts::cause::Cause;
@@ -56,6 +56,11 @@ pub trait FleetView {
 
     /// Returns the condition of a host.
     fn condition(&self, host: TargetIndex) -> HostCondition;
+
+    /// Returns for how long a host has had the condition [`HostCondition::Silent`].
+    fn silent_for(&self, _host: TargetIndex) -> Duration {
+        Duration::ZERO
+    }
 
     /// Returns the cause of a host's verdict.
     fn cause(&self, host: TargetIndex) -> Option<Cause>;

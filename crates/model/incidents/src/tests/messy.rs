@@ -144,6 +144,28 @@ fn rack_pages_with_its_switch_however_long_after_its_first_hosts() {
 }
 
 #[test]
+fn site_that_pages_early_pages_once_although_the_next_step_is_late() {
+    let mut early_pages = 0;
+    for head_start in 3..12 {
+        let mut world = World::new(fleet(3_000, false), 1);
+        // The search for this host's scope finds the first silent hosts of the site.
+        world.kill([0]);
+        world.run(head_start);
+        world.kill(site(0));
+        while world.pages.is_empty() {
+            world.run(1);
+        }
+        early_pages += u32::from((100..500).contains(&world.pages[0].headline.count));
+        world.hosts.time += 6_000;
+        world.run(MINUTE);
+        let paged = world.paged();
+        let of_site = paged.iter().filter(|scope| !scope.starts_with("target="));
+        assert_eq!(of_site.count(), 1, "{head_start}: {paged:?}");
+    }
+    assert!(early_pages > 0);
+}
+
+#[test]
 fn growth_pages_with_the_total_and_resolves_nothing() {
     let mut trial = Trial::new(&fleet_with_web());
     trial.kill(web(0..8), MINUTE);

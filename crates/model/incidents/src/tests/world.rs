@@ -53,7 +53,7 @@ impl Hosts {
         let Some(&(kind, since)) = self.faults.get(&host) else {
             return HostCondition::Well;
         };
-        let critical = since + (u64::from(host) * 1_237 + lag) % INTERVAL + INTERVAL + 1_000;
+        let critical = since + time_to_critical(host, lag);
         match self.time {
             time if time >= critical + INTERVAL => HostCondition::Symptom(Symptom {
                 kind,
@@ -64,6 +64,10 @@ impl Hosts {
             _ => HostCondition::Well,
         }
     }
+}
+
+fn time_to_critical(host: u32, lag: u64) -> u64 {
+    (u64::from(host) * 1_237 + lag) % INTERVAL + INTERVAL + 1_000
 }
 
 /// The hosts as one monitor sees them.
@@ -104,6 +108,12 @@ impl FleetView for View<'_> {
             }),
             condition => condition,
         }
+    }
+
+    fn silent_for(&self, host: TargetIndex) -> Duration {
+        let host = self.hosts.name(host);
+        let (_, since) = self.hosts.faults[&host];
+        Duration::from_millis(self.hosts.time - since - time_to_critical(host, self.lag))
     }
 
     fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {

@@ -95,6 +95,10 @@ impl<'a> LiveView<'a> {
         }
     }
 
+    fn age(&self, verdict: Verdict) -> Duration {
+        self.overview.own.age(verdict.since()).min(self.uptime)
+    }
+
     fn cut(&self, host: TargetIndex) -> Cut {
         let fleet = &self.overview.fleet;
         let parents = fleet
@@ -181,8 +185,7 @@ impl<'a> LiveView<'a> {
         } else {
             UNEXPLAINED_SLACK
         };
-        let age = self.overview.own.age(verdict.since()).min(self.uptime);
-        if class.pinged && age > class.time_to_miss(class.policy.dead_after) + slack {
+        if class.pinged && self.age(verdict) > class.time_to_miss(class.policy.dead_after) + slack {
             return self.of_services(host).unwrap_or_else(|| {
                 HostCondition::Symptom(self.symptom(IncidentKind::Disputed, Some(verdict)))
             });
@@ -307,6 +310,10 @@ impl FleetView for LiveView<'_> {
             State::Up | State::Overloaded => self.of_responsive(host, verdict),
             State::Pending => HostCondition::Well,
         }
+    }
+
+    fn silent_for(&self, host: TargetIndex) -> Duration {
+        self.age(self.overview.verdict(host))
     }
 
     fn measure(&self, kind: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement> {

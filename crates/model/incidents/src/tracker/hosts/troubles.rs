@@ -92,7 +92,7 @@ impl Trouble {
             && !(self.history.downtime).counts_at(clock, resolve_after + MEMORY)
     }
 
-    fn update(&mut self, step: &Step<'_>, class: &Class, clock: Clock) {
+    fn update(&mut self, step: &Step<'_>, host: TargetIndex, class: &Class, clock: Clock) {
         let since_first_miss = |pings| match pings {
             ..2 => class.timeout,
             _ => class.time_to_miss(pings).saturating_sub(class.interval),
@@ -101,7 +101,9 @@ impl Trouble {
             HostCondition::Unknown => return,
             HostCondition::Silent => {
                 let missed = since_first_miss(u32::from(class.policy.critical_after));
-                self.failed.get_or_insert(clock.saturating_sub(missed));
+                // In a large outage, the tracker can read a verdict seconds late.
+                let verdict = clock.saturating_sub(step.view.silent_for(host));
+                self.failed.get_or_insert(verdict.saturating_sub(missed));
                 return;
             }
             HostCondition::Symptom(symptom) => Some(symptom),
@@ -206,7 +208,7 @@ impl Troubles {
         let trouble = (self.all.entry(host))
             .or_insert_with(|| Trouble::new(HostCondition::Well, History::default()));
         trouble.condition = condition;
-        trouble.update(step, class, clock);
+        trouble.update(step, host, class, clock);
         if trouble.is_over(clock, step.settings.resolve_after) {
             self.all.remove(&host);
         }
