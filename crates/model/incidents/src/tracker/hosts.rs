@@ -125,7 +125,7 @@ impl Hosts {
         for open in &mut ledger.open {
             let is_due = open.next_review.is_some_and(|due| due <= clock);
             if (is_due || open.has_any(&changed)) && open.headline().is_of_hosts() {
-                touched.extend(self.review_incident(step, open, clock));
+                touched.extend(self.review_incident(step, open, &changed, clock));
             }
             review::note_trace(step, open, clock);
         }

@@ -65,6 +65,8 @@ pub(super) struct Member {
     /// Whether it joined as a zombie, so that this symptom is part of the outage.
     pub is_zombie: bool,
     pub is_affected: bool,
+    /// Whether its status at the last review was [`Status::Failing`].
+    pub was_failing: bool,
     pub claim: Claim,
     pub well_since: Option<Clock>,
 }
@@ -75,6 +77,7 @@ impl Member {
             key,
             is_zombie: false,
             is_affected,
+            was_failing: false,
             claim: Claim::Explains,
             well_since: None,
         }
@@ -346,6 +349,7 @@ impl OpenIncident {
                 is_changed = true;
                 return false;
             }
+            member.was_failing = status == Status::Failing;
             member.well_since = match status {
                 Status::Failing | Status::Unannounced | Status::Unclear => None,
                 _ => member.well_since.or(Some(clock)),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use probe_common::index::TargetIndex;
 
-use super::{Hosts, waiting::Topic};
+use super::{Hosts, has, waiting::Topic};
 use crate::{
     Headline, HostCondition, IncidentKind, Measurement, Pattern, Rule, Severity,
     search::{Question, search},
@@ -48,11 +48,13 @@ fn has_flapped(open: &OpenIncident) -> bool {
 }
 
 impl Hosts {
-    /// Returns the members whose need for an incident may have changed.
+    /// Returns the members whose need for an incident may have changed. The conditions and
+    /// settings of all but the sorted `changed` hosts must be those of the last review.
     pub(super) fn review_incident(
         &mut self,
         step: &Step<'_>,
         open: &mut OpenIncident,
+        changed: &[TargetIndex],
         clock: Clock,
     ) -> Vec<TargetIndex> {
         let (incident, now) = (open.incident.clone(), (clock, step.time));
@@ -86,7 +88,14 @@ impl Hosts {
                     Status::Unclear
                 };
             };
-            self.status(headline, has_flapped, host, member)
+            let status = || self.status(headline, has_flapped, host, member);
+            // This saves looking up each host of a dead site. The simulations verify the shortcut.
+            if member.was_failing && !has(changed, host) {
+                #[cfg(test)]
+                assert_eq!(status(), Status::Failing, "{host:?}");
+                return Status::Failing;
+            }
+            status()
         });
         if has_removed {
             open.review_at(clock + MAX_GATHER);
