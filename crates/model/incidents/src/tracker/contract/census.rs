@@ -123,25 +123,22 @@ impl Census {
         census
     }
 
-    /// Returns what [`Self::new`] would, for a later fleet with the same topology and these
-    /// `changed` hosts. Returns `None` if a domain has no host left, because none can be removed.
+    /// Returns the census of a later fleet with the same topology. The `changed` hosts are up, and
+    /// the others keep their standing. Returns `None` if a domain has no host left, because none
+    /// can be removed.
     pub fn patched(
         mut self,
         fleet: &Fleet,
         topology: &[String],
         changed: &[TargetIndex],
     ) -> Option<Self> {
-        for domain in &mut self.domains {
-            let listed = domain.listed();
-            (domain.removed, domain.counts) = Default::default();
-            domain.counts[Standing::Up as usize] = listed;
-        }
+        self.set_removed(std::iter::empty());
         self.changed = (0..self.domains.len()).collect();
         let len = self.cohort_of.len().max(fleet.targets.len());
         self.cohort_of.resize(len, 0);
-        self.standings.clear();
         self.standings.resize(len, Standing::Up);
-        for host in changed {
+        for &host in changed {
+            self.set(host, Standing::Up);
             let cohort = std::mem::take(&mut self.cohort_of[host.get()]);
             for &domain in &self.cohorts[cohort as usize] {
                 self.domains[domain].counts[Standing::Up as usize] -= 1;
@@ -300,8 +297,15 @@ fn patched_census_equals_a_new_one() {
     let (mut known, mut old, mut patches) =
         (Census::default(), std::sync::Arc::<Fleet>::default(), 0);
     for fleet in crate::tests::churn::fleets().take(400) {
-        let (new, changed) = (Census::new(&fleet, &topology), fleet.changes_since(&old));
-        known.set(TargetIndex(patches % 100), Standing::Announced);
+        let (mut new, changed) = (Census::new(&fleet, &topology), fleet.changes_since(&old));
+        if let Some((host, _)) = old.iter().nth(patches % 100) {
+            known.set(host, Standing::Announced);
+        }
+        for (host, _) in fleet.iter() {
+            if changed.as_ref().is_some_and(|all| !all.contains(&host)) {
+                new.set(host, known.standing(host));
+            }
+        }
         let patched = changed.and_then(|changed| known.patched(&fleet, &topology, &changed));
         if let Some(patched) = &patched {
             for host in (0..100).map(TargetIndex) {

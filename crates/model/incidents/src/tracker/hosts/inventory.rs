@@ -201,11 +201,15 @@ impl Hosts {
         let patched = changed
             .as_ref()
             .and_then(|changed| census.patched(new, topology, changed));
+        let patched_hosts = changed.as_ref().filter(|_| patched.is_some());
         (self.contract).set_census(patched.unwrap_or_else(|| Census::new(new, topology)));
         for &(host, _, boot) in &self.inventory.unjudged {
-            if !boot.is_zero() {
-                self.contract.census.set(host, Standing::Pending);
-            }
+            let standing = if boot.is_zero() {
+                Standing::Up
+            } else {
+                Standing::Pending
+            };
+            self.contract.census.set(host, standing);
         }
         self.inventory.recount = Some(clock);
         let mut touched: Vec<_> = self.troubles.iter().map(|(host, _)| host).collect();
@@ -216,6 +220,10 @@ impl Hosts {
                 open.review_at(clock);
                 touched.extend(open.hosts().map(|(host, _)| host));
             }
+        }
+        if let Some(hosts) = patched_hosts {
+            touched
+                .retain(|&host| super::has(hosts, host) || self.inventory.unjudged(host).is_some());
         }
         touched
     }
