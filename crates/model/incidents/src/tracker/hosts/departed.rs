@@ -68,7 +68,7 @@ impl Departure {
 }
 
 /// By the keys of the hosts.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(super) struct Departed(pub BTreeMap<u64, Departure>);
 
 impl Departed {

@@ -1,12 +1,12 @@
 //! Follows hosts that are added, renamed, removed or listed again. None of that cancels a debt.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use foldhash::{HashMap, HashSet};
 use heartprobe_fleet::{Fleet, Origin, label_texts};
 use heartprobe_verdicts::availability::BOOT_TIME;
 use probe_common::index::TargetIndex;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
     Hosts,
@@ -27,8 +27,18 @@ use crate::{
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(in crate::tracker) struct SavedHosts {
-    departed: Departed,
+    /// A map on disk. For the hosts of a dead site, a list is much cheaper to build.
+    #[serde(serialize_with = "write_map", deserialize_with = "read_map")]
+    departed: Vec<(u64, Departure)>,
     groups: GroupHistory,
+}
+
+fn write_map<S: Serializer>(hosts: &[(u64, Departure)], out: S) -> Result<S::Ok, S::Error> {
+    out.collect_map(hosts.iter().map(|(key, host)| (key, host)))
+}
+
+fn read_map<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<(u64, Departure)>, D::Error> {
+    BTreeMap::deserialize(input).map(Vec::from_iter)
 }
 
 impl SavedHosts {
@@ -37,15 +47,15 @@ impl SavedHosts {
         let mut departure = Departure::default();
         (departure.history.past, departure.history.boot) = (Past::NeverAnswered, START);
         Self {
-            departed: Departed(keys.iter().map(|&key| (key, departure.clone())).collect()),
+            departed: keys.iter().map(|&key| (key, departure.clone())).collect(),
             groups: GroupHistory::default(),
         }
     }
 
     pub fn unanswered(&self) -> Vec<u64> {
-        let all = self.departed.0.iter();
+        let all = self.departed.iter();
         let stale = all.filter(|(_, own)| own.history.past == Past::NeverAnswered);
-        stale.map(|(&key, _)| key).collect()
+        stale.map(|&(key, _)| key).collect()
     }
 }
 
@@ -81,7 +91,8 @@ fn new_history(past: Past, boot: Clock) -> History {
 impl Hosts {
     pub fn restore(saved: SavedHosts) -> Self {
         let mut hosts = Self::default();
-        (hosts.inventory.departed, hosts.contract.groups) = (saved.departed, saved.groups);
+        hosts.inventory.departed = Departed(saved.departed.into_iter().collect());
+        hosts.contract.groups = saved.groups;
         hosts.inventory.has_history = true;
         hosts
     }
@@ -99,21 +110,22 @@ impl Hosts {
     }
 
     pub fn save(&self, now: (Clock, u64)) -> SavedHosts {
-        let troubled = self.troubles.iter().filter(|(_, own)| {
-            matches!(
-                own.condition,
-                HostCondition::Symptom(_) | HostCondition::Silent
-            ) || own.history != History::default()
-        });
-        let unknown = self.troubles.iter();
-        let unknown = unknown
-            .filter_map(|(host, own)| (own.condition == HostCondition::Unknown).then_some(host));
+        let (mut hosts, mut unknown) = (Vec::new(), Vec::new());
+        for (host, own) in self.troubles.iter() {
+            match own.condition {
+                HostCondition::Symptom(_) | HostCondition::Silent => hosts.push(host),
+                _ if own.history != History::default() => hosts.push(host),
+                HostCondition::Unknown => unknown.push(host),
+                _ => {}
+            }
+        }
         let new = self.inventory.unjudged.iter().map(|new| new.0);
-        let hosts = troubled
-            .map(|(host, _)| host)
-            .chain(new.chain(unknown).take(MAX_DEPARTED));
-        let mut departed = self.inventory.departed.clone();
-        departed.0.extend(self.departures(hosts, None, now));
+        hosts.extend(new.chain(unknown).take(MAX_DEPARTED));
+        super::sort(&mut hosts);
+        let earlier = &self.inventory.departed.0;
+        let mut departed = Vec::with_capacity(earlier.len() + hosts.len());
+        departed.extend(earlier.iter().map(|(&key, own)| (key, own.clone())));
+        departed.extend(self.departures(hosts.into_iter(), None, now));
         SavedHosts {
             departed,
             groups: self.contract.groups.clone(),
