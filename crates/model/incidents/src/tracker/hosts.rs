@@ -150,7 +150,8 @@ impl Hosts {
         let (fleet, clock, claims) = (self.fleet.clone(), ledger.clock, claims(ledger, hosts));
         for &host in hosts {
             let (claim, trouble) = (claims.get(&host).copied(), self.troubles.get(host));
-            let topic = Topic::of_condition(self.troubles.condition(host));
+            let condition = trouble.map_or(&HostCondition::Well, |own| &own.condition);
+            let topic = Topic::of_condition(condition);
             let is_out = topic.as_ref().is_some_and(|own| own.kind.is_outage());
             let is_explained = matches!(claim, Some((Claim::Explains, _)));
             match topic.zip(trouble).filter(|_| !is_explained) {
@@ -164,9 +165,7 @@ impl Hosts {
             let is_unsure =
                 history.is_new() || trouble.is_some_and(|own| own.failed.is_some() || own.is_out());
             let standing = match (claim, self.waiting.get(host)) {
-                _ if *self.troubles.condition(host) == HostCondition::Maintenance => {
-                    Standing::Maintenance
-                }
+                _ if *condition == HostCondition::Maintenance => Standing::Maintenance,
                 _ if !is_out && !is_unsure => Standing::Up,
                 (Some((_, Pattern::NeverAnswered)), _) => Standing::Stale,
                 (Some(_), _) => Standing::Announced,

@@ -296,7 +296,8 @@ impl Hosts {
             self.troubles.all.remove(&host);
             self.waiting.hosts.remove(&host);
             if history != History::default() {
-                (self.troubles.all).insert(host, Trouble::new(HostCondition::Unknown, history));
+                (self.troubles.all)
+                    .insert(host, Trouble::new(HostCondition::Unknown, history).into());
             }
             inventory.unjudged.push((host, history.past, history.boot));
         }
@@ -342,7 +343,7 @@ impl Hosts {
                 }
                 _ => {
                     let new = Trouble::new(HostCondition::Unknown, new_history(past, boot));
-                    self.troubles.all.entry(host).or_insert(new);
+                    self.troubles.all.entry(host).or_insert_with(|| new.into());
                     touched.push(host);
                 }
             }

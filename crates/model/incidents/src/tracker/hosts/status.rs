@@ -12,7 +12,7 @@ use crate::{
     paging::{Entry, Wait},
     tracker::{
         Clock,
-        contract::Audience,
+        contract::{Audience, Standing},
         ledger::Ledger,
         open::{Claim, OpenIncident},
     },
@@ -75,6 +75,10 @@ impl Hosts {
     pub fn paging(&self, ledger: &Ledger, time: u64) -> PagingIndex {
         let (clock, mut entries) = (ledger.clock, HashMap::default());
         for (host, trouble) in self.troubles.iter() {
+            // Most of them are counted below, and reading each would miss the cache.
+            if self.contract.census.standing(host) == Standing::Announced {
+                continue;
+            }
             if trouble.condition == HostCondition::Maintenance {
                 entries.insert(host, Entry::Maintenance);
             } else if trouble.history.boot > clock {

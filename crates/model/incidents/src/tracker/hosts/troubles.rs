@@ -138,7 +138,8 @@ impl Trouble {
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
     /// Hosts are read in ascending order, for which a hash table would miss the cache each time.
-    pub all: BTreeMap<TargetIndex, Trouble>,
+    /// The values are boxed, because such insertions leave the tree's nodes half empty.
+    pub all: BTreeMap<TargetIndex, Box<Trouble>>,
     /// The hosts with the symptom `disputed`.
     pub disputed: BTreeSet<TargetIndex>,
     next_sweep: Clock,
@@ -146,11 +147,11 @@ pub(super) struct Troubles {
 
 impl Troubles {
     pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &Trouble)> {
-        self.all.iter().map(|(&host, trouble)| (host, trouble))
+        self.all.iter().map(|(&host, trouble)| (host, &**trouble))
     }
 
     pub fn get(&self, host: TargetIndex) -> Option<&Trouble> {
-        self.all.get(&host)
+        self.all.get(&host).map(Box::as_ref)
     }
 
     pub fn condition(&self, host: TargetIndex) -> &HostCondition {
@@ -187,16 +188,15 @@ impl Troubles {
             return false;
         };
         let condition = step.view.condition(host);
-        let mut is_changed = condition != *self.condition(host);
+        let known = self.all.get_mut(&host);
+        let before = known.as_ref().map(|own| &own.condition);
+        let mut is_changed = condition != *before.unwrap_or(&HostCondition::Well);
         // Maintenance, or a pause of the tracker, can hide that a new host was up.
         let may_hide = match &condition {
             HostCondition::Symptom(own) => own.kind == IncidentKind::Down,
             other => *other == HostCondition::Maintenance,
         };
-        if let Some(own) = self
-            .all
-            .get_mut(&host)
-            .filter(|own| may_hide && own.history.is_new())
+        if let Some(own) = known.filter(|own| may_hide && own.history.is_new())
             && step.view.has_ever_answered(host)
         {
             own.history.note_answer();
@@ -206,7 +206,7 @@ impl Troubles {
             return false;
         }
         let trouble = (self.all.entry(host))
-            .or_insert_with(|| Trouble::new(HostCondition::Well, History::default()));
+            .or_insert_with(|| Trouble::new(HostCondition::Well, History::default()).into());
         trouble.condition = condition;
         trouble.update(step, host, class, clock);
         if trouble.is_over(clock, step.settings.resolve_after) {
