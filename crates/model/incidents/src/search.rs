@@ -134,11 +134,7 @@ impl<'a> Search<'a> {
         for &domain in search.bad.values().copied().flatten() {
             search.counts[domain][0] += 1;
         }
-        for &host in question.explained {
-            if !search.bad.contains_key(&host) {
-                search.explain(host);
-            }
-        }
+        search.exclude_explained();
         let is_candidate = |&domain: &Domain| {
             let info = &domains.all[domain];
             let is_plain = matches!(
@@ -157,6 +153,28 @@ impl<'a> Search<'a> {
 
     fn is_explained(&self, host: TargetIndex) -> bool {
         self.is_explained[host.get() / 64] >> (host.0 % 64) & 1 == 1
+    }
+
+    /// Removes the explained hosts of the question from the counts. They can be a whole site, for
+    /// which [`Self::explain`] would be slow.
+    fn exclude_explained(&mut self) {
+        self.explained.reserve(self.question.explained.len());
+        for &host in self.question.explained {
+            if !self.bad.contains_key(&host) && self.mark_explained(host) {
+                self.explained.push(self.domains.of(host));
+            }
+        }
+        self.hosts -= self.explained.len() as u32;
+        for (domain, hosts) in self.count(&self.explained) {
+            self.counts[domain][1] -= hosts;
+        }
+    }
+
+    /// Returns whether the host was unexplained before.
+    fn mark_explained(&mut self, host: TargetIndex) -> bool {
+        let is_new = !self.is_explained(host);
+        self.is_explained[host.get() / 64] |= 1 << (host.0 % 64);
+        is_new
     }
 
     /// Returns each domain of these hosts with their number in it, in ascending order.
@@ -180,10 +198,9 @@ impl<'a> Search<'a> {
 
     /// Removes a host from all counts.
     fn explain(&mut self, host: TargetIndex) {
-        if self.is_explained(host) {
+        if !self.mark_explained(host) {
             return;
         }
-        self.is_explained[host.get() / 64] |= 1 << (host.0 % 64);
         let was_bad = self.bad.remove(&host).is_some();
         self.hosts -= 1;
         self.explained.push(self.domains.of(host));
