@@ -145,24 +145,22 @@ fn rack_pages_with_its_switch_however_long_after_its_first_hosts() {
 
 #[test]
 fn site_that_pages_early_pages_once_although_the_next_step_is_late() {
-    let mut early_pages = 0;
-    for head_start in 3..12 {
-        let mut world = World::new(fleet(3_000, false), 1);
-        // The search for this host's scope finds the first silent hosts of the site.
-        world.kill([0]);
-        world.run(head_start);
-        world.kill(site(0));
-        while world.pages.is_empty() {
-            world.run(1);
-        }
-        early_pages += u32::from((100..500).contains(&world.pages[0].headline.count));
-        world.hosts.time += 6_000;
-        world.run(MINUTE);
-        let paged = world.paged();
-        let of_site = paged.iter().filter(|scope| !scope.starts_with("target="));
-        assert_eq!(of_site.count(), 1, "{head_start}: {paged:?}");
-    }
-    assert!(early_pages > 0);
+    let mut world = World::new(fleet(3_000, false), 1);
+    // Failures elsewhere delay the search for this host's scope until the site begins to fall silent.
+    world.kill([0]);
+    world.run(5);
+    world.kill((1_000..3_000).step_by(101));
+    world.run(3);
+    world.kill(site(0));
+    world.run(7);
+    assert_eq!(world.paged(), ["site=0"]);
+    assert!(world.pages[0].headline.count < 500);
+
+    world.hosts.time += 7_000;
+    world.run(MINUTE);
+    let paged = world.paged();
+    let of_site = paged.iter().filter(|scope| *scope == "site=0");
+    assert_eq!(of_site.count(), 1, "{paged:?}");
 }
 
 #[test]
