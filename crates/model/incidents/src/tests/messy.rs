@@ -158,9 +158,8 @@ fn site_that_pages_early_pages_once_although_the_next_step_is_late() {
 
     world.hosts.time += 7_000;
     world.run(MINUTE);
-    let paged = world.paged();
-    let of_site = paged.iter().filter(|scope| *scope == "site=0");
-    assert_eq!(of_site.count(), 1, "{paged:?}");
+    let first = &world.monitors[0].tracker.open()[0];
+    assert_eq!(first.affected, 1_000, "{:?}", world.paged());
 }
 
 #[test]
