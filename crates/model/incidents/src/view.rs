@@ -57,7 +57,7 @@ pub trait FleetView {
     /// Returns the condition of a host.
     fn condition(&self, host: TargetIndex) -> HostCondition;
 
-    /// Returns for how long a host has had the condition [`HostCondition::Silent`].
+    /// Returns for how long a host has been [`HostCondition::Silent`] at the time of the step.
     fn silent_for(&self, _host: TargetIndex) -> Duration {
         Duration::ZERO
     }

@@ -313,7 +313,10 @@ impl FleetView for LiveView<'_> {
     }
 
     fn silent_for(&self, host: TargetIndex) -> Duration {
-        self.age(self.overview.verdict(host))
+        // The overview can be newer than the step, from whose time the tracker counts back.
+        let verdict = self.overview.verdict(host);
+        let since = self.symptom(IncidentKind::Down, Some(verdict)).since;
+        Duration::from_millis(self.time.saturating_sub(since)).min(self.age(verdict))
     }
 
     fn measure(&self, kind: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement> {
