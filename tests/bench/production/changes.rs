@@ -56,6 +56,8 @@ pub fn reload(setup: &mut Setup<'_>, hosts: &Hosts) {
 
 /// Stops the monitor, and starts it with the same storage.
 pub fn restart(mut setup: Setup<'_>, net: &Net, hosts: &Hosts) {
+    // The monitor saves its counters.
+    let unsent = setup.daemon.counts().unsent;
     let (start, mut stop, daemon) = (Instant::now(), 0.0, setup.daemon);
     setup.daemon = with_priority(PRIORITY, || {
         daemon.restart_unready(Signal::TERM, || stop = start.elapsed().as_secs_f64())
@@ -63,7 +65,7 @@ pub fn restart(mut setup: Setup<'_>, net: &Net, hosts: &Hosts) {
     poll(WITHIN, || is_ready(net.monitor.shared()).then_some(())).expect("the monitor is ready");
     let ready = time(start.elapsed().as_secs_f64());
     println!("A restart takes {ready}, from the signal until the monitor is ready.\n");
-    let mut aims = aftermath(&mut setup, hosts, "restart", 0, UNTIL_PAGE);
+    let mut aims = aftermath(&mut setup, hosts, "restart", unsent, UNTIL_PAGE);
     aims.0
         .push(at_most("time until the monitor stops", stop, 5.0, time));
     println!("{aims}");
@@ -78,6 +80,8 @@ fn aftermath(
     length: Duration,
 ) -> Aims {
     let (end, mut false_verdicts) = (Instant::now() + length, 0);
+    // The site's first page may still be on its way.
+    let pages = setup.pages.len().max(1);
     let last = loop {
         let (now, reading) = (Instant::now(), Reading::take(&setup.daemon, hosts));
         false_verdicts = false_verdicts.max(reading.false_verdicts);
@@ -104,8 +108,8 @@ fn aftermath(
         ),
         none(&format!("false verdict after the {change}"), false_verdicts),
         none(
-            &format!("second page after the {change}"),
-            setup.pages.len().saturating_sub(1),
+            &format!("further page after the {change}"),
+            setup.pages.len().saturating_sub(pages),
         ),
     ])
 }
