@@ -12,7 +12,10 @@ use std::{
 
 use heartprobe_net::namespace::kill_with_thread;
 use heartprobe_rig::monitor::{self, terminate};
-use rustix::process::{Pid, Signal, getpriority_process, kill_process, setpriority_process};
+use rustix::{
+    io::Errno,
+    process::{Pid, Signal, getpriority_process, kill_process, setpriority_process},
+};
 
 use crate::{net::Namespace, worker::locked};
 
@@ -106,8 +109,12 @@ impl Process {
         let threads = fs::read_dir(format!("/proc/{}/task", self.id())).expect("the process runs");
         let ids = threads.filter_map(|thread| thread.ok()?.file_name().to_str()?.parse().ok());
         for id in ids {
-            // The thread may have ended.
-            let _ = setpriority_process(Pid::from_raw(id), nice);
+            match setpriority_process(Pid::from_raw(id), nice) {
+                // The thread may have ended.
+                Ok(()) | Err(Errno::SRCH) => {}
+                // Without CAP_SYS_NICE, the test can still pass on a quiet machine.
+                Err(error) => eprintln!("cannot raise the priority of thread {id}: {error}"),
+            }
         }
     }
 
