@@ -126,8 +126,10 @@ fn agent_reports_a_wrong_key() {
     let agent = Agent::start(&net, "");
     daemon.until_state(HOST, State::Up);
     agent.until_logged("does not know the service agent of this host");
-    assert!(daemon.log().contains("not configured"), "{}", daemon.log());
-    assert!(daemon.scrape().beats("stranger") >= 3);
+    daemon.until_logged("not configured");
+    daemon.until("its beats are counted", after(4), |scrape| {
+        scrape.beats("stranger") >= 3
+    });
 }
 
 fn beat(net: &Net, arguments: &[&str]) -> Process {

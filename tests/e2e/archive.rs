@@ -152,7 +152,11 @@ fn each_outage_is_archived_once_whatever_fails() {
     // An outage while the database is down survives a kill of the monitor.
     database.stop();
     outage(&daemon, 1);
-    assert_eq!(daemon.scrape().count("heartprobe_archive_up", &[]), Some(0));
+    daemon.until("the archive is down", WITHIN, |scrape| {
+        scrape.count("heartprobe_archive_up", &[]) == Some(0)
+    });
+    daemon.until_incidents_are_saved();
+    daemon.until_events_are_saved();
     let daemon = daemon.restart(Signal::KILL);
     database.run(&["default_transaction_read_only=on"]);
     until_printed(&net.monitor, "status", "read-only transaction");

@@ -47,14 +47,7 @@ fn history_survives_a_killed_monitor() {
     let dead = |net: &Net| json(net, &["events", "--state", "dead"])["events"].clone();
     let before = dead(&net);
     assert_eq!(before[0]["target"], DEAD);
-    // It is on disk before long.
-    let now = daemon.scrape();
-    let recorded = |scrape: &heartprobe_tests::metrics::Scrape| {
-        scrape.count("heartprobe_events_recorded_timestamp_seconds", &[])
-    };
-    daemon.until("the event is recorded", NOTED, |scrape| {
-        recorded(scrape) > recorded(&now)
-    });
+    daemon.until_events_are_saved();
 
     let daemon = daemon.restart(Signal::KILL);
     assert_eq!(dead(&net), before);

@@ -115,12 +115,9 @@ fn incident_keeps_its_identity_over_a_reload_a_restart_and_a_kill() {
         ("cause", "behind tor-r01"),
         ("id", &id),
     ];
-    assert_eq!(
-        daemon
-            .scrape()
-            .count("heartprobe_incident_affected", &series),
-        Some(9)
-    );
+    daemon.until("the incident has the whole rack", WITHIN, |scrape| {
+        scrape.count("heartprobe_incident_affected", &series) == Some(9)
+    });
     let status = printed(&net.monitor, "status");
     assert!(
         status.contains("critical rack=r01: 9 of 9 hosts down since "),
@@ -172,6 +169,7 @@ fn incident_keeps_its_identity_over_a_reload_a_restart_and_a_kill() {
         1
     );
 
+    daemon.until_incidents_are_saved();
     let daemon = daemon.restart(Signal::KILL);
     assert_eq!(
         daemon

@@ -69,6 +69,7 @@ fn history_survives_a_kill_and_is_drawn() {
     let dead = format!("group=web&target={}", host(2, 1));
     until_open(&daemon, &["down target=web/198.19.0.1", "loss rack=r01"]);
 
+    daemon.until_incidents_are_saved();
     daemon = daemon.restart(Signal::KILL);
     let report = json(&daemon, "latency?label=site=lon,rack=r01&since=30d");
     assert_eq!(

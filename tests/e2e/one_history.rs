@@ -320,6 +320,8 @@ fn backup_of_a_running_monitor_restores_its_past() {
     until_down(&monitor, 1);
     let is_over = || (!api(&monitor, "incidents").to_string().contains("site=fra")).then_some(());
     poll(WITHIN, is_over).unwrap();
+    monitor.until_incidents_are_saved();
+    monitor.until_events_are_saved();
     let past = Past::ask(&net.monitor, &window);
     assert!(
         past.percents[2] < 99.0 && past.events.len() >= 6,

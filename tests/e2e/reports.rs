@@ -59,6 +59,8 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
     }
     until_open(&daemon, &[]);
     until_all_up(&daemon, &fleet);
+    daemon.until_incidents_are_saved();
+    daemon.until_events_are_saved();
 
     let report = json(&daemon, "report?by=rack&objective=99.9");
     let [broken, planned, well] =

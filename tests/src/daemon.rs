@@ -1,5 +1,7 @@
 //! `heartprobe`, the program under test.
 
+mod storage;
+
 use std::{
     env, fs,
     net::SocketAddr,
@@ -398,20 +400,6 @@ impl<'net> Daemon<'net> {
     /// Replaces its configuration, and does not tell it.
     pub fn configure(&self, config: &str) {
         self.write("heartprobe.yml", &config::with_engine(config));
-    }
-
-    /// Waits until a rule has saved that it carried out its action on this subject. Until then a kill makes it repeat the action.
-    pub fn until_action_is_saved(&self, rule: &str, subject: &str) {
-        let file = self.folder.path().join(format!("actions/{rule}.json"));
-        let saved = || {
-            let all: Vec<Value> = serde_json::from_slice(&fs::read(&file).ok()?).ok()?;
-            all.into_iter().find(|orders| {
-                orders["newest"].to_string().contains(subject)
-                    && orders["waiting"].as_array().is_some_and(Vec::is_empty)
-            })
-        };
-        poll(after(20), saved)
-            .unwrap_or_else(|| panic!("{rule} has not saved {subject}\n{}", self.log()));
     }
 
     /// Writes a file beside its configuration.
