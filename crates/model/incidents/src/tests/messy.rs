@@ -160,6 +160,26 @@ fn site_that_pages_early_pages_once_although_the_next_step_is_late() {
     world.run(MINUTE);
     let first = &world.monitors[0].tracker.open()[0];
     assert_eq!(first.affected, 1_000, "{:?}", world.paged());
+    let mut pages = world.paged();
+    pages.retain(|scope| scope.contains("site=0"));
+    assert_eq!(pages, ["site=0"]);
+}
+
+#[test]
+fn hosts_that_fail_just_after_a_page_get_their_own_although_the_next_step_is_late() {
+    let mut world = World::new(fleet(3_000, false), 1);
+    world.kill((0..1_000).step_by(7));
+    for _ in 0..MINUTE {
+        world.run(world.pages.is_empty().into());
+    }
+    assert_eq!(world.paged(), ["site=0"]);
+
+    world.run(1);
+    world.kill((1..1_000).step_by(7));
+    world.hosts.time += 9_000;
+    world.run(MINUTE);
+    let counts = world.pages.iter().map(|page| page.headline.count);
+    assert_eq!(counts.collect::<Vec<_>>(), [143, 143]);
 }
 
 #[test]

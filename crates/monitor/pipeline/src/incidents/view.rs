@@ -327,3 +327,24 @@ impl FleetView for LiveView<'_> {
         Some(self.overview.target(host)?.cause)
     }
 }
+
+#[test]
+fn silence_is_measured_at_the_step_although_the_overview_is_newer() {
+    let (sample, host) = (heartprobe_live::testing::sample(), TargetIndex(0));
+    let (live, gray) = (&sample.live, GrayFailures::default());
+    let unwatched = Unwatched::new(sample.metrics.clone(), None);
+    // It dates from the machine's boot, long before the overview.
+    let verdict = Verdict::new(
+        State::Critical,
+        &Cause::Missed(2),
+        heartprobe_time::Moment(0),
+    );
+    live.published.verdicts.set(host, verdict);
+    for (step_after_verdict, expected) in [(300, 300), (-300, 0)] {
+        let overview = live.overview();
+        let since = overview.time(verdict.since()).duration_since(UNIX_EPOCH);
+        let time = (since.unwrap().as_millis() as u64).saturating_add_signed(step_after_verdict);
+        let view = LiveView::new(overview, live, &gray, &unwatched, time, Duration::MAX);
+        assert_eq!(view.silent_for(host), Duration::from_millis(expected));
+    }
+}
