@@ -23,7 +23,7 @@ const UNTIL_PAGE: Duration = Duration::from_secs(35);
 /// Compares two windows in which one host is replaced with two idle ones. Each window has one
 /// scrape. The monitor also has work that is due once a minute, so the result is rough.
 pub fn replace_one_host(setup: &mut Setup<'_>, hosts: &Hosts) {
-    let mut slowest = Duration::ZERO;
+    let (mut slowest, pages) = (Duration::ZERO, setup.pages.len());
     let windows = [None, Some(0), Some(1), None].map(|turn| {
         let (start, before) = (Instant::now(), cpu_outside_probers(&setup.daemon));
         if let Some(turn) = turn {
@@ -37,6 +37,10 @@ pub fn replace_one_host(setup: &mut Setup<'_>, hosts: &Hosts) {
     let aims = Aims(vec![
         at_most("CPU time to replace one host", cost, 0.5, time),
         at_most("time until the new host is pinged", slowest, interval, time),
+        none(
+            "further page after the replacement",
+            further_pages(setup, pages),
+        ),
     ]);
     let windows = windows.map(time).join(", ");
     println!("CPU time outside the probers (idle, change, change, idle): {windows}\n\n{aims}");
@@ -71,6 +75,11 @@ pub fn restart(mut setup: Setup<'_>, net: &Net, hosts: &Hosts) {
     println!("{aims}");
 }
 
+/// Counts the site's pages beyond the `earlier` ones. Its first page may come late.
+fn further_pages(setup: &Setup<'_>, earlier: usize) -> usize {
+    setup.pages.len().saturating_sub(earlier.max(1))
+}
+
 /// Checks all verdicts once an interval. `unsent` is the monitor's counter before the change.
 fn aftermath(
     setup: &mut Setup<'_>,
@@ -80,8 +89,7 @@ fn aftermath(
     length: Duration,
 ) -> Aims {
     let (end, mut false_verdicts) = (Instant::now() + length, 0);
-    // The site's first page may still be on its way.
-    let pages = setup.pages.len().max(1);
+    let pages = setup.pages.len();
     let last = loop {
         let (now, reading) = (Instant::now(), Reading::take(&setup.daemon, hosts));
         false_verdicts = false_verdicts.max(reading.false_verdicts);
@@ -109,7 +117,7 @@ fn aftermath(
         none(&format!("false verdict after the {change}"), false_verdicts),
         none(
             &format!("further page after the {change}"),
-            setup.pages.len().saturating_sub(pages),
+            further_pages(setup, pages),
         ),
     ])
 }
