@@ -20,9 +20,10 @@ pub fn run(root: &Path) -> Result<()> {
         .arg(format!("file://{}", root.display()))
         .arg("--root")
         .arg(&folder)
-        // The release build has compiled the dependencies there. The project's crates are compiled again, from cargo's clone.
+        // It must be empty, or cargo reuses the crates that it built from an earlier commit.
         .arg("--target-dir")
-        .arg(root.join("target"));
+        .arg(folder.join("target"))
+        .arg("--config=profile.release.opt-level=0");
     let mut crates = vec!["heartprobe".to_owned()];
     for layer in fs::read_dir(root.join("crates"))? {
         for entry in fs::read_dir(layer?.path())? {
@@ -36,10 +37,7 @@ pub fn run(root: &Path) -> Result<()> {
         ));
     }
     process::run(&mut install)?;
-    // Nobody shall take them for the optimised ones, which the next release build puts back.
-    for product in Product::ALL {
-        let _ = fs::remove_file(root.join("target/release").join(product.name()));
-    }
+    fs::remove_dir_all(folder.join("target"))?;
     process::run(
         Command::new("unshare")
             .args([
