@@ -140,7 +140,7 @@ impl RunArgs {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
-            .on_thread_start(threads::lower_priority)
+            .on_thread_start(threads::yield_to_probers)
             .build()
             .context("starting the event loop")?;
         let code = runtime.block_on(self.probe(embedding));

@@ -11,7 +11,10 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use rustix::{
+    process::{getpid, getpriority_process, setpriority_process},
+    thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity},
+};
 use tokio::sync::{Semaphore, oneshot};
 
 pub use self::blocking::{Thread, receive, sleep, spawn};
@@ -51,13 +54,26 @@ impl Drop for OwnedThread {
     }
 }
 
-/// Gives the calling thread a lower priority than probers: scrapes and plans can wait longer than a ping.
+/// Gives the calling thread a lower priority than the probers. On a busy machine the thread can
+/// starve, so no page may depend on it: see [`yield_to_probers`].
 pub fn lower_priority() {
+    set_niceness(|probers| probers + NICENESS);
+}
+
+/// Lowers the calling thread's priority, but not below that of ordinary processes. For threads that
+/// a page depends on. It has an effect only if the monitor was started at a raised priority.
+pub fn yield_to_probers() {
+    set_niceness(|probers| 0.clamp(probers, probers + NICENESS));
+}
+
+/// Derives the calling thread's nice value from that of the main thread, which the probers inherit.
+fn set_niceness(derive: fn(i32) -> i32) {
     if crate::simulation::os().is_some() {
         return;
     }
-    // If this fails, the thread merely competes equally with the probers.
-    let _ = rustix::process::nice(NICENESS);
+    // If this fails, the thread merely keeps its priority.
+    let _ = getpriority_process(Some(getpid()))
+        .and_then(|probers| setpriority_process(None, derive(probers)));
 }
 
 /// Starts work that continues even if nobody waits for its result.
@@ -169,7 +185,7 @@ pub fn keep_below(limit: u32) -> io::Result<()> {
 /// # Errors
 /// If this process may not choose its CPUs.
 pub fn unbind() -> io::Result<()> {
-    let all = sched_getaffinity(Some(rustix::process::getpid()))?;
+    let all = sched_getaffinity(Some(getpid()))?;
     Ok(sched_setaffinity(None, &all)?)
 }
 

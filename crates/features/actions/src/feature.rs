@@ -102,7 +102,7 @@ impl Feature for Actions {
 
 /// Follows the rules from the inbox, until that closes.
 fn direct(options: ActionOptions, runtime: Handle, inbox: &mpsc::Receiver<ActionRules>) {
-    threads::lower_priority();
+    threads::yield_to_probers();
     let Some(first) = supervisor::messages(inbox).next() else {
         return;
     };

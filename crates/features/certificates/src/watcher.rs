@@ -58,7 +58,7 @@ impl Watcher {
     }
 
     pub fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
-        threads::lower_priority();
+        threads::yield_to_probers();
         let mut pause = INTERVAL;
         while supervisor::receive(stopped, pause) == Err(mpsc::RecvTimeoutError::Timeout) {
             let began = Instant::now();

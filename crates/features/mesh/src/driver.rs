@@ -142,7 +142,7 @@ struct MeshDriver {
 
 impl MeshDriver {
     fn run(mut self, commands: &mpsc::Receiver<Command>, waker: &Waker) {
-        threads::lower_priority();
+        threads::yield_to_probers();
         let board = self.board.clone();
         loop {
             let mut guard = board.lock();

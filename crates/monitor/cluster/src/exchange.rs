@@ -124,7 +124,7 @@ impl Cluster {
             .build()
             .context("starting the cluster's event loop")?;
         let run = move || {
-            threads::lower_priority();
+            threads::yield_to_probers();
             let exchange = Arc::new(exchange).run(port, inbox);
             supervisor::block_on(&runtime, exchange);
         };

@@ -115,7 +115,7 @@ struct IncidentDriver {
 
 impl IncidentDriver {
     fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
-        threads::lower_priority();
+        threads::yield_to_probers();
         let (mut seen, mut busy_until, mut idle_until) = (0, Instant::now(), Instant::now());
         while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
             let (sequence, began) = (self.live.whole_events().sequence(), Instant::now());

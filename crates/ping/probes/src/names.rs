@@ -113,7 +113,7 @@ impl Resolver {
         let (outbox, answers) = mpsc::channel();
         let runtime = runtime().ok()?;
         let started = supervisor::spawn("redirect-names", Duty::Auxiliary, move || {
-            threads::lower_priority();
+            threads::yield_to_probers();
             supervisor::block_on(&runtime, resolve(inbox, outbox));
         });
         started.ok().map(|_| Self { questions, answers })
