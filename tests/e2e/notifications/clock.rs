@@ -55,6 +55,20 @@ fn tunnel_that_is_never_down_for_a_minute_pages() {
     daemon.until_targets(up.into(), "up", WITHIN);
     net.monitor.ip("link set tun0 down");
     receivers.expect_page("site=nyc unreachable: tun0 is down; 126 hosts");
+
+    let far = || daemon.json("report?group=far")["groups"][0].take();
+    assert!(
+        eventually(WITHIN, || far()["outages"] == 2 * 126),
+        "{}",
+        far()
+    );
+    assert!(
+        far()["down_seconds"].as_f64().unwrap() > 126.0 * 60.0,
+        "{}",
+        far()
+    );
+    let report = printed(&net.monitor, "report --since 1h");
+    assert!(report.contains("site=nyc unreachable"), "{report}");
 }
 
 #[test]

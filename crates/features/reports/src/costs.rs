@@ -3,7 +3,7 @@
 use std::{collections::HashSet, ops::Range, sync::Arc};
 
 use heartprobe_history::FleetHistory;
-use heartprobe_incidents::{Incident, IncidentKind, Pattern};
+use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Pattern, Symptom};
 use heartprobe_time::time_set::overlap;
 
 use super::types::IncidentCost;
@@ -21,7 +21,9 @@ fn period(incident: &Incident) -> Range<u64> {
 
 /// Returns whether an incident is of a kind that is downtime, and overlaps a window.
 pub(super) fn is_outage_in(incident: &Incident, window: &Range<u64>) -> bool {
-    incident.headline.kind <= IncidentKind::Service
+    let is_unreachable = matches!(&incident.headline.scope, IncidentScope::Unwatched(id)
+        if id.starts_with(Symptom::UNREACHABLE) || id.starts_with(Symptom::UNRESOLVED));
+    (incident.headline.kind <= IncidentKind::Service || is_unreachable)
         && incident.headline.pattern != Pattern::Restarts
         && !overlap(&period(incident), window).is_empty()
 }

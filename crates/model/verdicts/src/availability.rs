@@ -1,9 +1,13 @@
 //! How long a target was available, from the changes of its state. Times are in ms.
 
+mod lapses;
+
 use std::ops::{AddAssign, Range};
 
 use heartprobe_time::time_set::{TimeSet, overlap};
 
+use self::lapses::Lapse;
+pub use self::lapses::LapseKind;
 use super::verdict::State;
 
 /// How long a target that discovery adds has to answer for the first time, ms.
@@ -17,7 +21,8 @@ const FIRST_VERDICT: u64 = 60_000;
 pub struct Availability {
     /// Time up. Includes `critical` periods that did not border on an outage.
     pub up: u64,
-    /// Time dead, zombie or cut off. Includes `critical` periods directly before and after.
+    /// Time dead, zombie or cut off. Includes `critical` periods directly before and after,
+    /// and [lapses](LapseKind) beyond their allowance.
     pub down: u64,
     /// Time in maintenance, whatever the state.
     pub maintenance: u64,
@@ -131,6 +136,10 @@ pub struct StateTimeline {
     outage: (u32, Option<u32>),
     /// While the target may be booting: the deadline, and the index of the first stretch since discovery added it.
     boot: Option<(u64, usize)>,
+    /// Set if the current state is a lapse.
+    lapse: Option<LapseKind>,
+    /// The lapses so far. Only the end of the timeline shows which of them count.
+    lapses: Vec<Lapse>,
 }
 
 impl Default for StateTimeline {
@@ -144,6 +153,8 @@ impl Default for StateTimeline {
             critical: Vec::new(),
             outage: (0, None),
             boot: None,
+            lapse: None,
+            lapses: Vec::new(),
         }
     }
 }
@@ -159,7 +170,12 @@ impl StateTimeline {
         }
         self.pass_gaps(gaps);
         self.pass(change.from, change.at);
-        (self.state, self.cause) = (change.to, change.cause);
+        (self.state, self.cause, self.lapse) = (change.to, change.cause, None);
+    }
+
+    /// Marks the last change as the start of a lapse, which is downtime if lapses add up.
+    pub const fn begin_lapse(&mut self, kind: LapseKind) {
+        self.lapse = Some(kind);
     }
 
     /// Marks the last change as an addition by discovery. The target counts as down only if [`BOOT_TIME`] passes without an answer.
@@ -178,6 +194,25 @@ impl StateTimeline {
         self.pass_gaps(gaps);
         self.pass(Some(now), at);
         self.end_boot(at);
+        self.recover();
+        self.count_lapses();
+    }
+
+    /// Turns the lapses beyond their allowance into downtime.
+    fn count_lapses(&mut self) {
+        let known = self.stretches.len();
+        for lapse in lapses::beyond_allowance(&self.lapses) {
+            let Lapse { outage, cause, .. } = *lapse;
+            self.stretches
+                .push((lapse.time.clone(), Condition::Down { outage, cause }));
+        }
+        if self.stretches.len() > known {
+            // A lapse replaces its unknown stretch, but not one that a death has made downtime.
+            self.stretches.sort_by_key(|(time, condition)| {
+                (time.start, time.end, *condition == Condition::Unknown)
+            });
+            self.stretches.dedup_by_key(|(time, _)| time.clone());
+        }
     }
 
     /// Returns the cause of its last change.
@@ -282,6 +317,16 @@ impl StateTimeline {
         if matches!(state, Some(State::Up | State::Overloaded) | None) {
             self.end_boot(time.start);
         }
+        if let (Some(kind), Some(State::Critical | State::Unknown)) = (self.lapse, state)
+            && !time.is_empty()
+        {
+            self.lapses.push(Lapse {
+                time: time.clone(),
+                kind,
+                outage: self.outage.0 + u32::from(self.outage.1.is_none()),
+                cause: self.cause,
+            });
+        }
         let condition = match (state, self.outage) {
             (Some(State::Up | State::Overloaded), _) => return self.recover(),
             (Some(State::Critical), (_, None)) => return self.critical.push(time),
@@ -310,7 +355,9 @@ impl StateTimeline {
 
     /// Counts the time since discovery added the target as unknown, unless the boot deadline had passed by `at`.
     fn end_boot(&mut self, at: u64) {
-        if let Some((_, first)) = self.boot.take().filter(|&(deadline, _)| at <= deadline) {
+        if let Some((deadline, first)) = self.boot.take().filter(|&(deadline, _)| at <= deadline) {
+            self.lapses
+                .retain(|lapse| lapse.time.start < deadline - BOOT_TIME);
             for (_, condition) in &mut self.stretches[first..] {
                 *condition = Condition::Unknown;
             }
@@ -319,7 +366,9 @@ impl StateTimeline {
 
     fn recover(&mut self) {
         self.critical.clear();
-        self.outage.1 = None;
+        // The next outage must not share its number with a lapse before this recovery.
+        let reserved = self.lapses.last().map_or(0, |lapse| lapse.outage);
+        self.outage = (self.outage.0.max(reserved), None);
     }
 
     /// Returns when it was down, and why.

@@ -242,7 +242,8 @@ impl FleetHistory {
             event.to
         };
         let (mut cause, is_discovered) = (0, event.cause_kind() == CauseKind::Discovered);
-        if matches!(to, Some(State::Dead | State::Zombie)) {
+        let lapse = event.lapse();
+        if lapse.is_some() || matches!(to, Some(State::Dead | State::Zombie)) {
             cause = *self
                 .cause_numbers
                 .entry(event.cause)
@@ -284,6 +285,9 @@ impl FleetHistory {
             },
             &self.gaps,
         );
+        if let Some(kind) = lapse {
+            timeline.begin_lapse(kind);
+        }
         if let Some((_, cause)) = left.filter(|&(left, _)| event.time <= left + REST) {
             timeline.resume_outage(cause);
         } else if is_discovered {
@@ -479,5 +483,7 @@ impl FleetHistory {
     }
 }
 
+#[cfg(test)]
+mod lapse_tests;
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,20 @@
 //! Event files, copies between monitors and the API hold a cause as text, and released monitors
 //! read the same words. The words below are therefore a part of the storage format.
 
+use heartprobe_verdicts::{availability::LapseKind, verdict::State};
+
 use crate::record::{DISCOVERED, PastEvent};
+
+/// How the causes of an unreachable host begin. A lost quorum is the monitor's own fault.
+const UNREACHABLE: [&str; 4] = [
+    "the monitor cannot send pings",
+    "the monitor cannot receive its beats",
+    "its name does not resolve",
+    "too few monitors can tell",
+];
+
+/// How the causes of a restarting host begin. A cluster records only the count of its votes.
+const RESTARTING: [&str; 2] = ["a restart was announced", "reachable from 0 of "];
 
 /// What the cause of an event means for reports and replays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +82,19 @@ impl PastEvent {
     /// Returns the cause as a typed value.
     pub fn cause_kind(&self) -> CauseKind<'_> {
         CauseKind::of(&self.cause)
+    }
+
+    /// Returns the kind of lapse that this event begins, if any.
+    pub(crate) fn lapse(&self) -> Option<LapseKind> {
+        let (kind, causes) = match self.to? {
+            State::Unknown => (LapseKind::Unreachable, &UNREACHABLE[..]),
+            State::Critical => (LapseKind::Restart, &RESTARTING[..]),
+            _ => return None,
+        };
+        causes
+            .iter()
+            .any(|cause| self.cause.starts_with(cause))
+            .then_some(kind)
     }
 
     /// If a maintenance window begins, returns its planned end in ms since the Unix epoch. That is

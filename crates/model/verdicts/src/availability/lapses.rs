@@ -1,0 +1,42 @@
+//! Adds up the periods in which a host was not known to work, but had no `dead` verdict.
+//!
+//! This follows the clock by which such hosts page. The history records neither `restart_time` nor
+//! `resolve_after`, so their defaults apply. Times are in ms.
+
+use std::ops::Range;
+
+const RESOLVE_AFTER: u64 = 300_000;
+const RESTART_ALLOWANCE: u64 = 300_000;
+const UNREACHABLE_ALLOWANCE: u64 = 60_000;
+
+/// Why a host that is not known to work has no `dead` verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LapseKind {
+    /// The host is unreachable, or its name does not resolve.
+    Unreachable,
+    /// The host is in an announced restart.
+    Restart,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Lapse {
+    pub time: Range<u64>,
+    pub kind: LapseKind,
+    /// The number of the outage that this lapse belongs to if it counts.
+    pub outage: u32,
+    pub cause: u32,
+}
+
+/// Returns the lapses that count as downtime. `lapses` are in the order of time.
+pub(super) fn beyond_allowance(lapses: &[Lapse]) -> impl Iterator<Item = &Lapse> {
+    let all_series = lapses.chunk_by(|one, next| next.time.start < one.time.end + RESOLVE_AFTER);
+    all_series.flat_map(|series| {
+        let total: u64 = series.iter().map(|one| one.time.end - one.time.start).sum();
+        // A single restart has kept to its real `restart_time`, or the host would have been dead.
+        let is_loop = series.iter().any(|one| one.outage != series[0].outage);
+        series.iter().filter(move |one| match one.kind {
+            LapseKind::Unreachable => total > UNREACHABLE_ALLOWANCE,
+            LapseKind::Restart => is_loop && total > RESTART_ALLOWANCE,
+        })
+    })
+}
