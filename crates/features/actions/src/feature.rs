@@ -24,6 +24,7 @@ use crate::{
     control,
     director::{ActionOptions, Director},
     health,
+    receipts::Receipts,
     runner::AbortOnDrop,
     shared_orders::SharedOrders,
     storage,
@@ -39,6 +40,7 @@ pub struct Actions {
     director: Option<Worker<ActionRules>>,
     metrics: Option<Arc<MonitorMetrics>>,
     faults: Arc<Faults>,
+    receipts: Option<Arc<Receipts>>,
     watchdog: Option<(Watchdog, AbortOnDrop)>,
 }
 
@@ -65,6 +67,12 @@ impl Feature for Actions {
         // Without a storage folder nothing is carried out.
         if let Some(folder) = storage {
             router = router.merge(control::router(folder.clone(), live.maintenance.clone()));
+            let receipts = Arc::new(Receipts::new(
+                live.extensions.board(),
+                live.maintenance.clone(),
+            ));
+            live.extensions.add(receipts.clone());
+            self.receipts = Some(receipts);
             let options = ActionOptions {
                 live,
                 metrics,
@@ -87,6 +95,9 @@ impl Feature for Actions {
         };
         let settings = config.settings.get::<ActionSettings>();
         director.send(settings.rules.clone());
+        if let Some(receipts) = &self.receipts {
+            receipts.set_rules(settings.rules.clone());
+        }
         if settings.watchdog.as_ref() != self.watchdog.as_ref().map(|(running, _)| running) {
             self.watchdog = settings.watchdog.clone().map(|watchdog| {
                 let task = tokio::spawn(watchdog.clone().run(metrics.clone(), self.faults.clone()));

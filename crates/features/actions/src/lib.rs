@@ -36,6 +36,7 @@ mod pager_tests;
 mod peer_releases;
 mod permission;
 mod reasons;
+mod receipts;
 mod rule_targets;
 mod runner;
 mod selection;

@@ -98,7 +98,7 @@ fn next_report(incident: &Incident, orders: &Orders) -> IncidentReport {
 }
 
 /// Returns the key of an incident's orders. No group has an empty name.
-fn subject(id: &str) -> Subject {
+pub fn subject(id: &str) -> Subject {
     Subject::Target(TargetId {
         group: "".into(),
         target: id.into(),
@@ -122,7 +122,8 @@ struct Watch {
     differs: Option<Moment>,
 }
 
-fn covers(rule: &ActionRule, severities: &[Severity], incident: &Incident) -> bool {
+/// Returns whether a rule with these severities reports an incident.
+pub fn covers(rule: &ActionRule, severities: &[Severity], incident: &Incident) -> bool {
     let (scope, headline) = (&rule.scope, &incident.headline);
     // A fault of the monitor concerns the hosts of every team. A command may be a failover,
     // though, so it runs only for the hosts that it selects.

@@ -278,10 +278,14 @@ impl SharedOrders {
 
     /// Returns whether any monitor has seen the end of the incident that a rule knows as `subject`.
     pub fn is_final(&self, rule: &str, subject: Subject) -> bool {
+        self.get(rule, subject).is_some_and(|own| own.is_final())
+    }
+
+    /// Returns the orders of a rule for one subject.
+    pub fn get(&self, rule: &str, subject: Subject) -> Option<Arc<TargetOrders>> {
         let known = self.known();
-        let number = known.numbers.get(&(rule.to_owned(), subject));
-        let change = number.and_then(|number| known.changes.get(number));
-        change.is_some_and(|change| change.orders.is_final())
+        let number = known.numbers.get(&(rule.to_owned(), subject))?;
+        Some(known.changes.get(number)?.orders.clone())
     }
 
     /// Returns what has changed since the change with the number `seen`, and sets that to the last one.

@@ -9,10 +9,10 @@ use std::{
 
 use arc_swap::ArcSwap;
 use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
-use heartprobe_incidents::{Finding, FleetView, Headline, MeshFindings};
+use heartprobe_incidents::{Finding, FleetView, Headline, Incident, MeshFindings};
 use serde_json::{Map, Value};
 
-use crate::exposition::text::Text;
+use crate::{delivery::Delivery, exposition::text::Text};
 
 /// The hooks through which the monitor calls a feature. Probers never call them.
 pub trait Extension: Debug + Send + Sync {
@@ -33,6 +33,11 @@ pub trait Extension: Debug + Send + Sync {
     /// it is not a part of the incident.
     fn output(&self, _incident: &Headline) -> Option<String> {
         None
+    }
+
+    /// Returns what has become of the messages that the feature sends about an open incident.
+    fn deliveries(&self, _incident: &Incident) -> Vec<Delivery> {
+        Vec::new()
     }
 
     /// Names its own subjects that a maintenance window with this selector covers; `None` if the selector is not about them.

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 pub mod causes;
+pub mod delivery;
 pub mod disputes;
 pub mod events;
 pub mod exposition;

@@ -1,7 +1,9 @@
 //! Whether a host that is down has paged.
 
+use std::fmt::Write as _;
+
 use heartprobe_incidents::{PagingState, Severity};
-use heartprobe_live::{incidents::report::rfc3339, overview::Overview};
+use heartprobe_live::{delivery::Delivery, incidents::report::rfc3339, overview::Overview};
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
@@ -23,6 +25,10 @@ pub struct PagingReport {
     pub opened: Option<String>,
     /// The severity with which the host is announced; `null` if that is not known yet.
     pub severity: Option<Severity>,
+    /// What has become of each rule's message about the incident, the worst first. Releases up to
+    /// 0.4.0 do not send this field.
+    #[serde(default)]
+    pub deliveries: Vec<Delivery>,
 }
 
 impl PagingReport {
@@ -40,9 +46,16 @@ impl PagingReport {
                 incident: None,
                 opened: None,
                 severity: None,
+                deliveries: Vec::new(),
             });
         };
         let headline = paging.incident.as_ref().map(|incident| &incident.headline);
+        let mut deliveries = Vec::new();
+        if let Some(incident) = &paging.incident {
+            let extensions = overview.own.live.extensions.all();
+            deliveries.extend(extensions.iter().flat_map(|one| one.deliveries(incident)));
+            deliveries.sort();
+        }
         Some(Self {
             state: paging.state.name().to_owned(),
             due: paging.due.map(rfc3339),
@@ -50,6 +63,7 @@ impl PagingReport {
             opened: headline.map(|headline| rfc3339(headline.opened)),
             severity: Some(paging.severity),
             reason: paging.reason,
+            deliveries,
         })
     }
 
@@ -58,7 +72,8 @@ impl PagingReport {
         self.state == PagingState::Waiting.name()
     }
 
-    /// Returns a sentence such as `Paged at 23:14, incident fbfe98.` `show` formats its time.
+    /// Returns a text such as `Page delivered (pager). Alerting since 23:14, incident fbfe98.`
+    /// `show` formats its time.
     pub fn sentence(&self, show: impl Fn(&str) -> String) -> String {
         let reason = &self.reason;
         let incident = self
@@ -66,23 +81,43 @@ impl PagingReport {
             .as_ref()
             .map(|id| format!(", incident {id}"))
             .unwrap_or_default();
-        let [past, future] = match self.severity {
-            Some(Severity::Critical) => ["Paged", "Pages"],
+        let [message, present, future] = match self.severity {
+            Some(Severity::Critical) => ["Page", "Alerting", "Pages"],
             Some(Severity::Info) => [
-                "Listed without a notification",
-                "Is listed without a notification",
+                "Message",
+                "Listed for information",
+                "Is listed for information",
             ],
-            _ => ["Got a ticket", "Gets a ticket"],
+            _ => ["Ticket", "Alerting as a ticket", "Gets a ticket"],
         };
         match (&*self.state, &self.opened, &self.due) {
             ("paged" | "ticket", Some(opened), _) => {
-                format!("{past} at {}{incident}.", show(opened))
+                let deliveries = self.describe_deliveries(message);
+                format!("{deliveries}{present} since {}{incident}.", show(opened))
             }
             ("waiting", _, Some(due)) => format!("{future} at {}: {reason}.", show(due)),
             ("waiting", ..) => format!("Not announced yet: {reason}."),
             ("excused", ..) => format!("Needs no page: {reason}{incident}."),
             (state, ..) => format!("{state}: {reason}{incident}."),
         }
+    }
+
+    /// Returns a sentence for each state of delivery, such as `Page failed (chat, pager). `
+    fn describe_deliveries(&self, message: &str) -> String {
+        let mut text = String::new();
+        for alike in self
+            .deliveries
+            .chunk_by(|one, next| one.state == next.state)
+        {
+            let rules: Vec<_> = alike.iter().map(|one| &*one.rule).collect();
+            let _ = write!(
+                text,
+                "{message} {} ({}). ",
+                alike[0].state.name(),
+                rules.join(", ")
+            );
+        }
+        text
     }
 }
 
@@ -126,7 +161,21 @@ mod tests {
         for (mut paging, expected) in [
             (
                 json!({"state": "paged", "severity": "critical", "opened": "23:14", "incident": "fb"}),
-                "Paged at 23:14, incident fb.",
+                "Alerting since 23:14, incident fb.",
+            ),
+            (
+                json!({"state": "paged", "severity": "critical", "opened": "23:14", "deliveries": [
+                    {"rule": "pager", "state": "failed"},
+                    {"rule": "chat", "state": "delivered"},
+                    {"rule": "mail", "state": "delivered"},
+                ]}),
+                "Page failed (pager). Page delivered (chat, mail). Alerting since 23:14.",
+            ),
+            (
+                json!({"state": "ticket", "severity": "warning", "opened": "23:14", "deliveries": [
+                    {"rule": "chat", "state": "of a later release"},
+                ]}),
+                "Ticket unknown (chat). Alerting as a ticket since 23:14.",
             ),
             (
                 json!({"state": "waiting", "severity": "critical", "due": "23:27"}),
