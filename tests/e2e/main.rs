@@ -39,6 +39,7 @@ mod flat_lan;
 mod getting_started;
 mod graphs;
 mod guard;
+mod half_broken;
 mod health;
 mod hearing;
 mod hooks;

@@ -6,7 +6,7 @@ use std::{
     fs,
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     net::TcpStream,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, MutexGuard},
     thread,
     time::Duration,
 };
@@ -37,15 +37,22 @@ const PAGER: &str =
 /// Receives the messages of some monitors, each as a line such as `start critical SCOPE: SUMMARY`.
 pub struct Pager {
     lines: Arc<Mutex<Vec<String>>>,
+    gate: Arc<Mutex<()>>,
     _servers: Vec<Worker>,
 }
 
 impl Pager {
     pub fn start(namespaces: &[&Namespace]) -> Self {
+        Self::start_at(namespaces, 9080)
+    }
+
+    pub fn start_at(namespaces: &[&Namespace], port: u16) -> Self {
+        let gate = Arc::<Mutex<()>>::default();
         let lines = Arc::<Mutex<Vec<_>>>::default();
         let serve = |namespace: &&Namespace| {
-            let lines = lines.clone();
-            http::serve(namespace, ([127, 0, 0, 1], 9080).into(), move |stream| {
+            let (lines, gate) = (lines.clone(), gate.clone());
+            http::serve(namespace, ([127, 0, 0, 1], port).into(), move |stream| {
+                drop(gate.lock());
                 let line = receive(&stream);
                 lines.lock().unwrap().extend(line);
             })
@@ -53,10 +60,16 @@ impl Pager {
         Self {
             _servers: namespaces.iter().map(serve).collect(),
             lines,
+            gate,
         }
     }
 
-    fn with(&self, text: &str) -> Vec<String> {
+    /// Leaves requests unanswered until the result is dropped.
+    pub fn stall(&self) -> MutexGuard<'_, ()> {
+        self.gate.lock().unwrap()
+    }
+
+    pub fn with(&self, text: &str) -> Vec<String> {
         let lines = self.lines.lock().unwrap();
         lines
             .iter()
