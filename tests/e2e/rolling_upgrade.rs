@@ -16,7 +16,8 @@ use heartprobe_tests::{
 };
 use rustix::process::Signal;
 
-use self::fleet::{Fleet, HOSTS, hosts_of};
+use self::fleet::{FLAKY_PAGER, Fleet, HOSTS, STEADY_PAGER, hosts_of};
+use crate::silence::Pager;
 
 /// An unwatched host takes a minute to get its incident.
 const WITHIN: Duration = Duration::from_mins(2);
@@ -59,6 +60,7 @@ impl Version {
 struct Trial<'net> {
     monitors: Vec<Daemon<'net>>,
     fleet: Fleet<'net>,
+    pager: Pager,
     /// The id of each incident that every version must have, by its scope.
     open: BTreeMap<String, String>,
     /// The beginning of each line that the rules must have written, exactly once.
@@ -83,6 +85,7 @@ impl<'net> Trial<'net> {
         let (fleet, old) = (Fleet::start(cluster), Version::Old);
         let start = |number| cluster.start_by(old.program(), number, &fleet.config(number, old));
         let trial = Self {
+            pager: fleet.start_pager(STEADY_PAGER),
             monitors: (0..3).map(start).collect(),
             fleet,
             open: BTreeMap::new(),
@@ -142,6 +145,7 @@ impl<'net> Trial<'net> {
 
     fn until_paged(&mut self, scope: &str) {
         self.until_done(format!("start {scope}"));
+        self.pager.until(&["start ", &format!(" {scope}:")]);
         let id = |monitor| incidents(monitor).remove(scope);
         self.until("the incident has one id", || {
             let first = id(&self.monitors[0]);
@@ -151,12 +155,23 @@ impl<'net> Trial<'net> {
             .insert(scope.to_owned(), id(&self.monitors[0]).unwrap());
     }
 
-    fn kill(&mut self, hosts: Vec<String>, scope: &str) {
+    /// Starts the flaky pager for as long as it takes to get the queued page of a scope.
+    fn expect_queued_page(&self, scope: &str) {
+        let pager = self.fleet.start_pager(FLAKY_PAGER);
+        let page = format!("start critical {scope}:");
+        self.until(&format!("the queued {page}"), || {
+            !pager.with(&page).is_empty()
+        });
+    }
+
+    /// Kills hosts, and expects their page and restarts despite what happens `meanwhile`.
+    fn kill(&mut self, hosts: Vec<String>, scope: &str, meanwhile: fn(&mut Self)) {
         self.fleet.kill(&hosts);
+        self.dead.extend_from_slice(&hosts);
+        meanwhile(self);
         self.until_paged(scope);
         for host in hosts {
             self.until_done(format!("restart {host}"));
-            self.dead.push(host);
         }
         self.let_pings_pass(3);
     }
@@ -259,28 +274,39 @@ fn upgrade_and_rollback_during_an_outage_repeat_and_hide_nothing() {
     );
     trial.fleet.run_job("false");
     trial.until_paged("job=backup");
-    trial.kill(hosts_of(1), "rack=r1");
+    trial.kill(hosts_of(1), "rack=r1", |_| {});
 
-    trial.install(0, Version::New);
-    trial.kill(vec![host(0, 1)], &format!("target=web/{}", host(0, 1)));
+    let scope = format!("target=web/{}", host(0, 1));
+    trial.kill(vec![host(0, 1)], &scope, |trial| {
+        trial.install(0, Version::New);
+    });
     trial.install(1, Version::New);
     trial.install(2, Version::New);
+    trial.expect_queued_page("rack=r1");
     for kind in ["certificate", "unwatched"] {
         trial.until_done(format!("start {kind}="));
     }
     trial.until_archived(5, 5);
     trial.assert_commands_work(0);
 
-    trial.install(2, Version::Old);
-    trial.kill(hosts_of(2), "rack=r2");
+    trial.kill(hosts_of(2), "rack=r2", |trial| {
+        trial.install(2, Version::Old);
+    });
     trial.install(0, Version::Old);
     trial.install(1, Version::Old);
+    trial.expect_queued_page("rack=r2");
+    for scope in trial.open.keys() {
+        let messages = trial.pager.with(&format!(" {scope}:"));
+        let is_open = messages.iter().all(|line| line.starts_with("start "));
+        assert!(is_open, "{messages:#?}\n{}", trial.logs());
+    }
 
     let dead = std::mem::take(&mut trial.dead);
     trial.fleet.revive(&dead);
     trial.fleet.run_job("true");
     for scope in std::mem::take(&mut trial.open).keys() {
         trial.until_done(format!("end {scope}"));
+        trial.pager.until(&["end ", &format!(" {scope}:")]);
     }
     if !Version::Old.is_0_2_0() {
         trial.until_archived(dead.len(), 0);

@@ -17,6 +17,7 @@ use super::Version;
 use crate::{
     incidents::FAST,
     nginx::{NAME, Nginx},
+    silence::Pager,
 };
 
 const RACKS: u32 = 6;
@@ -24,6 +25,10 @@ const HOSTS_PER_RACK: u32 = 4;
 
 /// The hosts with an agent.
 pub const HOSTS: u32 = RACKS * HOSTS_PER_RACK;
+
+/// The ports of two webhook receivers: one that always listens, and one that is mostly down.
+pub const STEADY_PAGER: u16 = 9080;
+pub const FLAKY_PAGER: u16 = 9081;
 
 pub struct Fleet<'net> {
     pub cluster: &'net Cluster,
@@ -53,6 +58,13 @@ impl<'net> Fleet<'net> {
         write_key(fleet.files.path());
         (0..RACKS).for_each(|rack| fleet.boot(&hosts_of(rack)));
         fleet
+    }
+
+    pub fn start_pager(&self, port: u16) -> Pager {
+        Pager::start_at(
+            &[0, 1, 2].map(|number| self.cluster.namespace(number)),
+            port,
+        )
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -103,6 +115,8 @@ impl<'net> Fleet<'net> {
     pub fn actions(&self) -> Vec<String> {
         let text = fs::read_to_string(self.file("actions")).unwrap_or_default();
         let mut lines: Vec<_> = text.lines().map(str::to_owned).collect();
+        // Whether the flaky pager gets this ticket depends on how long each monitor leads.
+        lines.retain(|line| !line.contains("unwatched=notifications"));
         lines.sort();
         lines
     }
@@ -125,7 +139,10 @@ impl<'net> Fleet<'net> {
         let record = |text: &str| json!(["sh", "-c", format!("echo {text} >> {}", file.display())]);
         let page = record("$HEARTPROBE_ACTION $HEARTPROBE_SCOPE");
         let restart = record("restart $HEARTPROBE_TARGET");
+        let webhook = |port: u16| json!({"url": format!("http://127.0.0.1:{port}/")});
         let actions = json!([
+            {"name": "steady", "trigger": "incidents", "severities": ["critical", "warning"], "webhook": webhook(STEADY_PAGER)},
+            {"name": "flaky", "trigger": "incidents", "severities": ["critical"], "webhook": webhook(FLAKY_PAGER)},
             {"name": "page", "trigger": "incidents", "severities": ["critical", "warning"], "command": {"start": page, "end": page}},
             {"name": "restart", "groups": ["web"], "states": ["dead"], "at_most": "100%", "command": {"start": restart}},
         ]);
