@@ -13,7 +13,11 @@ use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle};
 use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
 use heartprobe_http::{access::CurrentAccess, bind::bind, server_config};
 use heartprobe_incidents::{Finding, FleetView, Headline};
-use heartprobe_live::{exposition::text::Text, extension::Extension, snapshot::Live};
+use heartprobe_live::{
+    exposition::{ScrapePart, text::Text},
+    extension::Extension,
+    snapshot::Live,
+};
 use heartprobe_os::{
     clock,
     supervisor::{self, Duty},
@@ -163,6 +167,10 @@ impl Feature for Jobs {
 }
 
 impl Extension for Roster {
+    fn scrape_part(&self) -> ScrapePart {
+        ScrapePart::Details
+    }
+
     fn write_series(&self, text: &mut Text<'_>) -> io::Result<()> {
         series::write(text, &self.board.readings(clock::unix_millis()))
     }

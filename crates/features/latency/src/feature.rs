@@ -8,7 +8,10 @@ use std::{
 use anyhow::Context as _;
 use clap::{ArgMatches, Args, Command, FromArgMatches as _};
 use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle, worker::Worker};
-use heartprobe_live::{exposition::text::Text, extension::Extension};
+use heartprobe_live::{
+    exposition::{ScrapePart, text::Text},
+    extension::Extension,
+};
 use heartprobe_values::size;
 use heartprobe_web::Routes;
 
@@ -66,6 +69,10 @@ impl Feature for Latency {
 }
 
 impl Extension for LatencyBoard {
+    fn scrape_part(&self) -> ScrapePart {
+        ScrapePart::Details
+    }
+
     fn write_series(&self, text: &mut Text<'_>) -> io::Result<()> {
         series::write(text, &self.last_minute.load_full())
     }

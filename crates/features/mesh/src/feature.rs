@@ -6,7 +6,11 @@ use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
 use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle};
 use heartprobe_incidents::MeshFindings;
-use heartprobe_live::{exposition::text::Text, extension::Extension, snapshot::Live};
+use heartprobe_live::{
+    exposition::{ScrapePart, text::Text},
+    extension::Extension,
+    snapshot::Live,
+};
 use heartprobe_web::{Routes, page::View};
 use serde_json::{Map, Value};
 
@@ -102,6 +106,10 @@ impl Feature for MeshFeature {
 }
 
 impl Extension for MeshBoard {
+    fn scrape_part(&self) -> ScrapePart {
+        ScrapePart::Details
+    }
+
     fn write_series(&self, text: &mut Text<'_>) -> io::Result<()> {
         series::write(text, self)
     }

@@ -7,6 +7,7 @@ mod exceptions;
 mod family;
 mod incidents;
 mod monitor;
+mod parts;
 mod services;
 mod target_families;
 mod targets;
@@ -42,8 +43,8 @@ use crate::{
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 pub use self::{
-    exceptions::MOST_EXCEPTIONS, services::SERIES_PER_SERVICE, target_families::SERIES_PER_TARGET,
-    targets::SERIES_PER_HISTOGRAM,
+    exceptions::MOST_EXCEPTIONS, parts::ScrapePart, services::SERIES_PER_SERVICE,
+    target_families::SERIES_PER_TARGET, targets::SERIES_PER_HISTOGRAM,
 };
 
 /// Series of a group: targets, services and changes by state, missed pings, and a histogram with its sum, count and last bucket.
@@ -60,12 +61,18 @@ pub struct Exporter {
 }
 
 impl Exporter {
-    /// Writes all metrics in the text format.
+    /// Writes the metrics of `part` in the text format.
     ///
     /// # Errors
     /// Errors of `out`.
-    pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
-        write(out, &self.live.overview(), &self.received(), &self.metrics)
+    pub fn write(&self, out: &mut dyn Write, part: ScrapePart) -> io::Result<()> {
+        write(
+            out,
+            part,
+            &self.live.overview(),
+            &self.received(),
+            &self.metrics,
+        )
     }
 
     /// Returns the sums of all sources.
@@ -105,40 +112,60 @@ impl Text<'_> {
     }
 }
 
+/// The two parts alternate, so that related families are neighbours in a whole scrape.
 fn write(
     out: &mut dyn Write,
+    part: ScrapePart,
     overview: &Overview<'_>,
     received: &Received,
     metrics: &MonitorMetrics,
 ) -> io::Result<()> {
     let snapshot = &overview.own;
     let mut text = Text::new(out);
-    targets::write(&mut text, snapshot)?;
-    targets_by_state(&mut text, overview)?;
-    rtt(&mut text, &snapshot.fleet, received)?;
-    targets::write_histograms(&mut text, snapshot)?;
-    pongs(&mut text, received)?;
-    services::write(&mut text, snapshot)?;
-    let (name, services) = ("heartprobe_services", overview.services_by_state());
-    text.family(name, "gauge", "Services by group and state.");
-    by_state(&mut text, name, &overview.fleet, &services)?;
-    beats(&mut text, received)?;
-    mass_failures(&mut text, snapshot)?;
-    let (identity, now) = (snapshot.live.identity.id(), clock::unix_millis() / 1000);
-    let incidents = snapshot.live.incidents.scrape();
-    incidents::write(&mut text, &incidents)?;
-    incidents::write_reported(&mut text, &incidents, &identity, now)?;
-    for extension in snapshot.live.extensions.all().iter() {
-        extension.write_series(&mut text)?;
+    let has_alerts = part.includes(ScrapePart::Alerts);
+    let has_details = part.includes(ScrapePart::Details);
+    if has_details {
+        targets::write(&mut text, snapshot)?;
     }
-    state_changes(&mut text, metrics)?;
-    group_pings_missed(&mut text, metrics)?;
-    engines(&mut text, metrics)?;
-    busy(&mut text, snapshot.probers())?;
-    // The encoder writes word by word, and each write would be a chunk of its own.
-    let rest = TextEncoder::new().encode_to_string(&metrics.gather());
-    text.push(rest.map_err(io::Error::other)?.as_bytes());
-    monitor::write(&mut text, metrics, &identity, now)?;
+    if has_alerts {
+        targets_by_state(&mut text, overview)?;
+        rtt(&mut text, &snapshot.fleet, received)?;
+    }
+    if has_details {
+        targets::write_histograms(&mut text, snapshot)?;
+    }
+    if has_alerts {
+        pongs(&mut text, received)?;
+    }
+    if has_details {
+        services::write(&mut text, snapshot)?;
+    }
+    let (identity, now) = (snapshot.live.identity.id(), clock::unix_millis() / 1000);
+    if has_alerts {
+        let (name, services) = ("heartprobe_services", overview.services_by_state());
+        text.family(name, "gauge", "Services by group and state.");
+        by_state(&mut text, name, &overview.fleet, &services)?;
+        beats(&mut text, received)?;
+        mass_failures(&mut text, snapshot)?;
+        let incidents = snapshot.live.incidents.scrape();
+        incidents::write(&mut text, &incidents)?;
+        incidents::write_reported(&mut text, &incidents, &identity, now)?;
+    }
+    for extension in snapshot.live.extensions.all().iter() {
+        if part.includes(extension.scrape_part()) {
+            extension.write_series(&mut text)?;
+        }
+    }
+    if has_alerts {
+        state_changes(&mut text, metrics)?;
+        group_pings_missed(&mut text, metrics)?;
+        engines(&mut text, metrics)?;
+        busy(&mut text, snapshot.probers())?;
+        // The encoder writes word by word, and each write would be a chunk of its own.
+        let rest = TextEncoder::new().encode_to_string(&metrics.gather());
+        text.push(rest.map_err(io::Error::other)?.as_bytes());
+        monitor::write(&mut text, metrics, &identity, now)?;
+    }
     text.finish()
 }
 

@@ -12,13 +12,21 @@ use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
 use heartprobe_incidents::{Finding, FleetView, Headline, Incident, MeshFindings};
 use serde_json::{Map, Value};
 
-use crate::{delivery::Delivery, exposition::text::Text};
+use crate::{
+    delivery::Delivery,
+    exposition::{ScrapePart, text::Text},
+};
 
 /// The hooks through which the monitor calls a feature. Probers never call them.
 pub trait Extension: Debug + Send + Sync {
     /// Writes its series into a scrape.
     fn write_series(&self, _text: &mut Text<'_>) -> io::Result<()> {
         Ok(())
+    }
+
+    /// Returns the part of a scrape that has its series. No page may depend on the details.
+    fn scrape_part(&self) -> ScrapePart {
+        ScrapePart::Alerts
     }
 
     /// Notes before each step of the incident tracker whether the monitor can judge at `time`, ms since the Unix epoch.

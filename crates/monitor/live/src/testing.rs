@@ -22,7 +22,11 @@ use probe_common::{
     wire::Message,
 };
 
-use crate::{exposition::Exporter, snapshot::Live, verdicts::Verdict};
+use crate::{
+    exposition::{Exporter, ScrapePart},
+    snapshot::Live,
+    verdicts::Verdict,
+};
 
 const LATE_AFTER: Duration = Duration::from_millis(250);
 
@@ -244,8 +248,13 @@ pub fn sample() -> Exporter {
 
 /// Returns the whole text of `exporter`.
 pub fn text(exporter: &Exporter) -> String {
+    text_of(exporter, ScrapePart::All)
+}
+
+/// Returns the text of one part.
+pub fn text_of(exporter: &Exporter, part: ScrapePart) -> String {
     let mut text = Vec::new();
-    exporter.write(&mut text).unwrap();
+    exporter.write(&mut text, part).unwrap();
     String::from_utf8(text).unwrap()
 }
 

@@ -23,13 +23,13 @@ use std::{
 
 use axum::{
     Router,
-    extract::State,
+    extract::{Query, State},
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
     routing::{get, post},
 };
 use heartprobe_http::{access::CurrentAccess, server};
-use heartprobe_live::{exposition, exposition::Exporter};
+use heartprobe_live::exposition::{self, Exporter, ScrapePart};
 use heartprobe_os::supervisor;
 use heartprobe_rows::probers::ProberHealth;
 use tokio::{
@@ -125,6 +125,7 @@ pub async fn serve(listener: TcpListener, mut web: Web, stop: impl Future<Output
     let shared = Arc::new(WebState {
         web,
         scrapes,
+        alert_scrapes: Arc::new(Semaphore::new(SCRAPES)),
         states: LastStates::default(),
         stopping: stopping.clone(),
     });
@@ -139,6 +140,8 @@ pub struct WebState {
     /// What the server was started with.
     pub web: Web,
     scrapes: Arc<Semaphore>,
+    /// A scrape of only the alerts must not wait behind large ones.
+    alert_scrapes: Arc<Semaphore>,
     states: LastStates,
     /// Only scrapes subscribe. The server waits for subscribers, and must not wait for a search that holds this state.
     stopping: watch::Sender<bool>,
@@ -157,14 +160,29 @@ fn router(shared: Arc<WebState>, further: Routes) -> Router {
         .with_state(shared)
 }
 
-async fn metrics(State(shared): State<Arc<WebState>>, headers: HeaderMap) -> Response {
-    let Ok(Ok(place)) = timeout(BEGINS_WITHIN, shared.scrapes.clone().acquire_owned()).await else {
+async fn metrics(
+    State(shared): State<Arc<WebState>>,
+    Query(parameters): Query<Vec<(String, String)>>,
+    headers: HeaderMap,
+) -> Response {
+    let part = match scrape::selected_part(&parameters) {
+        Ok(part) => part,
+        Err(scrape::UnknownPart(name)) => {
+            let error = format!("collect[]: unknown part {name:?}; use alerts or details\n");
+            return (StatusCode::BAD_REQUEST, error).into_response();
+        }
+    };
+    let places = match part {
+        ScrapePart::Alerts => &shared.alert_scrapes,
+        ScrapePart::All | ScrapePart::Details => &shared.scrapes,
+    };
+    let Ok(Ok(place)) = timeout(BEGINS_WITHIN, places.clone().acquire_owned()).await else {
         let busy = "too many scrapes at once: scrape less often, or from fewer places\n";
         return (StatusCode::SERVICE_UNAVAILABLE, busy).into_response();
     };
     let coding = Coding::best(&headers);
     let exporter = shared.web.exporter.clone();
-    let body = match scrape::body(exporter, coding, place, shared.stopping.subscribe()) {
+    let body = match scrape::body(exporter, part, coding, place, shared.stopping.subscribe()) {
         Ok(body) => body,
         Err(error) => {
             tracing::warn!("cannot answer a scrape: {error}");

@@ -10,7 +10,7 @@ use std::{
 use axum::body::{Body, Bytes};
 use flate2::{Compression, write::GzEncoder};
 use futures_util::{Stream, StreamExt, stream};
-use heartprobe_live::exposition::Exporter;
+use heartprobe_live::exposition::{Exporter, ScrapePart};
 use heartprobe_os::threads;
 use tokio::{
     runtime::Handle,
@@ -31,6 +31,26 @@ const AHEAD: usize = 4;
 /// The longest time for a scrape. Prometheus gives up earlier.
 const SCRAPE_TIMEOUT: Duration = Duration::from_mins(1);
 
+/// A value of `collect[]` that names no part.
+pub struct UnknownPart<'a>(pub &'a str);
+
+/// Reads the parameter `collect[]`, which can be repeated, as for Prometheus' node exporter.
+pub fn selected_part(parameters: &[(String, String)]) -> Result<ScrapePart, UnknownPart<'_>> {
+    let (mut alerts, mut details) = (false, false);
+    for (_, value) in parameters.iter().filter(|(name, _)| name == "collect[]") {
+        match value.as_str() {
+            "alerts" => alerts = true,
+            "details" => details = true,
+            unknown => return Err(UnknownPart(unknown)),
+        }
+    }
+    Ok(match (alerts, details) {
+        (true, false) => ScrapePart::Alerts,
+        (false, true) => ScrapePart::Details,
+        _ => ScrapePart::All,
+    })
+}
+
 /// Returns the body of a scrape, which holds one of the places for scrapes. If the client is too slow, or the server stops, it
 /// ends with an error, so that it does not look complete.
 ///
@@ -38,6 +58,7 @@ const SCRAPE_TIMEOUT: Duration = Duration::from_mins(1);
 /// If no thread can be started.
 pub fn body(
     exporter: Arc<Exporter>,
+    part: ScrapePart,
     coding: Coding,
     place: OwnedSemaphorePermit,
     stopped: watch::Receiver<bool>,
@@ -51,7 +72,10 @@ pub fn body(
         until: Instant::now() + SCRAPE_TIMEOUT,
     };
     let writer = threads::start(move || {
-        let written = write(&exporter, coding, client);
+        if part == ScrapePart::Details {
+            threads::lower_priority();
+        }
+        let written = write(&exporter, part, coding, client);
         if written
             .as_ref()
             .is_err_and(|error| error.kind() == io::ErrorKind::TimedOut)
@@ -79,13 +103,18 @@ fn last_wake<T>() -> impl Stream<Item = T> {
     })
 }
 
-fn write(exporter: &Exporter, coding: Coding, mut client: Chunks) -> io::Result<()> {
+fn write(
+    exporter: &Exporter,
+    part: ScrapePart,
+    coding: Coding,
+    mut client: Chunks,
+) -> io::Result<()> {
     match coding {
-        Coding::Identity => exporter.write(&mut client),
+        Coding::Identity => exporter.write(&mut client, part),
         Coding::Gzip => {
             // The prober needs the CPU, and the client is usually near: speed matters more than size.
             let mut gzip = GzEncoder::new(client, Compression::fast());
-            exporter.write(&mut gzip)?;
+            exporter.write(&mut gzip, part)?;
             gzip.finish().map(drop)
         }
     }

@@ -4,6 +4,7 @@ mod events;
 mod known_dead;
 mod names;
 mod representation;
+mod scrape_parts;
 mod selectors;
 mod services;
 mod targets;
