@@ -8,7 +8,7 @@ use std::{
 
 use heartprobe_net::namespace::Namespace;
 
-/// Ends a request that hangs. Scrapes and reloads run at a low priority, so on a busy machine they can take many seconds.
+/// Ends a request that hangs. Reloads run at a low priority, so on a busy machine they can take many seconds.
 pub const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A response. Its body is read as it arrives, since a scrape can have hundreds of megabytes.
