@@ -211,7 +211,6 @@ fn every_dashboard_query_returns_data() {
     ended.stop();
     daemon.reload("no such configuration");
 
-    daemon.prioritize_scrapes();
     let prometheus = Prometheus::start(&net.monitor, "");
     prometheus.until("up", &["1"]);
     let mut open =

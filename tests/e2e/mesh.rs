@@ -98,7 +98,6 @@ fn cut_off_rack_is_one_incident_that_everything_shows() {
     assert!(racks.contains("heartprobe incidents"), "{racks}");
     let inside = printed(&net.monitor, "mesh rack=r5");
     assert!(inside.contains("mesh 'site=fra,rack=r5' '*'"), "{inside}");
-    daemon.prioritize_scrapes();
     mesh_queries_return_data(&Prometheus::start(&net.monitor, ""), &daemon);
 
     let browser = Browser::start(&net.monitor);

@@ -18,7 +18,7 @@ use heartprobe_tests::{
     metrics::Scrape,
     net::{Namespace, Net},
     process::{Process, poll},
-    prometheus::{Prometheus, alertmanager},
+    prometheus::{Prometheus, alertmanager, plain_job},
     racks::{FRA, Racks, host, rack},
     repository, require_root,
     worker::Worker,
@@ -241,26 +241,20 @@ fn without_times(text: &str) -> String {
 }
 
 /// Starts Prometheus and Alertmanager with the shipped files, once so many hosts are `up`.
-fn start_alerting<'net>(
-    net: &'net Net,
-    daemon: &Daemon<'_>,
-    up: u32,
-) -> (Prometheus<'net>, Process, TempDir) {
-    start_alerting_with_jobs(net, daemon, up, "")
+fn start_alerting(net: &Net, up: u32) -> (Prometheus<'_>, Process, TempDir) {
+    start_alerting_with_jobs(net, up, &plain_job())
 }
 
 fn start_alerting_with_jobs<'net>(
     net: &'net Net,
-    daemon: &Daemon<'_>,
     up: u32,
     jobs: &str,
 ) -> (Prometheus<'net>, Process, TempDir) {
-    daemon.prioritize_scrapes();
     let folder = tempfile::tempdir().unwrap();
     let rules = folder.path().join("heartprobe.rules.yml");
     fs::write(&rules, sped_up("prometheus/heartprobe.rules.yml")).unwrap();
     let alerting = "alerting: {alertmanagers: [{static_configs: [{targets: ['127.0.0.1:9093']}]}]}";
-    let prometheus = Prometheus::start_with_jobs(
+    let prometheus = Prometheus::start_with_only(
         &net.monitor,
         jobs,
         &format!("rule_files: ['{}']\n{alerting}\n", rules.display()),
@@ -297,7 +291,7 @@ fn one_outage_sends_one_page() {
     let mut receivers = Receivers::start(&net.monitor);
     let daemon = Daemon::run_in(files, &net.monitor, &config);
 
-    let _alerting = start_alerting(&net, &daemon, 3_243);
+    let _alerting = start_alerting(&net, 3_243);
     receivers.expect_nothing();
 
     fleet.kill(&rack(7));
@@ -326,8 +320,7 @@ fn one_outage_sends_one_page() {
     daemon.until_action_is_saved("chat", "198.19.16.2");
 
     // Nothing resolves with the monitor, and nothing pages again when it is back.
-    let daemon = daemon.restart_unready(Signal::KILL, || receivers.expect("firing", &[ABSENT]));
-    daemon.prioritize_scrapes();
+    let _daemon = daemon.restart_unready(Signal::KILL, || receivers.expect("firing", &[ABSENT]));
     receivers.expect("resolved", &[ABSENT]);
 
     fleet.revive(FRA);
@@ -376,7 +369,7 @@ fn fleet_that_is_never_healthy_hides_no_outage() {
             .collect(),
     );
     let daemon = Daemon::run_in(files, &net.monitor, &config);
-    let _alerting = start_alerting(&net, &daemon, fleet.targets() - 22);
+    let _alerting = start_alerting(&net, fleet.targets() - 22);
     receivers.expect_page("fleet: 22 of 738 hosts down, none of them has answered yet");
     for (rack, role) in (3..9).zip(["db", "cache", "batch"].into_iter().zip(2..).cycle()) {
         fleet.kill(&host(rack, role.1));
@@ -433,7 +426,7 @@ fn certificate_makes_one_ticket_and_then_one_page() {
         &net.monitor,
         &format!("certificates: {{warning_before: 14d}}\n{config}"),
     );
-    let _alerting = start_alerting(&net, &daemon, 14);
+    let _alerting = start_alerting(&net, 14);
 
     nginx.install("any", "root", 10);
     receivers.until_ticket(EXPIRES);
@@ -444,7 +437,6 @@ fn certificate_makes_one_ticket_and_then_one_page() {
     assert!(receivers.of("pager")[0].text.ends_with(" and 13 more"));
 
     let daemon = daemon.restart(Signal::KILL);
-    daemon.prioritize_scrapes();
     let pings = |scrape: &Scrape| scrape.sum("heartprobe_target_pings_total", &[]);
     let before = pings(&daemon.scrape());
     daemon.until("each target was probed six times", WITHIN, |scrape| {

@@ -218,14 +218,6 @@ impl<'net> Daemon<'net> {
         self
     }
 
-    /// Keeps other tests from starving its scrapes, until it restarts.
-    ///
-    /// A monitor serves scrapes at a low priority. On a busy machine, they can then exceed the short
-    /// timeout of a test's Prometheus, which reports the monitor as absent.
-    pub fn prioritize_scrapes(&self) {
-        self.process.reset_priority();
-    }
-
     /// Its process id.
     pub fn id(&self) -> u32 {
         self.process.id()

@@ -1,7 +1,6 @@
 //! A process under test: started inside a namespace, its output kept, killed by its id when it is dropped.
 
 use std::{
-    fs,
     io::{BufRead, BufReader, Read},
     mem,
     process::{Child, Command, ExitStatus, Stdio},
@@ -12,10 +11,7 @@ use std::{
 
 use heartprobe_net::namespace::kill_with_thread;
 use heartprobe_rig::monitor::{self, terminate};
-use rustix::{
-    io::Errno,
-    process::{Pid, Signal, getpriority_process, kill_process, setpriority_process},
-};
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{net::Namespace, worker::locked};
 
@@ -101,21 +97,6 @@ impl Process {
     /// Its process id.
     pub fn id(&self) -> u32 {
         self.child.id()
-    }
-
-    /// Gives all its threads the priority of the test. Threads that they start inherit it.
-    pub fn reset_priority(&self) {
-        let nice = getpriority_process(None).expect("this thread exists");
-        let threads = fs::read_dir(format!("/proc/{}/task", self.id())).expect("the process runs");
-        let ids = threads.filter_map(|thread| thread.ok()?.file_name().to_str()?.parse().ok());
-        for id in ids {
-            match setpriority_process(Pid::from_raw(id), nice) {
-                // The thread may have ended.
-                Ok(()) | Err(Errno::SRCH) => {}
-                // Without CAP_SYS_NICE, the test can still pass on a quiet machine.
-                Err(error) => eprintln!("cannot raise the priority of thread {id}: {error}"),
-            }
-        }
     }
 
     /// Sends a signal.

@@ -16,6 +16,7 @@ use crate::{
     http,
     net::Namespace,
     process::{Process, poll},
+    repository,
 };
 
 /// Until Prometheus stands and has scraped what a query asks for.
@@ -37,10 +38,14 @@ impl<'net> Prometheus<'net> {
 
     /// Returns the same with further jobs, as items of a list.
     pub fn start_with_jobs(namespace: &'net Namespace, jobs: &str, config: &str) -> Self {
+        Self::start_with_only(namespace, &(plain_job() + jobs), config)
+    }
+
+    /// Starts it with these jobs in place of the daemon's usual one.
+    pub fn start_with_only(namespace: &'net Namespace, jobs: &str, config: &str) -> Self {
         let scraping = format!(
             "global: {{scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}}\n\
-             scrape_configs:\n- {{job_name: heartprobe, static_configs: [{{targets: ['{}']}}]}}\n{jobs}",
-            Daemon::web()
+             scrape_configs:\n{jobs}"
         );
         Self::start_with_config(namespace, &(scraping + config))
     }
@@ -137,6 +142,26 @@ impl<'net> Prometheus<'net> {
     pub fn log(&self) -> String {
         self.process.stderr()
     }
+}
+
+/// Returns the job that scrapes all series of the daemon, as an item of a list.
+pub fn plain_job() -> String {
+    let web = Daemon::web();
+    format!("- {{job_name: heartprobe, static_configs: [{{targets: ['{web}']}}]}}\n")
+}
+
+/// Returns the two jobs that the manual recommends for large fleets, without their intervals.
+pub fn jobs_for_large_fleets() -> String {
+    let page = fs::read_to_string(repository("docs/metrics.md")).expect("the page exists");
+    let block = page.split_once("```yaml\nscrape_configs:\n");
+    let block = block.and_then(|(_, rest)| rest.split_once("```"));
+    let lines = block
+        .expect("the page has the jobs")
+        .0
+        .split_inclusive('\n');
+    lines
+        .filter(|line| !line.contains("scrape_interval"))
+        .collect()
 }
 
 /// Starts Alertmanager on 127.0.0.1:9093, with this configuration and its data in `folder`.

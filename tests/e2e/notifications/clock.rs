@@ -46,7 +46,7 @@ fn tunnel_that_is_never_down_for_a_minute_pages() {
         Daemon::run_in(files, &net.monitor, &config),
         fleet.targets() + 126 - 2,
     );
-    let _alerting = start_alerting(&net, &daemon, up);
+    let _alerting = start_alerting(&net, up);
     receivers.expect_page("fleet: 2 of");
 
     net.monitor.ip("link set tun0 down");
@@ -82,7 +82,7 @@ fn hosts_that_die_during_a_restart_page_although_their_list_is_late() {
     let config = format!("{DEFAULTS}incidents: {{owner_label: team}}\n{groups}");
     let (file, mut receivers) = (files.path().join("db.json"), Receivers::start(&net.monitor));
     let daemon = Daemon::run_in(files, &net.monitor, &config);
-    let _alerting = start_alerting(&net, &daemon, fleet.targets());
+    let _alerting = start_alerting(&net, fleet.targets());
     fleet.kill(&rack(4));
     receivers.expect(
         "firing",
@@ -97,7 +97,6 @@ fn hosts_that_die_during_a_restart_page_although_their_list_is_late() {
         fs::remove_file(&file).unwrap();
         fleet.kill(&host(1, 2));
     });
-    daemon.prioritize_scrapes();
     thread::sleep(Duration::from_secs(13));
     fs::write(&file, list).unwrap();
     // With durations divided by 30, the restart itself may page.
@@ -142,8 +141,8 @@ fn no_switch_sidecar_or_known_dead_service_hides_a_later_failure() {
         fleet.configure(files.path())
     );
     let mut receivers = Receivers::start(&net.monitor);
-    let daemon = Daemon::run_in(files, &net.monitor, &config);
-    let _alerting = start_alerting(&net, &daemon, fleet.targets() + 1);
+    let _daemon = Daemon::run_in(files, &net.monitor, &config);
+    let _alerting = start_alerting(&net, fleet.targets() + 1);
     fleet.kill(&host(0, 250));
     receivers.expect_page("target=switch/tor-r00: down");
 
@@ -185,7 +184,7 @@ fn maintenance_ends_the_pages_of_groups_that_have_lost_their_hosts() {
         &net.monitor,
         &format!("{DEFAULTS}incidents: {{resolve_after: 2s}}\n{groups}"),
     );
-    let _alerting = start_alerting(&net, &daemon, fleet.targets());
+    let _alerting = start_alerting(&net, fleet.targets());
     daemon.write("web.json", "[]");
     receivers.expect_page("group=web: too few working hosts, no host is listed, but min_up is 5");
     printed(

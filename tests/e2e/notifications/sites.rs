@@ -8,6 +8,7 @@ use heartprobe_tests::{
     http,
     net::Net,
     process::{Process, eventually},
+    prometheus::plain_job,
     require_root,
 };
 
@@ -29,7 +30,7 @@ fn site_that_goes_dark_pages_and_its_new_disk_ends_its_alerts() {
     let net = Net::new();
     let _reflector = reflect(&net.fleet);
     let mut receivers = Receivers::start(&net.monitor);
-    let first = Daemon::run(&net.monitor, &config(HOSTS[0]));
+    let _first = Daemon::run(&net.monitor, &config(HOSTS[0]));
     let start_second = || {
         let disk = folder();
         fs::write(disk.path().join("site.yml"), config(HOSTS[1])).unwrap();
@@ -41,12 +42,12 @@ fn site_that_goes_dark_pages_and_its_new_disk_ends_its_alerts() {
         let monitor = Process::start(&net.monitor, &mut command);
         let is_serving = || http::get(&net.monitor, SECOND.parse().unwrap(), "/-/healthy").is_ok();
         assert!(eventually(WITHIN, is_serving), "{}", monitor.stderr());
-        monitor.reset_priority();
         (monitor, disk)
     };
     let second = start_second();
     let job = format!("- {{job_name: second, static_configs: [{{targets: ['{SECOND}']}}]}}\n");
-    let (prometheus, _alertmanager, _files) = start_alerting_with_jobs(&net, &first, 44, &job);
+    let (prometheus, _alertmanager, _files) =
+        start_alerting_with_jobs(&net, 44, &(plain_job() + &job));
 
     let fleet = grafana::file("dashboards/heartprobe/fleet.json");
     let hosts = list(&fleet["panels"]).find(|panel| panel["title"] == "Hosts");
