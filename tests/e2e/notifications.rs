@@ -4,6 +4,7 @@
 mod clock;
 mod contract;
 mod sites;
+mod two_jobs;
 
 use std::{
     fs,
