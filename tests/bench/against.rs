@@ -26,6 +26,9 @@ const LEAST_BYTES: usize = 300;
 /// A ratio above this one is too much, beyond the noise.
 const MOST: f64 = 1.05;
 
+/// How often each build is measured by default.
+const ROUNDS: usize = 5;
+
 type Written = fn(f64) -> String;
 
 /// What is measured of a build, and how it is written.
@@ -97,7 +100,7 @@ fn compare(plan: &Plan, [one, two]: [Candidate<'_>; 2]) {
         for &targets in plan.sizes.iter().filter(|&&size| size <= engine.most()) {
             progress(engine.name(), targets);
             let (mut ones, mut twos) = (Vec::new(), Vec::new());
-            for _ in 0..plan.rounds {
+            for _ in 0..plan.rounds.unwrap_or(ROUNDS) {
                 ones.push(measure(plan, &fleet, &one, engine, targets));
                 twos.push(measure(plan, &fleet, &two, engine, targets));
             }
@@ -129,7 +132,7 @@ fn compare(plan: &Plan, [one, two]: [Candidate<'_>; 2]) {
         "The least of {} runs each, made in turn, with a ping each {} s. Noise: by how much the two best runs of one monitor differ.\n\
          Lag is that of each turn's oldest ping; a scrape has series for every target; memory is the process's own and that of its BPF\n\
          maps.",
-        plan.rounds,
+        plan.rounds.unwrap_or(ROUNDS),
         plan.interval.as_secs()
     );
     match slower.as_slice() {

@@ -34,8 +34,8 @@ struct Plan {
     against: Option<PathBuf>,
     /// The only engine with which two daemons are compared; `None`: all.
     engine: Option<Engine>,
-    /// How often each of two daemons is measured.
-    rounds: usize,
+    /// How often each side of a comparison is measured; `None`: the default of the part.
+    rounds: Option<usize>,
     /// How many scrapes are timed in each round.
     scrapes: usize,
     /// Between two pings of a target, when two daemons are compared.
@@ -44,7 +44,7 @@ struct Plan {
     reliability: bool,
 }
 
-const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,PART…]] [--plot FILE.svg]
+const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,PART…]] [--rounds N] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench --reliability
 parts: rate, peers, production (which includes labels and routes), labels, routes, archive, rtt";
@@ -58,7 +58,7 @@ impl Plan {
             plot: None,
             against: None,
             engine: None,
-            rounds: 5,
+            rounds: None,
             scrapes: 3,
             interval: Duration::from_secs(1),
             reliability: false,
@@ -86,7 +86,7 @@ impl Plan {
                     let engine = arguments.next().and_then(|word| Engine::named(&word));
                     plan.engine = Some(engine.ok_or(USAGE)?);
                 }
-                "--rounds" => plan.rounds = number(arguments.next())?.max(1) as usize,
+                "--rounds" => plan.rounds = Some(number(arguments.next())?.max(1) as usize),
                 "--interval" => {
                     plan.interval = Duration::from_secs(number(arguments.next())?.max(1));
                 }

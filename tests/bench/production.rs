@@ -6,12 +6,13 @@ mod hosts;
 mod inventory;
 pub mod labels;
 mod phase;
+mod rounds;
 pub mod routes;
 mod setup;
 
 use std::{
     thread,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use heartprobe_tests::{
@@ -25,9 +26,10 @@ use heartprobe_tests::{
 
 use self::{
     hosts::Hosts,
-    inventory::Inventory,
+    inventory::{Inventory, SINGLE_HOST},
     phase::{Phase, Reading},
-    setup::{PRIORITY, Setup, with_priority},
+    rounds::{PageDelay, Round},
+    setup::{PRIORITY, SITE, Setup, with_priority},
 };
 use crate::{
     Plan,
@@ -35,7 +37,7 @@ use crate::{
     bare,
     fleet::Fleet,
     progress,
-    table::{bound, time},
+    table::{bound, megabytes, percent, time},
 };
 
 /// The default time between two pings of a host.
@@ -46,6 +48,9 @@ const PHASE: Duration = Duration::from_mins(1);
 
 /// Covers the first verdicts and their incidents.
 const SETTLE: Duration = Duration::from_secs(30);
+
+/// How often the bare loop and a new monitor take turns by default.
+const ROUNDS: usize = 3;
 
 /// How many incidents are printed.
 const LISTED: usize = 8;
@@ -65,23 +70,31 @@ pub fn run(plan: &Plan) {
         return println!("Production: not measured: {missing}\n");
     }
     let inventory = Inventory::of(plan);
-    progress("a fleet in production", inventory.hosts);
-    let fleet = Fleet::without_reflector();
-    let mut hosts = Hosts::attach(&fleet.net, inventory);
-    let bare = bare::cpu_per_ping(&fleet, plan.window / 3);
     println!(
-        "Production: {} hosts, of which a site of {} dies\n\n\
-         A bare AF_XDP loop takes {} to send a ping and receive its reply.\n",
+        "Production: {} hosts, of which a site of {} dies\n",
         inventory.hosts,
-        inventory.site_size(),
-        time(bare)
+        inventory.site_size()
     );
-    hosts.with_faults(&fleet.net, |hosts| {
-        measure(&fleet.net, hosts, inventory, bare);
-    });
+    let last = plan.rounds.unwrap_or(ROUNDS);
+    let round = |number| {
+        progress("a fleet in production", inventory.hosts);
+        let fleet = Fleet::without_reflector();
+        let mut hosts = Hosts::attach(&fleet.net, inventory);
+        let bare = bare::cpu_per_ping(&fleet, plan.window / 3);
+        println!(
+            "Round {number}: a bare AF_XDP loop takes {} to send a ping and receive its reply.\n",
+            time(bare)
+        );
+        hosts.with_faults(&fleet.net, |hosts| {
+            measure(&fleet.net, hosts, inventory, bare, number == last)
+        })
+    };
+    let rounds: Vec<_> = (1..=last).map(round).collect();
+    rounds::print_cost(&rounds);
+    rounds::print_requirements(&rounds);
 }
 
-fn measure(net: &Net, hosts: &mut Hosts, inventory: Inventory, bare: f64) {
+fn measure(net: &Net, hosts: &mut Hosts, inventory: Inventory, bare: f64, is_last: bool) -> Round {
     let (lists, data) = (folder(), folder());
     let routes = repository("deploy/alertmanager/alertmanager.yml");
     let _alertmanager = alertmanager(&net.monitor, &routes, data.path());
@@ -91,74 +104,80 @@ fn measure(net: &Net, hosts: &mut Hosts, inventory: Inventory, bare: f64) {
     browser.open(&format!("http://{}/", Daemon::web()));
     thread::sleep(SETTLE);
 
+    let began = SystemTime::now();
+    net.fleet
+        .ip(&format!("route add blackhole {SINGLE_HOST} table local"));
     let start = Reading::take(&setup.daemon, hosts);
     watch(&mut setup, inventory, 1);
     let middle = Reading::take(&setup.daemon, hosts);
-    Phase::between([&start, &middle], &setup).print("before the outage", bare);
+    let before = Phase::between([&start, &middle], &setup);
+    before.print("before the outage", calm_aims(&before));
 
     hosts.kill_first_site(net);
     setup.pages.clear();
-    let killed = Instant::now();
-    let opened = watch(&mut setup, inventory, 2);
+    let killed = SystemTime::now();
+    watch(&mut setup, inventory, 2);
     let during = Phase::between([&middle, &Reading::take(&setup.daemon, hosts)], &setup);
-    during.print("during the outage", bare);
-    println!("{}", outage_aims(&during, killed, opened, &setup.pages));
+    let opened = setup.opened(SITE, killed);
+    during.print("during the outage", outage_aims(&during, killed, opened));
+    // A second page may still be on its way.
+    setup.wait_until(Instant::now() + changes::UNTIL_PAGE);
     print_incidents(&setup.daemon);
 
-    changes::replace_one_host(&mut setup, hosts);
-    changes::reload(&mut setup, hosts);
-    changes::restart(setup, net, hosts);
+    let scraped = setup.query("timestamp(up{job='heartprobe'})");
+    let round = Round {
+        bare,
+        per_ping: [before.per_ping(), during.per_ping()],
+        outside_probers: during.outside_probers(),
+        site: PageDelay::new(opened, setup.pages.first().copied(), scraped),
+        single_host: PageDelay::new(setup.opened(SINGLE_HOST, began), setup.single_page, scraped),
+        memory: during.memory as f64,
+        unsent: during.counts.unsent,
+        pages: setup.pages.len(),
+    };
+    if is_last {
+        changes::replace_one_host(&mut setup, hosts);
+        changes::reload(&mut setup, hosts);
+        changes::restart(setup, net, hosts);
+    }
+    round
 }
 
-/// Lets the phase with this number pass. Returns when the first site's incident opened.
-fn watch(setup: &mut Setup<'_>, inventory: Inventory, number: u32) -> Option<Instant> {
-    let (start, lists, mut opened) = (Instant::now(), setup.lists, None);
+/// Lets the phase with this number pass.
+fn watch(setup: &mut Setup<'_>, inventory: Inventory, number: u32) {
+    let lists = setup.lists;
     thread::scope(|scope| {
         scope.spawn(move || {
             thread::sleep(PHASE / 2);
             inventory.write(lists, number);
         });
-        while start.elapsed() < PHASE {
-            setup.wait_until(Instant::now() + POLL);
-            opened = opened.or_else(|| {
-                let lines = setup.daemon.lines_with("incident opened: site=s0:");
-                lines
-                    .iter()
-                    .any(|line| line.contains("hosts down"))
-                    .then(Instant::now)
-            });
-        }
+        setup.wait_until(Instant::now() + PHASE);
     });
-    opened
 }
 
-fn outage_aims(
-    during: &Phase,
-    killed: Instant,
-    opened: Option<Instant>,
-    pages: &[Instant],
-) -> Aims {
-    let after = |at: Option<Instant>| at.map_or(f64::INFINITY, |at| (at - killed).as_secs_f64());
+fn calm_aims(before: &Phase) -> Aims {
+    Aims(vec![
+        at_most(
+            "CPU outside the probers, relative to theirs",
+            before.outside_probers(),
+            0.15,
+            percent,
+        ),
+        at_most("resident memory", before.memory as f64, 500e6, megabytes),
+    ])
+}
+
+fn outage_aims(during: &Phase, killed: SystemTime, opened: Option<SystemTime>) -> Aims {
+    let opened = opened.and_then(|opened| opened.duration_since(killed).ok());
     let lag = during.counts.lag.quantile(0.99);
     Aims(vec![
         at_most(
             "time until the site's incident opens",
-            after(opened),
+            opened.map_or(f64::INFINITY, |opened| opened.as_secs_f64()),
             22.0,
             time,
         ),
-        at_most(
-            "time until its page arrives",
-            after(pages.first().copied()),
-            60.0,
-            time,
-        ),
-        (
-            "one page for the site".into(),
-            pages.len().to_string(),
-            pages.len() == 1,
-        ),
-        at_most("a scrape during the outage", during.scrape[0], 2.0, time),
+        at_most("a scrape of alerts", during.scrapes[0][0], 2.0, time),
         (
             "lag during the outage under 10 ms at p99".into(),
             bound(lag),
@@ -178,6 +197,12 @@ fn print_incidents(daemon: &Daemon<'_>) {
     {
         let text = |field: &str| incident[field].as_str().unwrap_or_default();
         println!("* {}: {}", text("severity"), text("summary"));
+    }
+    println!("\nThe log of the site's incidents, and of pings that were not sent:\n");
+    for text in [SITE, "unsent"] {
+        for line in daemon.lines_with(text).iter().take(LISTED) {
+            println!("* {line}");
+        }
     }
     println!();
 }

@@ -10,7 +10,7 @@ use super::{
     INTERVAL, WITHIN,
     hosts::Hosts,
     phase::{Reading, cpu_outside_probers},
-    setup::{self, PRIORITY, SCRAPE_INTERVAL, Setup, with_priority},
+    setup::{self, PRIORITY, SCRAPE_INTERVAL, SITE, Setup, with_priority},
 };
 use crate::{
     aims::{Aims, at_most, none},
@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Covers a scrape, an evaluation of the rules, and Alertmanager's `group_wait`.
-const UNTIL_PAGE: Duration = Duration::from_secs(35);
+pub const UNTIL_PAGE: Duration = Duration::from_secs(35);
 
 /// Compares two windows in which one host is replaced with two idle ones. Each window has one
 /// scrape. The monitor also has work that is due once a minute, so the result is rough.
@@ -103,7 +103,7 @@ fn aftermath(
     let is_open = incidents.any(|own| {
         own["summary"]
             .as_str()
-            .is_some_and(|text| text.starts_with("site=s0:"))
+            .is_some_and(|text| text.starts_with(SITE))
     });
     Aims(vec![
         none(

@@ -77,7 +77,11 @@ impl Hosts {
     }
 
     /// Gives the usual fractions of hosts their faults, and answers for them during `measure`.
-    pub fn with_faults(&mut self, net: &Net, measure: impl FnOnce(&mut Self) + Send) {
+    pub fn with_faults<T: Send>(
+        &mut self,
+        net: &Net,
+        measure: impl FnOnce(&mut Self) -> T + Send,
+    ) -> T {
         // Dead, flapping, lossy, late, in an outage. Half of the late hosts are slow, and the others reboot.
         let permille = [23, 0, 10, 20, 0];
         self.simulation.faulty = permille.map(|permille| self.simulation.hosts / 1_000 * permille);
@@ -88,8 +92,8 @@ impl Hosts {
             // A thread of its own, so that its panic ends the other one.
             let measured = scope.spawn(|| measure(self)).join();
             stop.store(true, Relaxed);
-            measured.expect("the measurement ends");
-        });
+            measured.expect("the measurement ends")
+        })
     }
 
     /// Returns the address of a healthy host that no list has.

@@ -11,6 +11,9 @@ use crate::{Plan, fleet::MOST};
 pub const SITE_ADDRESSES: u32 = 1 << 17;
 pub const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 0);
 
+/// This host has a group of its own, so that the backoff of the others does not delay its page.
+pub const SINGLE_HOST: &str = "198.19.0.1";
+
 /// A rack has four roles with ten hosts each.
 const RACK: u32 = 40;
 const ROLE: u32 = 10;
@@ -70,7 +73,10 @@ impl Inventory {
     }
 
     fn list(self, site: u32, changes: u32) -> Value {
-        let size = self.site_size().min(self.hosts - site * self.site_size());
+        // The single host counts, because the fleet may be at the limit of targets.
+        let size = self
+            .site_size()
+            .min(self.hosts - 1 - site * self.site_size());
         let target = |host: u32| {
             let (turn, place) = (host % REPLACED, host / REPLACED);
             let replacement = size + turn * size.div_ceil(REPLACED) + place;

@@ -8,7 +8,7 @@ use heartprobe_verdicts::verdict::State;
 
 use super::{PHASE, hosts::Hosts, setup::Setup};
 use crate::{
-    aims::{Aims, at_most, none},
+    aims::{Aims, none},
     cost,
     table::{self, bound, digits, megabytes, percent, time},
 };
@@ -16,15 +16,29 @@ use crate::{
 /// Threads that use fewer cores are not listed.
 const MIN_LISTED: f64 = 0.002;
 
+/// The monitor's CPU time at one moment.
+struct CpuTime {
+    at: Instant,
+    total: f64,
+    /// By the name of the thread. Threads that have ended, such as those of requests, are missing.
+    threads: BTreeMap<String, f64>,
+}
+
+impl CpuTime {
+    fn now(daemon: &Daemon<'_>) -> Self {
+        Self {
+            at: Instant::now(),
+            total: cost::cpu_time(daemon.id()).expect("the monitor runs"),
+            threads: threads(daemon),
+        }
+    }
+}
+
 /// The monitor's counters at one moment.
 pub struct Reading {
-    at: Instant,
     pub counts: Counts,
-    cpu: f64,
-    /// How long the monitor took to serve this scrape, s.
-    served: f64,
-    /// CPU time by the name of the thread. Threads that end in between, such as those of requests, are missing.
-    threads: BTreeMap<String, f64>,
+    /// Before and after the benchmark's own scrape, which belongs to no phase.
+    cpu: [CpuTime; 2],
     /// Healthy hosts that are neither `up` nor `pending`.
     pub false_verdicts: usize,
 }
@@ -35,21 +49,20 @@ pub struct Phase {
     /// Cores that the monitor used.
     cores: f64,
     false_verdicts: usize,
-    /// The longest scrape as Prometheus timed it, s, and its samples.
-    pub scrape: [f64; 2],
+    /// For alerts and for details: the longest scrape as Prometheus timed it, s, and its samples.
+    pub scrapes: [[f64; 2]; 2],
     /// The last scrape without Prometheus' own work, s.
     served: f64,
     threads: BTreeMap<String, f64>,
-    memory: u64,
+    pub memory: u64,
     peak_memory: u64,
 }
 
 impl Reading {
     pub fn take(daemon: &Daemon<'_>, hosts: &Hosts) -> Self {
-        let (at, cpu) = (Instant::now(), cost::cpu_time(daemon.id()));
-        let threads = threads(daemon);
+        let before = CpuTime::now(daemon);
         let (text, mut counts, mut false_verdicts) = (daemon.metrics(), Counts::now(), 0);
-        let served = at.elapsed().as_secs_f64();
+        let cpu = [before, CpuTime::now(daemon)];
         let read = metrics::read_some(text.as_bytes(), &["state"], |sample| {
             if sample.name == "heartprobe_target_state" && sample.value as u8 > State::Up as u8 {
                 false_verdicts +=
@@ -59,11 +72,8 @@ impl Reading {
         });
         read.expect("its metrics are valid");
         Self {
-            at,
             counts,
-            cpu: cpu.expect("the monitor runs"),
-            served,
-            threads,
+            cpu,
             false_verdicts,
         }
     }
@@ -71,34 +81,43 @@ impl Reading {
 
 impl Phase {
     pub fn between([before, after]: [&Reading; 2], setup: &Setup<'_>) -> Self {
-        let max = |series| {
-            let query = format!("max_over_time({series}[{}s])", PHASE.as_secs());
-            let value = setup.prometheus.query(&query).pop();
-            value
-                .and_then(|value| value.parse().ok())
-                .unwrap_or(f64::NAN)
-        };
-        let scrape = ["scrape_duration_seconds", "scrape_samples_scraped"].map(max);
-        let seconds = (after.at - before.at).as_secs_f64();
+        let scrapes = ["heartprobe", "heartprobe-details"].map(|job| {
+            ["scrape_duration_seconds", "scrape_samples_scraped"].map(|series| {
+                setup.query(&format!(
+                    "max_over_time({series}{{job='{job}'}}[{PHASE:?}])"
+                ))
+            })
+        });
+        let ([_, start], [end, scraped]) = (&before.cpu, &after.cpu);
+        let seconds = (end.at - start.at).as_secs_f64();
         let used = |(name, cpu): (&String, &f64)| {
-            let used = cpu - before.threads.get(name).unwrap_or(&0.0);
+            let used = cpu - start.threads.get(name).unwrap_or(&0.0);
             (name.clone(), used / seconds)
         };
         Self {
             counts: after.counts.since(&before.counts),
-            cores: (after.cpu - before.cpu) / seconds,
+            cores: (end.total - start.total) / seconds,
             false_verdicts: after.false_verdicts,
-            scrape,
-            served: after.served,
-            threads: after.threads.iter().map(used).collect(),
+            scrapes,
+            served: (scraped.at - end.at).as_secs_f64(),
+            threads: end.threads.iter().map(used).collect(),
             memory: usage::memory(setup.daemon.id(), "VmRSS:"),
             peak_memory: usage::memory(setup.daemon.id(), "VmHWM:"),
         }
     }
 
-    /// Prints its figures and aims. `bare` is the bare loop's CPU time per ping, s.
-    pub fn print(&self, name: &str, bare: f64) {
-        let per_ping = self.cores / self.counts.rate();
+    /// Returns the monitor's CPU time per ping, s.
+    pub fn per_ping(&self) -> f64 {
+        self.cores / self.counts.rate()
+    }
+
+    /// Returns the CPU time outside the probers, as a fraction of theirs.
+    pub fn outside_probers(&self) -> f64 {
+        self.cores / self.threads["prober"] - 1.0
+    }
+
+    /// Prints its figures, and these aims.
+    pub fn print(&self, name: &str, mut aims: Aims) {
         let mut table = table::new(&["", name]);
         let mut row = |name: &str, cell: String| {
             table.add_row([name, &cell]);
@@ -112,36 +131,25 @@ impl Phase {
         {
             row(&format!("of that, thread {thread}"), percent(cores));
         }
-        row("CPU time per ping", time(per_ping));
+        let ended = self.cores - self.threads.values().sum::<f64>();
+        row("of that, scrapes, requests and saves", percent(ended));
+        row("CPU time per ping", time(self.per_ping()));
         row(
             "lag, 99th percentile",
             bound(self.counts.lag.quantile(0.99)),
         );
         row("a scrape, as the monitor serves it", time(self.served));
-        row(
-            "longest scrape, as Prometheus times it",
-            time(self.scrape[0]),
-        );
-        row("samples in a scrape", digits(self.scrape[1]));
+        for (part, [longest, samples]) in ["alerts", "details"].into_iter().zip(self.scrapes) {
+            row(
+                &format!("longest scrape of {part}, as Prometheus times it"),
+                time(longest),
+            );
+            row(&format!("samples in a scrape of {part}"), digits(samples));
+        }
         row("peak memory so far", megabytes(self.peak_memory as f64));
         row("unsent pings", self.counts.unsent.to_string());
-        let outside = self.cores / self.threads["prober"] - 1.0;
-        let aims = Aims(vec![
-            at_most(
-                "CPU per ping, relative to the bare loop",
-                per_ping / bare,
-                1.6,
-                digits,
-            ),
-            at_most(
-                "CPU outside the probers, relative to theirs",
-                outside,
-                0.15,
-                percent,
-            ),
-            at_most("resident memory", self.memory as f64, 500e6, megabytes),
-            none("false verdict at the end", self.false_verdicts),
-        ]);
+        aims.0
+            .push(none("false verdict at the end", self.false_verdicts));
         println!("{table}\n\n{aims}");
     }
 }

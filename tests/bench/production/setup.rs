@@ -5,20 +5,31 @@ use std::{
     net::TcpListener,
     path::Path,
     thread,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use heartprobe_rig::monitor::poll;
-use heartprobe_tests::{daemon::Daemon, net::Net, prometheus::Prometheus, repository};
+use heartprobe_tests::{
+    daemon::Daemon,
+    net::Net,
+    prometheus::{Prometheus, jobs_for_large_fleets},
+    repository,
+};
 use serde_json::Value;
 
-use super::{INTERVAL, POLL, WITHIN, hosts::Hosts, inventory::Inventory};
+use super::{
+    INTERVAL, POLL, WITHIN,
+    hosts::Hosts,
+    inventory::{Inventory, SINGLE_HOST},
+};
 
-/// How much lower the monitor's nice value is, since in production the other programs have
-/// machines of their own. Its background threads then have the priority of these programs.
+/// How much lower the monitor's nice value is, as in the shipped systemd unit.
 pub const PRIORITY: i32 = 10;
 
 pub const SCRAPE_INTERVAL: Duration = Duration::from_secs(15);
+
+/// How the summaries of incidents about the first site begin.
+pub const SITE: &str = "site=s0:";
 
 /// A monitor whose pages are counted.
 pub struct Setup<'a> {
@@ -26,7 +37,9 @@ pub struct Setup<'a> {
     pub prometheus: Prometheus<'a>,
     pub lists: &'a Path,
     /// When each page about the first site arrived.
-    pub pages: Vec<Instant>,
+    pub pages: Vec<SystemTime>,
+    /// When the first page about the single host arrived.
+    pub single_page: Option<SystemTime>,
     pager: TcpListener,
 }
 
@@ -40,6 +53,7 @@ impl<'a> Setup<'a> {
             prometheus: Prometheus::start_with_config(&net.monitor, &prometheus_config()),
             lists,
             pages: Vec::new(),
+            single_page: None,
             pager,
         }
     }
@@ -48,11 +62,33 @@ impl<'a> Setup<'a> {
     pub fn wait_until(&mut self, end: Instant) {
         while let Some(left) = end.checked_duration_since(Instant::now()) {
             thread::sleep(left.min(POLL));
-            let pages = pages(&self.pager)
-                .into_iter()
-                .filter(|page| page.contains("site=s0:"));
-            self.pages.extend(pages.map(|_| Instant::now()));
+            for page in pages(&self.pager) {
+                if page.contains(SITE) {
+                    self.pages.push(SystemTime::now());
+                } else if page.contains(SINGLE_HOST) {
+                    self.single_page.get_or_insert_with(SystemTime::now);
+                }
+            }
         }
+    }
+
+    /// Returns when the monitor logged the first outage of `subject` after `since`.
+    pub fn opened(&self, subject: &str, since: SystemTime) -> Option<SystemTime> {
+        let lines = self.daemon.lines_with("incident opened: ");
+        lines
+            .iter()
+            .filter(|line| line.contains(subject) && line.contains(" down"))
+            .filter_map(|line| line.strip_prefix("time=")?.split(' ').next())
+            .filter_map(|time| humantime::parse_rfc3339(time).ok())
+            .find(|&opened| opened >= since)
+    }
+
+    /// Returns the value of a query, or NaN.
+    pub fn query(&self, query: &str) -> f64 {
+        let value = self.prometheus.query(query).pop();
+        value
+            .and_then(|value| value.parse().ok())
+            .unwrap_or(f64::NAN)
     }
 }
 
@@ -67,7 +103,8 @@ pub fn with_priority<T>(priority: i32, start: impl FnOnce() -> T) -> T {
 /// Returns the monitor's configuration. More groups can be appended.
 fn config(lists: &Path) -> String {
     format!(
-        "topology: [site, row, rack]\ngroups:\n- {{name: fleet, file_sd_configs: [{{files: ['{}/*.json']}}]}}\n",
+        "topology: [site, row, rack]\ngroups:\n- {{name: fleet, file_sd_configs: [{{files: ['{}/*.json']}}]}}\n\
+         - {{name: single, targets: [{SINGLE_HOST}]}}\n",
         lists.display()
     )
 }
@@ -114,9 +151,9 @@ fn prometheus_config() -> String {
     format!(
         "global: {{scrape_interval: {SCRAPE_INTERVAL:?}, evaluation_interval: {SCRAPE_INTERVAL:?}}}\nrule_files: ['{}']\n\
          alerting: {{alertmanagers: [{{static_configs: [{{targets: ['127.0.0.1:9093']}}]}}]}}\n\
-         scrape_configs: [{{job_name: heartprobe, static_configs: [{{targets: ['{}']}}]}}]\n",
+         scrape_configs:\n{}",
         repository("deploy/prometheus/heartprobe.rules.yml").display(),
-        Daemon::web()
+        jobs_for_large_fleets()
     )
 }
 
