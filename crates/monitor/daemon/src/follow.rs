@@ -1,7 +1,7 @@
 //! The loop of the daemon: waits for changes, and applies those that are ready. It never waits for DNS, a disk, a client, or the
 //! plan of a large fleet.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use heartprobe_pipeline::Supervision;
 use heartprobe_web::ReloadRequest;
@@ -25,7 +25,10 @@ impl Daemon {
         reloads: &mut mpsc::Receiver<ReloadRequest>,
         mut hangup: Option<&mut Signal>,
     ) -> anyhow::Result<()> {
-        let mut reading = None;
+        let (mut reading, reads) = (
+            None,
+            Arc::new(tokio::sync::Semaphore::new(super::reload::MAX_READS)),
+        );
         let mut link_checks = link_check::start(self.monitor.live.clone());
         let mut supervision = Supervision::default();
         let mut look = interval(CHECK_INTERVAL);
@@ -73,9 +76,9 @@ impl Daemon {
                 }
                 // Others wait for the next time.
                 _ = adopt.tick(), if is_idle => self.due.sources |= self.adoption.update(|| self.capacity.left(&self.fleet)),
-                Some(()) = async { hangup.as_mut()?.recv().await }, if may_read => reading = Some(PendingReload::start(&self.path, self.features.sections(), None)),
+                Some(()) = async { hangup.as_mut()?.recv().await }, if may_read => reading = Some(PendingReload::start(&reads, &self.path, self.features.sections(), None)),
                 Some(answer) = reloads.recv(), if may_read => {
-                    reading = Some(PendingReload::start(&self.path, self.features.sections(), Some(answer)));
+                    reading = Some(PendingReload::start(&reads, &self.path, self.features.sections(), Some(answer)));
                 }
                 Some((config, answer)) = PendingReload::end(&mut reading) => {
                     match config {

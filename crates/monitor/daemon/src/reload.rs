@@ -27,7 +27,7 @@ use super::{Daemon, hop_finder::FleetRoutes, restart_settings::RestartSettings};
 const READ_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How many configurations can be read at once. One that hangs, for example on a network share, keeps its thread until it ends.
-static READS: Semaphore = Semaphore::const_new(4);
+pub(super) const MAX_READS: usize = 4;
 
 /// A configuration that is being read on a separate thread, because the file may be large, or its disk slow.
 pub(super) struct PendingReload {
@@ -39,12 +39,13 @@ pub(super) struct PendingReload {
 impl PendingReload {
     /// Starts to read the file.
     pub(super) fn start(
+        reads: &Arc<Semaphore>,
         path: &Path,
         sections: Vec<Section>,
         answer: Option<ReloadRequest>,
     ) -> Self {
         systemd::reloading();
-        let config = tokio::spawn(read(path.to_owned(), sections, READ_TIMEOUT));
+        let config = tokio::spawn(read(reads.clone(), path.to_owned(), sections, READ_TIMEOUT));
         Self { config, answer }
     }
 
@@ -60,14 +61,19 @@ impl PendingReload {
 }
 
 /// Reads a configuration, or gives up after `longest`.
-async fn read(path: PathBuf, sections: Vec<Section>, longest: Duration) -> anyhow::Result<Config> {
+async fn read(
+    reads: Arc<Semaphore>,
+    path: PathBuf,
+    sections: Vec<Section>,
+    longest: Duration,
+) -> anyhow::Result<Config> {
     let hangs = || {
         format!(
             "{} cannot be read: its disk or network share hangs",
             path.display()
         )
     };
-    let place = READS.try_acquire().with_context(hangs)?;
+    let place = reads.try_acquire_owned().with_context(hangs)?;
     let file = path.clone();
     let reading = threads::run(move || {
         let _place = place;
@@ -195,18 +201,34 @@ mod tests {
         fs::write(&file, "groups: [{name: web, targets: [192.0.2.1]}]").unwrap();
         mkfifoat(CWD, &pipe, Mode::RUSR | Mode::WUSR).unwrap();
         let soon = Duration::from_millis(20);
-        let most = READS.available_permits();
+        let (most, reads) = (MAX_READS, Arc::new(Semaphore::new(MAX_READS)));
         for _ in 1..most {
-            let error = read(pipe.clone(), Vec::new(), soon).await.unwrap_err();
+            let error = read(reads.clone(), pipe.clone(), Vec::new(), soon)
+                .await
+                .unwrap_err();
             assert!(error.to_string().contains("hangs"), "{error}");
-            assert!(read(file.clone(), Vec::new(), READ_TIMEOUT).await.is_ok());
+            assert!(
+                read(reads.clone(), file.clone(), Vec::new(), READ_TIMEOUT)
+                    .await
+                    .is_ok()
+            );
         }
-        read(pipe.clone(), Vec::new(), soon).await.unwrap_err();
-        assert!(read(file.clone(), Vec::new(), READ_TIMEOUT).await.is_err());
+        read(reads.clone(), pipe.clone(), Vec::new(), soon)
+            .await
+            .unwrap_err();
+        assert!(
+            read(reads.clone(), file.clone(), Vec::new(), READ_TIMEOUT)
+                .await
+                .is_err()
+        );
         // They continue as soon as the file can be read.
         drop(OpenOptions::new().write(true).open(&pipe));
-        let all = READS.acquire_many(most as u32).await;
+        let all = reads.acquire_many(most as u32).await;
         drop(all.unwrap());
-        assert!(read(file, Vec::new(), READ_TIMEOUT).await.is_ok());
+        assert!(
+            read(reads.clone(), file, Vec::new(), READ_TIMEOUT)
+                .await
+                .is_ok()
+        );
     }
 }
