@@ -369,7 +369,7 @@ impl Director {
         for observation in &mut self.observations {
             observation.follow(&overview.fleet, now);
         }
-        let mandate = self.mandate();
+        let (mandate, mut has_new_start) = (self.mandate(), false);
         for runner in &mut self.runners {
             let rule = runner.rule.clone();
             let permission = Permission::new(
@@ -400,6 +400,12 @@ impl Director {
             };
             self.metrics.count(&rule.name, "dropped", dropped);
             self.metrics.show(&rule.name, runner.figures(overview));
+            has_new_start |= runner.orders.take_new_start() && runner.server.is_none();
+        }
+        // After a kill, the monitor could not end an action that it does not remember.
+        if has_new_start {
+            self.save();
+            self.storage.flush();
         }
     }
 

@@ -38,6 +38,7 @@ const NEVER: Moment = Moment(u64::MAX);
 
 /// The orders of one rule.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Orders {
     all: BTreeMap<Subject, ScheduledOrders>,
     /// The maximum number of pending orders per target; older ones are dropped. With 0, only the newest order matters.
@@ -52,6 +53,8 @@ pub struct Orders {
     repeats_ends: bool,
     /// Whether another monitor has delivered a message that failed here.
     is_rescued: bool,
+    /// Whether an action has been decided that is not saved yet.
+    has_new_start: bool,
 }
 
 /// What became of an order.
@@ -93,6 +96,7 @@ impl Orders {
             receiver: None,
             repeats_ends: false,
             is_rescued: false,
+            has_new_start: false,
         }
     }
 
@@ -126,6 +130,7 @@ impl Orders {
         if self.all.len() >= MOST_TARGETS && !self.all.contains_key(&subject) {
             return 1;
         }
+        self.has_new_start |= event.action == ActionPhase::Start;
         let scheduled = self.all.entry(subject).or_insert_with(|| {
             let orders = TargetOrders {
                 newest: event.clone(),
@@ -398,6 +403,11 @@ impl Orders {
     /// Returns whether another monitor has delivered a failed message since the last call.
     pub fn take_rescued(&mut self) -> bool {
         std::mem::take(&mut self.is_rescued)
+    }
+
+    /// Returns whether a start has been added since the last call.
+    pub fn take_new_start(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_start)
     }
 
     /// Returns the starts that no end has followed.

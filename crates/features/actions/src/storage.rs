@@ -35,13 +35,17 @@ const MOST_NAMED: usize = 10;
 /// How long the end of the monitor waits for the last orders to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long a new action waits until its order is on disk.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+
 const MESSAGES: Messages = Messages {
     failure: "cannot write to",
     advice: "trying again",
     recovery: "the orders of actions are saved again",
 };
 
-/// The folder of all rules. A thread of its own writes to it: a disk that hangs delays no action.
+/// The folder of all rules. A thread of its own writes to it: a disk that hangs delays
+/// actions only once, for [`FLUSH_TIMEOUT`].
 #[derive(Debug)]
 pub struct ActionStorage {
     folder: PathBuf,
@@ -50,6 +54,8 @@ pub struct ActionStorage {
     shared: Arc<StorageState>,
     /// Each message wakes the thread. It writes the remaining changes when it is dropped.
     writer: Worker<()>,
+    /// Closes when the last flush has ended.
+    flush: Option<mpsc::Receiver<()>>,
     /// The oldest release that must be able to read the files of rules.
     readable_by: Release,
 }
@@ -58,6 +64,8 @@ pub struct ActionStorage {
 struct StorageState {
     /// The pending content by file name. Empty content removes the file.
     changed: Mutex<BTreeMap<Arc<str>, Vec<u8>>>,
+    /// Dropped when all that is pending has been written, or has failed.
+    flushed: Mutex<Option<mpsc::Sender<()>>>,
 }
 
 impl ActionStorage {
@@ -85,6 +93,7 @@ impl ActionStorage {
             maintenance,
             shared,
             writer,
+            flush: None,
             readable_by: Release::default(),
         })
     }
@@ -142,6 +151,19 @@ impl ActionStorage {
             .ok()
             .filter(|_| !known.is_empty());
         self.write(name, known.unwrap_or_default());
+    }
+
+    /// Waits until the pending orders are written, unless the last flush still hangs.
+    pub(crate) fn flush(&mut self) {
+        let is_pending =
+            |last: &mpsc::Receiver<()>| last.try_recv() == Err(mpsc::TryRecvError::Empty);
+        if self.flush.as_ref().is_some_and(is_pending) {
+            return;
+        }
+        let (flushed, flush) = mpsc::channel();
+        *self.shared.flushed() = Some(flushed);
+        self.writer.send(());
+        let _ = supervisor::receive(self.flush.insert(flush), FLUSH_TIMEOUT);
     }
 
     /// Returns what was written for a rule last, if there is anything.
@@ -275,12 +297,17 @@ fn remove(file: &Path) -> io::Result<()> {
 }
 
 impl StorageState {
+    fn flushed(&self) -> MutexGuard<'_, Option<mpsc::Sender<()>>> {
+        self.flushed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn changed(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Vec<u8>>> {
         self.changed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes what has changed. What cannot be written is kept for the next time, unless it has changed again.
     fn write_changed(&self, folder: &Path) -> io::Result<()> {
+        let _flushed = self.flushed().take();
         let changed = std::mem::take(&mut *self.changed());
         let mut result = Ok(());
         for (name, orders) in changed {

@@ -7,7 +7,7 @@ use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_os::{clock, random};
 use heartprobe_time::Moment;
 
-use super::{Director, FinishedDelivery, save, webhook};
+use super::{Director, FinishedDelivery, webhook};
 use crate::{
     Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger,
     delivery::FailureKind, orders::OrderFate, permission::Mandate, runner::RuleRunner,
@@ -83,10 +83,6 @@ impl Director {
                 for _ in &messages {
                     pace.start(quota, now);
                 }
-            }
-            // Save before sending: after a kill, the monitor could not end an action that it does not remember.
-            if !messages.is_empty() {
-                save(runner, &self.storage);
             }
             for events in messages {
                 self.spawn(turn, events, is_gone);
