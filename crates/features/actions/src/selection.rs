@@ -82,6 +82,8 @@ pub struct Selection {
     /// The active subjects that stay although they are not listed, each with its latest group. It
     /// counts towards the limit there.
     absent: HashMap<Subject, Arc<str>>,
+    /// The `at_most` under which subjects that are down stay active, even if their group shrinks.
+    keeps_down: Option<u8>,
 }
 
 impl Selection {
@@ -99,6 +101,12 @@ impl Selection {
     /// Sets the candidates that stay active although they are not listed, with their latest groups.
     pub fn set_absent(&mut self, absent: HashMap<Subject, Arc<str>>) {
         self.absent = absent;
+    }
+
+    /// Lets only a lower `at_most` release a subject that is down. A command would otherwise start
+    /// again when a group that has shrunk regains its size.
+    pub fn keep_down_subjects(&mut self, limits: ActionLimits) {
+        self.keeps_down.get_or_insert(limits.at_most);
     }
 
     /// Forgets how long states have lasted, because the rule is suspended.
@@ -163,6 +171,10 @@ impl Selection {
         now: Moment,
     ) -> Decision {
         let mut decision = Decision::default();
+        let keeps_down = self
+            .keeps_down
+            .as_mut()
+            .is_some_and(|last| std::mem::replace(last, limits.at_most) <= limits.at_most);
         let mut active = BTreeSet::new();
         let mut taken: HashMap<Arc<str>, usize> = HashMap::new();
         let up = candidates.iter().filter(|candidate| candidate.is_up);
@@ -193,7 +205,7 @@ impl Selection {
             let others = if is_new { *kept - own } else { 0 };
             let covered = groups.get(group).copied().unwrap_or_default();
             // While discovery is incomplete, the limit is too low, and must not put a subject back into service.
-            let stays = !is_new && covered.is_incomplete;
+            let stays = !is_new && (covered.is_incomplete || keeps_down && !up.contains(&subject));
             if !stays && *taken + others >= limits.limit(covered.members) {
                 if !up.contains(&subject) {
                     *decision.over_at_most.entry(group.clone()).or_default() += 1;

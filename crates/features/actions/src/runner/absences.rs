@@ -11,14 +11,12 @@ use heartprobe_incidents::register::REST;
 use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_time::Moment;
 
-use crate::{ActionRule, Coverage, Orders, coverage::GroupCoverage, selection::Candidate};
+use crate::{ActionRule, Orders, selection::Candidate};
 
 #[derive(Default)]
 pub struct Absences {
     /// Since when active subjects have not been listed under any name.
     unlisted: HashMap<Subject, Moment>,
-    /// When groups last lost members.
-    shrunk: HashMap<Arc<str>, Moment>,
 }
 
 /// Returns the present name of a subject whose host was renamed or moved while it was down.
@@ -36,30 +34,6 @@ fn successor(subject: &Subject, overview: &Overview<'_>) -> Option<Subject> {
 }
 
 impl Absences {
-    pub fn note_sizes(&mut self, old: &Coverage, new: &Coverage, now: Moment) {
-        for (name, group) in &old.groups {
-            if new
-                .groups
-                .get(name)
-                .is_none_or(|own| own.members < group.members)
-            {
-                self.shrunk.insert(name.clone(), now);
-            }
-        }
-    }
-
-    /// Returns the groups, of which those count as incomplete whose removed members may yet return.
-    pub fn groups(&mut self, coverage: &Coverage, now: Moment) -> HashMap<Arc<str>, GroupCoverage> {
-        self.shrunk.retain(|_, since| now < *since + REST);
-        let mut groups = coverage.groups.clone();
-        for name in self.shrunk.keys() {
-            groups
-                .entry(name.clone())
-                .and_modify(|own| own.is_incomplete = true);
-        }
-        groups
-    }
-
     /// Adds the `active` subjects that rest or have moved to the `candidates`, in place of their
     /// successors. Returns them with their latest groups.
     pub fn hold(

@@ -52,12 +52,10 @@ impl VerdictWatch {
     ) -> Option<Decision> {
         if !Arc::ptr_eq(&self.fleet, &overview.fleet) {
             self.fleet = overview.fleet.clone();
-            let coverage = Coverage::of(&rule.scope, &self.fleet);
-            self.absences.note_sizes(&self.coverage, &coverage, now);
-            self.coverage = coverage;
+            self.coverage = Coverage::of(&rule.scope, &self.fleet);
         }
         let mut candidates = self.candidates(rule, overview, observation, now);
-        let resting = matches!(rule.action, Action::Command(_)).then(|| {
+        if matches!(rule.action, Action::Command(_)) {
             let held = self.absences.hold(
                 (rule, orders),
                 self.selection.active(),
@@ -66,9 +64,9 @@ impl VerdictWatch {
                 now,
             );
             self.selection.set_absent(held);
-            self.absences.groups(&self.coverage, now)
-        });
-        let groups = resting.as_ref().unwrap_or(&self.coverage.groups);
+            self.selection.keep_down_subjects(rule.limits);
+        }
+        let groups = &self.coverage.groups;
         let Some(wait) = wait else {
             self.selection.watch(groups, candidates, now);
             self.full.clear();
