@@ -58,7 +58,7 @@ pub fn condition(history: LossHistory, is_in_scope: bool, time: u64) -> Option<H
         }));
     }
     // The hosts of a scope recover one by one, and the last ones must not get incidents of their own.
-    (history.is_lossy() && !has_ended(pings)).then_some(HostCondition::Unknown)
+    (history.is_lossy() && !has_ended(pings)).then_some(HostCondition::Improving)
 }
 
 fn has_ended(pings: u64) -> bool {

@@ -113,6 +113,8 @@ pub enum HostCondition {
     Maintenance,
     /// Neither opens nor ends an incident.
     Unknown,
+    /// It answers, but its loss has not certainly ended. That ends an outage, and no milder incident.
+    Improving,
     /// Not dead yet. It opens no incident, but helps to find the scope of one.
     Silent,
     /// Has a symptom that is too recent to open an incident, but helps to find a scope. For other kinds it counts as healthy.

@@ -227,6 +227,7 @@ impl Hosts {
                     Status::Failing
                 }
                 HostCondition::Unknown => unclear,
+                HostCondition::Improving if !kind.is_outage() => unclear,
                 _ => Status::Well,
             };
         };
