@@ -81,10 +81,7 @@ impl Assignment<'_> {
         let machines = findings.extract_if(.., |own| self.is_one_machine(topic, &own.hosts));
         lone.extend(machines.flat_map(|finding| finding.hosts));
         sort(&mut lone);
-        for finding in findings
-            .iter_mut()
-            .filter(|own| topic.kind.is_outage() && self.is_misnamed(own))
-        {
+        for finding in findings.iter_mut().filter(|own| self.is_misnamed(own)) {
             finding.scope = domains.narrowest(&finding.hosts, &self.step.settings.topology);
         }
         (findings, lone)
