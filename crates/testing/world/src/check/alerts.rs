@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
 
+use super::{DELIVERY, DETECTION};
 use crate::{
     fleet::{self, ALL, SITES, SPARE, Set, filter, with_children, with_label},
     messages::{Message, Notice},
@@ -41,6 +42,18 @@ impl Alert<'_> {
     /// Returns whether it says that its hosts do not answer, or cannot be asked.
     pub fn is_about_hosts(&self) -> bool {
         matches!(&*self.notice.kind, "down" | "unwatched")
+    }
+
+    /// Returns for how long after their last failure it may count hosts. Loss is a rate over the
+    /// last 64 pings, by `docs/loss.md`.
+    pub fn evidence_window(&self) -> Seconds {
+        DETECTION
+            + DELIVERY
+            + if self.notice.kind == "loss" {
+                64 * 5
+            } else {
+                0
+            }
     }
 
     pub fn is_about_service(&self, service: &str) -> bool {
