@@ -7,6 +7,9 @@ use probe_common::{index::TargetIndex, siphash::identity};
 use super::{Adopted, Fleet, Target, services::HostLookup};
 use crate::shares::TargetShare;
 
+/// A shard takes further targets up to this many targets or services, which any monitor can hold.
+const MAX_EXTENDED: usize = 1_000_000;
+
 /// Describes this monitor's shard.
 #[derive(Clone, Debug)]
 pub struct Part {
@@ -85,17 +88,46 @@ impl Fleet {
         self.part.as_ref().map_or(self, |part| &part.whole)
     }
 
+    /// Adds the `extra` targets and all parents to a shard, as far as a monitor has room for them.
+    /// Without its parent, a healthy host behind a dead switch would be `dead`, and be restarted.
+    fn extend_shard(&self, is_own: &mut [bool], mut extra: Vec<TargetIndex>) {
+        let mut is_seen = vec![false; self.classes.len()];
+        let mut size = [0, 0];
+        let mut count = |target: &Target, extra: &mut Vec<_>| {
+            if !std::mem::replace(&mut is_seen[target.class.get()], true) {
+                extra.extend(self.parents(target.class).iter().flatten());
+            }
+            size = [size[0] + 1, size[1] + self.class_of(target).services.len()];
+            size[0].max(size[1]) <= MAX_EXTENDED
+        };
+        for (_, target) in self.iter().filter(|(number, _)| is_own[number.get()]) {
+            count(target, &mut extra);
+        }
+        while let Some(number) = extra.pop() {
+            if let Some(target) = self.target(number).filter(|_| !is_own[number.get()]) {
+                is_own[number.get()] = count(target, &mut extra);
+            }
+        }
+    }
+
     /// Returns the shard of this fleet that `share` selects, without numbers. Removes the `adopted` services of hosts outside the
     /// shard.
     pub fn take_part(self: Arc<Self>, share: Arc<TargetShare>, adopted: &mut Vec<Adopted>) -> Self {
         // Readers must not wait for the index that is created here.
         self.create_index();
-        let mut is_own = vec![false; self.targets.len()];
+        let (mut is_own, mut extra) = (vec![false; self.targets.len()], Vec::new());
         let groups = self.digest(|number, target| {
             let key = self.key_of(target);
             is_own[number.get()] = share.has(key);
+            let by_group = share.by_group.get(&self.group_of(target).name);
+            extra.extend(
+                by_group
+                    .is_some_and(|by| by.has(share.member, key))
+                    .then_some(number),
+            );
             key
         });
+        self.extend_shard(&mut is_own, extra);
         if !adopted.is_empty() {
             let hosts = HostLookup::of(&self);
             adopted.retain(|one| hosts.find(one).is_some_and(|target| is_own[target.get()]));
@@ -167,10 +199,7 @@ mod tests {
                 observers: 1,
                 members: members.into(),
             };
-            let share = TargetShare {
-                member,
-                by: vec![by],
-            };
+            let share = TargetShare::new(member, vec![by]);
             whole.clone().take_part(share.into(), &mut Vec::new())
         })
     }

@@ -4,7 +4,7 @@
 //! scores, and when one joins or leaves, only its own shard moves. A monitor with weight n draws n scores, of which the highest
 //! counts.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use crate::mix;
 
@@ -60,9 +60,21 @@ pub struct TargetShare {
     /// The shard is the union of the monitor's targets under these assignments, the last of which is its own view. There are several
     /// while targets move, or while monitors disagree on the membership.
     pub by: Vec<Assignment>,
+    /// For each group that some monitors list differently, a further assignment among the others.
+    /// Peers do not know these.
+    pub by_group: BTreeMap<Arc<str>, Assignment>,
 }
 
 impl TargetShare {
+    /// Returns the shard of a monitor whose peers have the same lists.
+    pub const fn new(member: u64, by: Vec<Assignment>) -> Self {
+        Self {
+            member,
+            by,
+            by_group: BTreeMap::new(),
+        }
+    }
+
     /// Returns whether the target with this key is in it.
     pub fn has(&self, target: u64) -> bool {
         let mut by = self.by.iter();

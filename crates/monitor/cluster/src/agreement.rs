@@ -14,7 +14,8 @@ use super::{
     by_number::ByNumber,
     handover::Handover,
     isolation::Isolation,
-    members::MemberSet,
+    list_differences::ListDifferences,
+    members::{MemberSet, MemberStatus},
     quorum::{HeldState, VoteCount, VotingRules},
     votes::{Changed, Votes},
 };
@@ -50,6 +51,7 @@ pub struct Agreement {
     /// Those that were dead when this monitor began to observe them, or down when it was stopped, and have not answered since.
     inherited: HashSet<u32>,
     isolation: Isolation,
+    differences: ListDifferences,
     /// What is to be told.
     news: Vec<Vote>,
     /// What may have changed on targets that only other monitors observe, where monitors share the fleet.
@@ -76,6 +78,7 @@ impl Agreement {
             opinions: ByNumber::default(),
             inherited: HashSet::new(),
             isolation: Isolation::default(),
+            differences: ListDifferences::default(),
             news: Vec::new(),
             elsewhere: Changed::Some(Vec::new()),
         }
@@ -108,6 +111,7 @@ impl Agreement {
         share: Option<Arc<TargetShare>>,
         patience: Moment,
     ) -> Vec<u32> {
+        let is_resharded = self.share != share;
         (self.share, self.patience) = (share, patience);
         let before = std::mem::replace(&mut self.keys, keys.into());
         let numbers = self
@@ -138,7 +142,13 @@ impl Agreement {
             }
         }
         let keys = changed.iter().map(|&number| self.keys[number]);
-        for key in keys.chain(gone).collect::<Vec<_>>() {
+        let all = self
+            .numbers
+            .iter()
+            .take_while(|_| is_resharded)
+            .map(|&(key, _)| key);
+        let extra = all.filter(|&key| !self.observes(key));
+        for key in keys.chain(gone).chain(extra).collect::<Vec<_>>() {
             self.vote(key);
         }
         changed
@@ -313,6 +323,19 @@ impl Agreement {
         handover.share_among(members, &self.votes, self.is_judged, now)
     }
 
+    /// Covers for the monitors whose lists differ. Returns whether the wanted share has changed.
+    pub fn compare_lists(&mut self, members: &[MemberStatus], now: Moment) -> bool {
+        self.handover.as_mut().is_some_and(|handover| {
+            let able = MemberSet::able(members)
+                .iter()
+                .filter(|&member| members[member].is_heard());
+            handover.cover(
+                able.collect(),
+                self.differences.update(members, self.own, now),
+            )
+        })
+    }
+
     /// Returns what all monitors hold at `now`; `None` if nobody has this number.
     pub fn opinions(&mut self, number: u32, now: Moment) -> Option<VoteCount> {
         let key = self.key(number)?;
@@ -398,7 +421,12 @@ impl Agreement {
     /// Has the others told what this monitor holds of a target.
     fn vote(&mut self, subject: u64) {
         let state = match self.find(subject) {
-            Some(number) => Some(self.own_vote(number)),
+            Some(number) => {
+                let mut vote = self.own_vote(number);
+                // Outside of the announced share, silence is no vote. The flag has `up` sent too.
+                vote.is_alive |= vote.state == State::Up && !self.observes(subject);
+                Some(vote)
+            }
             // It is not among this monitor's targets; silence would mean that it is up.
             None if self.observes(subject) && self.votes.asks_about(subject) => None,
             None => Some(State::Up.into()),

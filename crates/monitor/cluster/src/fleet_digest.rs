@@ -44,16 +44,27 @@ impl FleetDigest {
         group.sum = group.sum.wrapping_add(sum);
     }
 
+    /// Returns how many targets a group has.
+    pub fn targets(&self, group: &str) -> u32 {
+        self.0.get(group).map_or(0, |own| own.targets)
+    }
+
+    /// Returns the groups that another monitor lists differently.
+    pub fn differing<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Arc<str>> {
+        let only_there = other.0.keys().filter(|name| !self.0.contains_key(*name));
+        self.0
+            .keys()
+            .chain(only_there)
+            .filter(|name| self.0.get(*name) != other.0.get(*name))
+    }
+
     /// Describes how the fleet of another monitor differs from this one.
     pub fn describe_difference(&self, other: &Self) -> String {
-        let differs = |name: &&Arc<str>| self.0.get(*name) != other.0.get(*name);
-        let only_there = other.0.keys().filter(|name| !self.0.contains_key(*name));
-        let names: Vec<_> = self.0.keys().chain(only_there).filter(differs).collect();
+        let names: Vec<_> = self.differing(other).collect();
         let mut text = String::new();
         for name in names.iter().take(MOST_NAMED) {
-            let targets = |digest: &Self| digest.0.get(*name).map_or(0, |group| group.targets);
             let separator = if text.is_empty() { "" } else { ", " };
-            let _ = match (targets(self), targets(other)) {
+            let _ = match (self.targets(name), other.targets(name)) {
                 (here, 0) => write!(
                     text,
                     "{separator}group {name:?} has {here} here and does not exist there"

@@ -4,7 +4,7 @@
 //! its own assignment, and those that the other monitors expect of it, by theirs. When monitors come or go, it also goes on with
 //! its earlier targets until all members of the new assignment have judged theirs.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use heartprobe_fleet::shares::{Assignment, TargetShare};
 use heartprobe_time::Moment;
@@ -37,10 +37,7 @@ impl Handover {
             members: monitors.clone(),
         };
         Self {
-            share: Arc::new(TargetShare {
-                member: monitors[own],
-                by: vec![all],
-            }),
+            share: Arc::new(TargetShare::new(monitors[own], vec![all])),
             members: (0..monitors.len()).collect(),
             since: Moment(0),
             own,
@@ -53,10 +50,10 @@ impl Handover {
     pub fn standby(monitors: Arc<[u64]>, own: usize) -> Self {
         let mut handover = Self::new(monitors, own, 1);
         handover.members = [own].into_iter().collect();
-        handover.share = Arc::new(TargetShare {
-            member: handover.monitors[own],
-            by: vec![handover.view()],
-        });
+        handover.share = Arc::new(TargetShare::new(
+            handover.monitors[own],
+            vec![handover.view()],
+        ));
         handover
     }
 
@@ -114,14 +111,36 @@ impl Handover {
         if by == *before {
             return false;
         }
-        let member = self.share.member;
-        self.share = Arc::new(TargetShare { member, by });
+        Arc::make_mut(&mut self.share).by = by;
         true
+    }
+
+    /// Divides each group among the `able` monitors that list it like this one, if one of its
+    /// observers is among the `differing` ones. Returns whether the share has changed.
+    pub fn cover(&mut self, able: MemberSet, differing: BTreeMap<Arc<str>, MemberSet>) -> bool {
+        let groups = differing
+            .into_iter()
+            .filter(|(_, peers)| peers.iter().any(|peer| self.members.contains(peer)));
+        let by_group = groups
+            .map(|(group, peers)| {
+                let agreeing = able.iter().filter(|&member| !peers.contains(member));
+                (group, self.assignment(agreeing.collect()))
+            })
+            .collect();
+        let is_new = self.share.by_group != by_group;
+        if is_new {
+            Arc::make_mut(&mut self.share).by_group = by_group;
+        }
+        is_new
     }
 
     /// What this monitor sees.
     fn view(&self) -> Assignment {
-        let members = self.members.iter().map(|member| self.monitors[member]);
+        self.assignment(self.members)
+    }
+
+    fn assignment(&self, members: MemberSet) -> Assignment {
+        let members = members.iter().map(|member| self.monitors[member]);
         Assignment {
             observers: self.observers,
             members: members.collect(),

@@ -27,6 +27,7 @@ mod incidents;
 mod isolation;
 pub mod json_message;
 pub mod leader;
+pub mod list_differences;
 mod maintenance;
 pub mod members;
 pub mod metrics;

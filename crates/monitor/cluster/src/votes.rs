@@ -247,7 +247,7 @@ impl HeldVotes {
     fn set_share(&mut self, member: u64, told: AnnouncedShare) -> bool {
         self.is_judged = told.is_judged;
         let by = told.by;
-        let share = (!by.is_empty()).then_some(TargetShare { member, by });
+        let share = (!by.is_empty()).then_some(TargetShare::new(member, by));
         let is_new = self.share != share;
         self.share = share;
         is_new

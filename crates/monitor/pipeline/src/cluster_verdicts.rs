@@ -30,6 +30,9 @@ use super::prober_command::ProberCommand;
 /// Added to the time in which all new targets have been pinged: the prober begins with one after the other.
 const START_TIME: Duration = Duration::from_secs(5);
 
+/// How often the monitors' lists are compared. Ballots can arrive far more often.
+const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
+
 /// Which targets a monitor observes; `None`: all.
 pub type OwnShare = Option<Arc<TargetShare>>;
 
@@ -50,6 +53,7 @@ pub struct ClusterVerdicts {
     causes: HashMap<u32, Cause>,
     /// How many targets this monitor observes.
     share_size: IntGauge,
+    next_comparison: Moment,
     /// Gives commands to the prober that receives beats.
     command: Box<dyn Fn(ProberCommand) + Send>,
 }
@@ -108,6 +112,7 @@ impl ClusterVerdicts {
             first_service: live.observed.target_states.capacity() as usize,
             causes: HashMap::new(),
             share_size,
+            next_comparison: Moment(0),
             command: Box::new(command),
         })
     }
@@ -231,7 +236,12 @@ impl ClusterVerdicts {
         {
             self.agreement.set_leader(leader);
         }
-        if self.agreement.share_among(MemberSet::able(&members), now) {
+        let mut is_resharded = self.agreement.share_among(MemberSet::able(&members), now);
+        if now >= self.next_comparison {
+            self.next_comparison = now + COMPARE_INTERVAL;
+            is_resharded |= self.agreement.compare_lists(&members, now);
+        }
+        if is_resharded {
             let share = self.agreement.wanted_share().cloned();
             self.share.send_replace(share);
         }

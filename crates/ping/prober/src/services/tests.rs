@@ -288,6 +288,7 @@ fn ack_has_the_session_timeout_or_says_who_judges() {
     };
     let fleet = Fleet::of_group("g", vec![Some(elsewhere)]);
     let nobody = Arc::new(TargetShare {
+        by_group: [].into(),
         member: 1,
         by: [Assignment {
             observers: 1,
