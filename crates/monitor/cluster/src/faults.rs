@@ -40,6 +40,8 @@ pub enum FaultSource {
     Discovery,
     /// A group with discovery sources has no targets.
     EmptyGroup,
+    /// Most other monitors list a group differently.
+    Lists,
     /// Hosts answer under other names than before.
     Renamed,
     /// The last reload was rejected.
@@ -55,12 +57,21 @@ pub enum FaultSource {
 }
 
 impl FaultSource {
+    /// Returns how long the fault must last. Deployments take minutes to reach all monitors.
+    const fn allowance(self) -> Duration {
+        match self {
+            Self::Lists => Duration::from_mins(10),
+            _ => UNWATCHED_AFTER,
+        }
+    }
+
     /// Returns the cause in the scope of the incident.
     pub const fn cause(self) -> &'static str {
         match self {
             Self::History | Self::SavedState => "storage",
             Self::Discovery => "discovery",
             Self::EmptyGroup => "empty",
+            Self::Lists => "lists",
             Self::Renamed => "renamed",
             Self::Reload => "reload",
             Self::Overload => "overload",
@@ -87,7 +98,7 @@ pub struct Fault {
     pub cause: String,
     /// What is wrong. In a cluster it begins with the monitor's name.
     pub text: String,
-    /// Whether the fault has lasted for [`UNWATCHED_AFTER`].
+    /// Whether the fault has lasted long enough for an incident.
     pub is_due: bool,
     /// Set if the cause can have several incidents. Earlier releases ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -167,7 +178,7 @@ impl Faults {
                     Some(name) => format!("monitor {name}: {text}"),
                     None => text.clone(),
                 },
-                is_due: now >= *since + UNWATCHED_AFTER,
+                is_due: now >= *since + source.allowance(),
             });
         own.collect()
     }

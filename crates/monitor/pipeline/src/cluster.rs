@@ -1,8 +1,13 @@
 //! What this monitor knows of its cluster.
 
-use std::sync::{Arc, mpsc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, mpsc},
+};
 
-use heartprobe_cluster::{Membership, leader::Candidacy, members::Members};
+use heartprobe_cluster::{
+    Membership, faults::FaultSubject, leader::Candidacy, list_differences, members::Members,
+};
 use heartprobe_fleet::TargetId;
 use heartprobe_incidents::Role;
 use heartprobe_live::{leadership::Leadership, snapshot::Live};
@@ -60,6 +65,38 @@ impl ClusterView {
             publisher,
         };
         Ok((view, candidacy))
+    }
+
+    /// Describes the groups that at least half of the heard monitors list differently from this one.
+    pub fn differing_lists(&self) -> BTreeMap<FaultSubject, String> {
+        let (members, own) = (self.members.borrow().clone(), self.membership.own);
+        let heard = members.iter().filter(|member| member.is_heard()).count();
+        let groups = list_differences::by_group(&members, own).into_iter();
+        let outvoted = groups.filter(|(_, peers)| 2 * peers.len() >= heard);
+        outvoted
+            .map(|(group, peers)| {
+                let [here, there] = [own, peers[0]].map(|member| {
+                    members[member]
+                        .fleet
+                        .as_ref()
+                        .map_or(0, |fleet| fleet.targets(&group))
+                });
+                let peer = &self.membership.members[peers[0]].name;
+                let details = if here == there {
+                    format!("its targets have other names on {peer}")
+                } else {
+                    format!("it has {here} targets, but {there} on {peer}")
+                };
+                let title = format!("group {group} differs from other monitors");
+                (
+                    FaultSubject {
+                        id: group.to_string(),
+                        title,
+                    },
+                    details,
+                )
+            })
+            .collect()
     }
 
     /// Returns this monitor's part in naming incidents.

@@ -8,7 +8,7 @@ mod tickets;
 
 use std::{cell::RefCell, collections::HashSet, sync::Arc, time::Duration};
 
-use heartprobe_cluster::faults::UNWATCHED_AFTER;
+use heartprobe_cluster::faults::{FaultSource, Faults, UNWATCHED_AFTER};
 use heartprobe_incidents::{Finding, IncidentKind, Role, Severity};
 use heartprobe_live::{overview::Overview, snapshot::Live};
 use heartprobe_metrics::MonitorMetrics;
@@ -60,6 +60,11 @@ impl Unwatched {
         }
         memory.quorum_lost = None;
         memory.renamed.report(live, now);
+        if let Some(cluster) = cluster {
+            live.extensions
+                .board::<Faults>()
+                .set_each(FaultSource::Lists, cluster.differing_lists());
+        }
         let mut findings = monitor::findings(live, &self.metrics, now, time);
         findings.extend(memory.stale.findings(live, overview, now, time));
         let ids = findings.iter().map(|finding| finding.id.clone());
