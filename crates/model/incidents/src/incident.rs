@@ -169,6 +169,11 @@ impl Headline {
             && self.short_group().is_none()
     }
 
+    /// Returns whether it reports hosts that are out of service, and is no ticket for routine work.
+    pub(crate) fn is_outage_of_hosts(&self) -> bool {
+        self.kind.is_outage() && self.pattern == Pattern::Outage && self.is_of_hosts()
+    }
+
     /// Returns the group, if the incident only says that too few of its hosts work.
     pub fn short_group(&self) -> Option<&str> {
         match (&self.scope, self.rule, self.total) {
@@ -379,6 +384,12 @@ impl LabelValues {
             Some(values) => drop(values.insert(value.to_owned())),
             None => drop(self.0.insert(name.to_owned(), [value.to_owned()].into())),
         }
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0
+            .iter()
+            .flat_map(|(name, values)| values.iter().map(|value| (&**name, &**value)))
     }
 
     /// Returns whether some host may have this label.

@@ -19,6 +19,7 @@ mod rule;
 mod scope;
 pub mod search;
 mod settings;
+mod shared;
 pub mod text;
 mod tracker;
 mod view;
@@ -34,6 +35,7 @@ pub use self::{
     rule::Rule,
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},
+    shared::{SharedMembers, SharedOutages},
     tracker::{Changes, Role, SavedIncidents, Step, Tracker},
     view::{Finding, FleetView, HostCondition, ServiceFault, ServiceState, Symptom},
 };

@@ -145,6 +145,11 @@ impl Tracker {
         self.hosts.paging(&self.ledger, time)
     }
 
+    /// Returns what the other monitors of a cluster need to know about the hosts of outages.
+    pub fn share(&mut self) -> crate::SharedOutages {
+        self.hosts.share(&mut self.ledger)
+    }
+
     /// Returns the host that has stayed unannounced for the longest time.
     pub fn longest_wait(&self) -> Option<(TargetId, Duration)> {
         self.hosts.longest_wait(self.ledger.clock)

@@ -44,6 +44,11 @@ pub trait FleetView {
         false
     }
 
+    /// Returns the members that other monitors have in the incident with this id.
+    fn members_elsewhere(&self, _id: &str) -> Vec<Arc<crate::SharedMembers>> {
+        Vec::new()
+    }
+
     /// Returns the names of the monitors that miss a disputed host.
     fn missed_by(&self, _host: TargetIndex) -> Option<Arc<str>> {
         None

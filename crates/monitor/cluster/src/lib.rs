@@ -31,6 +31,7 @@ pub mod list_differences;
 mod maintenance;
 pub mod members;
 pub mod metrics;
+pub mod outages;
 pub mod page_urls;
 pub mod quorum;
 mod report;

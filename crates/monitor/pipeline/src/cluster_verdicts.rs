@@ -87,6 +87,12 @@ impl ClusterVerdicts {
         let cluster_metrics = ClusterMetrics::new(metrics, &names, own);
         let share_size = cluster_metrics.share_size.clone();
         topics.insert(0, live.incidents.clone());
+        // The members of an incident must arrive before its headline.
+        topics.insert(
+            0,
+            live.extensions
+                .board::<heartprobe_cluster::outages::OutageBoard>(),
+        );
         topics.push(live.identity.clone());
         topics.push(live.extensions.board::<heartprobe_history::HistoryTopic>());
         topics.push(

@@ -18,6 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use heartprobe_cluster::outages::OutageBoard;
 use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::{Changes, FleetView as _, Role, Severity, Step, Tracker, text::Locale};
 use heartprobe_live::{incidents::archive, snapshot::Live};
@@ -207,6 +208,13 @@ impl IncidentDriver {
         log(&changes);
         if self.tracker.revision() != revision {
             board.paging.store(self.tracker.paging().into());
+        }
+        if role != Role::Alone {
+            let outages = (role != Role::Unable).then(|| self.tracker.share());
+            self.live
+                .extensions
+                .board::<OutageBoard>()
+                .set(outages.unwrap_or_default());
         }
         board.publish(self.tracker.open(), changes.ended);
     }

@@ -13,6 +13,7 @@ mod groups;
 mod inventory;
 mod milder;
 mod outages;
+mod peers;
 mod review;
 mod saved;
 mod scopes;

@@ -101,6 +101,8 @@ pub(super) struct OpenIncident {
     /// For the kind `zombie`, the services that the page has named, by the key of their host.
     pub services: BTreeMap<u64, Vec<String>>,
     pub wave: Wave,
+    /// Its members as other monitors get them; `None` after a change.
+    pub shared: Option<Arc<crate::SharedMembers>>,
     /// When this monitor opened, adopted or restored it.
     pub began: Clock,
     /// When it paged, which is earlier if it was adopted or restored.
@@ -140,6 +142,7 @@ impl OpenIncident {
             members,
             services: BTreeMap::new(),
             wave: Wave::default(),
+            shared: None,
             began: START,
             opened: START,
             is_adopted: false,
@@ -272,6 +275,7 @@ impl OpenIncident {
         if self.headline().pattern == Pattern::Restarts {
             return;
         }
+        self.shared = None;
         let stays = |subject| matches!(subject, Subject::Host(host) if follow(host) == Some(host));
         let moved = self.members.extract_if(.., |&subject, _| !stays(subject));
         for (subject, mut member) in moved.collect::<Vec<_>>() {
@@ -434,7 +438,7 @@ impl OpenIncident {
         let keys = keys.filter(|_| incident.headline.pattern != Pattern::Restarts);
         incident.keys = keys.map(|member| member.key).collect();
         locale.describe(incident, &self.detail);
-        self.is_changed = false;
+        (self.is_changed, self.shared) = (false, None);
     }
 
     pub fn end(mut self, time: u64, locale: &Locale) -> Arc<Incident> {

@@ -8,10 +8,11 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use heartprobe_cluster::outages::OutageBoard;
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_incidents::{
     Domains, Finding, FleetView, HostCondition, IncidentKind, Measurement, MeshFindings,
-    ServiceFault, Symptom,
+    ServiceFault, SharedMembers, Symptom,
 };
 use heartprobe_live::{
     maintenance::MaintenanceWindows, overview::Overview, snapshot::Live, verdicts::Verdict,
@@ -38,6 +39,7 @@ pub struct LiveView<'a> {
     live: &'a Live,
     gray: &'a GrayFailures,
     unwatched: &'a Unwatched,
+    outages: Arc<OutageBoard>,
     windows: MaintenanceWindows,
     flapping: HashSet<TargetIndex>,
     disputed: HashSet<TargetIndex>,
@@ -71,6 +73,7 @@ impl<'a> LiveView<'a> {
             flapping: overview.flapping_targets(),
             disputed: overview.disputed_targets(),
             changed: None,
+            outages: live.extensions.board(),
             windows: live.maintenance.current(),
             overview,
             live,
@@ -258,6 +261,10 @@ impl FleetView for LiveView<'_> {
         (fleet.target(host)).is_some_and(|own| board.is_unannounced_elsewhere(fleet.key_of(own)))
     }
 
+    fn members_elsewhere(&self, id: &str) -> Vec<Arc<SharedMembers>> {
+        self.outages.members(id)
+    }
+
     fn missed_by(&self, host: TargetIndex) -> Option<Arc<str>> {
         let own = self.overview.reading(host)?;
         self.live.published.disputes.missed_by(own.index)
@@ -285,6 +292,14 @@ impl FleetView for LiveView<'_> {
                 (Cut::Maintenance, _) => HostCondition::Maintenance,
                 (Cut::Outage, _) | (_, Cause::MassFailure(_)) => {
                     of(IncidentKind::Down, Some(verdict))
+                }
+                // The others know the host by another name, and page for it.
+                (_, Cause::TooFewJudge(..))
+                    if target
+                        .address
+                        .is_some_and(|at| self.outages.is_down(at.ip())) =>
+                {
+                    HostCondition::Unknown
                 }
                 _ if target.address.is_none() && fleet.class_of(target).needs_address() => {
                     self.unwatched(Symptom::UNRESOLVED, verdict)

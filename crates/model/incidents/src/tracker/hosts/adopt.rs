@@ -1,5 +1,5 @@
 //! Finds the hosts that belong to an incident that has already paged, here or on another monitor.
-//! Monitors announce only headlines, but by rule 4 the scope and the time imply the members.
+//! By rule 4, the scope and the time of a headline imply its members.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -79,6 +79,7 @@ impl<'a> Assignment<'a> {
 
     pub fn run(&mut self) {
         self.adopt_offers();
+        self.follow_peers();
         self.join_paged_outages();
         if !self.hosts.wake.is_some_and(|wake| self.ledger.is_due(wake)) {
             return;

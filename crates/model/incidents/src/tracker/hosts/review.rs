@@ -5,7 +5,7 @@ use std::time::Duration;
 use heartprobe_fleet::Group;
 use probe_common::index::TargetIndex;
 
-use super::{Hosts, has, troubles::Past, waiting::Topic};
+use super::{Hosts, has, peers::PeerStatus, troubles::Past, waiting::Topic};
 use crate::{
     Headline, HostCondition, Incident, IncidentKind, Measurement, Pattern, Rule, Severity,
     search::{Question, search},
@@ -75,11 +75,13 @@ impl Hosts {
             self.troubles.review_services(open, clock);
         }
         let services = std::mem::take(&mut open.services);
-        let mut has_removed = false;
+        let mut elsewhere = None;
         let mut touched = open.refresh(now, step.settings.resolve_after, |subject, member| {
             let Subject::Host(host) = subject else {
-                has_removed = true;
-                return self.status_of_removed(step, &incident, member);
+                let peers = elsewhere.get_or_insert_with(|| PeerStatus::new(step, &headline.id));
+                return peers
+                    .of(member)
+                    .unwrap_or_else(|| self.status_of_removed(step, &incident, member));
             };
             let named = services
                 .get(&member.key)
@@ -97,7 +99,7 @@ impl Hosts {
             status()
         });
         open.services = services;
-        if has_removed {
+        if elsewhere.is_some() {
             open.review_at(clock + MAX_GATHER);
         }
         if headline.pattern != Pattern::Outage {
