@@ -98,6 +98,9 @@ pub struct Headline {
     /// The end of `cause` that gives the total, such as `now 70 of 741 down`; may be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tally: String,
+    /// Whether a follower opened it. It then yields to a twin that the leader may have sent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_follower: bool,
 }
 
 impl Headline {
@@ -130,6 +133,7 @@ impl Headline {
             rule: Rule::Immediate,
             down: 0,
             tally: String::new(),
+            is_of_follower: false,
         }
     }
 

@@ -95,7 +95,15 @@ impl Ledger {
             self.end(open, step.time);
         }
         foreign.retain(|peer| !self.open.iter().any(|open| open.headline().is_alike(peer)));
-        foreign.sort_by_cached_key(|peer| (peer.width(), peer.scope_text(), peer.opened, &peer.id));
+        foreign.sort_by_cached_key(|peer| {
+            (
+                peer.width(),
+                peer.scope_text(),
+                peer.is_of_follower,
+                peer.opened,
+                &peer.id,
+            )
+        });
         for peer in foreign {
             // Of two monitors that raced, the first wins.
             if !self.offers.iter().any(|offer| offer.is_alike(peer)) {
@@ -122,7 +130,7 @@ impl Ledger {
             draft.wave = earlier.map(|own| own.wave + 1).max().unwrap_or(0);
         }
         let alike = self.adopt(|offer| offer.is_alike(&draft));
-        alike.unwrap_or_else(|| self.push(self.locale.complete(draft)))
+        alike.unwrap_or_else(|| self.push_own(draft))
     }
 
     /// Opens an incident that no monitor can mistake for a known one, and returns its position.
@@ -138,7 +146,7 @@ impl Ledger {
                     || (own.severity, &own.service) == (draft.severity, &draft.service))
         });
         draft.wave = earlier.map(|own| own.wave + 1).max().unwrap_or(0);
-        self.push(self.locale.complete(draft))
+        self.push_own(draft)
     }
 
     /// Returns the incidents that began here within `window` with their positions, the newest first.
@@ -157,6 +165,11 @@ impl Ledger {
                 open.wave.last_arrival = Some(date(open.incident.last_growth()));
             }
         }
+    }
+
+    fn push_own(&mut self, mut draft: Headline) -> usize {
+        draft.is_of_follower = self.delay > Some(Duration::ZERO);
+        self.push(self.locale.complete(draft))
     }
 
     fn push(&mut self, headline: Headline) -> usize {
@@ -218,5 +231,11 @@ impl Ledger {
 /// Returns whether an open incident of another monitor replaces one here.
 fn supersedes(peer: &Headline, own: &Headline) -> bool {
     let is_race = Duration::from_millis(peer.opened.abs_diff(own.opened)) <= RACE;
-    peer.is_alike(own) && ((peer.opened, &peer.id) < (own.opened, &own.id)) == is_race
+    let rank = |one: &Headline| (one.is_of_follower, one.opened, one.id.clone());
+    peer.is_alike(own)
+        && if is_race {
+            rank(peer) < rank(own)
+        } else {
+            peer.opened > own.opened
+        }
 }
