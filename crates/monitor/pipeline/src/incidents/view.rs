@@ -181,6 +181,18 @@ impl<'a> LiveView<'a> {
             UNEXPLAINED_SLACK
         };
         if class.pinged && self.age(verdict) > class.time_to_miss(class.policy.dead_after) + slack {
+            // Only the observers of a host know that it has announced a restart.
+            if slack == UNEXPLAINED_SLACK
+                && self.overview.reading(host).is_none()
+                && self
+                    .overview
+                    .fleet
+                    .target(host)
+                    .and_then(|own| own.address)
+                    .is_some_and(|at| self.outages.is_down(at.ip()))
+            {
+                return HostCondition::Silent;
+            }
             return self.of_services(host).unwrap_or_else(|| {
                 HostCondition::Symptom(self.symptom(IncidentKind::Disputed, Some(verdict)))
             });
