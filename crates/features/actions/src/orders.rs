@@ -139,7 +139,8 @@ impl Orders {
                 seen: 0,
                 by: 0,
                 operator_state: AdminState::Ready,
-                accepted_by: self.receiver.map(|_| ReceiverId::NOBODY),
+                accepted_by: (self.receiver.is_some() || event.incident.is_some())
+                    .then_some(ReceiverId::NOBODY),
                 has_failed: false,
             };
             ScheduledOrders {

@@ -175,6 +175,15 @@ mod tests {
     }
 
     #[test]
+    fn command_that_was_given_up_has_failed() {
+        let mut trial = Trial::new(COMMAND);
+        trial.queue(false);
+        while trial.orders.is_queued(&subject("a")) {
+            assert_eq!(trial.attempt(Err(FailureKind::Transient)), Failed);
+        }
+    }
+
+    #[test]
     fn hold_shows_until_the_page_is_delivered() {
         let mut trial = Trial::new(WEBHOOK);
         trial.receipts.maintenance.decide(true);
