@@ -262,6 +262,11 @@ fn blocked_cluster_port_loses_no_page_with_etcd() {
 }
 
 #[test]
+fn stale_list_loses_no_page_in_standby_mode() {
+    in_standby_mode(leader_lacks_a_rack);
+}
+
+#[test]
 fn blocked_pager_loses_no_page_in_standby_mode() {
     in_standby_mode(leader_cannot_reach_the_pager);
 }
