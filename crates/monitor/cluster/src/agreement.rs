@@ -236,6 +236,27 @@ impl Agreement {
         }
     }
 
+    /// Sets the monitors whose lists differ from this one's, likewise.
+    pub fn set_differing(&mut self, differing: MemberSet) -> Vec<u32> {
+        if std::mem::replace(&mut self.votes.differing, differing) == differing {
+            return Vec::new();
+        }
+        let own = self
+            .keys
+            .numbers()
+            .filter(|&number| self.opinions[number].state != State::Up);
+        let mut keys: Vec<_> = own
+            .filter_map(|number| self.key(number))
+            .chain(self.votes.subjects())
+            .collect();
+        keys.sort_unstable();
+        keys.dedup();
+        for &key in &keys {
+            self.vote(key);
+        }
+        self.review(Changed::Some(keys))
+    }
+
     /// Reviews changed votes, and whether this monitor is isolated.
     fn review_contact(&mut self, changed: Changed, now: Moment) -> Vec<u32> {
         let mut numbers = self.review(changed);
@@ -266,6 +287,9 @@ impl Agreement {
         let mut numbers = Vec::new();
         for key in keys {
             if let Some(number) = self.find(key) {
+                if self.has_other_lists() {
+                    self.vote(key);
+                }
                 numbers.push(number);
                 continue;
             }
@@ -342,7 +366,7 @@ impl Agreement {
         let needed = self.rules.quorum.size(self.rules.observers);
         let own = self.opinions[number];
         if self.share.is_some() && is_undecided(own) {
-            let others = self.opinions_elsewhere(key, now);
+            let others = self.opinions_elsewhere(key, now).confirmed();
             if others.verdict(self.rules) == State::Dead {
                 self.inherited.insert(number);
                 self.opinions[number] = HeldState {
@@ -423,8 +447,9 @@ impl Agreement {
         let state = match self.find(subject) {
             Some(number) => {
                 let mut vote = self.own_vote(number);
-                // Outside of the announced share, silence is no vote. The flag has `up` sent too.
-                vote.is_alive |= vote.state == State::Up && !self.observes(subject);
+                // The flag has `up` sent, where the others would not take silence for a vote.
+                let is_asked = || self.has_other_lists() && self.votes.doubts(subject);
+                vote.is_alive |= vote.state == State::Up && (!self.observes(subject) || is_asked());
                 Some(vote)
             }
             // It is not among this monitor's targets; silence would mean that it is up.
@@ -432,6 +457,10 @@ impl Agreement {
             None => Some(State::Up.into()),
         };
         self.news.push(Vote { subject, state });
+    }
+
+    fn has_other_lists(&self) -> bool {
+        self.votes.differing != MemberSet::default()
     }
 
     fn observes(&self, subject: u64) -> bool {

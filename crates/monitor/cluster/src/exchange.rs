@@ -98,6 +98,7 @@ impl Cluster {
         let mut members = vec![MemberStatus::default(); count];
         members[membership.own].open_stream();
         members[membership.own].hears_beats = true;
+        members[membership.own].confirms_up = true;
         members[membership.own].hears_majority = false;
         members[membership.own].clock_offset = Some(0);
         let members = Arc::new(watch::Sender::new(members.into()));

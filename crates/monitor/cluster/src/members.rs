@@ -45,6 +45,9 @@ pub struct MemberStatus {
     pub reasons: Vec<Unfit>,
     /// Whether it understands the [beats](super::beats) that others have heard. Older versions do not.
     pub hears_beats: bool,
+    /// Whether it votes `up` explicitly on a doubted host while lists differ. Releases up to 0.4.0
+    /// stay silent.
+    pub confirms_up: bool,
     /// By how many seconds its clock is ahead of this monitor's. Older versions do not say.
     pub clock_offset: Option<i64>,
     /// What its targets are called; `None` until it is known.
@@ -63,6 +66,7 @@ impl Default for MemberStatus {
             hears_majority: true,
             reasons: Vec::new(),
             hears_beats: false,
+            confirms_up: false,
             clock_offset: None,
             fleet: None,
         }
@@ -78,11 +82,13 @@ const HEARS_BEATS: u8 = 1 << 7;
 /// treat it alike and elect the same leader.
 const IN_MINORITY: u8 = 1 << 6;
 
+/// The bit for `confirms_up`.
+const CONFIRMS_UP: u8 = 1 << 5;
+
 impl MemberStatus {
-    /// Returns whether its votes count for the monitor `own`. A monitor that does not hear the
-    /// others cannot tell them which hosts it lacks, so its silence would count as `up`.
-    pub fn may_vote(&self, own: &Self) -> bool {
-        self.is_fit && (self.hears_majority || self.fleet == own.fleet)
+    /// Returns whether its votes count. With a link down, it still judges the hosts on other links.
+    pub fn may_vote(&self) -> bool {
+        self.is_fit || self.reasons == [Unfit::LinkDown]
     }
 
     /// Returns whether it may lead, and take a shard.
@@ -151,7 +157,7 @@ impl MemberStatus {
     /// byte 0  255
     /// byte 1  1 if it is sound, else 0
     /// byte 2  the reasons why not: a bit for each, the first of `Unfit::ALL` is the lowest; bit 7: it understands beats that
-    ///         others have heard; bit 6: it hears no majority
+    ///         others have heard; bit 6: it hears no majority; bit 5: it confirms `up`
     /// byte 3… the digest of its fleet
     /// ```
     pub fn encode(&self) -> Vec<u8> {
@@ -161,10 +167,11 @@ impl MemberStatus {
             .fold(0, |bits, &reason| bits | 1 << reason as u8);
         let hears_beats = if self.hears_beats { HEARS_BEATS } else { 0 };
         let in_minority = if self.hears_majority { 0 } else { IN_MINORITY };
+        let confirms_up = if self.confirms_up { CONFIRMS_UP } else { 0 };
         let mut message = vec![
             STATUS,
             self.is_sound().into(),
-            reasons | hears_beats | in_minority,
+            reasons | hears_beats | in_minority | confirms_up,
         ];
         if let Some(fleet) = &self.fleet {
             fleet.encode(&mut message);
@@ -185,6 +192,7 @@ impl MemberStatus {
         self.hears_majority = is_fit == 1 || reasons & IN_MINORITY == 0;
         self.is_fit = is_fit == 1 || !self.hears_majority && self.reasons.is_empty();
         self.hears_beats = reasons & HEARS_BEATS != 0;
+        self.confirms_up = reasons & CONFIRMS_UP != 0;
         self.fleet = Some(fleet.into());
         true
     }
@@ -202,6 +210,16 @@ impl MemberSet {
         let members = members.iter().enumerate();
         let able = members.filter(|(_, member)| member.is_live && member.is_sound());
         able.map(|(number, _)| number).collect()
+    }
+
+    /// Returns the heard monitors that may lack hosts of the monitor `own`, and confirm the others.
+    pub fn with_other_lists(members: &[MemberStatus], own: usize) -> Self {
+        let differs = |member: &MemberStatus| {
+            member.is_heard() && member.confirms_up && member.fleet != members[own].fleet
+        };
+        (0..members.len())
+            .filter(|&member| differs(&members[member]))
+            .collect()
     }
 
     /// Tells whether a monitor is in the set.
@@ -238,6 +256,6 @@ fn minority_looks_unfit_only_to_older_releases() {
     assert_eq!(message, [STATUS, 0, IN_MINORITY]);
     let mut heard = MemberStatus::default();
     assert!(heard.update(&message) && heard.is_fit && !heard.is_sound());
-    assert!(heard.may_vote(&heard) && !heard.may_vote(&MemberStatus::default()));
+    assert!(heard.may_vote());
     assert!(heard.update(&[STATUS, 1, 0]) && heard.is_sound());
 }

@@ -81,6 +81,8 @@ pub struct VoteCount {
     failed: u8,
     /// How many monitors are heard, whether they observe it or not.
     heard: u8,
+    /// How many of the votes for `up` are only the silence of a monitor that may lack the target.
+    presumed: u8,
 }
 
 impl VoteCount {
@@ -97,6 +99,33 @@ impl VoteCount {
         self.states[held.state as usize] += 1;
         self.alive += u8::from(held.is_alive && !held.has_failed());
         self.failed += u8::from(held.has_failed());
+    }
+
+    /// Marks one counted `up` as the silence of a monitor that may lack the target.
+    pub const fn presume(&mut self) {
+        self.presumed += 1;
+    }
+
+    /// Returns the votes without such silence.
+    #[must_use]
+    pub const fn confirmed(mut self) -> Self {
+        self.states[State::Up as usize] -= self.presumed;
+        self.states[State::Unknown as usize] += self.presumed;
+        self.presumed = 0;
+        self
+    }
+
+    /// Returns the votes that count for a target whose verdict was `before`. A monitor that lists
+    /// the target confirms its `up` within a round trip of any other vote. Until then its silence
+    /// only keeps the target up.
+    #[must_use]
+    pub fn counted(self, before: State) -> Self {
+        let is_doubted = self.of(&State::ALL) > self.of(&[State::Up]);
+        if self.has_dead_vote() || is_doubted && !before.is_up() {
+            self.confirmed()
+        } else {
+            self
+        }
     }
 
     fn of(self, states: &[State]) -> u8 {

@@ -22,6 +22,8 @@ pub struct Votes {
     voters: Vec<Voter>,
     /// Those that can judge. The votes of others do not count.
     fit: MemberSet,
+    /// Those whose lists differ from this monitor's.
+    pub differing: MemberSet,
 }
 
 /// One of them.
@@ -84,6 +86,7 @@ impl Votes {
         Self {
             voters: monitors.iter().map(voter).collect(),
             fit: (0..monitors.len()).collect(),
+            differing: MemberSet::default(),
         }
     }
 
@@ -161,12 +164,15 @@ impl Votes {
     ) -> VoteCount {
         let mut opinions = VoteCount::default();
         opinions.add(own);
-        for (_, vote) in self.on(subject, now) {
+        for (voter, vote) in self.on(subject, now) {
             opinions.add(vote);
+            if vote == Some(State::Up.into()) && self.differing.contains(voter) {
+                opinions.presume();
+            }
         }
         for (last, at) in self.voters.iter().filter_map(|voter| voter.last_votes(now)) {
             if now.since(at) <= STAND_IN
-                && opinions.judged() < needed
+                && opinions.confirmed().judged() < needed
                 && let Some(held) = last.on(subject)
                 && (!held.state.is_up() || opinions.decided() < needed && !opinions.has_dead_vote())
             {
@@ -196,11 +202,30 @@ impl Votes {
         self.voters[voter].held.on(subject)
     }
 
-    /// Returns whether another monitor observes a target or a service and does not hold it up. Who does not observe it has to say
-    /// so: else its silence counts as `up`.
+    /// Returns whether another monitor has voted explicitly on a target or a service. A monitor
+    /// that lacks it must say so, or its silence counts as `up`.
     pub fn asks_about(&self, subject: u64) -> bool {
         let mut voters = self.voters.iter();
         voters.any(|voter| matches!(voter.held.exceptions.get(&subject), Some(Some(_))))
+    }
+
+    /// Returns whether another monitor observes a target or a service, and does not hold it up.
+    pub fn doubts(&self, subject: u64) -> bool {
+        let votes = self
+            .voters
+            .iter()
+            .map(|voter| voter.held.exceptions.get(&subject));
+        votes
+            .flatten()
+            .flatten()
+            .any(|held| held.state != State::Up)
+    }
+
+    /// Returns the keys on which other monitors have voted explicitly, some of them repeatedly.
+    pub fn subjects(&self) -> impl Iterator<Item = u64> {
+        self.voters
+            .iter()
+            .flat_map(|voter| voter.held.exceptions.keys().copied())
     }
 
     /// Returns the monitors that are heard at `now`.

@@ -54,6 +54,8 @@ pub struct ClusterVerdicts {
     /// How many targets this monitor observes.
     share_size: IntGauge,
     next_comparison: Moment,
+    /// The numbers whose votes count differently since the last fleet.
+    unreviewed: Vec<u32>,
     /// Gives commands to the prober that receives beats.
     command: Box<dyn Fn(ProberCommand) + Send>,
 }
@@ -119,6 +121,7 @@ impl ClusterVerdicts {
             causes: HashMap::new(),
             share_size,
             next_comparison: Moment(0),
+            unreviewed: Vec::new(),
             command: Box::new(command),
         })
     }
@@ -167,9 +170,17 @@ impl ClusterVerdicts {
         self.share_size.set(fleet.len() as i64);
         let share = fleet.part.as_ref().map(|part| part.share.clone());
         let new = self.agreement.set_fleet(keys, share, patience);
+        let changed = self.compare_fleets();
+        self.unreviewed.extend(changed);
         self.causes
             .retain(|&number, _| self.agreement.key(number).is_some());
         new
+    }
+
+    /// Notes whose lists differ, and returns the numbers that verdicts may have changed on.
+    fn compare_fleets(&mut self) -> Vec<u32> {
+        let differing = MemberSet::with_other_lists(&self.members.borrow(), self.own);
+        self.agreement.set_differing(differing)
     }
 
     /// Notes this monitor's new opinion. A target, unlike a service, has a `recovery_time`.
@@ -232,11 +243,13 @@ impl ClusterVerdicts {
             PeerMessage::Silence(from) => self.agreement.forget(from, now),
         };
         let members = self.members.borrow_and_update().clone();
-        let fit = (0..members.len()).filter(|&member| members[member].may_vote(&members[self.own]));
+        let fit = (0..members.len()).filter(|&member| members[member].may_vote());
         let all = self.agreement.set_fit(fit.collect());
         if !all.is_empty() {
             changed = all;
         }
+        changed.extend(self.compare_fleets());
+        changed.append(&mut self.unreviewed);
         if let Some(leader) = &self.leadership.borrow().leader
             && let Some(leader) = self.names.iter().position(|name| name == leader)
         {
@@ -280,7 +293,7 @@ impl ClusterVerdicts {
         let Some(opinions) = self.agreement.opinions(number, now) else {
             return (State::Pending, Cause::NoResult, false);
         };
-        let own = self.agreement.own_opinion(number);
+        let (opinions, own) = (opinions.counted(before), self.agreement.own_opinion(number));
         let own_cause = || self.causes.get(&number).cloned();
         let is_service = number as usize >= self.first_service;
         let (state, cause) = self.conclude(opinions, is_service, before, own, own_cause);
@@ -295,7 +308,7 @@ impl ClusterVerdicts {
         before: State,
         now: Moment,
     ) -> (State, Cause) {
-        let opinions = self.agreement.opinions_elsewhere(key, now);
+        let opinions = self.agreement.opinions_elsewhere(key, now).counted(before);
         match self.conclude(opinions, is_service, before, State::Pending, || None) {
             // The caller finds the dead service among those of the host.
             (State::Zombie, _) => (State::Zombie, Cause::ServiceSilent(Arc::default())),

@@ -3,7 +3,11 @@
 //!
 //! They are updated in short slices while the publisher is idle, so this monitor's own verdicts never wait for them.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
 
 use heartprobe_cluster::votes::{Changed, STAND_IN};
 use heartprobe_fleet::Fleet;
@@ -37,6 +41,8 @@ pub(super) struct SharedVerdicts {
     /// When the whole fleet is updated again, because the votes of a lost monitor expire.
     again: Option<Moment>,
     damping: FlapDamping<u64>,
+    /// The added targets on which nobody has voted yet, and until when silence does not count.
+    unconfirmed: HashMap<u64, Moment>,
 }
 
 impl SharedVerdicts {
@@ -108,6 +114,12 @@ impl Publisher {
                 self.publish_shared(&old, number, [Some(verdict.state()), None], verdict.at(now));
             }
             if let Some(verdict) = after {
+                let key = number
+                    .target(&new.fleet)
+                    .map(|target| new.fleet.key_of(target));
+                self.shared
+                    .unconfirmed
+                    .extend(key.map(|key| (key, now + super::last_run::GRACE)));
                 self.note_change(&new.fleet, number);
                 self.publish_shared(&new, number, [None, Some(verdict.state())], verdict.at(now));
             }
@@ -145,6 +157,10 @@ impl Publisher {
         for key in self.shared.damping.settle(now, |_| true) {
             shared.flapping.set(key, false);
         }
+        let expired = self.shared.unconfirmed.extract_if(|_, until| now >= *until);
+        let expired: Vec<_> = expired.map(|(key, _)| key).collect();
+        self.shared.unconfirmed.shrink_to_fit();
+        self.shared.add(expired);
         if self.shared.again.take_if(|at| now >= *at).is_some() {
             self.shared.add_all();
         }
@@ -200,7 +216,7 @@ impl Publisher {
 
     /// Returns the previous verdict on a target or service, and the new one if the state has changed.
     fn new_shared_verdict(
-        &self,
+        &mut self,
         judged: &JudgedFleet,
         number: TargetOrService,
         key: u64,
@@ -213,6 +229,12 @@ impl Publisher {
         } else {
             let is_service = matches!(number, TargetOrService::Service(_));
             let (state, cause) = cluster.verdict_elsewhere(key, is_service, before.state(), now);
+            if state != State::Up {
+                self.shared.unconfirmed.remove(&key);
+            } else if self.shared.unconfirmed.contains_key(&key) {
+                // Its observers may not list it yet.
+                return None;
+            }
             Verdict::new(state, &cause, now)
         };
         (verdict.state() != before.state()).then_some((before, verdict))
