@@ -135,6 +135,7 @@ impl Director {
         notices: mpsc::Sender<FinishedDelivery>,
     ) -> std::io::Result<Self> {
         let release = options.live.incidents.readable_by.get().copied();
+        let observations = [(); 2].map(|()| Observation::new(options.live.extensions.board()));
         Ok(Self {
             metrics: Arc::new(ActionMetrics::new(&options.metrics)),
             storage: ActionStorage::open(&options.folder, options.live.maintenance.clone())?
@@ -150,7 +151,7 @@ impl Director {
             own_orders: Arc::default(),
             last_runner_number: 0,
             origins: HashMap::new(),
-            observations: Default::default(),
+            observations,
             followed_dead: Moment(0),
             fitness: Fitness::Blind,
             leaderless: None,
@@ -355,12 +356,17 @@ impl Director {
                 index
             };
             let pings = live.observed.target_states.get(own);
-            (pings.state == State::Dead).then_some((index, pings))
+            [pings.state, overview.verdict(index).state()]
+                .contains(&State::Dead)
+                .then_some((index, pings))
         });
         let dead: Vec<_> = dead.collect();
         for observation in &mut self.observations {
             observation.follow(fleet, now);
             observation.follow_dead(&dead, now);
+        }
+        if self.shared_orders.are_shared() {
+            self.observations[0].share_stale(now);
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use heartprobe_cluster::stale_votes::StaleVotes;
 use heartprobe_fleet::{Class, Fleet, Service};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
@@ -28,6 +29,7 @@ pub struct Observation {
     /// When groups got the targets of a list that was unread. These may have verdicts of the last run.
     completed: HashMap<Arc<str>, Moment>,
     dead: HashMap<TargetIndex, DeadHost>,
+    stale_votes: Arc<StaleVotes>,
 }
 
 /// A dead host stays dead while its link is down, but its count of missed pings stands still.
@@ -39,7 +41,32 @@ struct DeadHost {
     hidden: Moment,
 }
 
+impl DeadHost {
+    /// Returns whether the host has missed its latest pings, and enough of them since any gap.
+    fn is_fresh(self, class: &Class, now: Moment) -> bool {
+        self.pings.missed > 0
+            && now <= self.changed + class.interval + class.timeout + MARGIN
+            && now.since(self.hidden + MARGIN) >= judging_time(class, State::Dead)
+    }
+}
+
 impl Observation {
+    pub fn new(stale_votes: Arc<StaleVotes>) -> Self {
+        Self {
+            stale_votes,
+            ..Self::default()
+        }
+    }
+
+    /// Tells the other monitors for which dead hosts this one lacks fresh pings at `now`.
+    pub fn share_stale(&self, now: Moment) {
+        let stale = self.dead.iter().filter_map(|(&index, host)| {
+            let target = self.fleet.target(index)?;
+            (!host.is_fresh(self.fleet.class_of(target), now)).then(|| self.fleet.key_of(target))
+        });
+        self.stale_votes.set(stale.collect());
+    }
+
     /// Notes that the monitor could not judge until `now`.
     pub fn interrupt(&mut self, now: Moment) {
         self.since = now;
@@ -96,15 +123,20 @@ impl Observation {
         let since = self.moved.get(&target).copied().unwrap_or(self.since);
         let completed = self.completed.get(&self.fleet.group_of(known).name);
         let since = since.max(completed.copied().unwrap_or_default());
-        let since = self
+        let own = self
             .dead
             .get(&target)
-            .map_or(since, |host| since.max(host.hidden));
+            .filter(|host| host.pings.state == State::Dead || !self.stale_votes.are_shared());
+        let is_stale = match own {
+            Some(host) => service.is_none() && !host.is_fresh(self.fleet.class_of(known), now),
+            None => state == State::Dead && self.stale_votes.may_decide(self.fleet.key_of(known)),
+        };
+        let since = own.map_or(since, |host| since.max(host.hidden));
         let time = match service {
             Some(service) => beat_time(service.policy),
             None => judging_time(self.fleet.class_of(known), state),
         };
-        now.since(since) >= time.saturating_add(MARGIN.as_nanos() as u64)
+        !is_stale && now.since(since) >= time.saturating_add(MARGIN.as_nanos() as u64)
     }
 }
 

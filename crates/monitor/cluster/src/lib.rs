@@ -37,6 +37,7 @@ pub mod quorum;
 mod report;
 mod sealed;
 mod secret;
+pub mod stale_votes;
 pub mod topic;
 pub mod transport;
 pub mod votes;

@@ -96,6 +96,10 @@ impl ClusterVerdicts {
                 .board::<heartprobe_cluster::outages::OutageBoard>(),
         );
         topics.push(live.identity.clone());
+        topics.push(
+            live.extensions
+                .board::<heartprobe_cluster::stale_votes::StaleVotes>(),
+        );
         topics.push(live.extensions.board::<heartprobe_history::HistoryTopic>());
         topics.push(
             live.extensions
